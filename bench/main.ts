@@ -2,28 +2,28 @@
 
 import { benchRegistrators } from './agents/registrators.ts';
 import { benchRenderers } from './agents/renderers.ts';
-import { benchBigRead } from './big-read.ts';
-import { benchCatchup } from './catchup.ts';
-import { benchChildren } from './children.ts';
-import { benchConsole } from './console.ts';
-import { benchConsul } from './consul.ts';
-import { benchCores } from './cores.ts';
-import { benchDns } from './dns.ts';
-import { takeEtcdFlag } from './etcd-binary.ts';
+import { benchConsole } from './console/console.ts';
+import { benchConsul } from './discovery/consul.ts';
+import { benchDns } from './discovery/dns.ts';
+import { benchXds } from './discovery/xds.ts';
 import { benchFleet } from './fleet/command.ts';
-import { benchHaproxy } from './haproxy.ts';
 import { benchKubernetes } from './kubernetes/command.ts';
 import { benchOutages } from './outages/command.ts';
-import { benchOverwrite } from './overwrite.ts';
-import { benchPut } from './put.ts';
-import { benchReleases } from './releases.ts';
-import { benchRender } from './render.ts';
+import { benchHaproxy } from './renderer/haproxy.ts';
+import { benchReleases } from './renderer/releases.ts';
+import { benchRender } from './renderer/render.ts';
 import { benchReport } from './report/page.ts';
-import { endAllServers } from './servers.ts';
-import { benchSnapshots } from './snapshots.ts';
-import { benchStart } from './start.ts';
-import { benchTable } from './table.ts';
-import { benchXds } from './xds.ts';
+import { benchBigRead } from './store/big-read.ts';
+import { benchCatchup } from './store/catchup.ts';
+import { benchChildren } from './store/children.ts';
+import { benchCores } from './store/cores.ts';
+import { benchOverwrite } from './store/overwrite.ts';
+import { benchPut } from './store/put.ts';
+import { benchSnapshots } from './store/snapshots.ts';
+import { benchStart } from './store/start.ts';
+import { benchTable } from './suite/table.ts';
+import { takeEtcdFlag } from './support/etcd-binary.ts';
+import { endAllServers } from './support/servers.ts';
 
 const benches: Readonly<Record<string, (args: string[]) => Promise<void>>> = {
   put: benchPut,

@@ -27,15 +27,29 @@ export type {
 } from '../core/wire/messages.ts';
 export { CompareResult, CompareTarget, EventType, FilterType, SortOrder, SortTarget } from '../core/wire/messages.ts';
 export type { ConfigTree } from '../model/config/tree.ts';
-export type * from './api.ts';
-export { Client, type ClientOptions } from './client.ts';
+export type { Change, Changes, ChangesOptions } from './app/changes.ts';
+export { readPasswordFile, readTlsFiles } from './app/credential-files.ts';
+export type { Entry } from './app/entry.ts';
+export type { Listing, ListOptions, Page } from './app/listing.ts';
+export type { EntryOptions, GetOptions, HistoryOptions, PastChange } from './app/past.ts';
+export { type ConnectTarget, connect, RosterClient } from './app/roster-client.ts';
+export {
+  type Condition,
+  key,
+  type Operation,
+  prefix,
+  type Results,
+  type Transaction,
+  type TransactionResult,
+} from './app/transaction.ts';
+export type { DeleteOptions, PutOptions } from './app/writes.ts';
+export type { PickOptions, ResolveOptions, Service, ServiceInstance } from './catalog/service.ts';
 export type { Config, ConfigOptions } from './config/config.ts';
 export type { StandardSchema } from './config/standard-schema.ts';
-export { readPasswordFile, readTlsFiles } from './credential-files.ts';
-export type { InstanceDetails, RegisterOptions, Registration } from './discovery/registration.ts';
-export type { PickOptions, ResolveOptions, Service, ServiceInstance } from './discovery/service.ts';
-export { keyBytes, prefixRange } from './key.ts';
-export type { LeaseReference } from './lease-reference.ts';
+export { Client, type ClientOptions } from './etcd/client.ts';
+export type * from './kv/api.ts';
+export { keyBytes, prefixRange } from './kv/key.ts';
+export type { LeaseReference } from './kv/lease-reference.ts';
 export type { Freshness, StaleCause } from './mirror/freshness.ts';
 export type { Author } from './options/authorship.ts';
 export type { KeptKey } from './presence/kept-key.ts';
@@ -56,19 +70,5 @@ export { Queue } from './recipes/queue.ts';
 export { type AtomicallyOptions, atomically, type Memory } from './recipes/stm.ts';
 export { publish, subscribe, type TopicItem } from './recipes/topic.ts';
 export { type Job, WorkQueue, type WorkQueueOptions } from './recipes/work-queue.ts';
-export type { Change, Changes, ChangesOptions } from './text/changes.ts';
-export type { Entry } from './text/entry.ts';
-export type { Listing, ListOptions, Page } from './text/listing.ts';
-export type { EntryOptions, GetOptions, HistoryOptions, PastChange } from './text/past.ts';
-export { type ConnectTarget, connect, RosterClient } from './text/roster-client.ts';
-export {
-  type Condition,
-  key,
-  type Operation,
-  prefix,
-  type Results,
-  type Transaction,
-  type TransactionResult,
-} from './text/transaction.ts';
-export type { DeleteOptions, PutOptions } from './text/writes.ts';
-export type { TlsOptions } from './tls.ts';
+export type { InstanceDetails, RegisterOptions, Registration } from './registration/registration.ts';
+export type { TlsOptions } from './transport/tls.ts';

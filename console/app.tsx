@@ -7,7 +7,7 @@ import { trouble } from './fleet/trouble.ts';
 import { focusOn, keepFocus } from './keep-focus.ts';
 import { useKeptPlace } from './keep-place.ts';
 import { Later } from './parts/later.tsx';
-import { address, go, route } from './route.ts';
+import { address, go, route } from './routing/route.ts';
 import { SCREENS, type ScreenEntry, screenOf } from './screens.ts';
 import { shown } from './store/bytes.ts';
 import { startLive } from './store/live.ts';

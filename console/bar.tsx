@@ -5,7 +5,7 @@ import { useEffect } from 'preact/hooks';
 import { trouble } from './fleet/trouble.ts';
 import { Later } from './parts/later.tsx';
 import { Menu } from './parts/menu.tsx';
-import { address, go } from './route.ts';
+import { address, go } from './routing/route.ts';
 import { SCREENS, type ScreenEntry } from './screens.ts';
 import { current, state } from './store/live.ts';
 import { ownName } from './store/own-name.ts';

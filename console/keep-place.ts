@@ -1,6 +1,6 @@
 /** On a phone, a list gives way to what is opened in it: that begins at its top, and the list comes back as it was left. */
 import { useLayoutEffect, useRef } from 'preact/hooks';
-import { route } from './route.ts';
+import { route } from './routing/route.ts';
 
 const narrow = matchMedia('(max-width: 820px)');
 

@@ -1,5 +1,5 @@
 /** Light or dark, if the person wants it other than the system. */
-import { setting } from './parts/settings.ts';
+import { setting } from './preferences/settings.ts';
 
 const theme = setting('theme');
 

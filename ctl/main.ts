@@ -2,9 +2,9 @@
 /** The rosterctl program: calls run.ts, and exits when the command has ended. */
 import type { Writable } from 'node:stream';
 import { exitCodeOf, onStopRequest, stopSignals } from '../lib/host/stop-requests.ts';
-import { CommandError, Exit } from './context.ts';
-import { exactInput } from './input.ts';
-import { run } from './run.ts';
+import { run } from './cli/run.ts';
+import { CommandError, Exit } from './context/context.ts';
+import { exactInput } from './input/raw-input.ts';
 
 /** Time limit for cleaning up after a signal, for example for releasing a lock. */
 const FAREWELL_MS = 7_000;

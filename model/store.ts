@@ -1,4 +1,4 @@
-/** What the model needs from a store. Implemented by client/model-store.ts and console/store/model-store.ts. */
+/** What the model needs from a store. Implemented by client/kv/model-store.ts and console/store/model-store.ts. */
 import type { ByteText } from './byte-text.ts';
 
 export interface Entry {

@@ -2,8 +2,8 @@
  * What the manual pages and shell completions are made from. Bundled, because `npm ci --omit=dev` does not install the
  * packages that it uses.
  */
-export { beyond, listApis, version3 } from '../ctl/catalogue.ts';
-export { Context } from '../ctl/context.ts';
-export { fullProgram } from '../ctl/program.ts';
-export { completion } from '../ctl/shell/completion.ts';
-export { completionScript, SHELLS } from '../ctl/shell/completion-scripts.ts';
+export { beyond, listApis, version3 } from '../ctl/cli/catalog.ts';
+export { completion } from '../ctl/cli/completion.ts';
+export { completionScript, SHELLS } from '../ctl/cli/completion-scripts.ts';
+export { fullProgram } from '../ctl/cli/program.ts';
+export { Context } from '../ctl/context/context.ts';

@@ -47,7 +47,11 @@ export const GROUPS = [
     priority: 2,
   },
   // A program is in no group: others would run it with their imports.
-  { name: neededBy(['ctl/run.ts', 'ctl/input.ts', 'ctl/v3/kv.ts'], 'ctl'), debugName: 'ctl', priority: 1 },
+  {
+    name: neededBy(['ctl/cli/run.ts', 'ctl/input/raw-input.ts', 'ctl/etcdctl/v3/kv.ts'], 'ctl'),
+    debugName: 'ctl',
+    priority: 1,
+  },
 ];
 
 /** Opens a bundle for Node.js that knows the commit of the checkout. Warnings are errors. */

@@ -9,7 +9,7 @@ import { argumentBytes, REPLACEMENT } from '../lib/host/raw-process.ts';
 import { exitCodeOf, onStopRequest, stopSignals } from '../lib/host/stop-requests.ts';
 import { aborted } from '../lib/host/wait.ts';
 import { listInheritedDescriptors } from '../lib/process/descriptors.ts';
-import type { AgentCliContext } from '../registrator/command/agent-context.ts';
+import type { AgentCliContext } from '../registrator/cli/context.ts';
 import { AuditLog } from './config/audit-log.ts';
 import { createLogger, type Logger } from './config/log.ts';
 import { readServeConfiguration, type ServeConfiguration } from './config/serve-flags.ts';
@@ -61,8 +61,9 @@ type Command = (args: string[]) => Promise<number>;
 const commands: Readonly<Record<string, Command>> = {
   serve,
   dev,
-  registrator: (args) => runWithOwnSignals(args, async () => (await import('../registrator/cli.ts')).runRegistrator),
-  exec: (args) => runWithOwnSignals(args, async () => (await import('../registrator/exec-cli.ts')).runExecCli),
+  registrator: (args) =>
+    runWithOwnSignals(args, async () => (await import('../registrator/cli/cli.ts')).runRegistrator),
+  exec: (args) => runWithOwnSignals(args, async () => (await import('../exec/cli/cli.ts')).runExecCli),
   async confd(args) {
     if (args.some((arg) => /^--?version$/.test(arg))) return commands.version!([]);
     requireSupportedPlatform('the renderer');

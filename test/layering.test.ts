@@ -34,11 +34,11 @@ const allowed: Record<string, readonly string[]> = {
   'core/membership': ['core/mvcc', 'core/raft', 'core/wire', 'core/util', 'core/errors.ts'],
   'core/auth': ['core/mvcc', 'core/wire', 'core/util', 'core/errors.ts'],
   // The contract between the node and the state machine that it drives.
-  'core/machine.ts': ['core/raft', 'core/v2', 'core/wire', 'core/util', 'core/errors.ts'],
+  'core/machine/machine.ts': ['core/raft', 'core/v2', 'core/wire', 'core/util', 'core/errors.ts'],
   // What is known of each RPC, for all who serve or call it.
   'core/rpc': ['core/auth', 'core/wire', 'core/util', 'core/errors.ts'],
   'core/apply': [
-    'core/machine.ts',
+    'core/machine/machine.ts',
     'core/rpc',
     'core/auth',
     'core/raft',
@@ -51,7 +51,15 @@ const allowed: Record<string, readonly string[]> = {
     'core/util',
     'core/errors.ts',
   ],
-  'core/node': ['core/machine.ts', 'core/apply', 'core/raft', 'core/log', 'core/wire', 'core/util', 'core/errors.ts'],
+  'core/node': [
+    'core/machine/machine.ts',
+    'core/apply',
+    'core/raft',
+    'core/log',
+    'core/wire',
+    'core/util',
+    'core/errors.ts',
+  ],
 
   // The machine that a program runs on.
   'lib/host': ['core/util', 'core/errors.ts'],
@@ -155,7 +163,7 @@ const allowed: Record<string, readonly string[]> = {
   ],
   'server/api/schemas': ['server/api/threads', 'server/config', 'lib/formats', 'model', 'core'],
   'server/api/rpc': [
-    'model/authors.ts',
+    'model/records/authors.ts',
     'lib/grpc/call',
     'server/api/schemas',
     'server/api/security',
@@ -395,7 +403,7 @@ const allowed: Record<string, readonly string[]> = {
     'confd/services',
     'confd/keys',
     'client/holds',
-    'client/api.ts',
+    'client/kv/api.ts',
     'client/mirror',
     'client/rollout',
     'client/sealed',

@@ -5,11 +5,11 @@
 import { parseArgs } from 'node:util';
 import { Client } from '../../client/index.ts';
 import { sleep } from '../../lib/host/wait.ts';
-import { Histogram } from '../histogram.ts';
-import { cpuSecondsOf, memoryOf } from '../proc.ts';
-import { type Program, startProgram, startRoster } from '../programs.ts';
 import { short, table } from '../report/tables.ts';
-import { startServers } from '../servers.ts';
+import { Histogram } from '../support/histogram.ts';
+import { cpuSecondsOf, memoryOf } from '../support/proc.ts';
+import { type Program, startProgram, startRoster } from '../support/programs.ts';
+import { startServers } from '../support/servers.ts';
 import { Containers } from './containers.ts';
 import { until } from './until.ts';
 

@@ -2,9 +2,9 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Client } from '../../client/index.ts';
-import { startConsul } from '../consul-sides.ts';
-import { type Program, startProgram, startRoster } from '../programs.ts';
-import { startServers } from '../servers.ts';
+import { startConsul } from '../support/consul-sides.ts';
+import { type Program, startProgram, startRoster } from '../support/programs.ts';
+import { startServers } from '../support/servers.ts';
 
 export interface KeyStore {
   /** `host:port`. */

@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { sleep } from '../../lib/host/wait.ts';
-import { median } from '../histogram.ts';
-import { cpuSecondsOf, memoryOf } from '../proc.ts';
 import { short, table } from '../report/tables.ts';
+import { median } from '../support/histogram.ts';
+import { cpuSecondsOf, memoryOf } from '../support/proc.ts';
 import { confdSide, consulTemplateSide, type KeyStore, type RendererSide, rosterSide } from './renderer-sides.ts';
 import { PATIENCE_MS, until } from './until.ts';
 

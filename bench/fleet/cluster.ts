@@ -2,13 +2,13 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { hashSync } from 'bcryptjs';
-import { Client } from '../../client/client.ts';
-import { prefixRange } from '../../client/key.ts';
+import { Client } from '../../client/etcd/client.ts';
+import { prefixRange } from '../../client/kv/key.ts';
 import { rpcs } from '../../core/rpc/table.ts';
 import { listGrants } from '../../model/access/presets.ts';
 import { bundleFiles, type Side } from '../../server/programs/setup/bundle.ts';
-import { ROSTER_MAIN } from '../programs.ts';
-import { MemberUnderTest } from '../servers.ts';
+import { ROSTER_MAIN } from '../support/programs.ts';
+import { MemberUnderTest } from '../support/servers.ts';
 import { PASSWORD, type Plan, userOf } from './plan.ts';
 
 const NAMES = ['a', 'b', 'c'];

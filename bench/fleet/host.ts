@@ -1,15 +1,15 @@
 /** One host of the fleet: the parts of `roster registrator --state-dir DIR --catalog on-demand`, without its listeners. */
 import { join } from 'node:path';
-import { Client, type ClientOptions } from '../../client/client.ts';
+import { Client, type ClientOptions } from '../../client/etcd/client.ts';
+import { shuffleEndpoints } from '../../client/flags/store-flags.ts';
 import { NodeReporter } from '../../client/presence/node-reporter.ts';
 import type { Logger } from '../../lib/host/log.ts';
-import { startAgent } from '../../registrator/agent.ts';
+import { startAgent } from '../../registrator/agent/agent.ts';
+import { OverrideWatch } from '../../registrator/agent/overrides.ts';
 import { OnDemandCatalog } from '../../registrator/catalog/on-demand.ts';
-import { shuffleEndpoints } from '../../registrator/command/store-flags.ts';
-import { OverrideWatch } from '../../registrator/operate/overrides.ts';
-import type { Sink } from '../../registrator/sink.ts';
-import type { Source } from '../../registrator/source.ts';
-import { defaultLayouts } from '../../registrator/write/layouts.ts';
+import { defaultLayouts } from '../../registrator/layouts/layouts.ts';
+import type { Sink } from '../../registrator/service/sink.ts';
+import type { Source } from '../../registrator/sources/source.ts';
 import { hostnameOf, INSTANCES_PER_SERVICE, instancesOf, type Plan, POPULAR_SERVICE, TTL_SECONDS } from './plan.ts';
 
 export interface Host {

@@ -1,6 +1,6 @@
 /** Reads what the members have done so far. */
-import { cpuSecondsOf } from '../proc.ts';
-import type { MemberUnderTest } from '../servers.ts';
+import { cpuSecondsOf } from '../support/proc.ts';
+import type { MemberUnderTest } from '../support/servers.ts';
 
 const METRICS = {
   requests: /^grpc_server_msg_received_total\S* (\S+)$/gm,

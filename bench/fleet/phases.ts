@@ -1,8 +1,8 @@
 /** What happens to the fleet, in order. */
 import { monotonicMs } from '../../lib/host/boot.ts';
 import { sleep } from '../../lib/host/wait.ts';
-import { Histogram } from '../histogram.ts';
 import { short } from '../report/tables.ts';
+import { Histogram } from '../support/histogram.ts';
 import { hashPassword, LOCAL_ENDPOINTS, partitioned } from './cluster.ts';
 import { TTL_SECONDS } from './plan.ts';
 import type { Figures, Site } from './site.ts';

@@ -1,5 +1,5 @@
 /** The shape of a fleet. Services keep their size as it grows, so each agent always has the same work. */
-import type { Service } from '../../registrator/service.ts';
+import type { Service } from '../../registrator/service/service.ts';
 
 export const INSTANCES_PER_AGENT = 10;
 export const INSTANCES_PER_SERVICE = 10;

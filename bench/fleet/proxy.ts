@@ -1,7 +1,7 @@
 /** A renderer with the upstream list of one service. Its reload command only counts. */
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Program, startRoster } from '../programs.ts';
+import { type Program, startRoster } from '../support/programs.ts';
 import { LOCAL_ENDPOINTS } from './cluster.ts';
 import { INSTANCES_PER_SERVICE, PASSWORD, type Plan, POPULAR_SERVICE } from './plan.ts';
 

@@ -3,7 +3,7 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { availableParallelism } from 'node:os';
 import { PATIENCE_MS } from '../agents/until.ts';
-import { profilingFlags } from '../programs.ts';
+import { profilingFlags } from '../support/programs.ts';
 import type { Plan } from './plan.ts';
 import type { Commands } from './shard-main.ts';
 

@@ -1,6 +1,6 @@
 /** A running cluster with its fleet, and the measurement of one phase. */
 
-import { prefixRange } from '../../client/key.ts';
+import { prefixRange } from '../../client/kv/key.ts';
 import { RosterError } from '../../core/errors.ts';
 import { FilterType } from '../../core/wire/messages.ts';
 import { sleep } from '../../lib/host/wait.ts';
@@ -8,7 +8,7 @@ import { NODES_PREFIX } from '../../model/fleet/node-record.ts';
 import { MARKERS_PREFIX } from '../../model/services/hold-marker.ts';
 import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
 import { PATIENCE_MS } from '../agents/until.ts';
-import { memoryOf } from '../proc.ts';
+import { memoryOf } from '../support/proc.ts';
 import { type Cluster, startCluster } from './cluster.ts';
 import { Meter, type StoreCounts, sum, totalCpuSeconds } from './meter.ts';
 import { INSTANCES_PER_AGENT, type Plan } from './plan.ts';

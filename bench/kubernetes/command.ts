@@ -3,13 +3,13 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, watch, writeFileSync } fr
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import { sleep } from '../../lib/host/wait.ts';
-import { Histogram } from '../histogram.ts';
-import { steadyPort } from '../ports.ts';
-import { cpuSecondsOf, memoryOf } from '../proc.ts';
-import { type Program, startRoster } from '../programs.ts';
-import { startServers } from '../servers.ts';
+import { Histogram } from '../support/histogram.ts';
+import { steadyPort } from '../support/ports.ts';
+import { cpuSecondsOf, memoryOf } from '../support/proc.ts';
+import { type Program, startRoster } from '../support/programs.ts';
+import { startServers } from '../support/servers.ts';
 import { ControlPlane } from './control-plane.ts';
 
 const help = `npm run bench -- kubernetes [options]     requires kube-apiserver on the PATH

@@ -1,7 +1,7 @@
 /** Roster on a site: one member, an agent on each service host and a renderer, with default settings. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { ROSTER_MAIN } from '../programs.ts';
+import { ROSTER_MAIN } from '../support/programs.ts';
 import { CHECK_INTERVAL, type Discovery, type Hosts, INSTANCE_PORT } from './discovery.ts';
 import type { Daemon, Host } from './host.ts';
 import { PROXIES, type ReverseProxy } from './proxies.ts';

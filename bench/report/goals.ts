@@ -1,5 +1,5 @@
 /** The performance goals, and whether a run has met them. */
-import type { Figures, Measurement, Work } from '../measurement.ts';
+import type { Figures, Measurement, Work } from '../support/measurement.ts';
 import { OPEN_PUTS } from '../workloads/put.ts';
 import { matching, pairOf, ratiosOf, valuesOf } from './summary.ts';
 

@@ -1,5 +1,5 @@
 /** The growth charts: which measurements they show, and over which axis. */
-import type { Figures, Measurement, Work } from '../measurement.ts';
+import type { Figures, Measurement, Work } from '../support/measurement.ts';
 import { pairOf, worksOf } from './summary.ts';
 import { type Chart, lineChart } from './svg.ts';
 

@@ -4,8 +4,8 @@
  */
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { parseArgs } from 'node:util';
-import type { Results } from '../measurement.ts';
-import { format, newestResults, readResults } from '../results.ts';
+import type { Results } from '../support/measurement.ts';
+import { format, newestResults, readResults } from '../support/results.ts';
 import { growthCharts } from './growth.ts';
 import {
   briefTable,

@@ -1,6 +1,6 @@
 /** Combines the measurements of several rounds into one value for each server, and their ratio. */
-import { median } from '../histogram.ts';
-import type { Figures, Measurement, Subject, Work } from '../measurement.ts';
+import { median } from '../support/histogram.ts';
+import type { Figures, Measurement, Subject, Work } from '../support/measurement.ts';
 
 export interface Pair {
   /** Medians over the rounds. In a run beside another checkout, that one takes the place of etcd. */

@@ -1,5 +1,5 @@
 /** The tables of a run, in Markdown that is also readable in a terminal. */
-import type { Figures, Measurement, Results, Work } from '../measurement.ts';
+import type { Figures, Measurement, Results, Work } from '../support/measurement.ts';
 import { describe } from '../workloads/compare.ts';
 import { type GoalRow, goalRows, rates } from './goals.ts';
 import { matching, medianOf, pairOf, valuesOf, worksOf } from './summary.ts';

@@ -1,7 +1,7 @@
 /** Runs the same load on all servers of a section alternately, for several rounds. */
-import type { LoadResult } from '../load.ts';
-import { type Figures, figuresOf, type Work } from '../measurement.ts';
-import type { ClusterUnderTest } from '../servers.ts';
+import type { LoadResult } from '../support/load.ts';
+import { type Figures, figuresOf, type Work } from '../support/measurement.ts';
+import type { ClusterUnderTest } from '../support/servers.ts';
 import { clusterCpuSeconds, recorded, recordFailure, type SectionRun, warmUpSeconds, within } from './section.ts';
 
 /** A load that has been prepared for one cluster; reused in all rounds. */

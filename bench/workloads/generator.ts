@@ -1,10 +1,10 @@
 /** Measures the load generator against a server that does nothing, to show that it is not the bottleneck. */
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { Load } from '../load.ts';
-import { figuresOf, work } from '../measurement.ts';
-import { cpuSecondsOf } from '../proc.ts';
-import { CONNECTIONS_MAX, VALUE_BYTES } from '../puts.ts';
+import { Load } from '../support/load.ts';
+import { figuresOf, work } from '../support/measurement.ts';
+import { cpuSecondsOf } from '../support/proc.ts';
+import { CONNECTIONS_MAX, VALUE_BYTES } from '../support/puts.ts';
 import { puts } from './put.ts';
 import { recorded, type Section, warmUpSeconds } from './section.ts';
 
@@ -35,7 +35,7 @@ export const generatorSection: Section = {
 };
 
 async function withEmptyServer<T>(use: (port: number, pid: number) => Promise<T>): Promise<T> {
-  const program = fileURLToPath(new URL('../empty-server.js', import.meta.url));
+  const program = fileURLToPath(new URL('../support/empty-server.js', import.meta.url));
   const child = spawn(process.execPath, [program], { stdio: ['pipe', 'pipe', 'inherit'] });
   try {
     const port = await new Promise<number>((resolve, reject) => {

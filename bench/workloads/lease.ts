@@ -7,11 +7,11 @@ import {
   LeaseKeepAliveRequest,
   LeaseKeepAliveResponse,
 } from '../../core/wire/messages.ts';
-import { callHeaders, GrpcConnection } from '../grpc-connection.ts';
-import { MessageCutter } from '../grpc-sinks.ts';
-import { work } from '../measurement.ts';
-import { CONNECTIONS_MAX } from '../puts.ts';
-import type { ClusterUnderTest } from '../servers.ts';
+import { callHeaders, GrpcConnection } from '../support/grpc-connection.ts';
+import { MessageCutter } from '../support/grpc-sinks.ts';
+import { work } from '../support/measurement.ts';
+import { CONNECTIONS_MAX } from '../support/puts.ts';
+import type { ClusterUnderTest } from '../support/servers.ts';
 import { type Comparison, compare, type Prepared } from './compare.ts';
 import { unary } from './put.ts';
 import { RoundTrips } from './round-trips.ts';

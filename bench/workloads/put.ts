@@ -1,10 +1,10 @@
 /** Puts: throughput by number of clients, size of values and number of members, and latency at a fixed rate. */
 import { encode } from '../../core/wire/binary.ts';
 import { PutRequest } from '../../core/wire/messages.ts';
-import { type CallKind, Load } from '../load.ts';
-import { work } from '../measurement.ts';
-import { CONNECTIONS_MAX, KEY_SPACE, PUT_PATH, VALUE_BYTES, WARM_UP, warmUp } from '../puts.ts';
-import type { ClusterUnderTest } from '../servers.ts';
+import { type CallKind, Load } from '../support/load.ts';
+import { work } from '../support/measurement.ts';
+import { CONNECTIONS_MAX, KEY_SPACE, PUT_PATH, VALUE_BYTES, WARM_UP, warmUp } from '../support/puts.ts';
+import type { ClusterUnderTest } from '../support/servers.ts';
 import { type Comparison, compare, type Prepared } from './compare.ts';
 import { loadSeconds, type Section, type SectionRun, together } from './section.ts';
 

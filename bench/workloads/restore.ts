@@ -3,12 +3,12 @@
  * meanwhile.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Load } from '../load.ts';
-import { type Figures, figuresOf, work } from '../measurement.ts';
-import { memoryOf } from '../proc.ts';
-import { CONNECTIONS_MAX, VALUE_BYTES } from '../puts.ts';
-import type { ClusterUnderTest, MemberUnderTest } from '../servers.ts';
-import { hasCaughtUp, leaderOf, statusOf } from '../status.ts';
+import { Load } from '../support/load.ts';
+import { type Figures, figuresOf, work } from '../support/measurement.ts';
+import { memoryOf } from '../support/proc.ts';
+import { CONNECTIONS_MAX, VALUE_BYTES } from '../support/puts.ts';
+import type { ClusterUnderTest, MemberUnderTest } from '../support/servers.ts';
+import { hasCaughtUp, leaderOf, statusOf } from '../support/status.ts';
 import { puts } from './put.ts';
 import { oneByOne, recorded, type Section } from './section.ts';
 

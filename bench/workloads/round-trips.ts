@@ -1,6 +1,6 @@
 /** A closed loop for calls that are not unary: starts rounds until the time is up, then waits for the last ones. */
-import { Histogram } from '../histogram.ts';
-import type { LoadResult } from '../load.ts';
+import { Histogram } from '../support/histogram.ts';
+import type { LoadResult } from '../support/load.ts';
 
 export class RoundTrips {
   #latencyMs = new Histogram();

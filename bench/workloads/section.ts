@@ -1,10 +1,10 @@
 /**
  * A section of the suite: a few workloads on servers of its own. A failure is recorded and the section continues. The
- * suite (bench/table.ts) determines the order and scale of the sections.
+ * suite (bench/suite/table.ts) determines the order and scale of the sections.
  */
-import type { Figures, Measurement, Subject, Work } from '../measurement.ts';
-import { cpuSecondsOf } from '../proc.ts';
-import { type ClusterUnderTest, type ServerName, startServers } from '../servers.ts';
+import type { Figures, Measurement, Subject, Work } from '../support/measurement.ts';
+import { cpuSecondsOf } from '../support/proc.ts';
+import { type ClusterUnderTest, type ServerName, startServers } from '../support/servers.ts';
 
 /** The size of all workloads. */
 export interface Scale {

@@ -4,12 +4,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { rpcs } from '../../core/rpc/table.ts';
 import { encode } from '../../core/wire/binary.ts';
 import { RangeRequest } from '../../core/wire/messages.ts';
-import { fill, filledKey } from '../fill.ts';
-import { type Figures, work } from '../measurement.ts';
-import { diskBytesOf, memoryOf } from '../proc.ts';
-import { VALUE_BYTES } from '../puts.ts';
-import type { ClusterUnderTest, MemberUnderTest } from '../servers.ts';
-import { callOnce } from '../status.ts';
+import { fill, filledKey } from '../support/fill.ts';
+import { type Figures, work } from '../support/measurement.ts';
+import { diskBytesOf, memoryOf } from '../support/proc.ts';
+import { VALUE_BYTES } from '../support/puts.ts';
+import type { ClusterUnderTest, MemberUnderTest } from '../support/servers.ts';
+import { callOnce } from '../support/status.ts';
 import { oneByOne, recorded, type Section, type SectionRun } from './section.ts';
 
 const SETTLE_MS = 3000;

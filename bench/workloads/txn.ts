@@ -10,12 +10,12 @@ import {
   RangeResponse,
   TxnRequest,
 } from '../../core/wire/messages.ts';
-import { fill, filledKey } from '../fill.ts';
-import { type CallKind, Load } from '../load.ts';
-import { work } from '../measurement.ts';
-import { CONNECTIONS_MAX, VALUE_BYTES } from '../puts.ts';
-import type { ClusterUnderTest } from '../servers.ts';
-import { callOnce } from '../status.ts';
+import { fill, filledKey } from '../support/fill.ts';
+import { type CallKind, Load } from '../support/load.ts';
+import { work } from '../support/measurement.ts';
+import { CONNECTIONS_MAX, VALUE_BYTES } from '../support/puts.ts';
+import type { ClusterUnderTest } from '../support/servers.ts';
+import { callOnce } from '../support/status.ts';
 import { type Comparison, compare, type Prepared } from './compare.ts';
 import { puts, randomKey, unary } from './put.ts';
 import { ranges } from './range.ts';

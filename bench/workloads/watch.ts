@@ -5,11 +5,11 @@
 import { rpcs } from '../../core/rpc/table.ts';
 import { defaults, encode } from '../../core/wire/binary.ts';
 import { PutRequest, WatchCreateRequest, WatchRequest } from '../../core/wire/messages.ts';
-import { callHeaders, GrpcConnection } from '../grpc-connection.ts';
-import { MessageCutter } from '../grpc-sinks.ts';
-import { work } from '../measurement.ts';
-import { CONNECTIONS_MAX, PUT_PATH, VALUE_BYTES } from '../puts.ts';
-import type { ClusterUnderTest } from '../servers.ts';
+import { callHeaders, GrpcConnection } from '../support/grpc-connection.ts';
+import { MessageCutter } from '../support/grpc-sinks.ts';
+import { work } from '../support/measurement.ts';
+import { CONNECTIONS_MAX, PUT_PATH, VALUE_BYTES } from '../support/puts.ts';
+import type { ClusterUnderTest } from '../support/servers.ts';
 import { type Comparison, compare, type Prepared } from './compare.ts';
 import { RoundTrips } from './round-trips.ts';
 import { loadSeconds, type Scale, type Section, together, within } from './section.ts';

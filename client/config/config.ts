@@ -16,10 +16,10 @@ import type { Outcome } from '../../model/releases/assignment.ts';
 import type { Instance } from '../../model/releases/canary.ts';
 import { CONFIGURATIONS_PREFIX } from '../../model/releases/prefixes.ts';
 import { KEY_SYNTAX, listSchemaLayers } from '../../model/schemas/schema.ts';
-import { checkName, namesCheck, wrong } from '../call-options.ts';
-import { isDenial, rethrowNamed } from '../denial.ts';
-import { type KeyRange, prefixRange, textOf } from '../key.ts';
-import type { KeyCalls } from '../key-calls.ts';
+import { checkName, namesCheck, wrong } from '../kv/call-options.ts';
+import { isDenial, rethrowNamed } from '../kv/denial.ts';
+import { type KeyRange, prefixRange, textOf } from '../kv/key.ts';
+import type { KeyCalls } from '../kv/key-calls.ts';
 import { Live, type LiveOptions } from '../live/live.ts';
 import type { Snapshot } from '../live/snapshot-file.ts';
 import { type RangeList, readConfirmed, toLists, waitForChange } from '../mirror/mirror.ts';
@@ -277,7 +277,7 @@ export class Config<T = ConfigTree> extends Live<T> {
   async #decrypt(layers: Snapshot['layers']): Promise<Snapshot['layers'] | undefined> {
     if (this.#secretKeyFile === undefined) return undefined;
     // Most programs do not need it.
-    const { openLayers } = await import('../sealed/open-layers.ts');
+    const { openLayers } = await import('../secrets/open-layers.ts');
     return openLayers(layers, this.#secretKeyFile);
   }
 
@@ -285,7 +285,7 @@ export class Config<T = ConfigTree> extends Live<T> {
   async #followKeyFile(): Promise<Wait | undefined> {
     const file = this.#secretKeyFile;
     if (file === undefined) return undefined;
-    const { keysChanged, stampOf } = await import('../sealed/key-file.ts');
+    const { keysChanged, stampOf } = await import('../secrets/key-file.ts');
     const stamp = await stampOf(file);
     return (signal) => keysChanged(file, stamp, signal);
   }
@@ -295,7 +295,7 @@ export class Config<T = ConfigTree> extends Live<T> {
     if (service === undefined || this.#hasTold) return;
     this.#hasTold = true;
     // Most programs do not need it.
-    const { keepReads } = await import('../discovery/reads.ts');
+    const { keepReads } = await import('../presence/reads.ts');
     const keys = this.#prefixes.map((prefix) => prefix || '/');
     keepReads(this.#client, service, `${hostname()}:${process.pid}:${++told}`, keys, { signal });
   }

@@ -4,7 +4,7 @@
  * try lists there. A union reports its own path instead of the member's, so they also try the directories under it.
  */
 import { type Directory, findNode, isDirectory, isListIndex, readList, toPlain } from '../../model/config/tree.ts';
-import { append } from '../../model/fleet/group.ts';
+import { append } from '../../model/grouping.ts';
 import { readIssuePath, type SchemaIssue, type SchemaResult, type StandardSchema } from './standard-schema.ts';
 
 type Tree = Directory<string>;

@@ -11,8 +11,8 @@ import {
   PROGRAMS_PREFIX,
   type SubscriberReport,
 } from '../../model/releases/report.ts';
-import { isDenial } from '../denial.ts';
-import type { KeyCalls } from '../key-calls.ts';
+import { isDenial } from '../kv/denial.ts';
+import type { KeyCalls } from '../kv/key-calls.ts';
 import { KeptKey } from '../presence/kept-key.ts';
 import { REPORT_TTL_SECONDS, SubscriberKey } from './subscriber-key.ts';
 

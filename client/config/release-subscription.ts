@@ -18,12 +18,12 @@ import { canaryKey, configurationKey } from '../../model/releases/key-layout.ts'
 import { CONFIGURATIONS_PREFIX } from '../../model/releases/prefixes.ts';
 import { parseState } from '../../model/releases/state.ts';
 import { decodeValues } from '../../model/releases/values.ts';
-import { filterReadable } from '../denial.ts';
-import { prefixRange } from '../key.ts';
-import type { KeyCalls } from '../key-calls.ts';
+import { filterReadable } from '../kv/denial.ts';
+import { prefixRange } from '../kv/key.ts';
+import type { KeyCalls } from '../kv/key-calls.ts';
+import { ClientStore } from '../kv/model-store.ts';
 import type { Layer, Snapshot } from '../live/snapshot-file.ts';
-import { ClientStore } from '../model-store.ts';
-import { SkippedKeys, warnOfSkipped } from '../skipped-keys.ts';
+import { SkippedKeys, warnOfSkipped } from '../mirror/skipped-keys.ts';
 import { ReleaseReporter, type ReportingInstance } from './release-reporter.ts';
 
 interface LayerAssignment extends Assignment {

@@ -4,8 +4,8 @@ import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import { Backoff } from '../../lib/host/wait.ts';
 import type { SubscriberReport } from '../../model/releases/report.ts';
 import type { Member } from '../../model/rollouts/records.ts';
-import type { EtcdClient } from '../api.ts';
-import { DENIED_RETRY_MS, isDenial } from '../denial.ts';
+import type { EtcdClient } from '../kv/api.ts';
+import { DENIED_RETRY_MS, isDenial } from '../kv/denial.ts';
 import { KeptKeys } from '../presence/kept-keys.ts';
 import type { WantedPairs } from '../presence/lease-writer.ts';
 

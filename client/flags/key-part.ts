@@ -1,5 +1,5 @@
 import { InvalidArgumentError } from 'commander';
-import { nameFault, trimmed } from '../../registrator/metadata/text.ts';
+import { nameFault, trimmed } from '../../model/services/name-rules.ts';
 
 /** Parses a name or id of a service, by the rules for containers and files. */
 export function keyPart(text: string): string {

@@ -2,8 +2,8 @@
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
 import { AuthorKind, CHANGES_MAX, type Author as WireAuthor } from '../../core/wire/history.ts';
-import type { CallTarget } from '../api.ts';
-import type { KeyCalls } from '../key-calls.ts';
+import type { CallTarget } from '../kv/api.ts';
+import type { KeyCalls } from '../kv/key-calls.ts';
 import { type Author, UNKNOWN_AUTHOR } from '../options/authorship.ts';
 
 const { USER, CLAIMED, LEASE } = AuthorKind.values;

@@ -2,8 +2,8 @@
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { type ByteString, fromByteString } from '../../core/util/bytes.ts';
 import { EventType, type KeyValue, SortOrder, SortTarget } from '../../core/wire/messages.ts';
-import type { CallTarget, WatchItem } from '../api.ts';
-import type { KeyCalls } from '../key-calls.ts';
+import type { CallTarget, WatchItem } from '../kv/api.ts';
+import type { KeyCalls } from '../kv/key-calls.ts';
 import { UNKNOWN_AUTHOR } from '../options/authorship.ts';
 import type { PastChange, PastPage } from './past-change.ts';
 

@@ -2,7 +2,7 @@
 import { RosterError } from '../../core/errors.ts';
 import { messageOf } from '../../lib/host/log.ts';
 import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
-import type { HeartbeatGroup } from '../api.ts';
+import type { HeartbeatGroup } from '../kv/api.ts';
 import { LagError } from '../watch/lag-error.ts';
 
 /** A shorter failure is not reported, because it may be a leader election or a restart. */

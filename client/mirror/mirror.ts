@@ -7,10 +7,10 @@ import { isTransient, RosterError } from '../../core/errors.ts';
 import { fromByteString } from '../../core/util/bytes.ts';
 import type { KeyValue, TxnResponse } from '../../core/wire/messages.ts';
 import { aborted, Backoff, sleep, within } from '../../lib/host/wait.ts';
-import type { EtcdClient, HeartbeatGroup, WatchHeartbeat, WatchItem } from '../api.ts';
-import { isDenial, nameDenial } from '../denial.ts';
-import type { KeyRange } from '../key.ts';
-import { readAll } from '../pages.ts';
+import type { EtcdClient, HeartbeatGroup, WatchHeartbeat, WatchItem } from '../kv/api.ts';
+import { isDenial, nameDenial } from '../kv/denial.ts';
+import type { KeyRange } from '../kv/key.ts';
+import { readAll } from '../kv/pages.ts';
 import { Checkpoint } from '../watch/checkpoint.ts';
 import type { FreshnessTracker } from './freshness.ts';
 

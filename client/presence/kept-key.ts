@@ -1,7 +1,7 @@
 /** One key that the store has while this program runs: `client.keep`. */
-import { namesCheck } from '../call-options.ts';
-import { valueBytes } from '../key.ts';
-import type { KeyCalls } from '../key-calls.ts';
+import { namesCheck } from '../kv/call-options.ts';
+import { valueBytes } from '../kv/key.ts';
+import type { KeyCalls } from '../kv/key-calls.ts';
 import { KEEP_NAMES, type KeepOptions, KeptKeys } from './kept-keys.ts';
 import type { WantedPairs } from './lease-writer.ts';
 

@@ -5,9 +5,9 @@
 import { EventEmitter } from 'node:events';
 import { GrpcStatus, hasCode, isTransient, otherError, RosterError } from '../../core/errors.ts';
 import { aborted, Backoff, onAbort, sleep, within, withTimeout } from '../../lib/host/wait.ts';
-import type { CallOptions, EtcdClient, WatchOptions } from '../api.ts';
-import { isDenial } from '../denial.ts';
-import { keyBytes } from '../key.ts';
+import type { CallOptions, EtcdClient, WatchOptions } from '../kv/api.ts';
+import { isDenial } from '../kv/denial.ts';
+import { keyBytes } from '../kv/key.ts';
 import type { OptionNames } from '../options/option-names.ts';
 import { LeaseWriter, type WantedPairs } from './lease-writer.ts';
 

@@ -1,10 +1,10 @@
 /** Reconciles keys with the store, on a lease of their own. One call of `reconcile` writes only what differs. */
 import { hasCode } from '../../core/errors.ts';
 import type { Compare, KeyValue, RequestOp } from '../../core/wire/messages.ts';
-import type { EtcdClient, KeptLease } from '../api.ts';
-import { splitIntoBatches } from '../batches.ts';
-import { isDenial } from '../denial.ts';
-import { del, get, pairAt, put, unchanged } from '../txn.ts';
+import type { EtcdClient, KeptLease } from '../kv/api.ts';
+import { splitIntoBatches } from '../kv/batches.ts';
+import { isDenial } from '../kv/denial.ts';
+import { del, get, pairAt, put, unchanged } from '../kv/txn.ts';
 
 const BATCH_KEYS_MAX = 64;
 /** How many past leases are remembered. A key on one of them does not belong to another writer. */

@@ -21,13 +21,13 @@ import {
   writeNodeRecord,
 } from '../../model/fleet/node-record.ts';
 import { sha256 } from '../../model/sha256.ts';
-import type { CallOptions, EtcdClient } from '../api.ts';
-import type { Client } from '../client.ts';
-import { DENIED_RETRY_MS, isDenial } from '../denial.ts';
-import { textOf } from '../key.ts';
+import type { Client } from '../etcd/client.ts';
+import type { CallOptions, EtcdClient } from '../kv/api.ts';
+import { DENIED_RETRY_MS, isDenial } from '../kv/denial.ts';
+import { textOf } from '../kv/key.ts';
+import { absent, del, get, hasLease, pairAt, put } from '../kv/txn.ts';
 import { RETRY_MAX_MS } from '../mirror/mirror.ts';
 import type { Readers } from '../mirror/report.ts';
-import { absent, del, get, hasLease, pairAt, put } from '../txn.ts';
 import { KEEP_TTL_SECONDS, KeptKeys } from './kept-keys.ts';
 import type { WantedPairs } from './lease-writer.ts';
 

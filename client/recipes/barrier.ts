@@ -3,12 +3,13 @@
  * begins and ends together. The keys of participants are attached to their leases, so that one that dies does not block
  * the others for ever.
  */
-import { etcdOf, nameOf } from '../any-client.ts';
-import type { AnyClient, CallOptions, CallTarget, EtcdClient, KeptLease } from '../api.ts';
-import { CALL_NAMES, checkCallNames, namesCheck, wrong } from '../call-options.ts';
-import { prefixRange } from '../key.ts';
-import { absent, put } from '../txn.ts';
-import { reasonOf, untilAnswered } from '../until-answered.ts';
+
+import type { AnyClient, CallOptions, CallTarget, EtcdClient, KeptLease } from '../kv/api.ts';
+import { CALL_NAMES, checkCallNames, namesCheck, wrong } from '../kv/call-options.ts';
+import { prefixRange } from '../kv/key.ts';
+import { absent, put } from '../kv/txn.ts';
+import { reasonOf, untilAnswered } from '../kv/until-answered.ts';
+import { etcdOf, nameOf } from './any-client.ts';
 import { untilDeleted, waitOnLease } from './line.ts';
 
 /** Closed while its key exists. */

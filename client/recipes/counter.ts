@@ -1,7 +1,7 @@
 /** A number that many clients change. It is stored as decimal text, so that everybody can read it. */
 import { GrpcStatus, otherError } from '../../core/errors.ts';
-import { etcdOf, nameOf } from '../any-client.ts';
-import type { AnyClient } from '../api.ts';
+import type { AnyClient } from '../kv/api.ts';
+import { etcdOf, nameOf } from './any-client.ts';
 import { type AtomicallyOptions, atomically, type Memory } from './stm.ts';
 
 export class Counter {

@@ -4,13 +4,13 @@
  */
 import { rosterError } from '../../core/errors.ts';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
-import { etcdOf, nameOf } from '../any-client.ts';
-import type { AnyClient, CallOptions, CallTarget, EtcdClient } from '../api.ts';
-import { CALL_NAMES, checkCallNames, checkSignal, checkWork, namesCheck } from '../call-options.ts';
-import { lostOr } from '../checked-signal.ts';
-import { valueBytes } from '../key.ts';
-import { created, put } from '../txn.ts';
-import { reasonOf, untilAnswered } from '../until-answered.ts';
+import type { AnyClient, CallOptions, CallTarget, EtcdClient } from '../kv/api.ts';
+import { CALL_NAMES, checkCallNames, checkSignal, checkWork, namesCheck } from '../kv/call-options.ts';
+import { lostOr } from '../kv/checked-signal.ts';
+import { valueBytes } from '../kv/key.ts';
+import { created, put } from '../kv/txn.ts';
+import { reasonOf, untilAnswered } from '../kv/until-answered.ts';
+import { etcdOf, nameOf } from './any-client.ts';
 import { firstInLine, takePlace, untilFirst, waitOnLease } from './line.ts';
 
 export interface CampaignOptions extends CallOptions {

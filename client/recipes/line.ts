@@ -5,11 +5,11 @@
  */
 import { RosterError, rosterError } from '../../core/errors.ts';
 import { EventType, type KeyValue, SortOrder, SortTarget } from '../../core/wire/messages.ts';
-import type { CallOptions, EtcdClient, KeptLease } from '../api.ts';
-import { lostOr } from '../checked-signal.ts';
-import { prefixRange } from '../key.ts';
-import { absent, get, pairAt, put } from '../txn.ts';
-import { reasonOf, untilAnswered } from '../until-answered.ts';
+import type { CallOptions, EtcdClient, KeptLease } from '../kv/api.ts';
+import { lostOr } from '../kv/checked-signal.ts';
+import { prefixRange } from '../kv/key.ts';
+import { absent, get, pairAt, put } from '../kv/txn.ts';
+import { reasonOf, untilAnswered } from '../kv/until-answered.ts';
 
 /** A place in the queue. */
 export interface Place {

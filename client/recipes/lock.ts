@@ -3,11 +3,12 @@
  * That is compatible with `etcdctl lock`, etcd's Go package `concurrency` and the v3lock service. A read-write lock has
  * its readers under `<name>/read/` and its writers under `<name>/write/`.
  */
-import { etcdOf, nameOf } from '../any-client.ts';
-import type { AnyClient, CallOptions, CallTarget, KeptLease } from '../api.ts';
-import { CALL_NAMES, checkWork, namesCheck } from '../call-options.ts';
-import { lostOr } from '../checked-signal.ts';
-import { untilAnswered } from '../until-answered.ts';
+
+import type { AnyClient, CallOptions, CallTarget, KeptLease } from '../kv/api.ts';
+import { CALL_NAMES, checkWork, namesCheck } from '../kv/call-options.ts';
+import { lostOr } from '../kv/checked-signal.ts';
+import { untilAnswered } from '../kv/until-answered.ts';
+import { etcdOf, nameOf } from './any-client.ts';
 import { firstInLine, type Place, takePlace, untilFirst, waitOnLease, whileKept } from './line.ts';
 
 export interface LockOptions extends CallOptions {

@@ -4,12 +4,12 @@
  */
 import { randomBytes } from 'node:crypto';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
-import { etcdOf, nameOf } from '../any-client.ts';
-import type { AnyClient, CallOptions, EtcdClient } from '../api.ts';
-import { checkCallNames } from '../call-options.ts';
-import { prefixRange, valueBytes } from '../key.ts';
-import { absent, del, put, unchanged } from '../txn.ts';
-import { limited, reasonOf, untilAnswered } from '../until-answered.ts';
+import type { AnyClient, CallOptions, EtcdClient } from '../kv/api.ts';
+import { checkCallNames } from '../kv/call-options.ts';
+import { prefixRange, valueBytes } from '../kv/key.ts';
+import { absent, del, put, unchanged } from '../kv/txn.ts';
+import { limited, reasonOf, untilAnswered } from '../kv/until-answered.ts';
+import { etcdOf, nameOf } from './any-client.ts';
 
 /** Decimal digits of a revision in a key, enough for 2^63. */
 const REVISION_DIGITS = 20;

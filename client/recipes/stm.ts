@@ -6,12 +6,12 @@ import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { asBuffer, type ByteString } from '../../core/util/bytes.ts';
 import type { KeyValue, RequestOp } from '../../core/wire/messages.ts';
 import { Backoff, sleep } from '../../lib/host/wait.ts';
-import { etcdOf } from '../any-client.ts';
-import type { AnyClient, CallOptions, CallTarget, EtcdClient, Key } from '../api.ts';
-import { CALL_NAMES, checkWork, namesCheck } from '../call-options.ts';
-import { keyBytes, valueBytes } from '../key.ts';
-import { del, put, unchanged } from '../txn.ts';
-import { reasonOf } from '../until-answered.ts';
+import type { AnyClient, CallOptions, CallTarget, EtcdClient, Key } from '../kv/api.ts';
+import { CALL_NAMES, checkWork, namesCheck } from '../kv/call-options.ts';
+import { keyBytes, valueBytes } from '../kv/key.ts';
+import { del, put, unchanged } from '../kv/txn.ts';
+import { reasonOf } from '../kv/until-answered.ts';
+import { etcdOf } from './any-client.ts';
 
 /** The interface with which the function given to `atomically` reads and writes. */
 export interface Memory {

@@ -4,9 +4,9 @@
  */
 import { asBuffer } from '../../core/util/bytes.ts';
 import { EventType } from '../../core/wire/messages.ts';
-import { etcdOf } from '../any-client.ts';
-import type { AnyClient, CallOptions } from '../api.ts';
-import { checkCallNames, checkSignal } from '../call-options.ts';
+import type { AnyClient, CallOptions } from '../kv/api.ts';
+import { checkCallNames, checkSignal } from '../kv/call-options.ts';
+import { etcdOf } from './any-client.ts';
 
 export type TopicItem =
   | { readonly kind: 'message'; readonly revision: number; readonly value: Uint8Array; readonly text: string }

@@ -9,12 +9,12 @@ import { randomBytes } from 'node:crypto';
 import { GrpcStatus, otherError, RosterError, rosterError } from '../../core/errors.ts';
 import { asBuffer, byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
-import { etcdOf, nameOf } from '../any-client.ts';
-import type { AnyClient, CallOptions, CallTarget, EtcdClient, KeptLease, WatchEvent } from '../api.ts';
-import { CALL_NAMES, checkCallNames, namesCheck } from '../call-options.ts';
-import { prefixRange } from '../key.ts';
-import { absent, created, del, get, pairAt, put, unchanged } from '../txn.ts';
-import { reasonOf, untilAnswered } from '../until-answered.ts';
+import type { AnyClient, CallOptions, CallTarget, EtcdClient, KeptLease, WatchEvent } from '../kv/api.ts';
+import { CALL_NAMES, checkCallNames, namesCheck } from '../kv/call-options.ts';
+import { prefixRange } from '../kv/key.ts';
+import { absent, created, del, get, pairAt, put, unchanged } from '../kv/txn.ts';
+import { reasonOf, untilAnswered } from '../kv/until-answered.ts';
+import { etcdOf, nameOf } from './any-client.ts';
 import { whileKept } from './line.ts';
 import { putLast } from './queue.ts';
 

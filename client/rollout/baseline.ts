@@ -5,9 +5,9 @@ import { parseRelease } from '../../model/releases/release.ts';
 import { decodeValues } from '../../model/releases/values.ts';
 import { type Change, matchesStamps } from '../../model/rollouts/change.ts';
 import { readIfPermitted } from '../../model/store.ts';
-import type { CallOptions, EtcdClient } from '../api.ts';
-import { ClientStore } from '../model-store.ts';
-import { readAll } from '../pages.ts';
+import type { CallOptions, EtcdClient } from '../kv/api.ts';
+import { ClientStore } from '../kv/model-store.ts';
+import { readAll } from '../kv/pages.ts';
 import { isHistoryLost, readStamps, toKeyRange } from './stamps.ts';
 
 export interface BaselineValues {

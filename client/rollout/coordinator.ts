@@ -18,8 +18,8 @@ import {
 import { holdsTurn, type InstanceEvent, type InstanceState, type Values } from '../../model/rollouts/instance.ts';
 import type { RolloutPolicy } from '../../model/rollouts/policy.ts';
 import { ABANDONED_REASON, type Turn } from '../../model/rollouts/records.ts';
-import type { CallOptions, EtcdClient } from '../api.ts';
-import type { KeyRange } from '../key.ts';
+import type { CallOptions, EtcdClient } from '../kv/api.ts';
+import type { KeyRange } from '../kv/key.ts';
 import type { GroupSnapshot, GroupStore } from './group-store.ts';
 import { isSuperseded, readStamps } from './stamps.ts';
 import { TurnLease } from './turn-lease.ts';

@@ -25,10 +25,10 @@ import {
   type Section,
   type Turn,
 } from '../../model/rollouts/records.ts';
-import type { CallOptions, EtcdClient } from '../api.ts';
-import { isDenial, isPermitted } from '../denial.ts';
-import { type KeyRange, keyBytes, prefixRange, textOf } from '../key.ts';
-import { del, get, present, put, unchanged, unchangedSince } from '../txn.ts';
+import type { CallOptions, EtcdClient } from '../kv/api.ts';
+import { isDenial, isPermitted } from '../kv/denial.ts';
+import { type KeyRange, keyBytes, prefixRange, textOf } from '../kv/key.ts';
+import { del, get, present, put, unchanged, unchangedSince } from '../kv/txn.ts';
 
 export interface GroupSnapshot extends Group {
   readonly revision: number;

@@ -7,8 +7,8 @@ import {
   type Member,
   SECTIONS,
 } from '../../model/rollouts/records.ts';
-import type { EtcdClient } from '../api.ts';
 import { SubscriberKey } from '../config/subscriber-key.ts';
+import type { EtcdClient } from '../kv/api.ts';
 import type { WantedPairs } from '../presence/lease-writer.ts';
 
 export interface MemberStatus extends Pick<Member, 'state' | 'stamps' | 'reason' | 'halt'> {

@@ -2,7 +2,7 @@
 import { canaryKey } from '../../model/releases/key-layout.ts';
 import { type Change, formatTrack } from '../../model/rollouts/change.ts';
 import type { Values } from '../../model/rollouts/instance.ts';
-import type { CallOptions, EtcdClient } from '../api.ts';
+import type { CallOptions, EtcdClient } from '../kv/api.ts';
 import { isHistoryLost, readStamps } from './stamps.ts';
 
 export interface Origin extends Pick<Change, 'revision' | 'releases' | 'local'> {

@@ -6,8 +6,8 @@ import { type HaltSource, withoutEndedHalts } from '../../model/rollouts/ended-h
 import { type GroupProgress, summarizeRollouts } from '../../model/rollouts/progress.ts';
 import { formatResumed, formatResumeKey } from '../../model/rollouts/records.ts';
 import { listEntries, readIfPermitted, type Store } from '../../model/store.ts';
-import type { CallOptions, EtcdClient } from '../api.ts';
-import { ClientStore } from '../model-store.ts';
+import type { CallOptions, EtcdClient } from '../kv/api.ts';
+import { ClientStore } from '../kv/model-store.ts';
 import { createRangeSource, readStamps } from './stamps.ts';
 
 export class ProgressReader {

@@ -20,8 +20,8 @@ import {
 } from '../../model/rollouts/instance.ts';
 import type { RolloutPolicy } from '../../model/rollouts/policy.ts';
 import { formatGroupPrefix, type GroupName, type MemberState } from '../../model/rollouts/records.ts';
-import type { CallOptions, EtcdClient } from '../api.ts';
-import { isDenial } from '../denial.ts';
+import type { CallOptions, EtcdClient } from '../kv/api.ts';
+import { isDenial } from '../kv/denial.ts';
 import { FreshnessTracker } from '../mirror/freshness.ts';
 import { RETRY_MAX_MS, RETRY_MIN_MS, waitForChange } from '../mirror/mirror.ts';
 import { type BaselineValues, loadBaseline } from './baseline.ts';

@@ -3,13 +3,13 @@ import { hasCode } from '../../core/errors.ts';
 import { SortOrder, SortTarget } from '../../core/wire/messages.ts';
 import type { Change, Stamp, Stamps } from '../../model/rollouts/change.ts';
 import { hasNewerValues, type RangeSource } from '../../model/rollouts/ended-halts.ts';
-import type { CallOptions, EtcdClient } from '../api.ts';
-import { splitIntoBatches } from '../batches.ts';
-import { filterReadable, isDenial } from '../denial.ts';
-import { type KeyRange, keyBytes, prefixRange } from '../key.ts';
-import { toEntry } from '../model-store.ts';
-import { readAll } from '../pages.ts';
-import { get } from '../txn.ts';
+import type { CallOptions, EtcdClient } from '../kv/api.ts';
+import { splitIntoBatches } from '../kv/batches.ts';
+import { filterReadable, isDenial } from '../kv/denial.ts';
+import { type KeyRange, keyBytes, prefixRange } from '../kv/key.ts';
+import { toEntry } from '../kv/model-store.ts';
+import { readAll } from '../kv/pages.ts';
+import { get } from '../kv/txn.ts';
 
 type Client = Pick<EtcdClient, 'range' | 'txn'>;
 

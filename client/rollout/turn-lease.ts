@@ -1,5 +1,5 @@
 /** The lease of an instance's ticket and turn. It exists only during a rollout, so an idle group renews nothing extra. */
-import type { CallOptions, EtcdClient, KeptLease } from '../api.ts';
+import type { CallOptions, EtcdClient, KeptLease } from '../kv/api.ts';
 
 /** Limits how long a dead instance delays the queue. */
 export const TURN_TTL_SECONDS = 15;

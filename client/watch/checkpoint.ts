@@ -12,8 +12,8 @@ import {
   type RangeResponse,
   type ResponseHeader,
 } from '../../core/wire/messages.ts';
-import type { EtcdClient, WatchEvent, WatchHistory } from '../api.ts';
-import type { KeyRange } from '../key.ts';
+import type { EtcdClient, WatchEvent, WatchHistory } from '../kv/api.ts';
+import type { KeyRange } from '../kv/key.ts';
 
 /** A listed range within these limits is compared in full, which also detects a script that was replayed with changes. */
 export const COMPARED_KEYS_MAX = 256;

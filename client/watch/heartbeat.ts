@@ -11,8 +11,8 @@ import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
 import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
 import { Backoff, sleep, within } from '../../lib/host/wait.ts';
-import type { CallOptions, HeartbeatGroup } from '../api.ts';
-import { isDenial } from '../denial.ts';
+import type { CallOptions, HeartbeatGroup } from '../kv/api.ts';
+import { isDenial } from '../kv/denial.ts';
 import { HEARTBEAT_INTERVAL_MS, type RevisionSample, type Watch } from './watch.ts';
 
 /** Leaves time to try another member. It grows with each failure, because a slow login counts toward it. */

@@ -7,8 +7,8 @@ import { rpcs } from '../../core/rpc/table.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
 import type { WatchRequest, WatchResponse } from '../../core/wire/messages.ts';
 import { onAbort } from '../../lib/host/wait.ts';
-import type { EndpointSet } from '../endpoint-set.ts';
-import { LastingStream } from '../lasting-stream.ts';
+import type { EndpointSet } from '../transport/endpoint-set.ts';
+import { LastingStream } from '../transport/persistent-stream.ts';
 import { Heartbeat, type HeartbeatHost } from './heartbeat.ts';
 import { Watch, type WatchHost } from './watch.ts';
 

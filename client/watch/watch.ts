@@ -6,7 +6,7 @@ import { errorFromText, GrpcStatus, isPermanent, otherError, type RosterError } 
 import type { ByteString } from '../../core/util/bytes.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import { type Event, type ResponseHeader, WatchCreateRequest, type WatchResponse } from '../../core/wire/messages.ts';
-import type { WatchEvent, WatchHeartbeat, WatchHistory, WatchItem } from '../api.ts';
+import type { WatchEvent, WatchHeartbeat, WatchHistory, WatchItem } from '../kv/api.ts';
 import { LagError } from './lag-error.ts';
 
 /**

@@ -1,6 +1,6 @@
 /** Keeps the keys of held instances in the renderer's tree, where every key function sees them. */
-import { CatalogReader, formatKey, type HoldOptions, toStoredValue } from '../../client/holds/catalog-reader.ts';
-import type { HoldStatus } from '../../client/holds/report.ts';
+import { CatalogReader, formatKey, type HoldOptions, toStoredValue } from '../../client/catalog/catalog-reader.ts';
+import type { HoldStatus } from '../../client/catalog/report.ts';
 import type { FreshnessTracker } from '../../client/mirror/freshness.ts';
 import type { MirrorClient } from '../../client/mirror/mirror.ts';
 import type { KeyValue } from '../../core/wire/messages.ts';

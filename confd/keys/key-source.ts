@@ -2,8 +2,9 @@
  * Interface for the sources of the renderer's keys: the mirror of an etcd store, the other backends, and a merge of
  * several. test/conformance/key-source.ts tests all of them.
  */
-import type { EtcdClient } from '../../client/api.ts';
-import type { HoldStatus } from '../../client/holds/report.ts';
+
+import type { HoldStatus } from '../../client/catalog/report.ts';
+import type { EtcdClient } from '../../client/kv/api.ts';
 import type { Freshness } from '../../client/mirror/freshness.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import type { Change, KeyTree } from './key-tree.ts';

@@ -2,11 +2,13 @@
  * The renderer's tree of keys, fed by one mirror per range. All keys of a snapshot are at the same revision of the store,
  * although the watches of the ranges advance independently.
  */
-import type { EtcdClient } from '../../client/api.ts';
-import { isDenial } from '../../client/denial.ts';
-import type { HoldOptions } from '../../client/holds/catalog-reader.ts';
-import { describeHolds, type HoldStatus } from '../../client/holds/report.ts';
-import type { KeyRange } from '../../client/key.ts';
+
+import type { HoldOptions } from '../../client/catalog/catalog-reader.ts';
+import { describeHolds, type HoldStatus } from '../../client/catalog/report.ts';
+import type { EtcdClient } from '../../client/kv/api.ts';
+import { isDenial } from '../../client/kv/denial.ts';
+import type { KeyRange } from '../../client/kv/key.ts';
+import { readAll } from '../../client/kv/pages.ts';
 import type { Freshness, FreshnessTracker } from '../../client/mirror/freshness.ts';
 import {
   type ListCause,
@@ -16,7 +18,6 @@ import {
   readConfirmed,
 } from '../../client/mirror/mirror.ts';
 import { describeStale, trackFreshness } from '../../client/mirror/report.ts';
-import { readAll } from '../../client/pages.ts';
 import { Checkpoint } from '../../client/watch/checkpoint.ts';
 import { type ByteString, byteStringToUtf8, utf8ToByteString } from '../../core/util/bytes.ts';
 import { type Event, EventType, type KeyValue } from '../../core/wire/messages.ts';

@@ -1,5 +1,5 @@
 /** A user who may read only `/web/` is denied the usual range of the scope `/web`, which includes `/web-admin`. */
-import { ignoreDenial, isDenial, nameDenial } from '../../client/denial.ts';
+import { ignoreDenial, isDenial, nameDenial } from '../../client/kv/denial.ts';
 import type { MirrorClient } from '../../client/mirror/mirror.ts';
 import type { RangeResponse } from '../../core/wire/messages.ts';
 import { rangeOf } from './scope.ts';

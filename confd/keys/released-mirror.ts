@@ -1,5 +1,5 @@
 /** The key mirror of a renderer that can be a canary. */
-import type { EtcdClient } from '../../client/api.ts';
+import type { EtcdClient } from '../../client/kv/api.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { aborted, within } from '../../lib/host/wait.ts';
 import type { Instance } from '../../model/releases/canary.ts';

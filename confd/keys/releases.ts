@@ -3,14 +3,14 @@
  * templates see, until the canary ends or a template rejects them.
  */
 
-import type { EtcdClient } from '../../client/api.ts';
-import { DENIED_RETRY_MS, filterReadable, isDenial, rethrowNamed } from '../../client/denial.ts';
-import { type KeyRange, keyBytes, prefixRange } from '../../client/key.ts';
+import type { EtcdClient } from '../../client/kv/api.ts';
+import { DENIED_RETRY_MS, filterReadable, isDenial, rethrowNamed } from '../../client/kv/denial.ts';
+import { type KeyRange, keyBytes, prefixRange } from '../../client/kv/key.ts';
+import { ClientStore } from '../../client/kv/model-store.ts';
+import { get } from '../../client/kv/txn.ts';
 import type { FreshnessTracker } from '../../client/mirror/freshness.ts';
 import { RETRY_MIN_MS, readConfirmed, toLists, waitForChange } from '../../client/mirror/mirror.ts';
-import { ClientStore } from '../../client/model-store.ts';
-import { SkippedKeys } from '../../client/skipped-keys.ts';
-import { get } from '../../client/txn.ts';
+import { SkippedKeys } from '../../client/mirror/skipped-keys.ts';
 import type { RosterError } from '../../core/errors.ts';
 import {
   type ByteString,

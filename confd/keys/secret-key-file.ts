@@ -1,6 +1,6 @@
 /** The keys of `--secret-key-file`. If the file becomes unusable, the keys that it had stay in use. */
-import { KEY_FILE_POLL_MS, readSecretKeys, stampOf } from '../../client/sealed/key-file.ts';
-import type { SecretKeys } from '../../client/sealed/secret-keys.ts';
+import { KEY_FILE_POLL_MS, readSecretKeys, stampOf } from '../../client/secrets/key-file.ts';
+import type { SecretKeys } from '../../client/secrets/secret-keys.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
 
 export class SecretKeyFile {

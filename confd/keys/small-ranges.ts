@@ -1,8 +1,8 @@
 /** Lists many small ranges in one request. A request for each costs far more than its keys. */
-import type { EtcdClient } from '../../client/api.ts';
-import type { KeyRange } from '../../client/key.ts';
+import type { EtcdClient } from '../../client/kv/api.ts';
+import type { KeyRange } from '../../client/kv/key.ts';
+import { PAGE_PAIRS } from '../../client/kv/pages.ts';
 import type { RangeList } from '../../client/mirror/mirror.ts';
-import { PAGE_PAIRS } from '../../client/pages.ts';
 import { RosterError } from '../../core/errors.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import { RangeRequest } from '../../core/wire/messages.ts';

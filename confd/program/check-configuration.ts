@@ -3,7 +3,7 @@
  * backend.
  */
 
-import { readSecretKeys } from '../../client/sealed/key-file.ts';
+import { readSecretKeys } from '../../client/secrets/key-file.ts';
 import { messageOf } from '../../lib/host/log.ts';
 import { literalOutsideKeys } from '../render/outside-keys.ts';
 import { findPacingConflict } from '../render/pacing.ts';

@@ -4,8 +4,8 @@
  */
 import { resolveSrv } from 'node:dns/promises';
 import { resolve } from 'node:path';
-import type { EtcdClient } from '../../client/api.ts';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
+import type { EtcdClient } from '../../client/kv/api.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { type Logger, messageOf, silentLogger } from '../../lib/host/log.ts';
 import type { RendererHooks } from '../events.ts';

@@ -3,7 +3,7 @@
  * counters.
  */
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client';
-import { formatHoldMetrics, type HoldStatus } from '../../client/holds/report.ts';
+import { formatHoldMetrics, type HoldStatus } from '../../client/catalog/report.ts';
 import type { Freshness } from '../../client/mirror/freshness.ts';
 import { formatFreshnessMetrics, type Readers, reportHealth } from '../../client/mirror/report.ts';
 import { UsageError } from '../../core/util/usage-error.ts';

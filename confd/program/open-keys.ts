@@ -4,13 +4,13 @@
  */
 import { join } from 'node:path';
 import type { RedisOptions } from 'ioredis';
-import type { EtcdClient } from '../../client/api.ts';
-import { Client } from '../../client/client.ts';
-import type { HoldOptions } from '../../client/holds/catalog-reader.ts';
-import { catalogFile } from '../../client/holds/catalog-storage.ts';
-import { type Credentials, currentPassword } from '../../client/login.ts';
-import { agentName } from '../../client/own-name.ts';
-import type { TlsOptions } from '../../client/tls.ts';
+import type { HoldOptions } from '../../client/catalog/catalog-reader.ts';
+import { catalogFile } from '../../client/catalog/catalog-storage.ts';
+import { agentName } from '../../client/etcd/author-name.ts';
+import { Client } from '../../client/etcd/client.ts';
+import type { EtcdClient } from '../../client/kv/api.ts';
+import { type Credentials, currentPassword } from '../../client/transport/login.ts';
+import type { TlsOptions } from '../../client/transport/tls.ts';
 import { RosterError } from '../../core/errors.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { loadTls } from '../../lib/flags/connection.ts';

@@ -3,7 +3,7 @@
  * continues if the store rejects the keys.
  */
 import { isDeepStrictEqual } from 'node:util';
-import type { EtcdClient } from '../../client/api.ts';
+import type { EtcdClient } from '../../client/kv/api.ts';
 import { KeptKeys } from '../../client/presence/kept-keys.ts';
 import type { WantedPairs } from '../../client/presence/lease-writer.ts';
 import type { NodeReporter } from '../../client/presence/node-reporter.ts';

@@ -1,7 +1,7 @@
 /** Merges what a renderer's templates run into one report per configuration; see model/releases/report.ts. */
 import { createHash } from 'node:crypto';
-import type { EtcdClient } from '../../client/api.ts';
 import { SubscriberKey } from '../../client/config/subscriber-key.ts';
+import type { EtcdClient } from '../../client/kv/api.ts';
 import type { Rejection } from '../../model/release-report.ts';
 import { formatSubscriberKey, type SubscriberReport } from '../../model/releases/report.ts';
 import type { PublishedTemplate } from '../../model/renderer-report.ts';

@@ -7,7 +7,7 @@ import { observeHaproxy } from './haproxy/observer.ts';
 import { tailContainerLog, tailLocalLog } from './nginx/log.ts';
 import { type NginxSite, observeNginx } from './nginx/observer.ts';
 import { readByPidFile, readInContainer, readUnder } from './nginx/processes.ts';
-import type { ChildGroup, Observation } from './observation.ts';
+import type { ChildGroup, Observation } from './observe/observation.ts';
 
 export type NginxLocation =
   | { readonly kind: 'pidFile'; readonly path: string }

@@ -5,7 +5,7 @@ import { onAbort, sleep } from '../../lib/host/wait.ts';
 import { type Command, commandText, failureText, runCommand } from '../../lib/process/command.ts';
 import type { RendererHooks } from '../events.ts';
 import type { Confirmation } from './confirmation.ts';
-import type { Verdict } from './observation.ts';
+import type { Verdict } from './observe/observation.ts';
 import type { ReloadAction } from './reload-action.ts';
 import { type Secrecy, shownResult } from './shown-output.ts';
 

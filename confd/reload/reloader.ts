@@ -5,7 +5,7 @@
 import type { Logger } from '../../lib/host/log.ts';
 import type { RendererHooks } from '../events.ts';
 import { observe } from './confirmation.ts';
-import type { Verdict } from './observation.ts';
+import type { Verdict } from './observe/observation.ts';
 import { type ReloadSteps, reload } from './reload.ts';
 import { actionText, type ReloadAction, runAction } from './reload-action.ts';
 import { ReloadHold } from './reload-hold.ts';

@@ -4,7 +4,7 @@
  * A template can turn a secret into anything, so no search would find it in an output or an error. A template that has
  * read a secret therefore runs a second time, on the sealed texts. People get to see only what that run gives as well.
  */
-import type { SecretKeys } from '../../client/sealed/secret-keys.ts';
+import type { SecretKeys } from '../../client/secrets/secret-keys.ts';
 import { messageOf } from '../../lib/host/log.ts';
 import { isSealed } from '../../model/config/sealed-text.ts';
 import type { KeyTree } from '../keys/key-tree.ts';

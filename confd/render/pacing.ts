@@ -3,7 +3,7 @@
  * written when the rollout makes them its target, which is also how the previous files come back.
  */
 import { createHash } from 'node:crypto';
-import type { EtcdClient } from '../../client/api.ts';
+import type { EtcdClient } from '../../client/kv/api.ts';
 import type { Offer, Origin } from '../../client/rollout/offer.ts';
 import { Rollout } from '../../client/rollout/rollout.ts';
 import type { Logger } from '../../lib/host/log.ts';

@@ -5,7 +5,7 @@
 
 import { relative } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { describeHolds, type HoldStatus } from '../../client/holds/report.ts';
+import { describeHolds, type HoldStatus } from '../../client/catalog/report.ts';
 import type { Freshness } from '../../client/mirror/freshness.ts';
 import { RETRY_MAX_MS, RETRY_MIN_MS } from '../../client/mirror/mirror.ts';
 import { describeStale } from '../../client/mirror/report.ts';

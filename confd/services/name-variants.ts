@@ -2,8 +2,8 @@
  * Finds the services whose names differ from a name only in letter case, which Consul ignores. Watching all services
  * for them would cost too much, so this reads single keys, and only while the exact name has no instances.
  */
-import { ignoreDenial } from '../../client/denial.ts';
-import { prefixRange } from '../../client/key.ts';
+import { ignoreDenial } from '../../client/kv/denial.ts';
+import { prefixRange } from '../../client/kv/key.ts';
 import type { MirrorClient } from '../../client/mirror/mirror.ts';
 import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
 

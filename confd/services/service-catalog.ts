@@ -1,11 +1,11 @@
 /** The instances behind `service` and `services`. Follows a service from the first time that a template asks for it. */
-import { CatalogFeed, type FeedParts, formatDirectory, ROOTS } from '../../client/holds/catalog-feed.ts';
-import { CatalogReader, type HoldOptions } from '../../client/holds/catalog-reader.ts';
-import type { HoldStatus } from '../../client/holds/report.ts';
+import { CatalogFeed, type FeedParts, formatDirectory, ROOTS } from '../../client/catalog/catalog-feed.ts';
+import { CatalogReader, type HoldOptions } from '../../client/catalog/catalog-reader.ts';
+import type { HoldStatus } from '../../client/catalog/report.ts';
 import type { Freshness, FreshnessTracker } from '../../client/mirror/freshness.ts';
 import { type MirrorClient, readConfirmed } from '../../client/mirror/mirror.ts';
 import { trackFreshness } from '../../client/mirror/report.ts';
-import { SkippedKeys } from '../../client/skipped-keys.ts';
+import { SkippedKeys } from '../../client/mirror/skipped-keys.ts';
 import type { RosterError } from '../../core/errors.ts';
 import { GoCallError } from '../../lib/go-template/errors.ts';
 import type { Logger } from '../../lib/host/log.ts';

@@ -1,6 +1,6 @@
 /** The services that one synchronous render can read. A service that is not loaded yet is empty, and the render is repeated. */
 
-import { formatDirectory, ROOTS } from '../../client/holds/catalog-feed.ts';
+import { formatDirectory, ROOTS } from '../../client/catalog/catalog-feed.ts';
 import { GoCallError } from '../../lib/go-template/errors.ts';
 import type { ServiceInstance, ServiceQuery, ServiceSource, ServiceSummary } from '../../lib/go-template/services.ts';
 import { compareText, sortText } from '../../lib/text/go-path.ts';

@@ -3,7 +3,7 @@
  * far more.
  */
 import { computed, signal, untracked } from '@preact/signals';
-import { isUserChange } from '../../model/authors.ts';
+import { isUserChange } from '../../model/records/authors.ts';
 import { isReport } from '../../model/records/system-keys.ts';
 import { CONFIGURATIONS_PREFIX, RELEASES_PREFIX } from '../../model/releases/prefixes.ts';
 import { type Bytes, prefixEnd } from '../store/bytes.ts';

@@ -1,7 +1,7 @@
 /** The first sentence of a screen: what is wrong, since when, why, and the buttons that help. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { address } from '../route.ts';
+import { address } from '../routing/route.ts';
 import { mayWriteKey } from '../store/permissions.ts';
 import { t } from '../text/text.ts';
 import { findCauseLater } from './cause-later.ts';

@@ -4,15 +4,15 @@
  */
 import { computed, effect, signal, untracked } from '@preact/signals';
 import { buildFleet } from '../../model/fleet/fleet.ts';
-import { compareNames } from '../../model/fleet/group.ts';
 import type { InstanceState, InstanceStatus } from '../../model/fleet/instance-status.ts';
 import { DEFAULT_ROOTS, type FleetRecord, type InstancePart, readFleetKey } from '../../model/fleet/records.ts';
 import { buildInstances, buildServiceStatus, type ServiceStatus } from '../../model/fleet/service-status.ts';
+import { compareNames } from '../../model/grouping.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { isUsable } from '../../model/services/catalog.ts';
 import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
 import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
-import { setting } from '../parts/settings.ts';
+import { setting } from '../preferences/settings.ts';
 import { fromText, toLossyText } from '../store/bytes.ts';
 import type { Pair } from '../store/keys.ts';
 import type { Change } from '../store/live.ts';

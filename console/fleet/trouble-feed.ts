@@ -1,6 +1,6 @@
 /** Keeps the bar's summary of problems (trouble.ts) current. */
 import { effect } from '@preact/signals';
-import { groupBy } from '../../model/fleet/group.ts';
+import { groupBy } from '../../model/grouping.ts';
 import { followDeferredProblems } from './deferred-problems.ts';
 import { quorum } from './members.ts';
 import { moment } from './phrase.ts';

@@ -1,6 +1,6 @@
 /** The display name that this browser sends with changes while authentication is disabled. */
 import { signal } from '@preact/signals';
-import { setting } from '../parts/settings.ts';
+import { setting } from '../preferences/settings.ts';
 import { signWith } from './session.ts';
 
 const stored = setting('name');

@@ -1,6 +1,6 @@
 /** The console's own words. They are written in English in the code; other languages translate them by that text. */
 import { computed, signal } from '@preact/signals';
-import { setting } from '../parts/settings.ts';
+import { setting } from '../preferences/settings.ts';
 
 export type Language = 'en' | 'zh-CN';
 export const LANGUAGES: Readonly<Record<Language, string>> = { en: 'English', 'zh-CN': '简体中文' };

@@ -1,7 +1,7 @@
 /** Applies the log entries for users, roles and tokens to the auth store. Each returns the response of its RPC. */
 import type { AuthStore, Refusal } from '../auth/auth-store.ts';
 import { type RosterError, rosterError } from '../errors.ts';
-import type { Done, ResultOf } from '../machine.ts';
+import type { Done, ResultOf } from '../machine/machine.ts';
 import type { InternalRequest, Login } from '../wire/stored.ts';
 import { headerAt } from './header.ts';
 

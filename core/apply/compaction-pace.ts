@@ -2,7 +2,7 @@
  * The pace of compaction: old revisions are removed in small slices, a limited number per commit of the backend, and
  * none while a reader needs them. Notifies callers that wait for the end. Which rows to remove is decided in core/mvcc.
  */
-import type { CommitWish } from '../machine.ts';
+import type { CommitWish } from '../machine/machine.ts';
 import type { State } from './state.ts';
 
 /** Revisions removed per slice: well under a millisecond, so that requests are hardly delayed. */

@@ -1,7 +1,7 @@
 /** Applies the log entries about members. Each returns the response of its RPC, without a revision. */
 
 import { type RosterError, rosterError } from '../errors.ts';
-import type { Done } from '../machine.ts';
+import type { Done } from '../machine/machine.ts';
 import type { Membership } from '../membership/membership.ts';
 import { assert } from '../util/assert.ts';
 import type {

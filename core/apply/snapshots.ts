@@ -4,7 +4,7 @@
  * before the new one is adopted, and the old backend is released when its last reader is closed.
  */
 import { RosterError } from '../errors.ts';
-import type { StatePoint, StateWriter } from '../machine.ts';
+import type { StatePoint, StateWriter } from '../machine/machine.ts';
 import type { Backend } from '../mvcc/backend.ts';
 import type { Staging } from '../mvcc/staging.ts';
 import { assert } from '../util/assert.ts';

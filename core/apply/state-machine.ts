@@ -9,7 +9,15 @@ import { FORMER_TOKEN_LIMITS, TOKEN_LIMITS, TOKEN_LIMITS_SINCE } from '../auth/l
 import { entryRefusal } from '../auth/needs.ts';
 import { RosterError, rosterError } from '../errors.ts';
 import type { Lessor } from '../lease/lessor.ts';
-import type { ApplyResult, ClusterView, CommitWish, Done, Machine, StatePoint, StateWriter } from '../machine.ts';
+import type {
+  ApplyResult,
+  ClusterView,
+  CommitWish,
+  Done,
+  Machine,
+  StatePoint,
+  StateWriter,
+} from '../machine/machine.ts';
 import { Membership } from '../membership/membership.ts';
 import { compareReleases, lowerRelease, parseRelease } from '../membership/releases.ts';
 import { checkMemberChange, type MembershipLimits } from '../membership/rules.ts';

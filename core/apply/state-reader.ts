@@ -1,6 +1,6 @@
 /** Reads a state in pieces from a view of its backend, which it holds until it is closed. */
 
-import type { StatePoint, StateReader } from '../machine.ts';
+import type { StatePoint, StateReader } from '../machine/machine.ts';
 import type { BackendView } from '../mvcc/backend.ts';
 import { BUCKETS } from '../mvcc/backend.ts';
 import { assert } from '../util/assert.ts';

@@ -3,7 +3,7 @@
  * rows; their content is checked when the state is restored from them.
  */
 import { GrpcStatus, otherError, RosterError } from '../errors.ts';
-import type { StatePoint, StateWriter } from '../machine.ts';
+import type { StatePoint, StateWriter } from '../machine/machine.ts';
 import { type Backend, BUCKETS } from '../mvcc/backend.ts';
 import { ConfState } from '../raft/messages.ts';
 import { assert } from '../util/assert.ts';

@@ -3,7 +3,7 @@
  * waits for it, on whichever member its request was proposed.
  */
 import { GrpcStatus, otherError, RosterError } from '../errors.ts';
-import type { ApplyResult, Machine } from '../machine.ts';
+import type { ApplyResult, Machine } from '../machine/machine.ts';
 import { confChangeOf } from '../raft/conf-change.ts';
 import type { Raft } from '../raft/raft.ts';
 import { assert } from '../util/assert.ts';

@@ -3,7 +3,7 @@
  * Other members forward them to the leader.
  */
 import { RosterError, rosterError } from '../errors.ts';
-import type { Machine } from '../machine.ts';
+import type { Machine } from '../machine/machine.ts';
 import type { LeaseTimeToLiveResponse } from '../wire/messages.ts';
 import type { ReadDone } from './reads.ts';
 

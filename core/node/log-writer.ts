@@ -3,7 +3,7 @@
  * then the log. Later writes wait while a snapshot is being installed.
  */
 import type { RosterError } from '../errors.ts';
-import type { StatePoint, StateWriter } from '../machine.ts';
+import type { StatePoint, StateWriter } from '../machine/machine.ts';
 import type { Ready } from '../raft/ready.ts';
 import { assert } from '../util/assert.ts';
 import type { HardState } from '../wire/stored.ts';

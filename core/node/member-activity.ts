@@ -3,7 +3,7 @@
  * to choose a successor.
  */
 
-import type { ClusterView } from '../machine.ts';
+import type { ClusterView } from '../machine/machine.ts';
 import type { Raft } from '../raft/raft.ts';
 import { NO_LIFE } from '../raft/refill.ts';
 import type { NodeConfig } from './world.ts';

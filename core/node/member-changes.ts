@@ -3,7 +3,7 @@
  * it is proposed. Other members forward theirs to the leader.
  */
 import { GrpcStatus, otherError, type RosterError, rosterError } from '../errors.ts';
-import type { ClusterView, Machine } from '../machine.ts';
+import type { ClusterView, Machine } from '../machine/machine.ts';
 import { type ConfChange, ConfChangeType, ConfTransition } from '../raft/conf-change.ts';
 import type { Raft } from '../raft/raft.ts';
 import { encode } from '../wire/binary.ts';

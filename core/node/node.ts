@@ -5,7 +5,7 @@
  * parts; turn.ts has the order of the work.
  */
 import { rosterError } from '../errors.ts';
-import type { ProposedRequest, ResultOf } from '../machine.ts';
+import type { ProposedRequest, ResultOf } from '../machine/machine.ts';
 import { NO_NODE } from '../raft/config.ts';
 import { assert } from '../util/assert.ts';
 import type { MemberChange } from '../wire/stored.ts';

@@ -4,7 +4,7 @@
  * A request that is known to have been overwritten in the log is proposed again.
  */
 import { type RosterError, rosterError } from '../errors.ts';
-import type { ApplyResult } from '../machine.ts';
+import type { ApplyResult } from '../machine/machine.ts';
 import { assert } from '../util/assert.ts';
 import type { InternalRequest, MemberChange } from '../wire/stored.ts';
 import type { NodeLimits } from './world.ts';

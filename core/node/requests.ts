@@ -1,6 +1,6 @@
 /** Accepts the requests of this member's clients, within its limits, and gives them ids and deadlines. */
 import { rosterError } from '../errors.ts';
-import type { Machine, ProposedRequest } from '../machine.ts';
+import type { Machine, ProposedRequest } from '../machine/machine.ts';
 import type { Raft } from '../raft/raft.ts';
 import { encode } from '../wire/binary.ts';
 import { InternalRequest, type MemberChange } from '../wire/stored.ts';

@@ -3,7 +3,7 @@
  * Receives one snapshot at a time, and does not install it.
  */
 import type { RosterError } from '../errors.ts';
-import type { StateWriter } from '../machine.ts';
+import type { StateWriter } from '../machine/machine.ts';
 import type { Message } from '../raft/messages.ts';
 import type { Crc32 } from '../util/crc32.ts';
 import type { Chunk, ChunkRequest, PeerMessage } from './peer-message.ts';

@@ -4,7 +4,7 @@
  * checksum of everything up to it.
  */
 
-import type { StateReader } from '../machine.ts';
+import type { StateReader } from '../machine/machine.ts';
 import type { Message } from '../raft/messages.ts';
 import type { Crc32 } from '../util/crc32.ts';
 import type { Chunk, ChunkRequest, PeerMessage } from './peer-message.ts';

@@ -4,7 +4,7 @@
  * log-writer.ts.
  */
 
-import type { StateReader, StateWriter } from '../machine.ts';
+import type { StateReader, StateWriter } from '../machine/machine.ts';
 import { type Message, MessageType } from '../raft/messages.ts';
 import type { Raft } from '../raft/raft.ts';
 import type { Chunk, ChunkRequest, PeerMessage } from './peer-message.ts';

@@ -3,7 +3,7 @@
  * simulator and the tests their own.
  */
 import type { RosterError } from '../errors.ts';
-import type { Machine } from '../machine.ts';
+import type { Machine } from '../machine/machine.ts';
 import type { RaftPrng } from '../raft/config.ts';
 import type { Contradiction } from '../raft/contradiction.ts';
 import type { Crc32 } from '../util/crc32.ts';

@@ -1,5 +1,5 @@
 /** Tables without frames that fit the terminal. In a pipe, each row stays on one line for grep. */
-import type { Context } from '../context.ts';
+import type { Context } from '../context/context.ts';
 import { wrapped } from './wrap.ts';
 
 const GAP = '  ';

@@ -4,7 +4,7 @@ import type { Author } from '../../client/index.ts';
 import { type ByteString, fromByteString } from '../../core/util/bytes.ts';
 import type { KeyValue, ResponseHeader } from '../../core/wire/messages.ts';
 import type { Decoded } from '../../core/wire/schema.ts';
-import { goQuote } from '../go-text.ts';
+import { goQuote } from '../input/go-text.ts';
 
 type Header = Decoded<typeof ResponseHeader>;
 type Pair = Decoded<typeof KeyValue>;

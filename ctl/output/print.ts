@@ -6,7 +6,7 @@
 import { tableLines } from '../../core/util/text-table.ts';
 import { encode } from '../../core/wire/binary.ts';
 import type { MessageType } from '../../core/wire/schema.ts';
-import { CommandError, type Context, Exit } from '../context.ts';
+import { CommandError, type Context, Exit } from '../context/context.ts';
 import { goJson } from './go-json.ts';
 
 /** A response and its formats. Missing formats are not supported. */

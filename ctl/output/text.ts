@@ -5,8 +5,8 @@ import { textToBytes } from '../../lib/text/byte-text.ts';
 
 export { humanBytes } from '../../core/util/human-bytes.ts';
 
-import type { Context } from '../context.ts';
-import { goQuote } from '../go-text.ts';
+import type { Context } from '../context/context.ts';
+import { goQuote } from '../input/go-text.ts';
 
 /** A lease id as 16 hexadecimal digits (Go's %016x of an int64, so a negative id has a sign). */
 export function hexId(id: bigint): string {

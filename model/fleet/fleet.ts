@@ -1,5 +1,5 @@
 /** The services and nodes that a set of keys describes. The command line and the console both show this. */
-import { append, compareNames } from './group.ts';
+import { append, compareNames } from '../grouping.ts';
 import type { InstanceHold, InstanceStatus } from './instance-status.ts';
 import { listNamedServices } from './named-services.ts';
 import { EVERY_SERVICE } from './node-record.ts';

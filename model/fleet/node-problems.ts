@@ -1,6 +1,7 @@
 /** The problems that a node's running processes report, or that their records show together. */
+
+import { groupBy } from '../grouping.ts';
 import { FAILURES_PREFIX } from '../services/failure.ts';
-import { groupBy } from './group.ts';
 import type { ReportedProblem } from './node-record.ts';
 import type { NodeStatus, ProcessStatus } from './node-status.ts';
 import { DEFAULT_ROOTS } from './records.ts';

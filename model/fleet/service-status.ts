@@ -1,6 +1,7 @@
 /** One service as operators see it. */
+
+import { compareNames, groupBy } from '../grouping.ts';
 import { isFormerId } from '../services/former-id.ts';
-import { compareNames, groupBy } from './group.ts';
 import { buildInstanceStatus, type InstanceHold, type InstanceState, type InstanceStatus } from './instance-status.ts';
 import type { InstancePart } from './records.ts';
 

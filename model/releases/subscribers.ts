@@ -1,6 +1,6 @@
 /** The operator's side: which applications and renderers subscribe to a configuration, and how its canary is doing. */
 import { type ByteText, decodeUtf8 } from '../byte-text.ts';
-import { append } from '../fleet/group.ts';
+import { append } from '../grouping.ts';
 import { isRecordOf, isString, objectOf } from '../json.ts';
 import { parseReleaseReport, type Rejection, type ReleaseReport } from '../release-report.ts';
 import { decodeName, PUBLISHED_PREFIX, publishingNode } from '../renderer-report.ts';

@@ -3,7 +3,7 @@
 import { parseKey } from '../config/key-path.ts';
 import { ENCRYPTED } from '../config/sealed-text.ts';
 import { isListIndex, type Marker } from '../config/tree.ts';
-import { append } from '../fleet/group.ts';
+import { append } from '../grouping.ts';
 import { ownPrefixAt } from '../prefixes.ts';
 
 /** Followed by the prefix that the schema applies to. */

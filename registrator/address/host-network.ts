@@ -4,13 +4,13 @@
  */
 import { isIPv4 } from 'node:net';
 import { networkInterfaces } from 'node:os';
-import { type DefaultRoute, defaultRoutes } from '../../client/discovery/default-routes.ts';
+import { type DefaultRoute, defaultRoutes } from '../../client/registration/default-routes.ts';
 import {
   type HostAddress,
   hostAddresses,
   isVirtualInterface,
   routesAddress,
-} from '../../client/discovery/host-address.ts';
+} from '../../client/registration/host-address.ts';
 
 /** Listing the interfaces is slow on a host with many containers. */
 const POLL_MS = 5_000;

@@ -1,7 +1,7 @@
 /** What an address of a host means to other machines. */
 import { isIPv4 } from 'node:net';
 
-export { type HostAddress, hostAddresses, isLinkLocal } from '../../client/discovery/host-address.ts';
+export { type HostAddress, hostAddresses, isLinkLocal } from '../../client/registration/host-address.ts';
 
 /**
  * Returns whether the address stands for all addresses of the host. Engines report it for ports published without an

@@ -1,7 +1,7 @@
 /** Keeps the addresses of registered host names current. Services with the same host name share its lookups. */
 import type { Logger } from '../../lib/host/log.ts';
 import { withTimeout } from '../../lib/host/wait.ts';
-import type { Service } from '../service.ts';
+import type { Service } from '../service/service.ts';
 import { chooseAddress, LOOKUP_WAIT_MS, type Lookup, lookupAll, withResolved } from './resolve-hostname.ts';
 
 export const REFRESH_MS = 30_000;

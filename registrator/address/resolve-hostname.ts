@@ -3,7 +3,7 @@ import { lookup } from 'node:dns/promises';
 import { isIPv4 } from 'node:net';
 import { withTimeout } from '../../lib/host/wait.ts';
 import { isInstanceAddress } from '../../model/services/ip-address.ts';
-import type { Service } from '../service.ts';
+import type { Service } from '../service/service.ts';
 import { isLinkLocal, isLoopback, isWildcard } from './host.ts';
 
 /** How long a registration waits for its first lookup. */

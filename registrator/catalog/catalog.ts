@@ -3,25 +3,25 @@
  * catalog is stale and stays as it was.
  */
 
-import { CatalogFeed } from '../../client/holds/catalog-feed.ts';
-import { CatalogReader, type HoldOptions } from '../../client/holds/catalog-reader.ts';
-import type { HoldStatus } from '../../client/holds/report.ts';
-import type { KeyCalls } from '../../client/key-calls.ts';
+import { CatalogFeed } from '../../client/catalog/catalog-feed.ts';
+import { CatalogReader, type HoldOptions } from '../../client/catalog/catalog-reader.ts';
+import type { HoldStatus } from '../../client/catalog/report.ts';
+import type { KeyCalls } from '../../client/kv/key-calls.ts';
 import type { Freshness, FreshnessTracker } from '../../client/mirror/freshness.ts';
 import type { MirrorClient } from '../../client/mirror/mirror.ts';
 import { trackFreshness } from '../../client/mirror/report.ts';
-import { SkippedKeys } from '../../client/skipped-keys.ts';
+import { SkippedKeys } from '../../client/mirror/skipped-keys.ts';
+import { SetIndex } from '../../core/util/set-index.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { Notifier } from '../../lib/host/notifier.ts';
 import type { Settled } from '../../model/holds/catalog-state.ts';
 import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
 import type { InstanceFilter, InstanceList } from '../../model/holds/instance-list.ts';
 import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
-import { addressHex } from '../dns/address-hex.ts';
-import type { Layout } from '../write/layout.ts';
-import { dnsLabel } from '../write/layouts.ts';
+import type { Layout } from '../layouts/layout.ts';
+import { dnsLabel } from '../layouts/layouts.ts';
+import { addressHex } from './address-hex.ts';
 import type { ServiceLookup } from './service-lookup.ts';
-import { SetIndex } from './set-index.ts';
 
 export type Listed = CatalogInstance;
 

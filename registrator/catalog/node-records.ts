@@ -1,6 +1,6 @@
 /** A copy of the keys under `/_roster/nodes/`, reduced to what discovery needs. */
 
-import { textOf } from '../../client/key.ts';
+import { textOf } from '../../client/kv/key.ts';
 import type { MirrorUpdate } from '../../client/mirror/mirror.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';

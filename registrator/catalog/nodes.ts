@@ -1,17 +1,17 @@
 /** The nodes of the catalog and their instances. It also works without read permission on the node records. */
 import { isDeepStrictEqual } from 'node:util';
-import { DENIED_RETRY_MS } from '../../client/denial.ts';
-import { prefixRange } from '../../client/key.ts';
+import { DENIED_RETRY_MS } from '../../client/kv/denial.ts';
+import { prefixRange } from '../../client/kv/key.ts';
 import { type MirrorClient, mirror } from '../../client/mirror/mirror.ts';
+import { SetIndex } from '../../core/util/set-index.ts';
 import { type Logger, silentLogger } from '../../lib/host/log.ts';
 import { Notifier } from '../../lib/host/notifier.ts';
 import { NODES_PREFIX } from '../../model/fleet/node-record.ts';
 import type { InstanceChange, Settled } from '../../model/holds/catalog-state.ts';
-import type { LocalNode } from '../local-node.ts';
 import type { Catalog, Listed } from './catalog.ts';
+import type { LocalNode } from './local-node.ts';
 import { assessNode, type CatalogNode, identifyNode, type NodeFacts, nodeNameOf } from './node.ts';
 import { NodeRecords } from './node-records.ts';
-import { SetIndex } from './set-index.ts';
 
 /** How long the first answers wait for the node records. */
 const RECORDS_WAIT_MS = 2_000;

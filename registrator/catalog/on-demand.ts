@@ -2,16 +2,16 @@
 import { createHash } from 'node:crypto';
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { HoldOptions } from '../../client/holds/catalog-reader.ts';
-import { catalogFile, loadCatalog } from '../../client/holds/catalog-storage.ts';
-import type { HoldStatus } from '../../client/holds/report.ts';
+import type { HoldOptions } from '../../client/catalog/catalog-reader.ts';
+import { catalogFile, loadCatalog } from '../../client/catalog/catalog-storage.ts';
+import type { HoldStatus } from '../../client/catalog/report.ts';
 import type { Freshness, FreshnessTracker } from '../../client/mirror/freshness.ts';
 import { trackFreshness } from '../../client/mirror/report.ts';
+import { SetIndex } from '../../core/util/set-index.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import type { InstanceFilter } from '../../model/holds/instance-list.ts';
 import { Catalog, type CatalogRoot, type CatalogStore, findRequiredRoot, type Listed } from './catalog.ts';
 import type { ServiceLookup } from './service-lookup.ts';
-import { SetIndex } from './set-index.ts';
 
 /** Each takes four watches. */
 export const WATCHED_SERVICES_MAX = 500;

@@ -6,7 +6,7 @@ import type { Logger } from '../../lib/host/log.ts';
 import { sleep } from '../../lib/host/wait.ts';
 import { listGroups, listServedGroups } from '../../model/holds/groups.ts';
 import type { Instance } from '../../model/services/instance.ts';
-import type { Service } from '../service.ts';
+import type { Service } from '../service/service.ts';
 
 /** Time for which an instance must stay healthy after its first, second, third... recent failure, in milliseconds. */
 export const FLAP_DELAYS_MS: readonly number[] = [0, 2_000, 4_000, 8_000, 16_000, 30_000];

@@ -1,7 +1,8 @@
 /** What the checks of a host mean for each of its services. */
+
+import type { CheckFailure } from '../../health-checks/check.ts';
 import type { HostCheck, ServiceState } from '../../model/services/instance.ts';
-import type { Service } from '../service.ts';
-import type { CheckFailure } from './check.ts';
+import type { Service } from '../service/service.ts';
 
 /** The `type` of the check that fails while an operator has taken the whole host out of use. */
 export const MAINTENANCE = 'maintenance';

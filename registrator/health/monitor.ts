@@ -3,12 +3,12 @@
  * unchanged checks keep running and keep their results.
  */
 import { createHash } from 'node:crypto';
+import type { Check, CheckState, Health } from '../../health-checks/check.ts';
+import { RunningCheck } from '../../health-checks/running-check.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import type { ReportedProblem } from '../../model/fleet/node-record.ts';
-import type { Service } from '../service.ts';
-import type { Sink } from '../sink.ts';
-import type { Check, CheckState, Health } from './check.ts';
-import { RunningCheck } from './running-check.ts';
+import type { Service } from '../service/service.ts';
+import type { Sink } from '../service/sink.ts';
 
 /** A local error hits every probe of every check. */
 const WARNING_INTERVAL_MS = 60_000;

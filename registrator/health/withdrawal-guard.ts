@@ -4,7 +4,7 @@
  * worked last than with none.
  */
 import type { Logger } from '../../lib/host/log.ts';
-import type { Service } from '../service.ts';
+import type { Service } from '../service/service.ts';
 
 /** What the guard decided for failing services, by full name. */
 export type GuardState = Readonly<Record<string, 'held' | 'withdrawn'>>;

@@ -1,8 +1,8 @@
 /** Reports services that went up, moved or went down, after the store has acknowledged the change. */
 import type { Logger } from '../../lib/host/log.ts';
 import { formatEndpoint } from '../../model/services/instance.ts';
-import type { Service, ServiceChange } from '../service.ts';
-import type { Entry } from './entries.ts';
+import type { Entry } from '../layouts/entries.ts';
+import type { Service, ServiceChange } from '../service/service.ts';
 import type { StoredPair } from './plan.ts';
 
 export class Announcer {

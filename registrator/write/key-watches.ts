@@ -1,5 +1,5 @@
 /** Watches the keys that the agent wants, so that it notices at once when another writer deletes or overwrites one. */
-import type { Registry, StoredKey } from './registry.ts';
+import type { Registry, StoredKey } from './registries/registry.ts';
 
 /**
  * Each key has its own watch, because a watch on the prefix would send every agent the changes of the whole fleet.

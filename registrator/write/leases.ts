@@ -2,9 +2,9 @@
  * Manages the leases of this agent. Keys share leases, so that renewals need only a few messages. The keys of a lease
  * are limited, because the store removes all of them at once when it expires.
  */
-import type { KeepLeaseOptions, KeptLease } from '../../client/api.ts';
+import type { KeepLeaseOptions, KeptLease } from '../../client/kv/api.ts';
 import type { Logger } from '../../lib/host/log.ts';
-import type { Registry } from './registry.ts';
+import type { Registry } from './registries/registry.ts';
 
 /** The limit of kube-apiserver: with more keys, etcd stalls when the lease ends. */
 export const KEYS_PER_LEASE_MAX = 1_000;

@@ -1,16 +1,16 @@
 /** Marks the agent's usable instances, so that readers may hold them if they expire. A failure never blocks registration. */
 
-import type { CallOptions } from '../../client/api.ts';
-import { isDenial } from '../../client/denial.ts';
-import { ignoreRejection, releaseAddresses } from '../../client/holds/address-claims.ts';
-import type { MarkedInstance } from '../../client/holds/marker-contents.ts';
-import { type MarkerClient, MarkerWriter } from '../../client/holds/marker-writer.ts';
+import type { CallOptions } from '../../client/kv/api.ts';
+import { isDenial } from '../../client/kv/denial.ts';
+import { ignoreRejection, releaseAddresses } from '../../client/registration/address-claims.ts';
+import type { MarkedInstance } from '../../client/registration/marker-contents.ts';
+import { type MarkerClient, MarkerWriter } from '../../client/registration/marker-writer.ts';
 import { isPermanent } from '../../core/errors.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { isUsable } from '../../model/services/catalog.ts';
 import { HOLDS_PREFIX } from '../../model/services/hold-marker.ts';
-import { fullName, type Service } from '../service.ts';
-import type { Entry } from './entries.ts';
+import type { Entry } from '../layouts/entries.ts';
+import { fullName, type Service } from '../service/service.ts';
 import type { StoredPair } from './plan.ts';
 import { refusalText } from './refusal.ts';
 

@@ -1,15 +1,15 @@
 /** Narrows the desired state to what the store permits, and gives up the stored keys that can no longer be changed. */
-import type { CallOptions } from '../../client/api.ts';
+import type { CallOptions } from '../../client/kv/api.ts';
 import type { RosterError } from '../../core/errors.ts';
 import type { Logger } from '../../lib/host/log.ts';
-import type { Entry } from './entries.ts';
-import type { Layout } from './layout.ts';
+import type { Entry } from '../layouts/entries.ts';
+import type { Layout } from '../layouts/layout.ts';
 import type { Leases } from './leases.ts';
 import type { Markers } from './markers.ts';
-import { PermittedLayouts, withoutImplicit } from './permitted-layouts.ts';
-import { listKeys, PermittedServices } from './permitted-services.ts';
+import { PermittedLayouts, withoutImplicit } from './permissions/permitted-layouts.ts';
+import { listKeys, PermittedServices } from './permissions/permitted-services.ts';
 import type { Records } from './records.ts';
-import { isWritable, type Registry } from './registry.ts';
+import { isWritable, type Registry } from './registries/registry.ts';
 import type { StoredKeys } from './stored-keys.ts';
 
 export interface PermissionParts {

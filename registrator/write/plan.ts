@@ -1,5 +1,5 @@
 /** Compares the desired keys with the stored ones, and plans the writes that apply the difference. */
-import { BATCH_KEYS_MAX, type Write } from './registry.ts';
+import { BATCH_KEYS_MAX, type Write } from './registries/registry.ts';
 
 /** The facts about leases that planning needs. */
 export interface LeaseFacts {

@@ -5,15 +5,15 @@
  * agents on this host, such as `exec`, have leases of their own, so their keys are never removed. Keys that cannot be
  * attributed expire with their lease.
  */
-import type { CallOptions } from '../../client/api.ts';
-import { ignoreDenial } from '../../client/denial.ts';
+import type { CallOptions } from '../../client/kv/api.ts';
+import { ignoreDenial } from '../../client/kv/denial.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { FAILURES_PREFIX } from '../../model/services/failure.ts';
 import { readInstance } from '../../model/services/layout.ts';
-import { isIdOfHost } from '../service.ts';
-import type { Layout } from './layout.ts';
+import type { Layout } from '../layouts/layout.ts';
+import { isIdOfHost } from '../service/service.ts';
 import { batches, type LeaseFacts, type StoredPair } from './plan.ts';
-import { listLeasedKeys, type Registry, type StoredKey, type Write } from './registry.ts';
+import { listLeasedKeys, type Registry, type StoredKey, type Write } from './registries/registry.ts';
 
 /** Keys without a lease can only be found by a scan, which is limited to this unless there is a reason to expect some. */
 export const SCANNED_KEYS_MAX = 100;

@@ -4,18 +4,18 @@
  * first time.
  */
 
-import type { CallOptions } from '../../client/api.ts';
-import { ignoreDenial, isDenial } from '../../client/denial.ts';
+import type { CallOptions } from '../../client/kv/api.ts';
+import { ignoreDenial, isDenial } from '../../client/kv/denial.ts';
 import { GrpcStatus, hasCode, otherError, RosterError } from '../../core/errors.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
 import { Backoff, sleep } from '../../lib/host/wait.ts';
 import { NODES_PREFIX } from '../../model/fleet/node-record.ts';
 import { isUsable } from '../../model/services/catalog.ts';
-import type { ServiceChange } from '../service.ts';
+import type { Entry } from '../layouts/entries.ts';
+import type { Layout } from '../layouts/layout.ts';
+import type { ServiceChange } from '../service/service.ts';
 import { Announcer } from './announcer.ts';
-import type { Entry } from './entries.ts';
 import { KeyWatches } from './key-watches.ts';
-import type { Layout } from './layout.ts';
 import { Leases } from './leases.ts';
 import { type MarkerOptions, Markers } from './markers.ts';
 import { PassScheduler, type PassTiming } from './pass-scheduler.ts';
@@ -24,7 +24,7 @@ import { type PlannedWrite, planWrites } from './plan.ts';
 import { PreviousRun, type SweepOptions } from './previous-run.ts';
 import { isRecordKey, type RecordSource, Records } from './records.ts';
 import { refusalText } from './refusal.ts';
-import { listLeasedKeys, type Registry } from './registry.ts';
+import { listLeasedKeys, type Registry } from './registries/registry.ts';
 import { Rivals } from './rivals.ts';
 import { StoredKeys } from './stored-keys.ts';
 import { Transactions } from './transactions.ts';

@@ -2,8 +2,8 @@
  * Writes what people should know about the services of this agent: keys below `/_roster/`, on the agent's leases. They
  * follow after the services themselves, and a store that refuses them does not affect the services.
  */
-import type { CallOptions } from '../../client/api.ts';
-import { DENIED_RETRY_MS, isDenial } from '../../client/denial.ts';
+import type { CallOptions } from '../../client/kv/api.ts';
+import { DENIED_RETRY_MS, isDenial } from '../../client/kv/denial.ts';
 import { RosterError } from '../../core/errors.ts';
 import { type Logger, silentLogger } from '../../lib/host/log.ts';
 import { FAILURES_PREFIX } from '../../model/services/failure.ts';
@@ -11,7 +11,7 @@ import { READS_PREFIX } from '../../model/services/reads.ts';
 import type { Leases } from './leases.ts';
 import { batches, planWrites, type StoredPair } from './plan.ts';
 import { refusalText } from './refusal.ts';
-import type { Registry } from './registry.ts';
+import type { Registry } from './registries/registry.ts';
 import { StoredKeys } from './stored-keys.ts';
 import { Transactions } from './transactions.ts';
 

@@ -2,11 +2,11 @@
  * Detects that two running agents use one node id. At its start, an agent takes over the keys of its previous run, whose
  * lease then expires. If that lease is still renewed, its owner is another agent that is alive.
  */
-import type { CallOptions } from '../../client/api.ts';
+import type { CallOptions } from '../../client/kv/api.ts';
 import { RosterError } from '../../core/errors.ts';
 import type { Logger } from '../../lib/host/log.ts';
-import type { Service } from '../service.ts';
-import type { Registry } from './registry.ts';
+import type { Service } from '../service/service.ts';
+import type { Registry } from './registries/registry.ts';
 
 /** Limit on the leases that are watched. One is enough to notice another agent. */
 export const RIVALS_MAX = 10;

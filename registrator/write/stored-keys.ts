@@ -1,11 +1,11 @@
 /** Tracks the keys in the store that concern this agent: its own, and those it wants but another agent holds. */
 
-import type { CallOptions } from '../../client/api.ts';
+import type { CallOptions } from '../../client/kv/api.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { readInstance } from '../../model/services/layout.ts';
 import { batches, type LeaseFacts, type StoredPair } from './plan.ts';
-import type { Registry, StoredKey, Write } from './registry.ts';
+import type { Registry, StoredKey, Write } from './registries/registry.ts';
 
 interface Wanted {
   has(key: string): boolean;

@@ -1,11 +1,11 @@
 /** Applies planned writes: puts each key on a lease, and records what the store holds afterwards. */
-import type { CallOptions } from '../../client/api.ts';
-import { splitIntoBatches } from '../../client/batches.ts';
-import { isDenial } from '../../client/denial.ts';
+import type { CallOptions } from '../../client/kv/api.ts';
+import { splitIntoBatches } from '../../client/kv/batches.ts';
+import { isDenial } from '../../client/kv/denial.ts';
 import { RosterError } from '../../core/errors.ts';
 import type { Leases } from './leases.ts';
 import type { PlannedWrite } from './plan.ts';
-import { BATCH_KEYS_MAX, type Registry, type Write } from './registry.ts';
+import { BATCH_KEYS_MAX, type Registry, type Write } from './registries/registry.ts';
 import type { StoredKeys } from './stored-keys.ts';
 
 export interface TransactionParts {

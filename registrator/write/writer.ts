@@ -1,7 +1,7 @@
 /** The contract between the agent and what writes its services: a reconciler, or a replica that runs one while it leads. */
-import type { MarkerClient } from '../../client/holds/marker-writer.ts';
+import type { MarkerClient } from '../../client/registration/marker-writer.ts';
 import { withTimeout } from '../../lib/host/wait.ts';
-import type { Registry } from './registry.ts';
+import type { Registry } from './registries/registry.ts';
 
 /** `keep` leaves the instances until their leases expire. `restart` also leaves their hold markers. */
 export type CloseMode = 'release' | 'keep' | 'restart';

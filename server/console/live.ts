@@ -14,7 +14,7 @@ import { fromJson } from '../../core/wire/json.ts';
 import * as m from '../../core/wire/messages.ts';
 import type { OwnRpcs } from '../../lib/grpc/call/own-rpcs.ts';
 import type { Responder, StreamHandler, StreamMethod } from '../../lib/grpc/call/service.ts';
-import { isUserChange } from '../../model/authors.ts';
+import { isUserChange } from '../../model/records/authors.ts';
 import { JsonSequence } from '../api/gateway/json-sequence.ts';
 import { HttpCall } from '../api/http/http-call.ts';
 import { TextBody } from '../api/http/text-body.ts';

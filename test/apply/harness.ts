@@ -1,7 +1,7 @@
 import { createStateMachine, type StateMachineLimits } from '../../core/apply/create.ts';
 import type { StateMachine } from '../../core/apply/state-machine.ts';
 import { RosterError } from '../../core/errors.ts';
-import type { StatePoint, StateWriter } from '../../core/machine.ts';
+import type { StatePoint, StateWriter } from '../../core/machine/machine.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import * as m from '../../core/wire/messages.ts';
 import { InternalRequest } from '../../core/wire/stored.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { HASHES_PENDING_MAX } from '../../core/apply/hashes.ts';
-import type { ClusterView } from '../../core/machine.ts';
+import type { ClusterView } from '../../core/machine/machine.ts';
 import { LEAVE_JOINT } from '../../core/raft/conf-change.ts';
 import { ConfState } from '../../core/raft/messages.ts';
 import { decode, defaults, encode } from '../../core/wire/binary.ts';

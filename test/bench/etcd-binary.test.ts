@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { etcdBinary, etcdVersion, takeEtcdFlag } from '../../bench/etcd-binary.ts';
+import { etcdBinary, etcdVersion, takeEtcdFlag } from '../../bench/support/etcd-binary.ts';
 
 describe('--etcd PATH of the benchmarks', () => {
   it('leaves other arguments as they are', () => {

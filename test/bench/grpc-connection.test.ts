@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { callHeaders, GrpcConnection } from '../../bench/grpc-connection.ts';
-import { MessageCutter } from '../../bench/grpc-sinks.ts';
+import { callHeaders, GrpcConnection } from '../../bench/support/grpc-connection.ts';
+import { MessageCutter } from '../../bench/support/grpc-sinks.ts';
 import { scanWatchResponse } from '../../bench/workloads/watch-scan.ts';
 import { decode, defaults, encode } from '../../core/wire/binary.ts';
 import * as m from '../../core/wire/messages.ts';

@@ -1,7 +1,7 @@
 import { createServer, type Http2Server, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
-import { type CallKind, Load, runLoad } from '../../bench/load.ts';
+import { type CallKind, Load, runLoad } from '../../bench/support/load.ts';
 
 let server: Http2Server | undefined;
 

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { Histogram } from '../../bench/histogram.ts';
-import { type Figures, type Measurement, type Results, work } from '../../bench/measurement.ts';
 import { type GoalRow, goalRows } from '../../bench/report/goals.ts';
 import { growthCharts } from '../../bench/report/growth.ts';
 import { BEGIN_MARK, brief, END_MARK, generated, withGenerated } from '../../bench/report/page.ts';
 import { pairOf } from '../../bench/report/summary.ts';
 import { lineChart } from '../../bench/report/svg.ts';
+import { Histogram } from '../../bench/support/histogram.ts';
+import { type Figures, type Measurement, type Results, work } from '../../bench/support/measurement.ts';
 
 type Numbers = Parameters<typeof work>[1];
 

@@ -1,11 +1,11 @@
 import * as grpc from '@grpc/grpc-js';
 import { afterEach, describe, expect, it } from 'vitest';
-import { parseEndpoint } from '../../client/address.ts';
-import { Client } from '../../client/client.ts';
-import { ENDPOINTS_MAX, EndpointSet } from '../../client/endpoint-set.ts';
+import { Client } from '../../client/etcd/client.ts';
+import { KEPT_LEASES_MAX, LeaseKeeper } from '../../client/etcd/lease-keeper.ts';
 import { RosterError, WorkQueue } from '../../client/index.ts';
-import { KEPT_LEASES_MAX, LeaseKeeper } from '../../client/lease-keeper.ts';
-import { LISTING_ATTEMPTS_MAX } from '../../client/pages.ts';
+import { LISTING_ATTEMPTS_MAX } from '../../client/kv/pages.ts';
+import { parseEndpoint } from '../../client/transport/address.ts';
+import { ENDPOINTS_MAX, EndpointSet } from '../../client/transport/endpoint-set.ts';
 import { WATCHES_MAX } from '../../client/watch/watch-hub.ts';
 import { rpcs } from '../../core/rpc/table.ts';
 import { Backoff, sleep } from '../../lib/host/wait.ts';

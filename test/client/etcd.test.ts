@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import { GrpcStatus } from '../../client/index.ts';
 import { clientSuite } from '../conformance/client.ts';
 import { textClientSuite } from '../conformance/text-client.ts';

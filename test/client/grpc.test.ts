@@ -8,10 +8,10 @@ import {
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 import fc from 'fast-check';
 import { afterEach, describe, expect, it } from 'vitest';
-import { Channel, type ChannelOptions } from '../../client/grpc/channel.ts';
-import { GrpcError } from '../../client/grpc/grpc-error.ts';
-import { MessageStream } from '../../client/grpc/message-stream.ts';
-import { proxyFor } from '../../client/grpc/proxy.ts';
+import { Channel, type ChannelOptions } from '../../client/transport/grpc/channel.ts';
+import { GrpcError } from '../../client/transport/grpc/grpc-error.ts';
+import { MessageStream } from '../../client/transport/grpc/message-stream.ts';
+import { proxyFor } from '../../client/transport/grpc/proxy.ts';
 import { MessageReader } from '../../lib/grpc/framing/message-reader.ts';
 import { addPrefix } from '../../lib/grpc/framing/prefix.ts';
 import { freePort } from '../support/ports.ts';

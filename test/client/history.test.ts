@@ -1,8 +1,8 @@
 import { hostname, userInfo } from 'node:os';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { agentName, ownName } from '../../client/etcd/author-name.ts';
 import { type Client, connect, type PastChange, type RosterClient } from '../../client/index.ts';
 import { authorshipHeaders } from '../../client/options/authorship.ts';
-import { agentName, ownName } from '../../client/own-name.ts';
 import { AUTHOR_BYTES_MAX, AUTHOR_HEADER, REASON_BYTES_MAX, REASON_HEADER } from '../../core/wire/history.ts';
 import { type Store, stores } from '../ctl/stores.ts';
 

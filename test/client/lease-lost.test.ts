@@ -1,9 +1,9 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { lostOr } from '../../client/checked-signal.ts';
-import { EndpointSet } from '../../client/endpoint-set.ts';
+import { LeaseKeeper } from '../../client/etcd/lease-keeper.ts';
 import { acquireLock, Client, campaign } from '../../client/index.ts';
-import { LeaseKeeper } from '../../client/lease-keeper.ts';
+import { lostOr } from '../../client/kv/checked-signal.ts';
+import { EndpointSet } from '../../client/transport/endpoint-set.ts';
 import { SleepAwareClock } from '../../lib/host/sleep-aware-clock.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
 import { type SlowLine, slowLine } from '../support/slow-line.ts';

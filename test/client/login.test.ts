@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import { rpcs } from '../../core/rpc/table.ts';
 import { type EmbeddedNode, startNode } from '../../server/programs/embedded/embedded.ts';
 

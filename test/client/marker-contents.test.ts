@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { type Content, type MarkedInstance, MarkerContents } from '../../client/holds/marker-contents.ts';
+import { type Content, type MarkedInstance, MarkerContents } from '../../client/registration/marker-contents.ts';
 import { runs } from '../support/tier.ts';
 
 const BASE: MarkedInstance = { ip: '10.0.0.1', port: 80, protocol: 'tcp', attrs: {}, leases: new Map([['/a/', 1n]]) };

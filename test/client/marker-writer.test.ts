@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { MarkerWriter } from '../../client/holds/marker-writer.ts';
 import { Client } from '../../client/index.ts';
+import { MarkerWriter } from '../../client/registration/marker-writer.ts';
 import { MARKERS_PREFIX } from '../../model/services/hold-marker.ts';
 import { startRoster } from '../support/roster.ts';
 

@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { Endpoint } from '../../client/endpoint.ts';
 import { connect, type RosterClient } from '../../client/index.ts';
+import { Endpoint } from '../../client/transport/endpoint.ts';
 import { type ErrorCode, rosterError } from '../../core/errors.ts';
 import { startNode } from '../../server/programs/embedded/embedded.ts';
 

@@ -1,7 +1,7 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { type ClientOptions, connect, type RegisterOptions, type RosterClient } from '../../client/index.ts';
 import { type InstanceRecord, readInstance } from '../../model/services/layout.ts';
-import { parseLayout } from '../../registrator/write/layouts.ts';
+import { parseLayout } from '../../registrator/layouts/layouts.ts';
 import { type EmbeddedNode, startNode } from '../../server/programs/embedded/embedded.ts';
 import { freePort } from '../support/ports.ts';
 import { type SlowLine, slowLine } from '../support/slow-line.ts';

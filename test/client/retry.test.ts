@@ -1,11 +1,11 @@
 import { pino } from 'pino';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { untilAnswered } from '../../client/until-answered.ts';
+import { untilAnswered } from '../../client/kv/until-answered.ts';
 import { persist } from '../../confd/program/persist.ts';
 import { rosterError } from '../../core/errors.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import { KeyValue } from '../../core/wire/messages.ts';
-import { patiently } from '../../ctl/migrate/patience.ts';
+import { patiently } from '../../ctl/commands/migrate/retry.ts';
 import { silentLogger } from '../../lib/host/log.ts';
 import { retry } from '../../lib/host/retry.ts';
 import { sleep } from '../../lib/host/wait.ts';

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer as createHttp2Server } from 'node:http2';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
-import { EndpointSet } from '../../client/endpoint-set.ts';
+import { EndpointSet } from '../../client/transport/endpoint-set.ts';
 
 /** Accepts connections, and answers none by itself. */
 async function silentServer() {

@@ -8,8 +8,8 @@ import { join } from 'node:path';
 import nodeTls from 'node:tls';
 import * as grpc from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { Client, type ClientOptions } from '../../client/client.ts';
-import { connectionOptions } from '../../client/tls.ts';
+import { Client, type ClientOptions } from '../../client/etcd/client.ts';
+import { connectionOptions } from '../../client/transport/tls.ts';
 
 // Made for this test and valid for 127.0.0.1 from 2020 to 2120. It protects nothing.
 const key = `-----BEGIN PRIVATE KEY-----

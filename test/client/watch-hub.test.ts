@@ -1,6 +1,6 @@
 import * as grpc from '@grpc/grpc-js';
 import { afterEach, describe, expect, it } from 'vitest';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import { decode, defaults, encode } from '../../core/wire/binary.ts';
 import { WatchRequest, WatchResponse } from '../../core/wire/messages.ts';
 

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import { SecretKeys } from '../../client/sealed/secret-keys.ts';
+import { SecretKeys } from '../../client/secrets/secret-keys.ts';
 import { SecretKeyFile } from '../../confd/keys/secret-key-file.ts';
 import { IDLE_MS_MAX } from '../../confd/reload/nginx/observer.ts';
 import { readByPidFile } from '../../confd/reload/nginx/processes.ts';

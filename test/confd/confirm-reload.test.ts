@@ -1,9 +1,9 @@
 import { appendFile, writeFile } from 'node:fs/promises';
 import { describe, expect, it } from 'vitest';
 import { statusTable } from '../../confd/program/status-command.ts';
-import { READ_BYTES_MAX, tailFile } from '../../confd/reload/log-tail.ts';
 import { listLogFiles } from '../../confd/reload/nginx/log.ts';
-import { LoggedErrors, QUOTED_LINE_LENGTH_MAX, QUOTED_LINES_MAX } from '../../confd/reload/observation.ts';
+import { READ_BYTES_MAX, tailFile } from '../../confd/reload/observe/log-tail.ts';
+import { LoggedErrors, QUOTED_LINE_LENGTH_MAX, QUOTED_LINES_MAX } from '../../confd/reload/observe/observation.ts';
 import { parseResources } from '../../confd/resources/template-resource.ts';
 import { isReloadConfirmed } from '../../model/renderer-report.ts';
 import { Workshop } from './workshop.ts';

@@ -1,6 +1,6 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { Client } from '../../client/client.ts';
-import { PAGE_PAIRS } from '../../client/pages.ts';
+import { Client } from '../../client/etcd/client.ts';
+import { PAGE_PAIRS } from '../../client/kv/pages.ts';
 import type { Change } from '../../confd/keys/key-tree.ts';
 import { Mirror } from '../../confd/keys/mirror.ts';
 import { GrpcStatus, otherError } from '../../core/errors.ts';

@@ -2,7 +2,7 @@ import { writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import { type ConfdIo, runConfd } from '../../confd/program/cli.ts';
 import { Publisher } from '../../confd/program/publisher.ts';
 import { keptOutput } from '../../confd/targets/target-history.ts';

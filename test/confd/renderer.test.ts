@@ -3,7 +3,7 @@ import { chmod, mkdir, mkdtemp, readdir, readFile, rename, rm, symlink, writeFil
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import { CHANGED_KEYS_MAX, type FailureEvent, type ReloadEvent, type RenderEvent } from '../../confd/events.ts';
 import { runConfd } from '../../confd/program/cli.ts';
 import { Renderer, type RendererOptions } from '../../confd/render/renderer.ts';

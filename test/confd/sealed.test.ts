@@ -4,7 +4,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import { SecretKeys } from '../../client/sealed/secret-keys.ts';
+import { SecretKeys } from '../../client/secrets/secret-keys.ts';
 import { runConfd } from '../../confd/program/cli.ts';
 import { PUBLISHED_PREFIX, type PublishedTemplate } from '../../model/renderer-report.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';

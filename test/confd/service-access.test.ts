@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import { runConfd } from '../../confd/program/cli.ts';
 import { silentLogger } from '../../lib/host/log.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';

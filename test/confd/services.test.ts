@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import type { Client } from '../../client/client.ts';
-import { catalogFile } from '../../client/holds/catalog-storage.ts';
+import { catalogFile } from '../../client/catalog/catalog-storage.ts';
+import type { Client } from '../../client/etcd/client.ts';
 import type { MirrorClient } from '../../client/mirror/mirror.ts';
 import type { RendererOptions } from '../../confd/render/renderer.ts';
 import { silentLogger } from '../../lib/host/log.ts';

@@ -1,4 +1,4 @@
-import type { EtcdClient, WatchItem } from '../../client/api.ts';
+import type { EtcdClient, WatchItem } from '../../client/kv/api.ts';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 
 /**

@@ -3,7 +3,7 @@ import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach } from 'vitest';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import type { FailureEvent, ReloadEvent, RenderEvent } from '../../confd/events.ts';
 import { Renderer, type RendererOptions } from '../../confd/render/renderer.ts';
 import { silentLogger } from '../../lib/host/log.ts';

@@ -1,9 +1,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import type { WatchItem } from '../../client/api.ts';
-import { Client, type ClientOptions } from '../../client/client.ts';
+import { Client, type ClientOptions } from '../../client/etcd/client.ts';
 import { byteStringToUtf8, FilterType, GrpcStatus, type KeyValue, RosterError } from '../../client/index.ts';
-import { PAGE_PAIRS } from '../../client/pages.ts';
+import type { WatchItem } from '../../client/kv/api.ts';
+import { PAGE_PAIRS } from '../../client/kv/pages.ts';
 import { WATCH_QUEUE_ITEMS_MAX } from '../../client/watch/watch.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import { RangeRequest, type RequestOp } from '../../core/wire/messages.ts';

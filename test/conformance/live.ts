@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { type ClientOptions, connect, key, prefix, type RosterClient } from '../../client/index.ts';
-import type { Service as Registration } from '../../registrator/service.ts';
-import { parseLayout } from '../../registrator/write/layouts.ts';
+import { parseLayout } from '../../registrator/layouts/layouts.ts';
+import type { Service as Registration } from '../../registrator/service/service.ts';
 import type { Store } from './client.ts';
 
 const schema = z.object({

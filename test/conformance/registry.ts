@@ -1,10 +1,10 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import type { KeptLease } from '../../client/api.ts';
-import { startAgent } from '../../registrator/agent.ts';
-import type { Service } from '../../registrator/service.ts';
-import type { Source } from '../../registrator/source.ts';
-import { parseLayout } from '../../registrator/write/layouts.ts';
-import type { Registry, StoredKey } from '../../registrator/write/registry.ts';
+import type { KeptLease } from '../../client/kv/api.ts';
+import { startAgent } from '../../registrator/agent/agent.ts';
+import { parseLayout } from '../../registrator/layouts/layouts.ts';
+import type { Service } from '../../registrator/service/service.ts';
+import type { Source } from '../../registrator/sources/source.ts';
+import type { Registry, StoredKey } from '../../registrator/write/registries/registry.ts';
 import { eventually } from '../registrator/wait.ts';
 
 /** A running registry. Every call of `connect` stands for another agent. */

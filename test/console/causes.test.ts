@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import { publishedKey, readPublished } from '../../model/renderer-report.ts';
 import { TestMember } from '../auth/member.ts';
 import { Actor } from '../e2e/road/stage.ts';

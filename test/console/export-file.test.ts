@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { exportFile, readFile } from '../../console/store/export-file.ts';
 import { toByteString } from '../../core/util/bytes.ts';
-import { entryText, headText, TAIL_TEXT } from '../../ctl/state/export-text.ts';
+import { entryText, headText, TAIL_TEXT } from '../../ctl/commands/import-export/export-text.ts';
 
 const bytes = fc.oneof(
   fc.uint8Array({ maxLength: 12 }),

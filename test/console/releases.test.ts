@@ -3,7 +3,7 @@ import { createRequire } from 'node:module';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { connect, type RosterClient } from '../../client/text/roster-client.ts';
+import { connect, type RosterClient } from '../../client/app/roster-client.ts';
 import { runConfd } from '../../confd/program/cli.ts';
 import { temporaryFolders } from '../ctl/folders.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';

@@ -1,7 +1,7 @@
 /** Rollouts, agent problems and the last healthy instance, as the console shows them. Each test goes on after the last. */
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { instanceKeys, type Keys, processKeys } from '../fleet/keys.ts';
 import { changeAt, haltKeys, memberKeys, turnKeys } from '../fleet/rollout-records.ts';

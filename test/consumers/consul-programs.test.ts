@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
-import { parseLayout } from '../../registrator/write/layouts.ts';
+import { parseLayout } from '../../registrator/layouts/layouts.ts';
 import { startApiAgent } from '../registrator/api/agent.ts';
 import { type RunningStore, startStore } from '../registrator/store.ts';
 import { requirePeers } from '../support/peers.ts';

@@ -3,7 +3,7 @@ import { Resolver } from 'node:dns/promises';
 import { EventEmitter, once } from 'node:events';
 import { createServer } from 'node:http';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { runRegistrator } from '../../registrator/cli.ts';
+import { runRegistrator } from '../../registrator/cli/cli.ts';
 import { type RunningStore, recordingLog, startStore } from '../registrator/store.ts';
 import { eventually } from '../registrator/wait.ts';
 import { freePort } from '../support/ports.ts';

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { parseLayout } from '../../registrator/write/layouts.ts';
+import { parseLayout } from '../../registrator/layouts/layouts.ts';
 import { Prometheus } from '../monitoring/prometheus.ts';
 import { startApiAgent } from '../registrator/api/agent.ts';
 import { type RunningStore, startStore } from '../registrator/store.ts';

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { defaults } from '../../core/wire/binary.ts';
 import { Member, StatusResponse } from '../../core/wire/messages.ts';
-import { beforeUpgrade } from '../../ctl/diagnose/before-upgrade.ts';
-import type { Examined } from '../../ctl/diagnose/findings.ts';
-import { readReserves } from '../../ctl/diagnose/problems.ts';
+import { beforeUpgrade } from '../../ctl/commands/diagnose/before-upgrade.ts';
+import type { Examined } from '../../ctl/commands/diagnose/findings.ts';
+import { readReserves } from '../../ctl/commands/diagnose/problems.ts';
 
 const HOUR_MS = 60 * 60 * 1000;
 const NOW_MS = 1000 * HOUR_MS;

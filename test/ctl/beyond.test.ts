@@ -3,7 +3,7 @@ import { mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { beyond, namesOf, version2, version3 } from '../../ctl/catalogue.ts';
+import { beyond, namesOf, version2, version3 } from '../../ctl/cli/catalog.ts';
 import { runSnapshotCommand } from '../../server/programs/snapshot/snapshot.ts';
 import { startEtcd } from '../support/etcd.ts';
 import { findPeer } from '../support/peers.ts';

@@ -2,7 +2,7 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { goDuration, parseInteger } from '../../ctl/go-text.ts';
+import { goDuration, parseInteger } from '../../ctl/input/go-text.ts';
 import { hexId, humanBytes } from '../../ctl/output/text.ts';
 import { freePort } from '../support/ports.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';

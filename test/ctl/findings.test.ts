@@ -2,9 +2,9 @@ import { describe, expect, it } from 'vitest';
 import { GrpcStatus, otherError, type RosterError, rosterError } from '../../core/errors.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import { AlarmType, Member, StatusResponse } from '../../core/wire/messages.ts';
-import { type Examined, findings } from '../../ctl/diagnose/findings.ts';
-import { readProblems } from '../../ctl/diagnose/problems.ts';
-import { remedy } from '../../ctl/hints.ts';
+import { type Examined, findings } from '../../ctl/commands/diagnose/findings.ts';
+import { readProblems } from '../../ctl/commands/diagnose/problems.ts';
+import { remedy } from '../../ctl/context/hints.ts';
 
 /** The findings of doctor for states that a test cannot produce with a real cluster. */
 

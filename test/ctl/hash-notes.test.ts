@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { defaults } from '../../core/wire/binary.ts';
 import { HashKVResponse } from '../../core/wire/messages.ts';
-import { incomparable } from '../../ctl/v3/hash-notes.ts';
+import { incomparable } from '../../ctl/etcdctl/v3/hash-notes.ts';
 
 const hashed = (endpoint: string, answer: Partial<HashKVResponse>) => ({
   endpoint,

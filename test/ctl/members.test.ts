@@ -1,6 +1,6 @@
 import { PassThrough } from 'node:stream';
 import { describe, expect, it } from 'vitest';
-import { CommandError, Context } from '../../ctl/context.ts';
+import { CommandError, Context } from '../../ctl/context/context.ts';
 import {
   type AddFlags,
   checkMovedMember,
@@ -8,7 +8,7 @@ import {
   initialCluster,
   type Listed,
   listenUrls,
-} from '../../ctl/members.ts';
+} from '../../ctl/etcdctl/members.ts';
 
 function member(name: string, peer: string, client = 'http://localhost:2379'): Listed {
   return { id: `id-of-${name}`, name, peerURLs: [peer], clientURLs: [client] };

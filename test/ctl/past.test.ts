@@ -1,6 +1,6 @@
 import { hostname, userInfo } from 'node:os';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { parseTime, shortTime } from '../../ctl/past/time.ts';
+import { parseTime, shortTime } from '../../ctl/output/time.ts';
 import { type RunOptions, rosterctl } from './run-ctl.ts';
 import { type Store, stores } from './stores.ts';
 

@@ -1,6 +1,6 @@
 import { dirname, join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import type { ChecklistItem } from '../../ctl/diagnose/production.ts';
+import type { ChecklistItem } from '../../ctl/commands/diagnose/production.ts';
 import { BACKUP_REPORT_KEY, writeBackupReport } from '../../model/backup-report.ts';
 import { readServeFlags } from '../../server/config/serve-flags.ts';
 import { checkProductionSettings } from '../../server/member/start/production-settings.ts';

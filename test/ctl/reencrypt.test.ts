@@ -1,9 +1,9 @@
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect, type RosterClient } from '../../client/index.ts';
-import { ClientStore } from '../../client/model-store.ts';
-import { addSecretKey, readSecretKeys } from '../../client/sealed/key-file.ts';
-import { SecretKeys } from '../../client/sealed/secret-keys.ts';
+import { ClientStore } from '../../client/kv/model-store.ts';
+import { addSecretKey, readSecretKeys } from '../../client/secrets/key-file.ts';
+import { SecretKeys } from '../../client/secrets/secret-keys.ts';
 import { temporaryFolders } from './folders.ts';
 import { rosterctl } from './run-ctl.ts';
 import { type Store, stores } from './stores.ts';

@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { PassThrough, Writable } from 'node:stream';
-import { run } from '../../ctl/run.ts';
+import { run } from '../../ctl/cli/run.ts';
 import type { Run } from '../e2e/etcdctl-script.ts';
 
 export interface Outcome {

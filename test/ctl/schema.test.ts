@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
-import { connect } from '../../client/text/roster-client.ts';
+import { connect } from '../../client/app/roster-client.ts';
 import { temporaryFolders } from './folders.ts';
 import { rosterctl } from './run-ctl.ts';
 import { type Store, stores } from './stores.ts';

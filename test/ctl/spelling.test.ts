@@ -2,14 +2,14 @@ import { Writable } from 'node:stream';
 import { Command } from 'commander';
 import { describe, expect, it } from 'vitest';
 import { tableLines } from '../../core/util/text-table.ts';
-import { named } from '../../ctl/arguments.ts';
-import { Context, type Io } from '../../ctl/context.ts';
-import { chosen } from '../../ctl/generation.ts';
-import { globalOptions } from '../../ctl/globals.ts';
-import { argify, goQuote, goUnquote, parseUnsigned } from '../../ctl/go-text.ts';
+import { chosen } from '../../ctl/cli/api-version.ts';
+import { globalOptions } from '../../ctl/cli/globals.ts';
+import { Context, type Io } from '../../ctl/context/context.ts';
+import { addGlobals2 } from '../../ctl/etcdctl/v2/globals.ts';
+import { Pace, Results } from '../../ctl/etcdctl/v3/load.ts';
+import { named } from '../../ctl/input/arguments.ts';
+import { argify, goQuote, goUnquote, parseUnsigned } from '../../ctl/input/go-text.ts';
 import { ProgressBar } from '../../ctl/output/progress-bar.ts';
-import { addGlobals2 } from '../../ctl/v2/globals.ts';
-import { Pace, Results } from '../../ctl/v3/load.ts';
 
 describe('strings and numbers of Go', () => {
   it.each([

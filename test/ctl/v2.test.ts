@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { entriesOf } from '../../ctl/v2/snapshot-04.ts';
+import { entriesOf } from '../../ctl/etcdctl/v2/snapshot-04.ts';
 import { type RunningEtcd, startEtcd } from '../support/etcd.ts';
 import { findPeer } from '../support/peers.ts';
 import { type RunOptions, rosterctl } from './run-ctl.ts';

@@ -1,10 +1,10 @@
 /** `resolve`, the agent and the renderer must treat lagging watches and denied layouts alike. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import type { WatchItem } from '../../client/api.ts';
-import { Service } from '../../client/discovery/service.ts';
-import type { CatalogStorage } from '../../client/holds/catalog-storage.ts';
+import type { CatalogStorage } from '../../client/catalog/catalog-storage.ts';
+import { Service } from '../../client/catalog/service.ts';
 import { Client } from '../../client/index.ts';
-import type { KeyCalls } from '../../client/key-calls.ts';
+import type { WatchItem } from '../../client/kv/api.ts';
+import type { KeyCalls } from '../../client/kv/key-calls.ts';
 import type { Freshness } from '../../client/mirror/freshness.ts';
 import { KeyTree } from '../../confd/keys/key-tree.ts';
 import { Reader } from '../../confd/keys/reader.ts';
@@ -18,13 +18,13 @@ import { isUsable } from '../../model/services/catalog.ts';
 import { MARKERS_PREFIX, writeMarker } from '../../model/services/hold-marker.ts';
 import type { Instance } from '../../model/services/instance.ts';
 import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
-import { prometheusTargets } from '../../registrator/api/prometheus.ts';
 import { Catalog } from '../../registrator/catalog/catalog.ts';
 import { NodeDirectory } from '../../registrator/catalog/nodes.ts';
-import { catalogRoutes } from '../../registrator/consul/catalog/routes.ts';
-import { Waits } from '../../registrator/consul/waits.ts';
-import { Zone } from '../../registrator/dns/zone.ts';
-import { defaultLayouts } from '../../registrator/write/layouts.ts';
+import { defaultLayouts } from '../../registrator/layouts/layouts.ts';
+import { catalogRoutes } from '../../registrator/serve/consul/catalog/routes.ts';
+import { Waits } from '../../registrator/serve/consul/protocol/waits.ts';
+import { Zone } from '../../registrator/serve/dns/zone.ts';
+import { prometheusTargets } from '../../registrator/serve/prometheus/targets.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { startRoster } from '../support/roster.ts';
 

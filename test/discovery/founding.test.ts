@@ -1,5 +1,5 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import { type RunningDns, startDns } from '../support/dns.ts';
 import { type RunningEtcd, startEtcd } from '../support/etcd.ts';
 import { findPeer } from '../support/peers.ts';

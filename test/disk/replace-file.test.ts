@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { replaceFile, replaceStateFile } from '../../lib/host/replace-file.ts';
-import { saveOrigin } from '../../registrator/state/origin.ts';
+import { saveOrigin } from '../../registrator/agent/state/origin.ts';
 
 let directory: string;
 let path: string;

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import { Prng } from '../../core/util/prng.ts';
 import { Ledger, WatchRecord } from '../support/ledger.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';

@@ -3,7 +3,7 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import { publishedKey } from '../../model/renderer-report.ts';
 import { openTab, startChromium } from '../console/chromium.ts';
 import { findPeer } from '../support/peers.ts';

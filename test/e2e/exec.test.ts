@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { addSecretKey, readSecretKeys } from '../../client/sealed/key-file.ts';
+import { addSecretKey, readSecretKeys } from '../../client/secrets/key-file.ts';
 import { temporaryFolders } from '../ctl/folders.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { requirePeers } from '../support/peers.ts';

@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, type TestContext } from 'vitest';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import { RosterError } from '../../core/errors.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { requireNamespaces, SmallDisk } from '../support/namespaces.ts';

@@ -1,7 +1,7 @@
 import { closeSync, openSync, readdirSync, rmSync, writeFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import { runRecoverCommand } from '../../server/programs/recover.ts';
 import { type RunningCluster, type RunningMember, startCluster } from '../support/roster.ts';
 

@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { expect, it } from 'vitest';
-import { connect } from '../../client/text/roster-client.ts';
+import { connect } from '../../client/app/roster-client.ts';
 import { requirePeers } from '../support/peers.ts';
 import { startCluster } from '../support/roster.ts';
 

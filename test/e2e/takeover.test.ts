@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import { sleep } from '../../lib/host/wait.ts';
 import { Ledger } from '../support/ledger.ts';
 import { Contained, type Namespace, requireNamespaces } from '../support/namespaces.ts';

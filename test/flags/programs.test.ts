@@ -1,15 +1,15 @@
 /** The same settings, read by every program. */
 import { Command } from 'commander';
 import { describe, expect, it } from 'vitest';
+import { storeSettings } from '../../client/flags/store-flags.ts';
 import { openBackends } from '../../confd/program/open-keys.ts';
 import { readSettings } from '../../confd/program/settings.ts';
-import { normalised } from '../../ctl/arguments.ts';
-import { globalOptions, readGlobals } from '../../ctl/globals.ts';
+import { globalOptions, readGlobals } from '../../ctl/cli/globals.ts';
+import { normalised } from '../../ctl/input/arguments.ts';
 import { duration } from '../../lib/cli/values.ts';
 import type { Environment } from '../../lib/flags/environment.ts';
 import { parseFlags } from '../../lib/flags/table.ts';
 import { silentLogger } from '../../lib/host/log.ts';
-import { storeSettings } from '../../registrator/command/store-flags.ts';
 import { readServeFlags } from '../../server/config/serve-flags.ts';
 import { readProxyFlags } from '../../server/programs/grpc-proxy/flags.ts';
 import { gatewayFlags } from '../../server/programs/tcp-gateway/flags.ts';

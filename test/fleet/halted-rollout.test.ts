@@ -1,8 +1,8 @@
 /** A halted rollout appears in `failing`, `doctor`, the metrics and the renderer's status. */
 import { existsSync } from 'node:fs';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { Client } from '../../client/client.ts';
-import { nested, put } from '../../client/txn.ts';
+import { Client } from '../../client/etcd/client.ts';
+import { nested, put } from '../../client/kv/txn.ts';
 import { runConfd } from '../../confd/program/cli.ts';
 import { runStatus } from '../../confd/program/status-command.ts';
 import { silentLogger } from '../../lib/host/log.ts';

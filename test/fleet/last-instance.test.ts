@@ -1,6 +1,6 @@
 /** Taking the last healthy instance out of use warns, and `--min-remaining` prevents it. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import { type Store, stores } from '../ctl/stores.ts';
 import { instanceKeys, type Keys } from './keys.ts';
 import { Site } from './site.ts';

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
-import { Client } from '../../client/client.ts';
-import { textOf } from '../../client/key.ts';
+import { Client } from '../../client/etcd/client.ts';
+import { textOf } from '../../client/kv/key.ts';
 import type { Freshness } from '../../client/mirror/freshness.ts';
 import { NodeReporter } from '../../client/presence/node-reporter.ts';
 import { silentLogger } from '../../lib/host/log.ts';

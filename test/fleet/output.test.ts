@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
+import { describeUnreachable } from '../../ctl/commands/services/unreachable.ts';
 import { type Column, formatColumns } from '../../ctl/output/columns.ts';
-import { describeUnreachable } from '../../ctl/services/unreachable.ts';
 import { buildFleet } from '../../model/fleet/fleet.ts';
 import { readFleetKey } from '../../model/fleet/records.ts';
 import { processKeys } from './keys.ts';

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { runConfd } from '../../confd/program/cli.ts';
 import { type Logger, silentLogger } from '../../lib/host/log.ts';
-import { runRegistrator } from '../../registrator/cli.ts';
+import { runRegistrator } from '../../registrator/cli/cli.ts';
 import { type Outcome, type RunOptions, rosterctl } from '../ctl/run-ctl.ts';
 import { eventually } from '../registrator/wait.ts';
 

@@ -3,8 +3,8 @@ import fc from 'fast-check';
 import { stringify as toToml } from 'smol-toml';
 import { describe, expect, it } from 'vitest';
 import { stringify as toYaml } from 'yaml';
-import { flattenLikeConfd, flattenLossless } from '../../ctl/apply/flatten.ts';
-import { importSpringRepository } from '../../ctl/apply/spring-repository.ts';
+import { flattenLikeConfd, flattenLossless } from '../../ctl/commands/apply/flatten.ts';
+import { importSpringRepository } from '../../ctl/commands/apply/spring-repository.ts';
 import { createConflictTest } from '../../model/config/document.ts';
 import { formatKey, formatPropertyName, parseKey, parsePropertyName, toStep } from '../../model/config/key-path.ts';
 

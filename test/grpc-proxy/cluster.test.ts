@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import { type RunningCluster, startCluster } from '../support/roster.ts';
 import { proxyOf } from './start.ts';
 

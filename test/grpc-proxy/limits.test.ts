@@ -1,7 +1,7 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { Client } from '../../client/client.ts';
-import { ResponseBudget } from '../../client/grpc/response-budget.ts';
-import { Namespace } from '../../client/namespace.ts';
+import { Client } from '../../client/etcd/client.ts';
+import { Namespace } from '../../client/etcd/namespace.ts';
+import { ResponseBudget } from '../../client/transport/grpc/response-budget.ts';
 import { GrpcStatus, type RosterError } from '../../core/errors.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import * as m from '../../core/wire/messages.ts';

@@ -1,6 +1,6 @@
 import * as grpc from '@grpc/grpc-js';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import { RosterError } from '../../core/errors.ts';
 import type { Callable } from '../../core/rpc/rpc.ts';
 import { rpcs } from '../../core/rpc/table.ts';

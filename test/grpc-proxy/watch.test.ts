@@ -1,7 +1,7 @@
 import * as grpc from '@grpc/grpc-js';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import type { WatchItem, WatchOptions } from '../../client/api.ts';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
+import type { WatchItem, WatchOptions } from '../../client/kv/api.ts';
 import { decode, defaults, encode } from '../../core/wire/binary.ts';
 import { FilterType, WatchCreateRequest, WatchRequest, WatchResponse } from '../../core/wire/messages.ts';
 import { type RunningEtcd, startEtcd } from '../support/etcd.ts';

@@ -8,7 +8,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { Monitor } from '../../confd/program/monitor.ts';
 import { parseListenAddress } from '../../lib/http/address.ts';
 import type { Listener } from '../../lib/http/listener.ts';
-import { serveApp } from '../../registrator/operate/serve.ts';
+import { serveApp } from '../../registrator/serve/http/listen.ts';
 
 const listeners: [string, (address: string, allowedHosts?: string[]) => Promise<Listener>][] = [
   [

@@ -1,6 +1,6 @@
 import { request } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import { freePort } from '../support/ports.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
 

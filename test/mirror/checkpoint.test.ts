@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { WatchEvent } from '../../client/api.ts';
-import { prefixRange } from '../../client/key.ts';
+import type { WatchEvent } from '../../client/kv/api.ts';
+import { prefixRange } from '../../client/kv/key.ts';
 import { Checkpoint, COMPARED_KEYS_MAX } from '../../client/watch/checkpoint.ts';
 import { rosterError } from '../../core/errors.ts';
 import { EventType, type KeyValue, type RangeRequest } from '../../core/wire/messages.ts';

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { prefixRange } from '../../client/key.ts';
+import { prefixRange } from '../../client/kv/key.ts';
 import { FreshnessTracker } from '../../client/mirror/freshness.ts';
 import { type MirrorClient, tail } from '../../client/mirror/mirror.ts';
 import { Checkpoint } from '../../client/watch/checkpoint.ts';

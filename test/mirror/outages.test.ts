@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { mkdir, rename } from 'node:fs/promises';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { parse } from 'yaml';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import { rpcs } from '../../core/rpc/table.ts';
 import { backupFiles } from '../../server/storage/snapshot/backup-folder.ts';
 import { type RunningCluster, rosterMain, startCluster } from '../support/roster.ts';

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { readdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import { backupFiles } from '../../server/storage/snapshot/backup-folder.ts';
 import { readMetric } from '../support/metrics.ts';
 import { rosterctlMain, startRoster } from '../support/roster.ts';

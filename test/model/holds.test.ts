@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { readHoldAttribute } from '../../client/holds/hold-attribute.ts';
+import { readHoldAttribute } from '../../client/registration/hold-attribute.ts';
 import { CatalogState, type LostMarker, readRegistration } from '../../model/holds/catalog-state.ts';
 import { ALL_SERVICES, RECORD_PREFIXES } from '../../model/holds/hold-records.ts';
 import { RESET_WINDOW_MS } from '../../model/holds/marker-horizon.ts';

@@ -1,13 +1,13 @@
 /** Whatever a parser accepts, the code behind it can use. damaged-store.test.ts checks the running programs. */
 import { decode } from 'dns-packet';
 import { expect, it } from 'vitest';
-import { SkippedKeys } from '../../client/skipped-keys.ts';
+import { SkippedKeys } from '../../client/mirror/skipped-keys.ts';
 import { encodeUtf8 } from '../../model/byte-text.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { parseRelease } from '../../model/releases/release.ts';
 import { decodeValues } from '../../model/releases/values.ts';
 import { readInstance } from '../../model/services/layout.ts';
-import { RecordCache } from '../../registrator/dns/records.ts';
+import { RecordCache } from '../../registrator/serve/dns/records.ts';
 import { singleMutations } from './mutations.ts';
 
 /** A response with one answer, to a question for the root name. */

@@ -2,7 +2,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { Registry } from 'prom-client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import { workMetrics } from '../../server/api/monitoring/work-metrics.ts';
 import { Measurements } from '../../server/member/measurements/measurements.ts';
 import { findPeer } from '../support/peers.ts';

@@ -12,7 +12,7 @@ import type {
   StatePoint,
   StateReader,
   StateWriter,
-} from '../../core/machine.ts';
+} from '../../core/machine/machine.ts';
 import { type ConfChange, confStateOf } from '../../core/raft/conf-change.ts';
 import type { ConfState } from '../../core/raft/messages.ts';
 import { assert } from '../../core/util/assert.ts';

@@ -1,7 +1,7 @@
 /** Membership changes: one at a time, checked by the rules of the leader, whichever member they were requested at. */
 import { describe, expect, it } from 'vitest';
 import { rosterError } from '../../core/errors.ts';
-import type { ClusterView } from '../../core/machine.ts';
+import type { ClusterView } from '../../core/machine/machine.ts';
 import { MEMBER_CHANGES_WAITING_MAX } from '../../core/node/member-changes.ts';
 import { MessageType, newMessage } from '../../core/raft/messages.ts';
 import type { MemberChange } from '../../core/wire/stored.ts';

@@ -1,6 +1,6 @@
 /** Snapshots for a follower that is far behind: what may go wrong in transit and on its disk. */
 import { describe, expect, it } from 'vitest';
-import type { StateReader } from '../../core/machine.ts';
+import type { StateReader } from '../../core/machine/machine.ts';
 import type { ChunkRequest, PeerMessage } from '../../core/node/peer-message.ts';
 import { SNAPSHOT_SILENT_TICKS, SnapshotReceiver } from '../../core/node/snapshot-receiver.ts';
 import {

@@ -3,7 +3,7 @@
  * run on demand, and sent messages are only collected.
  */
 import type { RosterError } from '../../core/errors.ts';
-import type { ApplyResult, ProposedRequest } from '../../core/machine.ts';
+import type { ApplyResult, ProposedRequest } from '../../core/machine/machine.ts';
 import { Node } from '../../core/node/node.ts';
 import type { PeerMessage } from '../../core/node/peer-message.ts';
 import {

@@ -18,7 +18,7 @@ const OUTAGE_BUGS: readonly Bug[] = [
     name: 'ignores-saved-catalog',
     patches: [
       {
-        file: 'client/holds/catalog-reader',
+        file: 'client/catalog/catalog-reader',
         find: 'restoreCatalog(this.state, saved, isRead, this.#nowMs());',
         replace: '',
       },
@@ -62,7 +62,7 @@ const OUTAGE_BUGS: readonly Bug[] = [
     name: 'keeps-refused',
     patches: [
       {
-        file: 'client/holds/prober',
+        file: 'client/catalog/prober',
         find: "code === 'ECONNREFUSED' ? 'refused'",
         replace: "code === 'ECONNREFUSED' ? 'open'",
       },
@@ -156,7 +156,7 @@ const OUTAGE_BUGS: readonly Bug[] = [
     name: 'no-address-claims',
     patches: [
       {
-        file: 'client/holds/marker-writer',
+        file: 'client/registration/marker-writer',
         find: 'await evictMarkers(this.#client, evictions, options);',
         replace: '',
       },
@@ -167,7 +167,7 @@ const OUTAGE_BUGS: readonly Bug[] = [
   {
     name: 'no-sentinel',
     patches: [
-      { file: 'client/holds/marker-writer', find: 'this.#lease && this.#recordRevision > 0', replace: 'false' },
+      { file: 'client/registration/marker-writer', find: 'this.#lease && this.#recordRevision > 0', replace: 'false' },
     ],
     faults: ['deletePrefix', 'partitionHosts'],
     checker: 'availability',
@@ -217,7 +217,7 @@ const OUTAGE_BUGS: readonly Bug[] = [
   },
   {
     name: 'keeps-lost-markers',
-    patches: [{ file: 'client/holds/lost-markers', find: 'deleted.length > 0', replace: 'false' }],
+    patches: [{ file: 'client/catalog/lost-markers', find: 'deleted.length > 0', replace: 'false' }],
     faults: ['restartReaders', 'deregisterInstances'],
     checker: 'removal',
   },
@@ -236,7 +236,7 @@ const OUTAGE_BUGS: readonly Bug[] = [
   },
   {
     name: 'no-tombstones',
-    patches: [{ file: 'client/holds/catalog-feed', find: 'other.revision < revision', replace: 'false' }],
+    patches: [{ file: 'client/catalog/catalog-feed', find: 'other.revision < revision', replace: 'false' }],
     faults: ['retireInstances', 'lagWatches'],
     checker: 'removal',
   },
@@ -244,7 +244,7 @@ const OUTAGE_BUGS: readonly Bug[] = [
     name: 'writer-ignores-restore',
     patches: [
       {
-        file: 'client/holds/marker-writer',
+        file: 'client/registration/marker-writer',
         find: '(record?.mod_revision ?? 0) < this.#recordRevision',
         replace: 'false',
       },
@@ -256,7 +256,11 @@ const OUTAGE_BUGS: readonly Bug[] = [
   {
     name: 'keeps-inherited-markers',
     patches: [
-      { file: 'client/holds/marker-writer', find: '!usable.has(key.slice(MARKERS_PREFIX.length))', replace: 'false' },
+      {
+        file: 'client/registration/marker-writer',
+        find: '!usable.has(key.slice(MARKERS_PREFIX.length))',
+        replace: 'false',
+      },
     ],
     faults: ['fillStore', 'restartReplicas', 'restartAgents', 'deregisterInstances'],
     checker: 'removal',
@@ -265,7 +269,7 @@ const OUTAGE_BUGS: readonly Bug[] = [
   {
     name: 'no-sweep',
     patches: [
-      { file: 'client/holds/marker-writer', find: 'this.#sinceMs === 0 && this.#isSweepDue', replace: 'false' },
+      { file: 'client/registration/marker-writer', find: 'this.#sinceMs === 0 && this.#isSweepDue', replace: 'false' },
     ],
     faults: ['killAgents', 'deregisterInstances'],
     checker: 'removal',
@@ -286,7 +290,7 @@ const OUTAGE_BUGS: readonly Bug[] = [
     name: 'never-resumes',
     patches: [
       {
-        file: 'registrator/operate/overrides',
+        file: 'registrator/agent/overrides',
         find: 'toValues(lists));',
         replace: 'new Map([...this.#values, ...toValues(lists)]));',
       },

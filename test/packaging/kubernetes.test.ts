@@ -6,7 +6,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { Actor } from '../e2e/road/stage.ts';
 import { requirePeers } from '../support/peers.ts';

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { beyond, namesOf, version3 } from '../../ctl/catalogue.ts';
+import { beyond, namesOf, version3 } from '../../ctl/cli/catalog.ts';
 import { requirePeers } from '../support/peers.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));

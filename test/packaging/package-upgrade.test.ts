@@ -78,7 +78,7 @@ async function buildPackages(commit: string, version: string): Promise<string> {
   // Tests have no network to download Node.js.
   symlinkSync(join(dirname(release), 'parts'), join(output, 'parts'));
   const env = { ...process.env, DPKG_DEB_COMPRESSOR_TYPE: 'none' };
-  for (const script of ['console/build.mjs', 'packaging/build.mjs', 'packaging/package.mjs']) {
+  for (const script of ['console/build.mjs', 'packaging/build.mjs', 'packaging/release/package.mjs']) {
     await promisify(execFile)(process.execPath, [script], { cwd: folder, env, ...LONG });
   }
   cpSync(debianPackage(output, version), join(output, 'old.deb'));

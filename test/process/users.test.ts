@@ -1,9 +1,9 @@
 /** Every user of the process runner, against the same programs. */
 import { afterAll, beforeAll, describe, it, type TestContext } from 'vitest';
 import { Client } from '../../client/index.ts';
+import { commandProbe } from '../../health-checks/probes.ts';
 import { type Command, OUTPUT_BYTES_MAX } from '../../lib/process/command.ts';
 import { readProcess } from '../../lib/process/process-table.ts';
-import { commandProbe } from '../../registrator/health/probes.ts';
 import { temporaryFolders } from '../ctl/folders.ts';
 import type { Actor } from '../e2e/road/stage.ts';
 import { eventually } from '../registrator/wait.ts';

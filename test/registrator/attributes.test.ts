@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { parseDefinitions } from '../../registrator/files/format.ts';
-import { defaultLayouts } from '../../registrator/write/layouts.ts';
+import { defaultLayouts } from '../../registrator/layouts/layouts.ts';
+import { parseDefinitions } from '../../registrator/sources/files/format.ts';
 
 const toml = (attrs: string): string => `[[service]]\nname = "web"\nport = 80\nattrs = { ${attrs} }\n`;
 const hcl = (meta: string): string => `service {\n name = "web"\n port = 80\n meta { ${meta} }\n}\n`;

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { FILE_SERVICES_MAX, parseDefinitions as parse } from '../../registrator/files/format.ts';
+import { FILE_SERVICES_MAX, parseDefinitions as parse } from '../../registrator/sources/files/format.ts';
 
 /** Returns the services, or throws with all mistakes of the file. */
 function parseDefinitions(name: string, text: string) {

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { runRegistrator } from '../../registrator/cli.ts';
-import { buildEnvironment } from '../../registrator/exec/environment.ts';
-import { runExecCli } from '../../registrator/exec-cli.ts';
+import { runExecCli } from '../../exec/cli/cli.ts';
+import { buildEnvironment } from '../../exec/config/environment.ts';
+import { runRegistrator } from '../../registrator/cli/cli.ts';
 
 it('overrides inherited variables and withholds credentials', () => {
   const inherited = { DB_HOST: 'old', LANG: 'C', ETCDCTL_USER: 'a:b' };

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../client/index.ts';
+import { CHECK_DEFAULTS, type Check } from '../../health-checks/check.ts';
 import {
   FAILED_CHECKS_MAX,
   FAILURE_TEXT_MAX,
@@ -10,14 +11,13 @@ import {
   FAILURES_PREFIX,
   type FailureRecord,
 } from '../../model/services/failure.ts';
-import { type AgentOptions, type RunningAgent, startAgent } from '../../registrator/agent.ts';
-import { CHECK_DEFAULTS, type Check } from '../../registrator/health/check.ts';
-import { Reports } from '../../registrator/reports.ts';
-import { safeText } from '../../registrator/safe-text.ts';
-import type { Service } from '../../registrator/service.ts';
-import type { Sink } from '../../registrator/sink.ts';
-import type { Source } from '../../registrator/source.ts';
-import { LAYOUT_NAMES, parseLayout } from '../../registrator/write/layouts.ts';
+import { type AgentOptions, type RunningAgent, startAgent } from '../../registrator/agent/agent.ts';
+import { Reports } from '../../registrator/agent/reports.ts';
+import { LAYOUT_NAMES, parseLayout } from '../../registrator/layouts/layouts.ts';
+import { safeText } from '../../registrator/service/safe-text.ts';
+import type { Service } from '../../registrator/service/service.ts';
+import type { Sink } from '../../registrator/service/sink.ts';
+import type { Source } from '../../registrator/sources/source.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { startEtcd } from '../support/etcd.ts';
 import { findPeer } from '../support/peers.ts';

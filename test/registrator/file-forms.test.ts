@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { decodeText } from '../../core/util/decode-text.ts';
-import { isDefinitionFile, parseDefinitions } from '../../registrator/files/format.ts';
+import { isDefinitionFile, parseDefinitions } from '../../registrator/sources/files/format.ts';
 
 /** Forms in which people write service files, with the expected services or error. */
 

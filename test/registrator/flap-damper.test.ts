@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
-import { createUsableFinder } from '../../registrator/health/find-usable.ts';
+import { createUsableFinder } from '../../registrator/agent/find-usable.ts';
 import { FLAP_DECAY_MS, FLAP_DELAYS_MS, FlapDamper, PEER_POLL_MS } from '../../registrator/health/flap-damper.ts';
-import type { Service } from '../../registrator/service.ts';
-import { parseLayout } from '../../registrator/write/layouts.ts';
+import { parseLayout } from '../../registrator/layouts/layouts.ts';
+import type { Service } from '../../registrator/service/service.ts';
 import { advanceTime } from '../support/advance-time.ts';
 import { runs } from '../support/tier.ts';
 import { recordingLog } from './store.ts';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it, type TestContext } from 'vitest';
-import { defaultRoutes } from '../../client/discovery/default-routes.ts';
+import { defaultRoutes } from '../../client/registration/default-routes.ts';
 import { requirePeers } from '../support/peers.ts';
 
 /** The agent's own choice, in a network namespace that the test sets up with `ip`. */
@@ -58,7 +58,7 @@ ip route add default via 192.0.2.1 metric 100`;
     const program = `
       const { execSync } = await import('node:child_process');
       const { gatherServices } = ${load('registrator/agent')};
-      const { apiSources } = ${load('registrator/consul/agent/sources')};
+      const { apiSources } = ${load('registrator/sources/api/sources')};
       const { silentLogger } = ${load('lib/host/log')};
       const api = apiSources(undefined, false);
       let onChange = () => {};
@@ -85,10 +85,10 @@ ip route add default via 192.0.2.1 metric 100`;
     const program = `
       const { execSync } = await import('node:child_process');
       const { EventEmitter } = await import('node:events');
-      const { runExec } = ${load('registrator/exec/exec')};
-      const { parseLayout } = ${load('registrator/write/layouts')};
+      const { runExec } = ${load('registrator/agent/command-agent')};
+      const { parseLayout } = ${load('registrator/layouts/layouts')};
       const { silentLogger } = ${load('lib/host/log')};
-      const { RedisRegistry } = ${load('registrator/write/redis-registry')};
+      const { RedisRegistry } = ${load('registrator/write/registries/redis-registry')};
       const { default: Redis } = await import('ioredis-mock');
       const signals = new EventEmitter();
       const onChange = ({ kind, value }) => {

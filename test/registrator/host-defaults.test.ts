@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { hasHostMachineId } from '../../lib/host/machine-id.ts';
-import { nodeId } from '../../registrator/command/node-id.ts';
-import { handOverLeases, inheritLeases } from '../../registrator/state/lease-handover.ts';
+import { handOverLeases, inheritLeases } from '../../registrator/agent/state/lease-handover.ts';
+import { nodeId } from '../../registrator/cli/flags/node-id.ts';
 
 describe('the node id', () => {
   let folder: string;

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { HostNetwork, type NetworkState } from '../../registrator/address/host-network.ts';
 import { parseAddressRules } from '../../registrator/address/rules.ts';
-import { keepAddress } from '../../registrator/state/saved-address.ts';
+import { keepAddress } from '../../registrator/agent/state/saved-address.ts';
 
 /** Reads `eth0=10.0.0.2,fd00::2 tun0=10.8.0.2 via tun0/4 eth0/6`. */
 function parseState(text: string): NetworkState {

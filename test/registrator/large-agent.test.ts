@@ -1,12 +1,12 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import { silentLogger } from '../../lib/host/log.ts';
 import { aborted } from '../../lib/host/wait.ts';
-import type { Service } from '../../registrator/service.ts';
-import { entriesOf } from '../../registrator/write/entries.ts';
-import { EtcdRegistry } from '../../registrator/write/etcd-registry.ts';
-import { parseLayout } from '../../registrator/write/layouts.ts';
+import { entriesOf } from '../../registrator/layouts/entries.ts';
+import { parseLayout } from '../../registrator/layouts/layouts.ts';
+import type { Service } from '../../registrator/service/service.ts';
 import { Reconciler, UNVERIFIED_MS_MAX } from '../../registrator/write/reconcile.ts';
+import { EtcdRegistry } from '../../registrator/write/registries/etcd-registry.ts';
 import { startStore } from './store.ts';
 
 /** Overwrites a key that the agent does not watch. */

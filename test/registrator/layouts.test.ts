@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import type { Service } from '../../registrator/service.ts';
-import { entriesOf, faultReporter } from '../../registrator/write/entries.ts';
-import { LAYOUT_NAMES, parseLayout } from '../../registrator/write/layouts.ts';
+import { entriesOf, faultReporter } from '../../registrator/layouts/entries.ts';
+import { LAYOUT_NAMES, parseLayout } from '../../registrator/layouts/layouts.ts';
+import type { Service } from '../../registrator/service/service.ts';
 
 const web: Service = {
   id: 'h1:web-1:80',

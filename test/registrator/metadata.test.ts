@@ -1,8 +1,13 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Protocol } from '../../model/services/instance.ts';
-import { nameService, SettingError, type SuffixPolicy, unwantedReason } from '../../registrator/metadata/naming.ts';
-import { isOn, portSettings, splitList } from '../../registrator/metadata/settings.ts';
+import {
+  nameService,
+  SettingError,
+  type SuffixPolicy,
+  unwantedReason,
+} from '../../registrator/definitions/labels/naming.ts';
+import { isOn, portSettings, splitList } from '../../registrator/definitions/labels/settings.ts';
 
 function named(
   env: string[],

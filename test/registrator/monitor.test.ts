@@ -1,11 +1,11 @@
 import { type AddressInfo, createServer } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
-import { DesiredState } from '../../registrator/desired.ts';
-import { CHECK_DEFAULTS, type Check } from '../../registrator/health/check.ts';
-import { anyAddress } from '../../registrator/health/forbidden.ts';
+import { CHECK_DEFAULTS, type Check } from '../../health-checks/check.ts';
+import { anyAddress } from '../../health-checks/forbidden.ts';
+import { tcpProbe } from '../../health-checks/probes.ts';
+import { DesiredState } from '../../registrator/agent/desired/desired.ts';
 import { HealthMonitor } from '../../registrator/health/monitor.ts';
-import { tcpProbe } from '../../registrator/health/probes.ts';
-import type { Service } from '../../registrator/service.ts';
+import type { Service } from '../../registrator/service/service.ts';
 import { recordingLog } from './store.ts';
 import { eventually } from './wait.ts';
 

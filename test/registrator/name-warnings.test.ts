@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { gatherServices } from '../../registrator/agent.ts';
-import type { Service } from '../../registrator/service.ts';
-import type { Sink } from '../../registrator/sink.ts';
-import type { Source } from '../../registrator/source.ts';
+import { gatherServices } from '../../registrator/agent/agent.ts';
+import type { Service } from '../../registrator/service/service.ts';
+import type { Sink } from '../../registrator/service/sink.ts';
+import type { Source } from '../../registrator/sources/source.ts';
 import { recordingLog } from './store.ts';
 
 const service = (name: string, id: string): Service => ({

@@ -14,9 +14,9 @@ import {
   WATCHED_SERVICES_MAX,
 } from '../../registrator/catalog/on-demand.ts';
 import type { ServiceLookup } from '../../registrator/catalog/service-lookup.ts';
-import { Zone } from '../../registrator/dns/zone.ts';
-import { defaultLayouts } from '../../registrator/write/layouts.ts';
-import { Assignments } from '../../registrator/xds/assignments.ts';
+import { defaultLayouts } from '../../registrator/layouts/layouts.ts';
+import { Zone } from '../../registrator/serve/dns/zone.ts';
+import { Assignments } from '../../registrator/serve/xds/assignments.ts';
 import { readMetric } from '../support/metrics.ts';
 import { startScopedStore } from './scoped-store.ts';
 import { type RunningStore, recordingLog, startRelay, startStore } from './store.ts';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { createServer } from 'node:tls';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../client/index.ts';
-import { runRegistrator } from '../../registrator/cli.ts';
+import { runRegistrator } from '../../registrator/cli/cli.ts';
 import { pem } from '../peer-transport/certificates.ts';
 import { freePort } from '../support/ports.ts';
 import { FakeEngine } from './docker/fake-engine.ts';

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { batches, type LeaseFacts, planWrites, type StoredPair } from '../../registrator/write/plan.ts';
-import { BATCH_KEYS_MAX } from '../../registrator/write/registry.ts';
+import { BATCH_KEYS_MAX } from '../../registrator/write/registries/registry.ts';
 
 const key = fc.constantFrom<string>('a', 'b', 'c', 'd', 'e');
 const value = fc.constantFrom('1', '2');

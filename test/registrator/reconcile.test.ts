@@ -1,17 +1,17 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import type { WatchOptions } from '../../client/api.ts';
 import { Client, GrpcStatus } from '../../client/index.ts';
+import type { WatchOptions } from '../../client/kv/api.ts';
 import { KeptKey } from '../../client/presence/kept-key.ts';
 import { otherError } from '../../core/errors.ts';
 import { utf8ToByteString } from '../../core/util/bytes.ts';
-import type { Service, ServiceChange } from '../../registrator/service.ts';
-import { entriesOf } from '../../registrator/write/entries.ts';
-import { EtcdRegistry, type StoreClient } from '../../registrator/write/etcd-registry.ts';
+import { entriesOf } from '../../registrator/layouts/entries.ts';
+import { parseLayout } from '../../registrator/layouts/layouts.ts';
+import type { Service, ServiceChange } from '../../registrator/service/service.ts';
 import { REPAIR_INTERVAL_MS, WATCHED_KEYS_MAX } from '../../registrator/write/key-watches.ts';
-import { parseLayout } from '../../registrator/write/layouts.ts';
 import { KEYS_PER_LEASE_MAX } from '../../registrator/write/leases.ts';
 import { Reconciler, type ReconcilerOptions } from '../../registrator/write/reconcile.ts';
-import { BATCH_KEYS_MAX } from '../../registrator/write/registry.ts';
+import { EtcdRegistry, type StoreClient } from '../../registrator/write/registries/etcd-registry.ts';
+import { BATCH_KEYS_MAX } from '../../registrator/write/registries/registry.ts';
 import { flush } from '../../registrator/write/writer.ts';
 import { startRoster } from '../support/roster.ts';
 import {

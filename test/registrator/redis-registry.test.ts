@@ -2,8 +2,8 @@ import type { Redis } from 'ioredis';
 import RedisMock from 'ioredis-mock';
 import { describe, expect, it } from 'vitest';
 import { UsageError } from '../../core/util/usage-error.ts';
-import { redisOptions } from '../../registrator/command/open-registry.ts';
-import { RedisRegistry } from '../../registrator/write/redis-registry.ts';
+import { redisOptions } from '../../registrator/cli/startup/open-registry.ts';
+import { RedisRegistry } from '../../registrator/write/registries/redis-registry.ts';
 import { registryConformance } from '../conformance/registry.ts';
 
 registryConformance('a simulated Redis', async () => {

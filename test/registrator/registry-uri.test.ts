@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { UsageError } from '../../core/util/usage-error.ts';
-import { parseRegistryUri, withOwnFlags } from '../../registrator/command/registry-uri.ts';
+import { parseRegistryUri, withOwnFlags } from '../../registrator/cli/flags/registry-uri.ts';
 
 describe('command lines of registrator', () => {
   it.each([

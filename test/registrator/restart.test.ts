@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../client/index.ts';
-import { runRegistrator } from '../../registrator/cli.ts';
+import { runRegistrator } from '../../registrator/cli/cli.ts';
 import { freePort } from '../support/ports.ts';
 import { contents, type RunningStore, recordingLog, startStore } from './store.ts';
 import { eventually } from './wait.ts';

@@ -3,22 +3,22 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { CHECK_DEFAULTS, type Check, type Probe } from '../../health-checks/check.ts';
+import { Heartbeats } from '../../health-checks/heartbeats.ts';
 import { monotonicMs } from '../../lib/host/boot.ts';
 import { silentLogger } from '../../lib/host/log.ts';
-import { DesiredState, MAINTAINED_MAX } from '../../registrator/desired.ts';
-import { CHECK_DEFAULTS, type Check, type Probe } from '../../registrator/health/check.ts';
-import { Heartbeats } from '../../registrator/health/heartbeats.ts';
-import { HealthMonitor } from '../../registrator/health/monitor.ts';
-import { WithdrawalGuard } from '../../registrator/health/withdrawal-guard.ts';
-import type { Service } from '../../registrator/service.ts';
-import { AgentMemory } from '../../registrator/state/agent-memory.ts';
+import { DesiredState, MAINTAINED_MAX } from '../../registrator/agent/desired/desired.ts';
+import { AgentMemory } from '../../registrator/agent/state/agent-memory.ts';
 import {
   type AgentState,
   EMPTY_STATE,
   type LoadedState,
   STATE_FILE,
   StateFile,
-} from '../../registrator/state/state-file.ts';
+} from '../../registrator/agent/state/state-file.ts';
+import { HealthMonitor } from '../../registrator/health/monitor.ts';
+import { WithdrawalGuard } from '../../registrator/health/withdrawal-guard.ts';
+import type { Service } from '../../registrator/service/service.ts';
 import { advanceTime } from '../support/advance-time.ts';
 import { runs } from '../support/tier.ts';
 import { recordingLog } from './store.ts';

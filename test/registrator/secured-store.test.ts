@@ -3,7 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { runRegistrator } from '../../registrator/cli.ts';
+import { runRegistrator } from '../../registrator/cli/cli.ts';
 import { certificateFiles } from '../auth/certificate-files.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { pem } from '../peer-transport/certificates.ts';

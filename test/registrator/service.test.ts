@@ -4,8 +4,8 @@ import { silentLogger } from '../../lib/host/log.ts';
 import { formatEndpoint } from '../../model/services/instance.ts';
 import { formatInstanceKey, normalizePrefix } from '../../model/services/layout.ts';
 import { hostAddresses } from '../../registrator/address/host.ts';
-import { DesiredState } from '../../registrator/desired.ts';
-import { imageName, isIdOfHost, type Service } from '../../registrator/service.ts';
+import { DesiredState } from '../../registrator/agent/desired/desired.ts';
+import { imageName, isIdOfHost, type Service } from '../../registrator/service/service.ts';
 
 const web: Service = {
   id: 'h:web:80',

@@ -4,7 +4,7 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { runRegistrator } from '../../registrator/cli.ts';
+import { runRegistrator } from '../../registrator/cli/cli.ts';
 import { freePort } from '../support/ports.ts';
 import { recordingLog } from './store.ts';
 import { eventually } from './wait.ts';

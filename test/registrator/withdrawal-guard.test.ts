@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { ServiceState } from '../../model/services/instance.ts';
 import { WithdrawalGuard } from '../../registrator/health/withdrawal-guard.ts';
-import type { Service } from '../../registrator/service.ts';
+import type { Service } from '../../registrator/service/service.ts';
 
 /** Returns a function that applies the guard to instances with these states, and returns their states afterwards. */
 function guarded(percent: number) {

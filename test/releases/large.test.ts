@@ -1,7 +1,7 @@
 /** Releases with more changes than --max-txn-ops, on Roster and etcd. */
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { Client } from '../../client/index.ts';
-import { ClientStore } from '../../client/model-store.ts';
+import { ClientStore } from '../../client/kv/model-store.ts';
 import { formatSubscriberKey } from '../../model/releases/report.ts';
 import { temporaryFolders, write } from '../ctl/folders.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';

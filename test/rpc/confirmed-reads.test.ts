@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { get } from '../../client/txn.ts';
+import { get } from '../../client/kv/txn.ts';
 import { RosterError } from '../../core/errors.ts';
 import { rpcs } from '../../core/rpc/table.ts';
 import { QUEUED_BYTES_MAX, SLICE_MS, UNTIMED_REQUESTS } from '../../lib/grpc/call/request-queue.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { ProposedRequest, ResultOf } from '../../core/machine.ts';
+import type { ProposedRequest, ResultOf } from '../../core/machine/machine.ts';
 import type { Member } from '../../core/wire/messages.ts';
 import { decideClusterVersion, decideRelease, keepClusterVersion } from '../../server/member/upkeep/cluster-version.ts';
 

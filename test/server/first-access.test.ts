@@ -2,7 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import { readServeConfiguration } from '../../server/config/serve-flags.ts';
 import { openWarnings, peerWarnings, wildcardWarnings } from '../../server/member/start/start-warnings.ts';
 import { Actor } from '../e2e/road/stage.ts';

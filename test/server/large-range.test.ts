@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import type { KeyValue, RangeRequest, RequestOp } from '../../core/wire/messages.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
 

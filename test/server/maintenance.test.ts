@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import pino from 'pino';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import { readServeFlags } from '../../server/config/serve-flags.ts';
 import { type RunningServer, startServer } from '../../server/programs/serve/serve.ts';
 import { runSnapshotCommand } from '../../server/programs/snapshot/snapshot.ts';

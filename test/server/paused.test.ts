@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import { utf8ToByteString } from '../../core/util/bytes.ts';
 import { startRoster } from '../support/roster.ts';
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { rosterError } from '../../core/errors.ts';
-import type { ProposedRequest, ResultOf } from '../../core/machine.ts';
+import type { ProposedRequest, ResultOf } from '../../core/machine/machine.ts';
 import { Membership } from '../../core/membership/membership.ts';
 import type { MemberAttributes } from '../../core/wire/stored.ts';
 import { publish } from '../../server/member/start/publication.ts';

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import pino from 'pino';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import { readServeFlags } from '../../server/config/serve-flags.ts';
 import { type RunningServer, startServer } from '../../server/programs/serve/serve.ts';
 import { LmdbBackend } from '../../server/storage/disk/lmdb-backend.ts';

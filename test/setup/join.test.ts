@@ -1,6 +1,6 @@
 import { existsSync, rmSync } from 'node:fs';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import { runInit } from '../../server/programs/init/command.ts';
 import { runJoin } from '../../server/programs/join/command.ts';
 import { findLongest } from '../../server/programs/join/retention.ts';

@@ -2,7 +2,7 @@
  * Known bugs that can be added to a run, to check that the simulator finds them. These are bugs at the borders between
  * the code under test and its environment; patch-loader.ts puts bugs into the code itself.
  */
-import type { Machine } from '../../core/machine.ts';
+import type { Machine } from '../../core/machine/machine.ts';
 import type { Node } from '../../core/node/node.ts';
 import type { PeerMessage } from '../../core/node/peer-message.ts';
 import type { NodeWal } from '../../core/node/world.ts';

@@ -4,7 +4,7 @@
  * operations.
  */
 import { RosterError } from '../../core/errors.ts';
-import type { ProposedRequest } from '../../core/machine.ts';
+import type { ProposedRequest } from '../../core/machine/machine.ts';
 import type { Prng } from '../../core/util/prng.ts';
 import { resultText } from './digest.ts';
 import type { Operation } from './history.ts';

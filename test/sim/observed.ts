@@ -11,7 +11,7 @@ import type {
   StatePoint,
   StateReader,
   StateWriter,
-} from '../../core/machine.ts';
+} from '../../core/machine/machine.ts';
 import type { NodeWal } from '../../core/node/world.ts';
 import type { ConfChange } from '../../core/raft/conf-change.ts';
 import type { ConfState } from '../../core/raft/messages.ts';

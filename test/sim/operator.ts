@@ -4,7 +4,7 @@
  * the real configuration.
  */
 import { RosterError } from '../../core/errors.ts';
-import type { ApplyResult } from '../../core/machine.ts';
+import type { ApplyResult } from '../../core/machine/machine.ts';
 import type { Node } from '../../core/node/node.ts';
 import { changed, confChangeOf } from '../../core/raft/conf-change.ts';
 import type { ConfState } from '../../core/raft/messages.ts';

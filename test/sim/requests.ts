@@ -1,6 +1,6 @@
 /** Builds the requests of clients, and derives their effects on each key. */
 
-import type { ProposedRequest } from '../../core/machine.ts';
+import type { ProposedRequest } from '../../core/machine/machine.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import * as m from '../../core/wire/messages.ts';
 import type { InternalRequest } from '../../core/wire/stored.ts';

@@ -3,7 +3,7 @@
  * or through a snapshot. Also keeps the history of all applied entries for the final checks.
  */
 import type { StateMachine } from '../../core/apply/state-machine.ts';
-import type { StatePoint } from '../../core/machine.ts';
+import type { StatePoint } from '../../core/machine/machine.ts';
 import type { ConfState } from '../../core/raft/messages.ts';
 import type { InternalRequest, MemberChange } from '../../core/wire/stored.ts';
 import { authorText, resultText, rowsDigest, stateDigest } from './digest.ts';

@@ -1,7 +1,7 @@
 /** Starts and stops the processes that run seeds in parallel. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { cpuSecondsOf } from '../../bench/proc.ts';
+import { cpuSecondsOf } from '../../bench/support/proc.ts';
 import type { Outcome, Task } from './seed-run.ts';
 
 const WORKER = fileURLToPath(new URL('./worker.js', import.meta.url));

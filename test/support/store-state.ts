@@ -1,5 +1,5 @@
 /** Reads everything that a store keeps for its clients, so that two stores can be compared. */
-import type { Client } from '../../client/client.ts';
+import type { Client } from '../../client/etcd/client.ts';
 
 export interface StoreState {
   readonly revision: number;

@@ -2,7 +2,7 @@ import http2 from 'node:http2';
 import { connect as connectRaw } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { Client } from '../../client/client.ts';
+import { Client } from '../../client/etcd/client.ts';
 import { commonNameOf } from '../../lib/grpc/http2/common-name.ts';
 import { createListener } from '../../server/transport/listen/http2-listener.ts';
 import { Tls } from '../../server/transport/tls/tls.ts';

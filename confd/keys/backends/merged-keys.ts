@@ -2,7 +2,7 @@
  * Merges several key sources. If several have the same key, the last one wins. Each source keeps its own tree, so that
  * a hidden value reappears when the key that hid it is deleted.
  */
-import type { HoldStatus } from '../../../client/holds/report.ts';
+import type { HoldStatus } from '../../../client/catalog/report.ts';
 import type { Freshness } from '../../../client/mirror/freshness.ts';
 import type { ChangeListener, KeySource } from '../key-source.ts';
 import { type Change, KeyTree } from '../key-tree.ts';

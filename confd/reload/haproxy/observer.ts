@@ -1,7 +1,7 @@
 /** Confirms an HAProxy reload through its runtime socket, which the new worker takes over if it has loaded its files. */
 import { sleep } from '../../../lib/host/wait.ts';
-import { tailFile } from '../log-tail.ts';
-import { type ChildGroup, CONFIRMED, LoggedErrors, type Observation, POLL_MS } from '../observation.ts';
+import { tailFile } from '../observe/log-tail.ts';
+import { type ChildGroup, CONFIRMED, LoggedErrors, type Observation, POLL_MS } from '../observe/observation.ts';
 import { askWorker, findMaster, isSameWorker, type Worker, waitForWorker } from './worker.ts';
 
 export async function observeHaproxy(

@@ -7,7 +7,7 @@ import {
   readProcess,
   readStatus,
 } from '../../../lib/process/process-table.ts';
-import { POLL_MS } from '../observation.ts';
+import { POLL_MS } from '../observe/observation.ts';
 import { Session } from './session.ts';
 
 export interface Worker {

@@ -1,7 +1,7 @@
 /** Finds the error log of a running nginx master. */
 import { isAbsolute, join } from 'node:path';
 import type { DockerEngine } from '../../../lib/host/docker/engine.ts';
-import { type LogTail, readPart, tailFile } from '../log-tail.ts';
+import { type LogTail, readPart, tailFile } from '../observe/log-tail.ts';
 import type { Master } from './processes.ts';
 
 /** The paths that distributions compile in. Asking `nginx -V` would mean running a program named by a process title. */

@@ -4,8 +4,8 @@
  */
 import { sleep } from '../../../lib/host/wait.ts';
 import type { CommandResult } from '../../../lib/process/command.ts';
-import type { LogTail } from '../log-tail.ts';
-import { CONFIRMED, LoggedErrors, type Observation, POLL_MS } from '../observation.ts';
+import type { LogTail } from '../observe/log-tail.ts';
+import { CONFIRMED, LoggedErrors, type Observation, POLL_MS } from '../observe/observation.ts';
 import type { Master, NginxProcesses } from './processes.ts';
 
 /** A master that has received the reload and then does nothing for this long has rejected it. */

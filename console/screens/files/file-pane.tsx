@@ -12,7 +12,7 @@ import { changeText, DiffView, useDifference } from '../../parts/diff-view.tsx';
 import { Editor } from '../../parts/editor.tsx';
 import { formatOf } from '../../parts/format.ts';
 import { Icon } from '../../parts/icon.tsx';
-import { address } from '../../route.ts';
+import { address } from '../../routing/route.ts';
 import { type Bytes, fromText, shown, toText } from '../../store/bytes.ts';
 import { readCommands } from '../../store/commands.ts';
 import { count, number, t } from '../../text/text.ts';

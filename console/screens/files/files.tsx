@@ -9,7 +9,7 @@ import { explainUnknownFiles } from '../../fleet/unknown.ts';
 import { Growing } from '../../parts/growing.tsx';
 import { usePanes } from '../../parts/panes.ts';
 import { Wrong } from '../../parts/wrong.tsx';
-import { address, route } from '../../route.ts';
+import { address, route } from '../../routing/route.ts';
 import type { Bytes } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
 import { FilePane } from './file-pane.tsx';

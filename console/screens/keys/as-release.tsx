@@ -14,7 +14,7 @@ import {
 import { preconditionFailed } from '../../releases/errors.ts';
 import { publishEdits } from '../../releases/publish.ts';
 import { loadConfiguration } from '../../releases/reader.ts';
-import { address, go } from '../../route.ts';
+import { address, go } from '../../routing/route.ts';
 import { type Bytes, shown } from '../../store/bytes.ts';
 import { readKey } from '../../store/keys.ts';
 import { mayWrite } from '../../store/permissions.ts';

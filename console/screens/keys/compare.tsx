@@ -5,7 +5,7 @@ import { changeText, DiffView, useDifference } from '../../parts/diff-view.tsx';
 import { fieldOf } from '../../parts/field-of.ts';
 import { commonFormat, type Format, toEditor } from '../../parts/format.ts';
 import { Menu } from '../../parts/menu.tsx';
-import { address, go } from '../../route.ts';
+import { address, go } from '../../routing/route.ts';
 import { type Bytes, fromText, shown } from '../../store/bytes.ts';
 import { setDraft } from '../../store/drafts.ts';
 import { type Pair, readKey } from '../../store/keys.ts';

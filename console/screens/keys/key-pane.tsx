@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { Icon } from '../../parts/icon.tsx';
 import { Wrong } from '../../parts/wrong.tsx';
-import { route } from '../../route.ts';
+import { route } from '../../routing/route.ts';
 import { type Bytes, shown } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
 import { AfterSave } from './after-save.tsx';

@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks';
 import { fieldOf } from '../../parts/field-of.ts';
 import { Menu } from '../../parts/menu.tsx';
 import { Wrong } from '../../parts/wrong.tsx';
-import { address, go, route } from '../../route.ts';
+import { address, go, route } from '../../routing/route.ts';
 import { type Bytes, fromText, toText } from '../../store/bytes.ts';
 import { revisionAt } from '../../store/past.ts';
 import { mayWrite, writable } from '../../store/permissions.ts';

@@ -6,7 +6,7 @@ import { changeText, DiffView, useDifference } from '../../parts/diff-view.tsx';
 import { Editor } from '../../parts/editor.tsx';
 import { commonFormat, formatOf, toEditor } from '../../parts/format.ts';
 import { Wrong } from '../../parts/wrong.tsx';
-import { address } from '../../route.ts';
+import { address } from '../../routing/route.ts';
 import { type Pair, readKey } from '../../store/keys.ts';
 import { mayWriteKey } from '../../store/permissions.ts';
 import { t } from '../../text/text.ts';

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { nameOf } from '../../fleet/files.ts';
-import { address } from '../../route.ts';
+import { address } from '../../routing/route.ts';
 import { type Bytes, fromText } from '../../store/bytes.ts';
 import { count, t } from '../../text/text.ts';
 import { useFilesOf, useServicesOf } from './files-of-key.ts';

@@ -5,7 +5,7 @@ import { useEffect, useRef } from 'preact/hooks';
 import { KeyName } from '../../parts/name.tsx';
 import { Rows, useRowHeight } from '../../parts/rows.tsx';
 import { Wrong } from '../../parts/wrong.tsx';
-import { address } from '../../route.ts';
+import { address } from '../../routing/route.ts';
 import { type Bytes, fromText, toText } from '../../store/bytes.ts';
 import { mayRead, readable } from '../../store/permissions.ts';
 import { type Found, search } from '../../store/search.ts';

@@ -1,7 +1,7 @@
 /** The levels of the key tree that have been read, and the rows they make. */
 import { computed, effect, signal } from '@preact/signals';
-import { setting } from '../../parts/settings.ts';
-import { address, route } from '../../route.ts';
+import { setting } from '../../preferences/settings.ts';
+import { address, route } from '../../routing/route.ts';
 import { type Bytes, fromText } from '../../store/bytes.ts';
 import { type Child, readChildren } from '../../store/children.ts';
 import { readPrefix } from '../../store/keys.ts';

@@ -4,7 +4,7 @@ import type { JSX } from 'preact';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { Cut } from '../../parts/name.tsx';
 import { Rows, reveal, useRowHeight } from '../../parts/rows.tsx';
-import { go } from '../../route.ts';
+import { go } from '../../routing/route.ts';
 import { type Bytes, fromText, shown } from '../../store/bytes.ts';
 import { drafts } from '../../store/drafts.ts';
 import { revision } from '../../store/live.ts';

@@ -7,7 +7,7 @@ import { Icon } from '../../parts/icon.tsx';
 import { KeyName } from '../../parts/name.tsx';
 import { Countdown, isLow, leftText, type TimeLeft } from '../../parts/time-left.tsx';
 import { Wrong } from '../../parts/wrong.tsx';
-import { address, go, route } from '../../route.ts';
+import { address, go, route } from '../../routing/route.ts';
 import { type Bytes, shown } from '../../store/bytes.ts';
 import { callCommands } from '../../store/call-commands.ts';
 import type { Pair } from '../../store/keys.ts';

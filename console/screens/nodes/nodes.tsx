@@ -10,7 +10,7 @@ import { nodeRecords } from '../../fleet/records.ts';
 import { nodes } from '../../fleet/services.ts';
 import { Growing } from '../../parts/growing.tsx';
 import { Wrong } from '../../parts/wrong.tsx';
-import { address, route } from '../../route.ts';
+import { address, route } from '../../routing/route.ts';
 import { toLossyText } from '../../store/bytes.ts';
 import { count, number, t } from '../../text/text.ts';
 import { NodeState } from './node-state.tsx';

@@ -5,7 +5,7 @@ import { moment } from '../../fleet/phrase.ts';
 import { useWaiting } from '../../fleet/waiting.ts';
 import { Icon } from '../../parts/icon.tsx';
 import { KeyName } from '../../parts/name.tsx';
-import { address } from '../../route.ts';
+import { address } from '../../routing/route.ts';
 import { count, number, t } from '../../text/text.ts';
 import './store-page.css';
 

@@ -4,7 +4,7 @@ import { describeLastReload, nameOf, type RenderedFile, readsService } from '../
 import { moment } from '../../fleet/phrase.ts';
 import { explainUnknownFiles } from '../../fleet/unknown.ts';
 import { Icon } from '../../parts/icon.tsx';
-import { address } from '../../route.ts';
+import { address } from '../../routing/route.ts';
 import { count, t } from '../../text/text.ts';
 import type { FileRow, HostRow, Layout } from './layout.ts';
 import { pointed, pointing } from './pointed.ts';

@@ -8,7 +8,7 @@ import { cluster, clusterError } from '../../fleet/members.ts';
 import { followFleet, problems } from '../../fleet/problems.ts';
 import { nodes, services } from '../../fleet/services.ts';
 import { Wrong } from '../../parts/wrong.tsx';
-import { address, route } from '../../route.ts';
+import { address, route } from '../../routing/route.ts';
 import { count, t } from '../../text/text.ts';
 import './overview.css';
 

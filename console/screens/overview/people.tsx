@@ -14,7 +14,7 @@ import { UndoLater } from '../../fleet/undo-later.tsx';
 import { useWaiting } from '../../fleet/waiting.ts';
 import { wayOf } from '../../fleet/way.ts';
 import { KeyName } from '../../parts/name.tsx';
-import { address } from '../../route.ts';
+import { address } from '../../routing/route.ts';
 import { type Bytes, fromText, shown } from '../../store/bytes.ts';
 import { mayRead, mayWriteKey } from '../../store/permissions.ts';
 import { count, language, t } from '../../text/text.ts';

@@ -7,7 +7,7 @@ import { moment } from '../../fleet/phrase.ts';
 import { problems } from '../../fleet/problems.ts';
 import { type Service, services } from '../../fleet/services.ts';
 import { explainUnknownFiles, explainUnknownServices } from '../../fleet/unknown.ts';
-import { address } from '../../route.ts';
+import { address } from '../../routing/route.ts';
 import { count, number, t } from '../../text/text.ts';
 import { Hosts } from './hosts.tsx';
 import { type Layout, layoutOf } from './layout.ts';

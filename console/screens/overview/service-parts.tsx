@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import { countTicks, type Service } from '../../fleet/services.ts';
 import { Ticks } from '../../parts/ticks.tsx';
-import { address } from '../../route.ts';
+import { address } from '../../routing/route.ts';
 import { fromText } from '../../store/bytes.ts';
 
 export const linkTo = ({ name }: Service) => address('services', fromText(name));

@@ -5,7 +5,7 @@ import { Said } from '../../fleet/lede.tsx';
 import { cluster, refreshCluster } from '../../fleet/members.ts';
 import { problems } from '../../fleet/problems.ts';
 import { Icon } from '../../parts/icon.tsx';
-import { address } from '../../route.ts';
+import { address } from '../../routing/route.ts';
 import type { Cluster, Member } from '../../store/cluster.ts';
 import { mayChange } from '../../store/session.ts';
 import { duration, number, size, t } from '../../text/text.ts';

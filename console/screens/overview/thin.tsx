@@ -1,7 +1,7 @@
 /** Many services that work: thin wires, of which those at the pointer have a name. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { address } from '../../route.ts';
+import { address } from '../../routing/route.ts';
 import { count } from '../../text/text.ts';
 import type { Band } from './layout.ts';
 import { pointed } from './pointed.ts';

@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { Problem } from '../../fleet/problems.ts';
 import type { Service } from '../../fleet/services.ts';
-import { address } from '../../route.ts';
+import { address } from '../../routing/route.ts';
 import { count, t } from '../../text/text.ts';
 import { type Band, isBand, type Layout, type ServiceRow } from './layout.ts';
 import { pointing } from './pointed.ts';

@@ -7,7 +7,7 @@ import { ONLY_ROSTERCTL, publishCommands } from '../../releases/commands.ts';
 import { preconditionFailed } from '../../releases/errors.ts';
 import { publishEdits } from '../../releases/publish.ts';
 import { loadConfiguration } from '../../releases/reader.ts';
-import { address, go } from '../../route.ts';
+import { address, go } from '../../routing/route.ts';
 import { type Bytes, fromText, shown } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
 import { WHY_MAX } from './ask.tsx';

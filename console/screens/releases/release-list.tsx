@@ -5,7 +5,7 @@ import { getCanaryRelease, type ReleasedState } from '../../../model/releases/st
 import type { Subscriber } from '../../../model/releases/subscribers.ts';
 import { formatAuthor, formatEditors } from '../../releases/format.ts';
 import type { PastRelease } from '../../releases/reader.ts';
-import { address } from '../../route.ts';
+import { address } from '../../routing/route.ts';
 import { mayWrite } from '../../store/permissions.ts';
 import { number, t } from '../../text/text.ts';
 import { when } from '../../text/when.ts';

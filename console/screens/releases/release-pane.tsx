@@ -9,7 +9,7 @@ import { decodeValues, diffKeys } from '../../../model/releases/values.ts';
 import { Menu } from '../../parts/menu.tsx';
 import { formatAuthor, formatKeys } from '../../releases/format.ts';
 import type { PastRelease } from '../../releases/reader.ts';
-import { address, route } from '../../route.ts';
+import { address, route } from '../../routing/route.ts';
 import { authorsOf } from '../../store/author.ts';
 import { t, time } from '../../text/text.ts';
 import { when } from '../../text/when.ts';

@@ -16,7 +16,7 @@ import {
   resolveState,
 } from '../../releases/configurations.ts';
 import { formatKeys } from '../../releases/format.ts';
-import { address, route } from '../../route.ts';
+import { address, route } from '../../routing/route.ts';
 import { type Bytes, shown } from '../../store/bytes.ts';
 import { listReadable, mayWrite, writable } from '../../store/permissions.ts';
 import { t } from '../../text/text.ts';

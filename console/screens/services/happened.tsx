@@ -5,7 +5,7 @@ import { files, nameOf, readsService } from '../../fleet/files.ts';
 import { moment, span } from '../../fleet/phrase.ts';
 import { personOf } from '../../fleet/problems.ts';
 import { refusalOf } from '../../fleet/said.ts';
-import { address } from '../../route.ts';
+import { address } from '../../routing/route.ts';
 import { shown, toText } from '../../store/bytes.ts';
 import { count, t } from '../../text/text.ts';
 import type { Decided, Past } from './past.ts';

@@ -7,7 +7,7 @@ import { describeError } from '../../fleet/said.ts';
 import type { Instance } from '../../fleet/services.ts';
 import { Growing } from '../../parts/growing.tsx';
 import { Icon } from '../../parts/icon.tsx';
-import { address } from '../../route.ts';
+import { address } from '../../routing/route.ts';
 import { fromText } from '../../store/bytes.ts';
 import { list, number, t, time } from '../../text/text.ts';
 import { summarizeCheck } from './check-summary.ts';

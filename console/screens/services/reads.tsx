@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { Differs } from '../../fleet/differs.tsx';
 import { moment } from '../../fleet/phrase.ts';
 import { personOf } from '../../fleet/problems.ts';
-import { address } from '../../route.ts';
+import { address } from '../../routing/route.ts';
 import { shown } from '../../store/bytes.ts';
 import { count, t } from '../../text/text.ts';
 import type { Past } from './past.ts';

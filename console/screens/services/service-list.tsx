@@ -7,7 +7,7 @@ import { countTicks, type Service, services } from '../../fleet/services.ts';
 import { Growing } from '../../parts/growing.tsx';
 import { Icon } from '../../parts/icon.tsx';
 import { Ticks } from '../../parts/ticks.tsx';
-import { address, route } from '../../route.ts';
+import { address, route } from '../../routing/route.ts';
 import { fromText } from '../../store/bytes.ts';
 import { overrideAuthors } from '../../store/override-authors.ts';
 import { count, number, t } from '../../text/text.ts';

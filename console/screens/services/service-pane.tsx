@@ -13,7 +13,7 @@ import { explainUnknownServices } from '../../fleet/unknown.ts';
 import { CopyAs } from '../../parts/copy-as.tsx';
 import { Icon } from '../../parts/icon.tsx';
 import { Wrong } from '../../parts/wrong.tsx';
-import { address } from '../../route.ts';
+import { address } from '../../routing/route.ts';
 import { fromText, shown } from '../../store/bytes.ts';
 import { rangeCommands } from '../../store/commands.ts';
 import { overrideAuthors } from '../../store/override-authors.ts';

@@ -6,7 +6,7 @@ import { isFleetLoading, mirror, prefixes, services, setPrefixes } from '../../f
 import { explainUnknownServices } from '../../fleet/unknown.ts';
 import { usePanes } from '../../parts/panes.ts';
 import { Wrong } from '../../parts/wrong.tsx';
-import { route } from '../../route.ts';
+import { route } from '../../routing/route.ts';
 import { toText } from '../../store/bytes.ts';
 import { watchOverrideAuthors } from '../../store/override-authors.ts';
 import { t } from '../../text/text.ts';

@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import { files, nameOf, type RenderedFile, readsService } from '../../fleet/files.ts';
 import { refusalOf } from '../../fleet/said.ts';
-import { address } from '../../route.ts';
+import { address } from '../../routing/route.ts';
 import { count, t } from '../../text/text.ts';
 import { FileState, goesOnWith } from '../files/file-state.tsx';
 

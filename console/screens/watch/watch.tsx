@@ -5,7 +5,7 @@ import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { CopyAs } from '../../parts/copy-as.tsx';
 import { KeyName } from '../../parts/name.tsx';
 import { Rows, useRowHeight } from '../../parts/rows.tsx';
-import { address, go, route } from '../../route.ts';
+import { address, go, route } from '../../routing/route.ts';
 import { fromText, shown, toText } from '../../store/bytes.ts';
 import { watchCommands } from '../../store/commands.ts';
 import { readable } from '../../store/permissions.ts';

@@ -3,7 +3,7 @@
  * store, never frames, JSON or HTTP.
  */
 import type { GrpcStatus, RosterError } from '../../../core/errors.ts';
-import type { ProposedRequest, ResultOf } from '../../../core/machine.ts';
+import type { ProposedRequest, ResultOf } from '../../../core/machine/machine.ts';
 import type { Rpc } from '../../../core/rpc/rpc.ts';
 import type { Copies } from './copies.ts';
 import type { RequestGate } from './request-gate.ts';

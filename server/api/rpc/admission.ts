@@ -6,7 +6,7 @@
 import { entryRefusal } from '../../../core/auth/needs.ts';
 import type { Permit } from '../../../core/auth/permit.ts';
 import { GrpcStatus, otherError, RosterError, rosterError } from '../../../core/errors.ts';
-import type { ProposedRequest, ResultOf } from '../../../core/machine.ts';
+import type { ProposedRequest, ResultOf } from '../../../core/machine/machine.ts';
 import type { Access } from '../../../core/rpc/access.ts';
 import { bytesEqual } from '../../../core/util/bytes.ts';
 import { AUTHOR_TOKEN_HEADER } from '../../../core/wire/history.ts';

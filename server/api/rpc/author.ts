@@ -7,7 +7,7 @@ import { type ByteString, fromByteString, utf8Length, utf8ToText } from '../../.
 import { AUTHOR_BYTES_MAX, AUTHOR_HEADER, REASON_BYTES_MAX, REASON_HEADER } from '../../../core/wire/history.ts';
 import type { Signature } from '../../../core/wire/stored.ts';
 import type { CallContext } from '../../../lib/grpc/call/service.ts';
-import { isAgentClient } from '../../../model/authors.ts';
+import { isAgentClient } from '../../../model/records/authors.ts';
 
 const ESCAPED_BYTE = /%([0-9A-Fa-f]{2})/g;
 const CONTROL = /[\p{Cc}\u2028\u2029]/u;

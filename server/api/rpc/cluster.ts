@@ -4,7 +4,7 @@
  */
 
 import { rosterError } from '../../../core/errors.ts';
-import type { ResultOf } from '../../../core/machine.ts';
+import type { ResultOf } from '../../../core/machine/machine.ts';
 import { parsePeerUrls } from '../../../core/membership/peer-urls.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import type { MemberChange } from '../../../core/wire/stored.ts';

@@ -5,7 +5,7 @@
 
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import { RosterError, rosterError } from '../../../core/errors.ts';
-import type { ProposedRequest, ResultOf } from '../../../core/machine.ts';
+import type { ProposedRequest, ResultOf } from '../../../core/machine/machine.ts';
 import type { Node } from '../../../core/node/node.ts';
 import type { Member, ResponseHeader } from '../../../core/wire/messages.ts';
 import { RequestQueue } from '../../../lib/grpc/call/request-queue.ts';

@@ -4,7 +4,7 @@
  */
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
-import type { ProposedRequest } from '../../../core/machine.ts';
+import type { ProposedRequest } from '../../../core/machine/machine.ts';
 import { type ByteString, toByteString } from '../../../core/util/bytes.ts';
 import { refusalText, TOO_SLOW } from '../../../lib/formats/schema/refusal.ts';
 import {

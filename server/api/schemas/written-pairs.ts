@@ -1,5 +1,5 @@
 /** The values that a request may write, over every API. */
-import type { ProposedRequest } from '../../../core/machine.ts';
+import type { ProposedRequest } from '../../../core/machine/machine.ts';
 import type { KvStore } from '../../../core/mvcc/kv-store.ts';
 import { inOrderPath } from '../../../core/v2/paths.ts';
 import { isDir } from '../../../core/v2/tree.ts';

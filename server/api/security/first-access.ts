@@ -6,7 +6,7 @@
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import { ROOT_USER } from '../../../core/auth/auth-store.ts';
 import { ROOT_ROLE } from '../../../core/auth/permit.ts';
-import type { ProposedRequest } from '../../../core/machine.ts';
+import type { ProposedRequest } from '../../../core/machine/machine.ts';
 import type { Node } from '../../../core/node/node.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 import type { Logger } from '../../config/log.ts';

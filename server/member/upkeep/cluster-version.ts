@@ -5,7 +5,7 @@
  */
 
 import type { RosterError } from '../../../core/errors.ts';
-import type { ProposedRequest } from '../../../core/machine.ts';
+import type { ProposedRequest } from '../../../core/machine/machine.ts';
 import type { Membership } from '../../../core/membership/membership.ts';
 import { compareReleases, lowerRelease, parseRelease } from '../../../core/membership/releases.ts';
 import type { Node } from '../../../core/node/node.ts';

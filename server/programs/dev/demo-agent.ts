@@ -1,15 +1,15 @@
 /** The agents of `roster dev`. The agent of this host also serves the Consul API. */
 import { hostname } from 'node:os';
-import { Client } from '../../../client/client.ts';
-import type { Credentials } from '../../../client/login.ts';
+import { Client } from '../../../client/etcd/client.ts';
 import { NodeReporter } from '../../../client/presence/node-reporter.ts';
+import type { Credentials } from '../../../client/transport/login.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
-import { type AgentOptions, type RunningAgent, startAgent } from '../../../registrator/agent.ts';
-import { sourcesOfApi } from '../../../registrator/command/api-flags.ts';
-import { openServers } from '../../../registrator/command/open-servers.ts';
-import { OverrideWatch } from '../../../registrator/operate/overrides.ts';
-import type { ServiceChange } from '../../../registrator/service.ts';
-import { parseLayout } from '../../../registrator/write/layouts.ts';
+import { type AgentOptions, type RunningAgent, startAgent } from '../../../registrator/agent/agent.ts';
+import { OverrideWatch } from '../../../registrator/agent/overrides.ts';
+import { sourcesOfApi } from '../../../registrator/cli/flags/api-flags.ts';
+import { openServers } from '../../../registrator/cli/startup/open-servers.ts';
+import { parseLayout } from '../../../registrator/layouts/layouts.ts';
+import type { ServiceChange } from '../../../registrator/service/service.ts';
 
 /** The first layout has tags and health, the second one is what the template reads. */
 const LAYOUTS = ['json', 'address'];

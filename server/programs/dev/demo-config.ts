@@ -1,6 +1,6 @@
 /** The configurations of the demo, each with a stable release, so that a canary can start right away. */
-import { Client } from '../../../client/client.ts';
-import { ClientStore } from '../../../client/model-store.ts';
+import { Client } from '../../../client/etcd/client.ts';
+import { ClientStore } from '../../../client/kv/model-store.ts';
 import { planEdits } from '../../../model/releases/plan.ts';
 import { commit, prepareRelease } from '../../../model/releases/publication.ts';
 import { ReleaseReader } from '../../../model/releases/reader.ts';

@@ -3,7 +3,7 @@ import { writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
-import type { Client } from '../../../client/client.ts';
+import type { Client } from '../../../client/etcd/client.ts';
 import { ANYONE } from '../../../core/rpc/access.ts';
 import { rpc } from '../../../core/rpc/rpc.ts';
 import { message, string } from '../../../core/wire/schema.ts';
@@ -13,7 +13,7 @@ import { grpcHandler } from '../../../lib/grpc/server/server.ts';
 import { startListening } from '../../../lib/host/listen.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import { Catalog } from '../../../registrator/catalog/catalog.ts';
-import { serveXds } from '../../../registrator/xds/server.ts';
+import { serveXds } from '../../../registrator/serve/xds/server.ts';
 import { isExecutable } from '../../config/package-files.ts';
 import type { Workspace } from './workspace.ts';
 

@@ -4,8 +4,8 @@
  */
 
 import { readFile } from 'node:fs/promises';
-import { Client } from '../../../client/client.ts';
-import { agentName } from '../../../client/own-name.ts';
+import { agentName } from '../../../client/etcd/author-name.ts';
+import { Client } from '../../../client/etcd/client.ts';
 import { NodeReporter } from '../../../client/presence/node-reporter.ts';
 import { Publisher } from '../../../confd/program/publisher.ts';
 import { Renderer } from '../../../confd/render/renderer.ts';
@@ -15,7 +15,7 @@ import { aborted } from '../../../lib/host/wait.ts';
 import { DEMO_MEMBER } from '../../../model/demo.ts';
 import { formatEndpoint } from '../../../model/services/instance.ts';
 import { NAME_KEY } from '../../../model/store-name.ts';
-import type { ServiceChange } from '../../../registrator/service.ts';
+import type { ServiceChange } from '../../../registrator/service/service.ts';
 import { createLogger } from '../../config/log.ts';
 import { readServeFlags } from '../../config/serve-flags.ts';
 import { startServer } from '../serve/serve.ts';

@@ -3,7 +3,7 @@
  * that clients of every kind can use it.
  */
 import { createServer } from 'node:net';
-import { namesCheck, wrong } from '../../../client/call-options.ts';
+import { namesCheck, wrong } from '../../../client/kv/call-options.ts';
 import { startListening } from '../../../lib/host/listen.ts';
 import { createLogger } from '../../config/log.ts';
 import { readServeFlags } from '../../config/serve-flags.ts';

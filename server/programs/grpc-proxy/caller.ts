@@ -2,7 +2,7 @@
  * The callers of the proxy: which metadata is forwarded to the store, and which callers may share responses. The store
  * authenticates each of them; the proxy verifies nothing.
  */
-import type { RequestMetadata } from '../../../client/endpoint.ts';
+import type { RequestMetadata } from '../../../client/transport/endpoint.ts';
 import { VERIFIES_HEADER } from '../../../client/watch/watch-hub.ts';
 import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
 import { AUTHOR_HEADER, AUTHOR_TOKEN_HEADER, REASON_HEADER } from '../../../core/wire/history.ts';

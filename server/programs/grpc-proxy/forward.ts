@@ -1,5 +1,5 @@
 /** Methods that forward a call to the store and its responses to the client, with flow control. */
-import type { Duplex } from '../../../client/endpoint.ts';
+import type { Duplex } from '../../../client/transport/endpoint.ts';
 import type { RosterError } from '../../../core/errors.ts';
 import type { Rpc } from '../../../core/rpc/rpc.ts';
 import type { CallContext, Method, Responder, StreamHandler, UnaryMethod } from '../../../lib/grpc/call/service.ts';

@@ -3,7 +3,7 @@
  * the cache on writes.
  */
 
-import type { Namespace } from '../../../client/namespace.ts';
+import type { Namespace } from '../../../client/etcd/namespace.ts';
 import { isReadOnly } from '../../../core/apply/txn.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { readOnlyTxn, rpcs } from '../../../core/rpc/table.ts';

@@ -2,8 +2,9 @@
  * etcdserverpb.Lease through the proxy: keepalives of all callers with the same token use one stream to the store, and
  * concurrent renewals of a lease share one response. Responses are never cached.
  */
-import type { LastingStream } from '../../../client/lasting-stream.ts';
-import type { Namespace } from '../../../client/namespace.ts';
+
+import type { Namespace } from '../../../client/etcd/namespace.ts';
+import type { LastingStream } from '../../../client/transport/persistent-stream.ts';
 import { GrpcStatus, type RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import type * as m from '../../../core/wire/messages.ts';

@@ -4,8 +4,8 @@
 import { X509Certificate } from 'node:crypto';
 import { hostname } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
-import type { ClientOptions } from '../../../client/client.ts';
-import { Namespace } from '../../../client/namespace.ts';
+import type { ClientOptions } from '../../../client/etcd/client.ts';
+import { Namespace } from '../../../client/etcd/namespace.ts';
 import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { utf8ToByteString } from '../../../core/util/bytes.ts';

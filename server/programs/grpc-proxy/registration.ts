@@ -2,7 +2,7 @@
  * `--resolver-prefix`: registers this proxy under a key prefix of the store while it runs, and lists the registered
  * proxies (etcd: clientv3/naming/endpoints). The registration has a lease of its own.
  */
-import { Client, type ClientOptions } from '../../../client/client.ts';
+import { Client, type ClientOptions } from '../../../client/etcd/client.ts';
 import { KeptKeys } from '../../../client/presence/kept-keys.ts';
 import type { WantedPairs } from '../../../client/presence/lease-writer.ts';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';

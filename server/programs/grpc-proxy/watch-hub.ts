@@ -2,8 +2,9 @@
  * All watches of callers with the same token, on one stream to the store. Equal watches share one; a watch of older
  * revisions joins a current one once it has caught up. After a reconnect, each watch resumes at its position.
  */
-import type { LastingStream } from '../../../client/lasting-stream.ts';
-import type { Namespace } from '../../../client/namespace.ts';
+
+import type { Namespace } from '../../../client/etcd/namespace.ts';
+import type { LastingStream } from '../../../client/transport/persistent-stream.ts';
 import { GrpcStatus, type RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { NO_WATCH } from '../../../core/watch/responses.ts';

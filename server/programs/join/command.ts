@@ -1,6 +1,6 @@
 /** `roster join`: adds this host to a running cluster. */
-import { Client } from '../../../client/client.ts';
-import type { TlsOptions } from '../../../client/tls.ts';
+import { Client } from '../../../client/etcd/client.ts';
+import type { TlsOptions } from '../../../client/transport/tls.ts';
 import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
 import { UsageError } from '../../../core/util/usage-error.ts';
 import {

@@ -3,8 +3,8 @@
  * promotion (--auto-promote), so the cluster is safe wherever this process stops.
  */
 
-import type { Client } from '../../../client/client.ts';
-import type { TlsOptions } from '../../../client/tls.ts';
+import type { Client } from '../../../client/etcd/client.ts';
+import type { TlsOptions } from '../../../client/transport/tls.ts';
 import { GrpcStatus, hasCode, isTransient, otherError, RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { shellWord } from '../../../core/util/shell-words.ts';

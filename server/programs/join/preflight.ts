@@ -1,5 +1,5 @@
 /** Checks that need the network. They run before the membership changes. */
-import type { Client } from '../../../client/client.ts';
+import type { Client } from '../../../client/etcd/client.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import { createLogger } from '../../config/log.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';

@@ -1,6 +1,6 @@
 /** Gives a new member the cluster's history retention. The leader compacts, so a shorter one would delete history. */
-import { httpGet } from '../../../client/http-get.ts';
-import type { TlsOptions } from '../../../client/tls.ts';
+import { httpGet } from '../../../client/transport/http-get.ts';
+import type { TlsOptions } from '../../../client/transport/tls.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import { RETENTION_METRIC } from '../../config/retention.ts';
 import type { SettingsFile } from '../setup/settings-file.ts';

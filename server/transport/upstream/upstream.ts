@@ -10,11 +10,11 @@ import {
   type RequestMetadata,
   type StreamOptions,
   wasUnhandled,
-} from '../../../client/endpoint.ts';
-import { EndpointSet } from '../../../client/endpoint-set.ts';
-import { ResponseBudget } from '../../../client/grpc/response-budget.ts';
-import { LastingStream, type StreamOwner } from '../../../client/lasting-stream.ts';
-import type { TlsOptions } from '../../../client/tls.ts';
+} from '../../../client/transport/endpoint.ts';
+import { EndpointSet } from '../../../client/transport/endpoint-set.ts';
+import { ResponseBudget } from '../../../client/transport/grpc/response-budget.ts';
+import { LastingStream, type StreamOwner } from '../../../client/transport/persistent-stream.ts';
+import type { TlsOptions } from '../../../client/transport/tls.ts';
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
 import type { Callable } from '../../../core/rpc/rpc.ts';
 import { Backoff, sleep } from '../../../lib/host/wait.ts';

@@ -2,7 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Redis } from 'ioredis';
-import { Client } from '../../../client/client.ts';
+import { Client } from '../../../client/etcd/client.ts';
 import { FilesBackend } from '../../../confd/keys/backends/files.ts';
 import { ListedKeys } from '../../../confd/keys/backends/listed-keys.ts';
 import { RedisBackend, type RedisBackendOptions } from '../../../confd/keys/backends/redis.ts';

@@ -2,7 +2,7 @@
  * Stops a member, replaces others, makes a new member the leader, and keeps clients writing. Then starts the member
  * again, measures how long it needs, and checks that it has every acknowledged write.
  */
-import { Client } from '../../../client/client.ts';
+import { Client } from '../../../client/etcd/client.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 import type { Ledger } from '../../support/ledger.ts';

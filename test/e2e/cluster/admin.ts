@@ -1,6 +1,6 @@
 /** Maintenance and membership calls to one member. */
 
-import { Endpoint } from '../../../client/endpoint.ts';
+import { Endpoint } from '../../../client/transport/endpoint.ts';
 import type { Callable } from '../../../core/rpc/rpc.ts';
 import {
   HashKVRequest,

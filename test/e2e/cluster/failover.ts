@@ -2,7 +2,7 @@
  * Measures how long writers wait when the leader is killed or stopped. Writers use only the other members, so the time
  * a client needs to find another member does not count.
  */
-import { Client } from '../../../client/client.ts';
+import { Client } from '../../../client/etcd/client.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 import type { Cluster } from './cluster.ts';

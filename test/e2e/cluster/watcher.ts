@@ -2,8 +2,9 @@
  * Watches one member after another, and continues each time at the next revision. Uses raw streams, so that no client
  * library can hide an error of the server.
  */
-import { Endpoint } from '../../../client/endpoint.ts';
-import { prefixRange } from '../../../client/key.ts';
+
+import { prefixRange } from '../../../client/kv/key.ts';
+import { Endpoint } from '../../../client/transport/endpoint.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import type { Prng } from '../../../core/util/prng.ts';
 import { defaults } from '../../../core/wire/binary.ts';

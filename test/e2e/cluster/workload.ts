@@ -3,8 +3,9 @@
  * shared keys, and watchers follow all changes. Each call goes to a random member. After an error, the outcome is
  * unknown.
  */
-import type { CallTarget } from '../../../client/api.ts';
-import { Client } from '../../../client/client.ts';
+
+import { Client } from '../../../client/etcd/client.ts';
+import type { CallTarget } from '../../../client/kv/api.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { Prng } from '../../../core/util/prng.ts';
 import { defaults } from '../../../core/wire/binary.ts';

@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { afterEach, describe, expect, it } from 'vitest';
-import { Client } from '../../../client/client.ts';
+import { Client } from '../../../client/etcd/client.ts';
 import { Prng } from '../../../core/util/prng.ts';
 import { startNode } from '../../../server/programs/embedded/embedded.ts';
 import { takeOver } from '../../../server/storage/etcd/take-over.ts';

@@ -4,7 +4,7 @@ import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, write
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { Client } from '../../../client/client.ts';
+import { Client } from '../../../client/etcd/client.ts';
 import { runConvertCommand } from '../../../server/programs/convert.ts';
 import { readLogHead } from '../../../server/storage/etcd/log.ts';
 import { type TakeOverOptions, takeOver } from '../../../server/storage/etcd/take-over.ts';

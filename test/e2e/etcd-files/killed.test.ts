@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { Client } from '../../../client/client.ts';
+import { Client } from '../../../client/etcd/client.ts';
 import { Prng } from '../../../core/util/prng.ts';
 import { defaults } from '../../../core/wire/binary.ts';
 import { DeleteRangeRequest, PutRequest } from '../../../core/wire/messages.ts';

@@ -1,8 +1,8 @@
 import { unlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { forgetInstances } from '../../../client/holds/forget.ts';
 import { Client } from '../../../client/index.ts';
+import { forgetInstances } from '../../../client/registration/forget.ts';
 import { dockerObstacle, httpCommand, type RunningDocker, startDocker } from '../../support/docker.ts';
 import { findPeer } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';

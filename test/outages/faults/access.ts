@@ -1,5 +1,5 @@
 /** Permissions that are revoked and granted again. A run with any of these faults has authentication enabled. */
-import type { Client } from '../../../client/client.ts';
+import type { Client } from '../../../client/etcd/client.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 import type { Grant } from '../../../model/access/presets.ts';
 import { AGENT_GRANTS, READER_GRANTS } from '../system/fleet.ts';

@@ -1,5 +1,5 @@
 /** What faults work with. */
-import type { Client } from '../../../client/client.ts';
+import type { Client } from '../../../client/etcd/client.ts';
 import type { Prng } from '../../../core/util/prng.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 import type { Checker } from '../checks/checker.ts';

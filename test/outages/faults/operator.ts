@@ -1,5 +1,5 @@
 /** Commands of an operator, both intended and accidental. */
-import { forgetInstances } from '../../../client/holds/forget.ts';
+import { forgetInstances } from '../../../client/registration/forget.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { DEFAULT_PREFIXES } from '../../../model/services/layout.ts';
 import { OVERRIDES_PREFIX, writeOverride } from '../../../model/services/override.ts';

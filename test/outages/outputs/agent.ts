@@ -2,17 +2,17 @@
 import type { Hono } from 'hono';
 import { decode } from '../../../core/wire/binary.ts';
 import { sleep } from '../../../lib/host/wait.ts';
-import { prometheusTargets } from '../../../registrator/api/prometheus.ts';
 import { Catalog } from '../../../registrator/catalog/catalog.ts';
 import { NodeDirectory } from '../../../registrator/catalog/nodes.ts';
 import { OnDemandCatalog } from '../../../registrator/catalog/on-demand.ts';
 import type { ServiceLookup } from '../../../registrator/catalog/service-lookup.ts';
-import { catalogRoutes } from '../../../registrator/consul/catalog/routes.ts';
-import { Waits } from '../../../registrator/consul/waits.ts';
-import { Zone } from '../../../registrator/dns/zone.ts';
-import { defaultLayouts } from '../../../registrator/write/layouts.ts';
-import { Assignments } from '../../../registrator/xds/assignments.ts';
-import { ClusterLoadAssignment } from '../../../registrator/xds/messages.ts';
+import { defaultLayouts } from '../../../registrator/layouts/layouts.ts';
+import { catalogRoutes } from '../../../registrator/serve/consul/catalog/routes.ts';
+import { Waits } from '../../../registrator/serve/consul/protocol/waits.ts';
+import { Zone } from '../../../registrator/serve/dns/zone.ts';
+import { prometheusTargets } from '../../../registrator/serve/prometheus/targets.ts';
+import { Assignments } from '../../../registrator/serve/xds/assignments.ts';
+import { ClusterLoadAssignment } from '../../../registrator/serve/xds/messages.ts';
 import { SIMULATED_DIRECTORY } from '../platform/files.ts';
 import {
   BY_TAG,

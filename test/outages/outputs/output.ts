@@ -1,5 +1,5 @@
 /** What the simulated readers have in common. */
-import type { Client } from '../../../client/client.ts';
+import type { Client } from '../../../client/etcd/client.ts';
 import type { Freshness } from '../../../client/mirror/freshness.ts';
 import type { Logger } from '../../../lib/host/log.ts';
 

@@ -1,5 +1,5 @@
 /** An application that calls `client.resolve`. */
-import { Service } from '../../../client/discovery/service.ts';
+import { Service } from '../../../client/catalog/service.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 import { SIMULATED_DIRECTORY } from '../platform/files.ts';

@@ -1,9 +1,9 @@
 /** A host that runs the real updater and client of `roster exec` around a simulated program, under a service manager. */
-import { Client } from '../../../client/client.ts';
+import { Client } from '../../../client/etcd/client.ts';
+import { CommandConfig } from '../../../exec/config/command-config.ts';
+import { PacedUpdater } from '../../../exec/config/paced-updater.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 import type { RolloutPolicy } from '../../../model/rollouts/policy.ts';
-import { CommandConfig } from '../../../registrator/exec/command-config.ts';
-import { PacedUpdater } from '../../../registrator/exec/paced-updater.ts';
 import type { Journal } from '../journal.ts';
 import { SIMULATED_DIRECTORY } from '../platform/files.ts';
 import { nowMs, Process } from '../platform/scheduler.ts';
@@ -89,7 +89,7 @@ export class Instance {
     this.#process?.schedule(0, () => this.#check());
   }
 
-  /** The loop of registrator/exec/supervisor.ts. */
+  /** The loop of exec/supervisor.ts. */
   async #runWrapper(process: Process): Promise<void> {
     this.bootedMs = nowMs();
     const client = new Client({ endpoints: ENDPOINTS, author: '' });

@@ -1,9 +1,9 @@
 /** Changes the configuration with the production code, and knows which value each instance should run. */
-import { Client } from '../../../client/client.ts';
-import { ClientStore } from '../../../client/model-store.ts';
+import { Client } from '../../../client/etcd/client.ts';
+import { ClientStore } from '../../../client/kv/model-store.ts';
 import { ProgressReader } from '../../../client/rollout/progress-reader.ts';
-import { CommandError, type Context } from '../../../ctl/context.ts';
-import { waitForRollout } from '../../../ctl/rollouts/wait.ts';
+import { waitForRollout } from '../../../ctl/commands/releases/wait.ts';
+import { CommandError, type Context } from '../../../ctl/context/context.ts';
 import { isCanary } from '../../../model/releases/canary.ts';
 import { canaryKey, configurationKey, releaseKey } from '../../../model/releases/key-layout.ts';
 import { planEdits, planPromotion, planRollback } from '../../../model/releases/plan.ts';

@@ -1,5 +1,5 @@
 /** Everything that runs in one simulation. */
-import type { Client } from '../../../client/client.ts';
+import type { Client } from '../../../client/etcd/client.ts';
 import type { Prng } from '../../../core/util/prng.ts';
 import { type Grant, listGrants } from '../../../model/access/presets.ts';
 import { NODES_PREFIX } from '../../../model/fleet/node-record.ts';

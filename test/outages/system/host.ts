@@ -1,14 +1,14 @@
 /** A host with instances and the real agent. */
 import { NodeReporter } from '../../../client/presence/node-reporter.ts';
+import { timedCheck } from '../../../health-checks/definition.ts';
 import type { Logger } from '../../../lib/host/log.ts';
-import { type StopPolicy, startAgent } from '../../../registrator/agent.ts';
-import { timedCheck } from '../../../registrator/health/definition.ts';
-import { OverrideWatch } from '../../../registrator/operate/overrides.ts';
-import type { Service } from '../../../registrator/service.ts';
-import type { Sink } from '../../../registrator/sink.ts';
-import type { Source } from '../../../registrator/source.ts';
-import { EtcdRegistry } from '../../../registrator/write/etcd-registry.ts';
-import { defaultLayouts } from '../../../registrator/write/layouts.ts';
+import { type StopPolicy, startAgent } from '../../../registrator/agent/agent.ts';
+import { OverrideWatch } from '../../../registrator/agent/overrides.ts';
+import { defaultLayouts } from '../../../registrator/layouts/layouts.ts';
+import type { Service } from '../../../registrator/service/service.ts';
+import type { Sink } from '../../../registrator/service/sink.ts';
+import type { Source } from '../../../registrator/sources/source.ts';
+import { EtcdRegistry } from '../../../registrator/write/registries/etcd-registry.ts';
 import { SIMULATED_DIRECTORY } from '../platform/files.ts';
 import { nowMs, Process } from '../platform/scheduler.ts';
 import { Instance, type Traits } from './instance.ts';

@@ -1,5 +1,5 @@
 /** A simulated application process, and what has been done to it. */
-import type { Service } from '../../../registrator/service.ts';
+import type { Service } from '../../../registrator/service/service.ts';
 import { listen } from '../platform/network.ts';
 
 export interface Traits {

@@ -1,5 +1,5 @@
 /** An application that keeps keys without hold markers on one lease: a leader among the instances of `db`, a lock, and all of `legacy`. */
-import { put } from '../../../client/txn.ts';
+import { put } from '../../../client/kv/txn.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { aborted, sleep } from '../../../lib/host/wait.ts';
 import { listen } from '../platform/network.ts';

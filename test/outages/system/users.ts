@@ -1,6 +1,6 @@
 /** Every program logs in as its own user, with a role of the same name. Without authentication, the login has no effect. */
-import { Client } from '../../../client/client.ts';
-import { prefixRange } from '../../../client/key.ts';
+import { Client } from '../../../client/etcd/client.ts';
+import { prefixRange } from '../../../client/kv/key.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { PermissionType } from '../../../core/wire/messages.ts';
 import type { Grant } from '../../../model/access/presets.ts';

@@ -1,12 +1,12 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { anyAddress } from '../../../health-checks/forbidden.ts';
+import { Heartbeats } from '../../../health-checks/heartbeats.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
-import { ownForm } from '../../../registrator/api/registration.ts';
-import { REGISTRATIONS_MAX, Registrations } from '../../../registrator/api/registrations.ts';
-import { consulForm } from '../../../registrator/consul/definition/form.ts';
-import { anyAddress } from '../../../registrator/health/forbidden.ts';
-import { Heartbeats } from '../../../registrator/health/heartbeats.ts';
-import type { Service } from '../../../registrator/service.ts';
-import type { SourceContext } from '../../../registrator/source-context.ts';
+import { consulForm } from '../../../registrator/definitions/consul/form.ts';
+import { ownForm } from '../../../registrator/definitions/native/registration.ts';
+import type { SourceContext } from '../../../registrator/definitions/source-context.ts';
+import type { Service } from '../../../registrator/service/service.ts';
+import { REGISTRATIONS_MAX, Registrations } from '../../../registrator/sources/api/registrations.ts';
 
 const context: SourceContext = {
   hostname: 'h1',

@@ -3,8 +3,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import type { Sink } from '../../../registrator/sink.ts';
-import type { Source } from '../../../registrator/source.ts';
+import type { Sink } from '../../../registrator/service/sink.ts';
+import type { Source } from '../../../registrator/sources/source.ts';
 import { type RunningRoster, startRoster } from '../../support/roster.ts';
 import { type ApiAgentOptions, startApiAgent } from './agent.ts';
 

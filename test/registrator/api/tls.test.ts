@@ -4,7 +4,7 @@ import { request } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { runRegistrator } from '../../../registrator/cli.ts';
+import { runRegistrator } from '../../../registrator/cli/cli.ts';
 import { pem } from '../../peer-transport/certificates.ts';
 import { freePort } from '../../support/ports.ts';
 import { recordingLog } from '../store.ts';

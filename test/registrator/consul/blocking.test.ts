@@ -3,10 +3,14 @@ import { setImmediate } from 'node:timers/promises';
 import fc from 'fast-check';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { formatExternalNodeKey } from '../../../model/fleet/node-record.ts';
-import { Pacer, QUEUED_MAX, SerialQueue } from '../../../registrator/api/pacer.ts';
-import { AnswerCache, CACHED_ANSWERS_MAX, CACHED_BYTES_MAX } from '../../../registrator/consul/catalog/answer-cache.ts';
-import { BATCH_ROWS } from '../../../registrator/consul/catalog/serialize.ts';
-import { compileFilter, FILTER_BUDGET_MS } from '../../../registrator/consul/filter.ts';
+import {
+  AnswerCache,
+  CACHED_ANSWERS_MAX,
+  CACHED_BYTES_MAX,
+} from '../../../registrator/serve/consul/catalog/answer-cache.ts';
+import { BATCH_ROWS } from '../../../registrator/serve/consul/catalog/serialize.ts';
+import { compileFilter, FILTER_BUDGET_MS } from '../../../registrator/serve/consul/filter/filter.ts';
+import { Pacer, QUEUED_MAX, SerialQueue } from '../../../registrator/serve/http/pacer.ts';
 import { runs } from '../../support/tier.ts';
 import { agentRecord, liveness, startFakeFleet, type Write } from './fake-fleet.ts';
 

@@ -1,16 +1,16 @@
 import fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import type { WatchHeartbeat, WatchItem, WatchOptions } from '../../../client/api.ts';
-import type { KeyCalls } from '../../../client/key-calls.ts';
+import type { WatchHeartbeat, WatchItem, WatchOptions } from '../../../client/kv/api.ts';
+import type { KeyCalls } from '../../../client/kv/key-calls.ts';
 import { LagError } from '../../../client/watch/lag-error.ts';
 import { HEARTBEAT_INTERVAL_MS } from '../../../client/watch/watch.ts';
 import { rosterError } from '../../../core/errors.ts';
 import { utf8ToByteString } from '../../../core/util/bytes.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import { aborted, sleep } from '../../../lib/host/wait.ts';
-import { CHANGES_MAX, Changes } from '../../../registrator/consul/kv/changes.ts';
-import { CONFIRM_INTERVAL_MS, UNCONFIRMED_MS_MAX } from '../../../registrator/consul/kv/watchdog.ts';
-import { Waits } from '../../../registrator/consul/waits.ts';
+import { CHANGES_MAX, Changes } from '../../../registrator/serve/consul/kv/changes.ts';
+import { CONFIRM_INTERVAL_MS, UNCONFIRMED_MS_MAX } from '../../../registrator/serve/consul/kv/watchdog.ts';
+import { Waits } from '../../../registrator/serve/consul/protocol/waits.ts';
 import { advanceTime } from '../../support/advance-time.ts';
 
 it('returns at once for changes that are no longer remembered', async () => {

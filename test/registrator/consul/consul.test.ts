@@ -1,7 +1,7 @@
 import { createServer } from 'node:http';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/index.ts';
-import { parseLayout } from '../../../registrator/write/layouts.ts';
+import { parseLayout } from '../../../registrator/layouts/layouts.ts';
 import { startApiAgent } from '../api/agent.ts';
 import { contents, type RunningStore, startStore } from '../store.ts';
 import { eventually } from '../wait.ts';

@@ -9,11 +9,11 @@ import { consulIdOf, consulMetaOf, consulStatusOf } from '../../../model/service
 import { type InstanceRecord, readInstance, writeInstance } from '../../../model/services/layout.ts';
 import { Hostnames, REFRESH_MS, RETRY_MS } from '../../../registrator/address/hostnames.ts';
 import { chooseAddress, LOOKUP_WAIT_MS } from '../../../registrator/address/resolve-hostname.ts';
-import { runValidate } from '../../../registrator/command/run-validate.ts';
-import { consulForm } from '../../../registrator/consul/definition/form.ts';
-import { readConsulService } from '../../../registrator/consul/definition/schema.ts';
-import { toStoreId } from '../../../registrator/consul/definition/store-id.ts';
-import { parseDefinitions } from '../../../registrator/files/format.ts';
+import { runValidate } from '../../../registrator/cli/run-validate.ts';
+import { consulForm } from '../../../registrator/definitions/consul/form.ts';
+import { readConsulService } from '../../../registrator/definitions/consul/schema.ts';
+import { toStoreId } from '../../../registrator/definitions/consul/store-id.ts';
+import { parseDefinitions } from '../../../registrator/sources/files/format.ts';
 
 const context = { hostname: 'h1', tags: [], ownAddress: () => '10.0.0.7' };
 const register = (fields: object) => consulForm({ Name: 'web', Port: 80, ...fields }, context, false);

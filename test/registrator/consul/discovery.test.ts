@@ -2,8 +2,8 @@ import type { Hono } from 'hono';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Catalog } from '../../../registrator/catalog/catalog.ts';
 import { NodeDirectory } from '../../../registrator/catalog/nodes.ts';
-import { catalogRoutes } from '../../../registrator/consul/catalog/routes.ts';
-import { Waits } from '../../../registrator/consul/waits.ts';
+import { catalogRoutes } from '../../../registrator/serve/consul/catalog/routes.ts';
+import { Waits } from '../../../registrator/serve/consul/protocol/waits.ts';
 import { changingCatalog, json } from '../dns/names.ts';
 
 describe("the discovery part of Consul's API", () => {

@@ -1,7 +1,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
 import { Client } from '../../../client/index.ts';
-import { EXTERNAL_CHECKS_MAX } from '../../../registrator/consul/external/draft.ts';
-import { parseLayout } from '../../../registrator/write/layouts.ts';
+import { parseLayout } from '../../../registrator/layouts/layouts.ts';
+import { EXTERNAL_CHECKS_MAX } from '../../../registrator/serve/consul/external/draft.ts';
 import { startApiAgent } from '../api/agent.ts';
 import { contents, type RunningStore, startStore } from '../store.ts';
 

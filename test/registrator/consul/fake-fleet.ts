@@ -1,7 +1,7 @@
 /** The catalog routes on an in-memory store that delivers each write before it returns. */
 import { setImmediate } from 'node:timers/promises';
-import type { WatchItem } from '../../../client/api.ts';
-import type { CatalogStorage } from '../../../client/holds/catalog-storage.ts';
+import type { CatalogStorage } from '../../../client/catalog/catalog-storage.ts';
+import type { WatchItem } from '../../../client/kv/api.ts';
 import type { MirrorClient } from '../../../client/mirror/mirror.ts';
 import { rosterError } from '../../../core/errors.ts';
 import { utf8ToByteString } from '../../../core/util/bytes.ts';
@@ -10,10 +10,10 @@ import { EventType, ResponseHeader } from '../../../core/wire/messages.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import { NODES_PREFIX } from '../../../model/fleet/node-record.ts';
 import { Catalog } from '../../../registrator/catalog/catalog.ts';
+import { LocalNode } from '../../../registrator/catalog/local-node.ts';
 import { NodeDirectory } from '../../../registrator/catalog/nodes.ts';
-import { catalogRoutes } from '../../../registrator/consul/catalog/routes.ts';
-import { Waits } from '../../../registrator/consul/waits.ts';
-import { LocalNode } from '../../../registrator/local-node.ts';
+import { catalogRoutes } from '../../../registrator/serve/consul/catalog/routes.ts';
+import { Waits } from '../../../registrator/serve/consul/protocol/waits.ts';
 
 export const LEASE = 7n;
 /** Without a value, the key is deleted. */

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { compileFilter } from '../../../registrator/consul/filter.ts';
-import { HEALTH_FIELDS } from '../../../registrator/consul/filter-fields.ts';
-import { COMPARISONS_MAX, DEPTH_MAX, FILTER_CHARS_MAX } from '../../../registrator/consul/filter-syntax.ts';
+import { HEALTH_FIELDS } from '../../../registrator/serve/consul/filter/fields.ts';
+import { compileFilter } from '../../../registrator/serve/consul/filter/filter.ts';
+import { COMPARISONS_MAX, DEPTH_MAX, FILTER_CHARS_MAX } from '../../../registrator/serve/consul/filter/syntax.ts';
 
 /** What Consul 1.7.3 answered for the two services below: their ids, or its error. */
 const recorded = JSON.parse(readFileSync(new URL('filters.json', import.meta.url), 'utf8'));

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { DRIFT_MAX, Indexes } from '../../../registrator/consul/catalog/indexes.ts';
+import { DRIFT_MAX, Indexes } from '../../../registrator/serve/consul/catalog/indexes.ts';
 
 const WEB = 'service/web';
 

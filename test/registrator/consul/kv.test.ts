@@ -1,8 +1,8 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/index.ts';
-import { put } from '../../../client/txn.ts';
-import { listDirectory } from '../../../registrator/consul/kv/directory.ts';
-import { parseLayout } from '../../../registrator/write/layouts.ts';
+import { put } from '../../../client/kv/txn.ts';
+import { parseLayout } from '../../../registrator/layouts/layouts.ts';
+import { listDirectory } from '../../../registrator/serve/consul/kv/directory.ts';
 import { batches } from '../../../registrator/write/plan.ts';
 import { rosterctl } from '../../ctl/run-ctl.ts';
 import { startApiAgent } from '../api/agent.ts';

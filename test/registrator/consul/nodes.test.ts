@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { catalogFile } from '../../../client/holds/catalog-storage.ts';
+import { catalogFile } from '../../../client/catalog/catalog-storage.ts';
 import { MARKERS_PREFIX } from '../../../model/services/hold-marker.ts';
 import { agentRecord, type FleetOptions, LEASE, liveness, startFakeFleet, type Write } from './fake-fleet.ts';
 

@@ -1,5 +1,5 @@
 import { it, type TestContext } from 'vitest';
-import { parseLayout } from '../../../registrator/write/layouts.ts';
+import { parseLayout } from '../../../registrator/layouts/layouts.ts';
 import { startCluster, startRoster } from '../../support/roster.ts';
 import { slowLine } from '../../support/slow-line.ts';
 import { startApiAgent } from '../api/agent.ts';

@@ -1,11 +1,11 @@
 /** How the agent treats tokens while the store answers "too many requests". */
 import { Hono } from 'hono';
 import { expect, it, onTestFinished } from 'vitest';
-import { isAuthEnabled } from '../../../client/auth-status.ts';
-import type { Client } from '../../../client/client.ts';
+import { isAuthEnabled } from '../../../client/etcd/auth-status.ts';
+import type { Client } from '../../../client/etcd/client.ts';
 import { type ErrorCode, rosterError } from '../../../core/errors.ts';
-import { Callers } from '../../../registrator/consul/access/callers.ts';
-import { answerError } from '../../../registrator/consul/kv/parts.ts';
+import { Callers } from '../../../registrator/serve/consul/access/callers.ts';
+import { answerError } from '../../../registrator/serve/consul/kv/parts.ts';
 
 /** Returns a function that sends a request with a token, to which the store responds with `code`. */
 function serve(): (code?: ErrorCode) => Promise<number> {

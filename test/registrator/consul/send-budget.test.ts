@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { SendBudget, UNSENT_BYTES_MAX } from '../../../registrator/consul/catalog/send-budget.ts';
+import { SendBudget, UNSENT_BYTES_MAX } from '../../../registrator/serve/consul/catalog/send-budget.ts';
 
 it('rejects new large responses until the last reader of the earlier ones is done', () => {
   const budget = new SendBudget();

@@ -2,11 +2,11 @@ import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { Client } from '../../../client/index.ts';
 import type { CheckStatus } from '../../../model/services/check-result.ts';
-import type { LocalChecks } from '../../../registrator/consul/agent/local-checks.ts';
-import { LocalSessions, SESSIONS_MAX } from '../../../registrator/consul/kv/local-sessions.ts';
-import { sessionOf, sessionView } from '../../../registrator/consul/kv/session.ts';
-import { Sessions } from '../../../registrator/consul/kv/sessions.ts';
-import { KvStore } from '../../../registrator/consul/kv/store.ts';
+import type { LocalChecks } from '../../../registrator/serve/consul/agent/local-checks.ts';
+import { LocalSessions, SESSIONS_MAX } from '../../../registrator/serve/consul/kv/local-sessions.ts';
+import { sessionOf, sessionView } from '../../../registrator/serve/consul/kv/session.ts';
+import { Sessions } from '../../../registrator/serve/consul/kv/sessions.ts';
+import { KvStore } from '../../../registrator/serve/consul/kv/store.ts';
 import { type RunningStore, recordingLog, startRelay, startStore } from '../store.ts';
 
 class Checks implements LocalChecks {

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { parseLayout } from '../../../registrator/write/layouts.ts';
+import { parseLayout } from '../../../registrator/layouts/layouts.ts';
 import { startApiAgent } from '../api/agent.ts';
 import { type RunningStore, startStore } from '../store.ts';
 

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/index.ts';
-import { parseLayout } from '../../../registrator/write/layouts.ts';
+import { parseLayout } from '../../../registrator/layouts/layouts.ts';
 import { startApiAgent } from '../api/agent.ts';
 import { type RunningStore, startStore } from '../store.ts';
 

@@ -5,16 +5,21 @@ import { decode, encode, type Packet, type RecordType } from 'dns-packet';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Catalog } from '../../../registrator/catalog/catalog.ts';
-import { readQuery } from '../../../registrator/dns/message.ts';
-import { CLIENT_RATE, CLIENTS_MAX, RateLimit } from '../../../registrator/dns/rate-limit.ts';
-import { type DnsServer, QUERY_BYTES_MAX, serveDns, TCP_CONNECTIONS_MAX } from '../../../registrator/dns/server.ts';
+import { readQuery } from '../../../registrator/serve/dns/message.ts';
+import { CLIENT_RATE, CLIENTS_MAX, RateLimit } from '../../../registrator/serve/dns/rate-limit.ts';
+import {
+  type DnsServer,
+  QUERY_BYTES_MAX,
+  serveDns,
+  TCP_CONNECTIONS_MAX,
+} from '../../../registrator/serve/dns/server.ts';
 import {
   LOOPBACK_BYTES_MAX,
   PRIVATE_BYTES_MAX,
   PUBLIC_BYTES_MAX,
   udpBytesFor,
-} from '../../../registrator/dns/udp-size.ts';
-import { Zone } from '../../../registrator/dns/zone.ts';
+} from '../../../registrator/serve/dns/udp-size.ts';
+import { Zone } from '../../../registrator/serve/dns/zone.ts';
 import { fixedCatalog, json, ROOT } from './names.ts';
 
 /** More than fit into one UDP response. */

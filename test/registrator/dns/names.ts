@@ -1,5 +1,5 @@
 /** A catalog of services without a store, for tests. */
-import type { WatchItem } from '../../../client/api.ts';
+import type { WatchItem } from '../../../client/kv/api.ts';
 import { utf8ToByteString } from '../../../core/util/bytes.ts';
 import { defaults } from '../../../core/wire/binary.ts';
 import { EventType, type KeyValue, ResponseHeader } from '../../../core/wire/messages.ts';

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { runRegistrator } from '../../../registrator/cli.ts';
+import { runRegistrator } from '../../../registrator/cli/cli.ts';
 import { Prometheus } from '../../monitoring/prometheus.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';

@@ -1,7 +1,7 @@
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { expect, it, onTestFinished } from 'vitest';
-import { listenUdp } from '../../../registrator/dns/udp-sockets.ts';
+import { listenUdp } from '../../../registrator/serve/dns/udp-sockets.ts';
 import { freePort } from '../../support/ports.ts';
 
 it('replies from the address that was asked, also after the host gains it', async () => {

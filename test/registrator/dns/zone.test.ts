@@ -1,9 +1,9 @@
 import { type Answer, decode, encode, type RecordType } from 'dns-packet';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { LocalNode } from '../../../registrator/catalog/local-node.ts';
 import { NodeDirectory } from '../../../registrator/catalog/nodes.ts';
-import { type Query, readQuery, TCP_BYTES_MAX, writeReply } from '../../../registrator/dns/message.ts';
-import { Zone } from '../../../registrator/dns/zone.ts';
-import { LocalNode } from '../../../registrator/local-node.ts';
+import { type Query, readQuery, TCP_BYTES_MAX, writeReply } from '../../../registrator/serve/dns/message.ts';
+import { Zone } from '../../../registrator/serve/dns/zone.ts';
 import { fixedCatalog, json } from './names.ts';
 
 const check = <Status>(status: Status) => ({ id: 'c', name: 'c', status, notes: '', output: '', type: 'ttl' });

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/index.ts';
 import { FAILURES_PREFIX } from '../../../model/services/failure.ts';
-import { type RunningAgent, startAgent } from '../../../registrator/agent.ts';
+import { type RunningAgent, startAgent } from '../../../registrator/agent/agent.ts';
 import { dockerObstacle, httpCommand, type RunningDocker, startDocker } from '../../support/docker.ts';
 import { findPeer } from '../../support/peers.ts';
 import { contents, type RunningStore, recordingLog, startStore } from '../store.ts';

@@ -1,6 +1,6 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/index.ts';
-import { type RunningAgent, startAgent } from '../../../registrator/agent.ts';
+import { type RunningAgent, startAgent } from '../../../registrator/agent/agent.ts';
 import { dockerObstacle } from '../../support/docker.ts';
 import { findPeer } from '../../support/peers.ts';
 import { type RunningPodman, startPodman } from '../../support/podman.ts';

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { Client } from '../../../client/index.ts';
-import { startAgent } from '../../../registrator/agent.ts';
+import { startAgent } from '../../../registrator/agent/agent.ts';
 import { dockerObstacle, startDocker } from '../../support/docker.ts';
 import { requireNamespaces } from '../../support/namespaces.ts';
 import { requirePeers } from '../../support/peers.ts';

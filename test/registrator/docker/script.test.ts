@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { DockerEngine, EngineError } from '../../../lib/host/docker/engine.ts';
-import { containerScript } from '../../../registrator/docker/script.ts';
+import { containerScript } from '../../../registrator/sources/docker/script.ts';
 import { dockerObstacle, type Engine, startDocker } from '../../support/docker.ts';
 import { findPeer } from '../../support/peers.ts';
 import { startPodman } from '../../support/podman.ts';

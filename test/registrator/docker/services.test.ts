@@ -1,15 +1,19 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { anyAddress } from '../../../health-checks/forbidden.ts';
+import { Heartbeats } from '../../../health-checks/heartbeats.ts';
 import { type ContainerInspect, engineAddress, negotiate } from '../../../lib/host/docker/engine.ts';
 import { formatEndpoint } from '../../../model/services/instance.ts';
 import { parseAddressRules } from '../../../registrator/address/rules.ts';
 import { parseTaggedRules } from '../../../registrator/address/tagged.ts';
-import { nanoseconds, signalNumber } from '../../../registrator/docker/container.ts';
-import { parseFilter } from '../../../registrator/docker/filter.ts';
-import { type ContainerOptions, containerState, describeContainer } from '../../../registrator/docker/services.ts';
-import { anyAddress } from '../../../registrator/health/forbidden.ts';
-import { Heartbeats } from '../../../registrator/health/heartbeats.ts';
-import type { Service } from '../../../registrator/service.ts';
+import type { Service } from '../../../registrator/service/service.ts';
+import { nanoseconds, signalNumber } from '../../../registrator/sources/docker/container.ts';
+import { parseFilter } from '../../../registrator/sources/docker/filter.ts';
+import {
+  type ContainerOptions,
+  containerState,
+  describeContainer,
+} from '../../../registrator/sources/docker/services.ts';
 
 const options: ContainerOptions = {
   hostname: 'h1',

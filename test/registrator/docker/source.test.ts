@@ -1,15 +1,15 @@
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { anyAddress } from '../../../health-checks/forbidden.ts';
+import { Heartbeats } from '../../../health-checks/heartbeats.ts';
 import { BODY_BYTES_MAX, EVENT_CHARS_MAX, INSPECTIONS_MAX } from '../../../lib/host/docker/engine.ts';
+import type { Service } from '../../../registrator/service/service.ts';
 import {
   DockerSource,
   type DockerSourceOptions,
   fingerprint,
   podmanPauseMs,
-} from '../../../registrator/docker/source.ts';
-import { anyAddress } from '../../../registrator/health/forbidden.ts';
-import { Heartbeats } from '../../../registrator/health/heartbeats.ts';
-import type { Service } from '../../../registrator/service.ts';
+} from '../../../registrator/sources/docker/source.ts';
 import { recordingLog } from '../store.ts';
 import { eventually, pause } from '../wait.ts';
 import { FakeEngine } from './fake-engine.ts';

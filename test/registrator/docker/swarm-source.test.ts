@@ -1,10 +1,10 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { anyAddress } from '../../../health-checks/forbidden.ts';
+import { Heartbeats } from '../../../health-checks/heartbeats.ts';
 import type { SwarmService } from '../../../lib/host/docker/engine.ts';
 import { formatEndpoint } from '../../../model/services/instance.ts';
-import { SwarmSource, type SwarmSourceOptions } from '../../../registrator/docker/swarm-source.ts';
-import { anyAddress } from '../../../registrator/health/forbidden.ts';
-import { Heartbeats } from '../../../registrator/health/heartbeats.ts';
-import type { Service } from '../../../registrator/service.ts';
+import type { Service } from '../../../registrator/service/service.ts';
+import { SwarmSource, type SwarmSourceOptions } from '../../../registrator/sources/docker/swarm-source.ts';
 import { eventually } from '../wait.ts';
 import { FakeEngine } from './fake-engine.ts';
 

@@ -6,10 +6,10 @@ import type { AddressInfo } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { stringify } from 'yaml';
-import { runRegistrator } from '../../../registrator/cli.ts';
-import { API_LIMITS, ApiClient } from '../../../registrator/kubernetes/api/client.ts';
-import { Credentials } from '../../../registrator/kubernetes/api/credentials.ts';
-import { findAccess } from '../../../registrator/kubernetes/api/kubeconfig.ts';
+import { runRegistrator } from '../../../registrator/cli/cli.ts';
+import { API_LIMITS, ApiClient } from '../../../registrator/sources/kubernetes/api/client.ts';
+import { Credentials } from '../../../registrator/sources/kubernetes/api/credentials.ts';
+import { findAccess } from '../../../registrator/sources/kubernetes/api/kubeconfig.ts';
 import { slowLine } from '../../support/slow-line.ts';
 import { Authority, hasOpenssl, TlsFolder } from '../../tls/authority.ts';
 

@@ -6,7 +6,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } 
 import { ControlPlane } from '../../../bench/kubernetes/control-plane.ts';
 import { startTraffic } from '../../../bench/outages/traffic.ts';
 import { MARKERS_PREFIX, WRITERS_PREFIX } from '../../../model/services/hold-marker.ts';
-import { runRegistrator } from '../../../registrator/cli.ts';
+import { runRegistrator } from '../../../registrator/cli/cli.ts';
 import { followPage, waitFor } from '../../docs/pages.ts';
 import { Actor } from '../../e2e/road/stage.ts';
 import { KUBERNETES, manifest, readManifests } from '../../packaging/manifests.ts';

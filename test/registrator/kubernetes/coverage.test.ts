@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { Coverage } from '../../../registrator/kubernetes/replica/coverage.ts';
+import { Coverage } from '../../../registrator/replication/coverage.ts';
 
 const step = fc.constantFrom('change', 'write', 'catch up', 'back up', 'restore');
 const recordOf = (version: number) =>

@@ -1,9 +1,9 @@
 import { expect, it, vi } from 'vitest';
-import { Client } from '../../../client/client.ts';
+import { Client } from '../../../client/etcd/client.ts';
 import { campaign } from '../../../client/recipes/election.ts';
-import { fenceClient } from '../../../registrator/kubernetes/replica/fence.ts';
-import { EtcdRegistry } from '../../../registrator/write/etcd-registry.ts';
-import { BATCH_KEYS_MAX, type Write } from '../../../registrator/write/registry.ts';
+import { fenceClient } from '../../../registrator/replication/fence.ts';
+import { EtcdRegistry } from '../../../registrator/write/registries/etcd-registry.ts';
+import { BATCH_KEYS_MAX, type Write } from '../../../registrator/write/registries/registry.ts';
 import { startEtcd } from '../../support/etcd.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { startRoster } from '../../support/roster.ts';

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { SERVICES, SLICES } from '../../../registrator/kubernetes/api/resources.ts';
-import { describeService } from '../../../registrator/kubernetes/instances.ts';
-import { findTargets, resolveNamedPorts } from '../../../registrator/kubernetes/targets.ts';
+import { SERVICES, SLICES } from '../../../registrator/sources/kubernetes/api/resources.ts';
+import { describeService } from '../../../registrator/sources/kubernetes/instances.ts';
+import { findTargets, resolveNamedPorts } from '../../../registrator/sources/kubernetes/targets.ts';
 
 const slice = (addressType: string, address: string, ports: object[] | null = [{ port: 8080 }]) => ({
   addressType,

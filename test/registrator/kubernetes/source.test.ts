@@ -3,12 +3,13 @@ import fc from 'fast-check';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { silentLogger } from '../../../lib/host/log.ts';
 import { sleep } from '../../../lib/host/wait.ts';
+import type { Service } from '../../../registrator/service/service.ts';
 import {
   ApiError,
   type KubernetesApi,
   type Query,
   type WatchEvent,
-} from '../../../registrator/kubernetes/api/client.ts';
+} from '../../../registrator/sources/kubernetes/api/client.ts';
 import {
   type ApiObject,
   keyOf,
@@ -18,9 +19,8 @@ import {
   SERVICE_LABEL,
   SERVICES,
   SLICES,
-} from '../../../registrator/kubernetes/api/resources.ts';
-import { KubernetesSource } from '../../../registrator/kubernetes/source.ts';
-import type { Service } from '../../../registrator/service.ts';
+} from '../../../registrator/sources/kubernetes/api/resources.ts';
+import { KubernetesSource } from '../../../registrator/sources/kubernetes/source.ts';
 import { runs } from '../../support/tier.ts';
 
 /** Serves one object per page. */

@@ -2,10 +2,10 @@ import { once } from 'node:events';
 import { createServer, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
-import { API_LIMITS, ApiClient } from '../../../registrator/kubernetes/api/client.ts';
-import { Credentials } from '../../../registrator/kubernetes/api/credentials.ts';
-import { Reflector } from '../../../registrator/kubernetes/api/reflector.ts';
-import { NODES } from '../../../registrator/kubernetes/api/resources.ts';
+import { API_LIMITS, ApiClient } from '../../../registrator/sources/kubernetes/api/client.ts';
+import { Credentials } from '../../../registrator/sources/kubernetes/api/credentials.ts';
+import { Reflector } from '../../../registrator/sources/kubernetes/api/reflector.ts';
+import { NODES } from '../../../registrator/sources/kubernetes/api/resources.ts';
 import { temporaryFolders } from '../../ctl/folders.ts';
 
 type Answer = (response: ServerResponse) => void;

@@ -7,8 +7,8 @@ import {
   DiscoveryRequest,
   DiscoveryResponse,
   type LocalityLbEndpoints,
-} from '../../../registrator/xds/messages.ts';
-import { typeUrl } from '../../../registrator/xds/resources.ts';
+} from '../../../registrator/serve/xds/messages.ts';
+import { typeUrl } from '../../../registrator/serve/xds/resources.ts';
 import { eventually } from '../wait.ts';
 
 export const ENDPOINTS = typeUrl(ClusterLoadAssignment);

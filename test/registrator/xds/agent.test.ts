@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { credentials } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/index.ts';
-import { runRegistrator } from '../../../registrator/cli.ts';
+import { runRegistrator } from '../../../registrator/cli/cli.ts';
 import { pem } from '../../peer-transport/certificates.ts';
 import { freePort } from '../../support/ports.ts';
 import { type RunningRoster, startRoster } from '../../support/roster.ts';

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { silentLogger } from '../../../lib/host/log.ts';
-import { serveXds, type XdsServer } from '../../../registrator/xds/server.ts';
+import { serveXds, type XdsServer } from '../../../registrator/serve/xds/server.ts';
 import { changingCatalog, json } from '../dns/names.ts';
 import { eventually } from '../wait.ts';
 import { type Caller, type Greeter, startCaller, startGreeter } from './greeters.ts';

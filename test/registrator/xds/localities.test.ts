@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Instance } from '../../../model/services/instance.ts';
-import { localities } from '../../../registrator/xds/localities.ts';
+import { localities } from '../../../registrator/serve/xds/localities.ts';
 import { describeLocality } from './ads.ts';
 
 function instance(

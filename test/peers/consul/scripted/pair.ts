@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { parseLayout } from '../../../../registrator/write/layouts.ts';
+import { parseLayout } from '../../../../registrator/layouts/layouts.ts';
 import { startApiAgent } from '../../../registrator/api/agent.ts';
 import { type RunningStore, startStore } from '../../../registrator/store.ts';
 import { eventually } from '../../../registrator/wait.ts';

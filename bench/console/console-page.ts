@@ -1,0 +1,121 @@
+/** What a page of the console asks of the store, without a browser: browsers run on other machines than the store. */
+import { WebSocket } from 'ws';
+import { prefixRange } from '../../client/kv/key.ts';
+import { rpcs } from '../../core/rpc/table.ts';
+
+export type Screen = 'overview' | 'watch';
+
+/** As the screens do (`console/fleet/changes.ts`, `console/screens/watch/watch-model.ts`). */
+const NEWEST = { overview: 40, watch: 200 } as const;
+const AUTHORS_MS = 1000;
+const MEMBERS_MS = 5000;
+/** The overview follows the services, what agents report of them, what operators have decided, and the files. */
+const FOLLOWED = [
+  '/services/',
+  '/catalog/',
+  '/_roster/failures/',
+  '/_roster/reads/',
+  '/_roster/overrides/',
+  '/_roster/renderers/',
+];
+
+interface Event {
+  readonly kv: { readonly key: string; readonly mod_revision: string };
+}
+
+/** One open page: its session, its WebSocket, and its regular requests. */
+export class ConsolePage {
+  changes = 0;
+  readonly #url: string;
+  readonly #headers: Readonly<Record<string, string>>;
+  readonly #socket: WebSocket;
+  readonly #timers: readonly NodeJS.Timeout[];
+  /** Changes whose authors the overview will ask for. */
+  #unknown: { readonly key: string; readonly revision: string }[] = [];
+
+  private constructor(url: string, cookie: string, token: string, screen: Screen) {
+    this.#url = url;
+    this.#headers = { cookie, 'x-roster-token': token };
+    this.#socket = new WebSocket(`${url.replace('http', 'ws')}/live`, { headers: { cookie } });
+    this.#socket.on('open', () => {
+      this.#tell({ token });
+      const everything = { watch_id: '1', key: btoa('\0'), range_end: btoa('\0') };
+      this.#tell({ create_request: everything, newest: NEWEST[screen], people: screen === 'overview' });
+      if (screen === 'overview') this.#follow();
+    });
+    this.#socket.on('message', (data: Buffer) => {
+      if (screen === 'overview') this.#take(data);
+      // Parsing everything would take the processor time that the store needs.
+      else for (let at = data.indexOf('"kv"'); at >= 0; at = data.indexOf('"kv"', at + 4)) this.changes++;
+    });
+    this.#timers = [
+      setInterval(() => void this.#get('/cluster'), MEMBERS_MS),
+      setInterval(() => void this.#askAuthors(), AUTHORS_MS),
+    ];
+  }
+
+  static async open(port: number, screen: Screen): Promise<ConsolePage> {
+    const url = `http://127.0.0.1:${port}/console/api`;
+    const response = await fetch(`${url}/session`);
+    const cookie = response.headers.getSetCookie()[0]!.split(';')[0]!;
+    const { token } = (await response.json()) as { token: string };
+    const page = new ConsolePage(url, cookie, token, screen);
+    await new Promise((resolve, reject) => page.#socket.once('message', resolve).once('error', reject));
+    if (screen === 'overview') await page.#readFirst();
+    return page;
+  }
+
+  close(): void {
+    for (const timer of this.#timers) clearInterval(timer);
+    this.#socket.terminate();
+  }
+
+  /** What the screen reads before it is shown. */
+  async #readFirst(): Promise<void> {
+    await Promise.all([
+      this.#get('/cluster'),
+      this.#call(rpcs.changes, { key: btoa('\0'), range_end: btoa('\0'), limit: '500' }),
+      ...FOLLOWED.map((prefix) => this.#call(rpcs.range, { ...rangeOf(prefix), serializable: true })),
+    ]);
+  }
+
+  #follow(): void {
+    for (const [i, prefix] of FOLLOWED.entries()) {
+      this.#tell({ create_request: { watch_id: String(i + 2), ...rangeOf(prefix), prev_kv: true } });
+    }
+  }
+
+  #take(data: Buffer): void {
+    const { responses = [] } = JSON.parse(data.toString()) as { responses?: readonly { events?: readonly Event[] }[] };
+    for (const { kv } of responses.flatMap(({ events = [] }) => events)) {
+      this.changes++;
+      this.#unknown.push({ key: kv.key, revision: kv.mod_revision });
+    }
+  }
+
+  async #askAuthors(): Promise<void> {
+    const changes = this.#unknown.slice(-1000);
+    this.#unknown = [];
+    if (changes.length > 0) await this.#call(rpcs.authors, { changes });
+  }
+
+  #tell(message: object): void {
+    this.#socket.send(JSON.stringify(message));
+  }
+
+  async #get(path: string): Promise<void> {
+    await (await fetch(this.#url + path, { headers: this.#headers })).arrayBuffer();
+  }
+
+  async #call({ http: [path] }: { readonly http: readonly string[] }, body: object): Promise<void> {
+    const init = { method: 'POST', headers: this.#headers, body: JSON.stringify(body) };
+    const response = await fetch(`${this.#url}${path}`, init);
+    await response.arrayBuffer();
+    if (!response.ok) throw new Error(`${path}: HTTP status ${response.status}`);
+  }
+}
+
+function rangeOf(prefix: string): { key: string; range_end: string } {
+  const { key, range_end: end } = prefixRange(prefix);
+  return { key: btoa(key), range_end: btoa(end) };
+}

@@ -1,0 +1,62 @@
+/** Measures in a real browser whether the console's watch screen keeps up with the changes, and stays usable. */
+import { chromium } from 'playwright-core';
+import { Histogram } from '../support/histogram.ts';
+import { Load } from '../support/load.ts';
+import { randomPuts } from '../support/puts.ts';
+
+const KEY_PAUSE_MS = 100;
+/** Time for the page to show the last changes. */
+const SHOWN_MS = 30_000;
+
+/** Records the time from each key to the frame after it. */
+const OBSERVE = `
+  window.paints = [];
+  addEventListener('keydown', ({ timeStamp }) => {
+    requestAnimationFrame(() => {
+      const { port1, port2 } = new MessageChannel();
+      port1.onmessage = () => window.paints.push(performance.now() - timeStamp);
+      port2.postMessage(0);
+    });
+  }, true);
+`;
+
+export interface WatchScreenResult {
+  readonly changes: number;
+  /** From pressing a key to the next frame. */
+  readonly keyMs: Histogram;
+}
+
+/** Types into the filter of the screen while changes arrive. Rejects if the screen does not show all of them. */
+export async function measureWatchScreen(
+  port: number,
+  executablePath: string,
+  perSecond: number,
+  seconds: number,
+): Promise<WatchScreenResult> {
+  // Chromium refuses to start its sandbox as root.
+  const browser = await chromium.launch({ executablePath, args: process.getuid?.() === 0 ? ['--no-sandbox'] : [] });
+  const load = await Load.open({ ports: [port], clients: 10, connections: 10, kinds: [randomPuts] });
+  try {
+    const page = await browser.newPage({ viewport: { width: 1280, height: 800 }, locale: 'en-GB' });
+    await page.goto(`http://127.0.0.1:${port}/console/#/watch`);
+    await page.getByText('0 changes').waitFor();
+    await page.getByRole('searchbox').focus();
+    await page.evaluate(OBSERVE);
+    let ended = false;
+    const writing = load.run(seconds * 1000, { perSecond }).finally(() => {
+      ended = true;
+    });
+    for (let i = 0; !ended; i++) {
+      await page.keyboard.press(i % 8 < 4 ? 'k' : 'Backspace');
+      await new Promise((resolve) => setTimeout(resolve, KEY_PAUSE_MS));
+    }
+    const changes = (await writing).latencyMs.count;
+    await page.getByText(`${changes.toLocaleString('en-GB')} changes`).waitFor({ timeout: SHOWN_MS });
+    const keyMs = new Histogram();
+    for (const ms of await page.evaluate<number[]>('window.paints')) keyMs.record(ms);
+    return { changes, keyMs };
+  } finally {
+    load.close();
+    await browser.close();
+  }
+}

@@ -1,0 +1,158 @@
+/**
+ * `npm run bench -- consul`: blocking queries of Consul's API while services change, at a real Consul and at Roster's
+ * agent. The readers share the machine, so their part of the time is in the latencies of both.
+ */
+import { setMaxListeners } from 'node:events';
+import { Agent, request } from 'node:http';
+import { parseArgs } from 'node:util';
+import { type Side, startAgent, startConsul } from '../support/consul-sides.ts';
+import { Histogram } from '../support/histogram.ts';
+import { cpuSecondsOf, memoryOf } from '../support/proc.ts';
+
+const help = `npm run bench -- consul [options]
+  --consul consul     the Consul to compare with
+  --readers 1000      blocking queries at the same time
+  --services 100      services that they read
+  --changes 10        services that change each second
+  --seconds 15        duration of each measurement`;
+
+/** Time for the first answers, and for the compilation of the code that gives them. */
+const WARM_UP_MS = 5_000;
+
+interface Settings {
+  readonly readers: number;
+  readonly services: number;
+  readonly changes: number;
+  readonly seconds: number;
+}
+
+interface Figures {
+  readonly p50: number;
+  readonly p99: number;
+  /** Percent of one core, for all processes together. */
+  readonly cpu: number;
+}
+
+export async function benchConsul(args: string[]): Promise<void> {
+  const { values } = parseArgs({
+    args,
+    options: {
+      consul: { type: 'string', default: 'consul' },
+      readers: { type: 'string', default: '1000' },
+      services: { type: 'string', default: '100' },
+      changes: { type: 'string', default: '10' },
+      seconds: { type: 'string', default: '15' },
+      help: { type: 'boolean', default: false },
+    },
+  });
+  if (values.help) return console.log(help);
+  const [readers, services, changes, seconds] = [values.readers, values.services, values.changes, values.seconds].map(
+    Number,
+  ) as [number, number, number, number];
+  console.log(`${readers} blocking queries of ${services} services, of which ${changes} change each second\n`);
+  const results: Figures[] = [];
+  for (const start of [() => startConsul(values.consul, 2 * readers), startAgent]) {
+    const side = await start();
+    try {
+      results.push(await measure(side, { readers, services, changes, seconds }));
+    } finally {
+      await side.stop();
+    }
+  }
+  const [consul, roster] = results as [Figures, Figures];
+  const ratio = (name: keyof Figures): string => (roster[name] / consul[name]).toFixed(2);
+  console.log(`\nRoster / Consul: p50 ${ratio('p50')}, p99 ${ratio('p99')}, CPU ${ratio('cpu')} (agent and store)`);
+}
+
+async function measure(side: Side, { readers, services, changes, seconds }: Settings): Promise<Figures> {
+  const connections = new Agent({ keepAlive: true, maxFreeSockets: readers });
+  const over = new AbortController();
+  setMaxListeners(0, over.signal);
+  /** When each change was sent, in milliseconds. */
+  const sentMs: number[] = [];
+  let latencies = new Histogram();
+  const change = async (): Promise<void> => {
+    const at = sentMs.push(performance.now()) - 1;
+    const name = `s${at % services}`;
+    const service = { ID: name, Name: name, Port: 80, Meta: { change: String(at) } };
+    await ask(connections, side.port, 'PUT', 'agent/service/register', JSON.stringify(service));
+  };
+  for (let i = 0; i < services; i++) await change();
+  const read = async (name: string): Promise<void> => {
+    for (let [index, last] = ['0', -1]; !over.signal.aborted; ) {
+      const path = `health/service/${name}?passing&index=${index}&wait=1m`;
+      const answer = await ask(connections, side.port, 'GET', path, undefined, over.signal);
+      if (answer === undefined) return;
+      index = answer.index;
+      const [found] = JSON.parse(answer.text) as { Service: { Meta: { change: string } } }[];
+      const seen = Number(found?.Service.Meta.change ?? -1);
+      if (seen !== last && last >= 0) latencies.record(performance.now() - sentMs[seen]!);
+      last = seen;
+    }
+  };
+  // Accepting the connections is not part of the measurement, however long it takes.
+  await Promise.all(Array.from({ length: readers }, () => ask(connections, side.port, 'GET', 'catalog/datacenters')));
+  const reading = Array.from({ length: readers }, (_, i) => read(`s${i % services}`));
+  const changing = new Set<Promise<void>>();
+  const timer = setInterval(() => {
+    const running = change().finally(() => changing.delete(running));
+    changing.add(running);
+  }, 1_000 / changes);
+  await new Promise((resolve) => setTimeout(resolve, WARM_UP_MS));
+
+  latencies = new Histogram();
+  const pids = Object.entries(side.pids);
+  const before = await Promise.all(pids.map(([, pid]) => cpuSecondsOf(pid)));
+  const [changesBefore, startMs] = [sentMs.length, performance.now()];
+  await new Promise((resolve) => setTimeout(resolve, seconds * 1_000));
+  const tookSeconds = (performance.now() - startMs) / 1_000;
+  const made = sentMs.length - changesBefore;
+  let cpu = 0;
+  const used = await Promise.all(
+    pids.map(async ([name, pid], i) => {
+      const share = (((await cpuSecondsOf(pid)) - before[i]!) / tookSeconds) * 100;
+      cpu += share;
+      const { residentBytes } = await memoryOf(pid);
+      return `${name} ${share.toFixed(1)} % of a core, ${Math.round(residentBytes / 2 ** 20)} MiB`;
+    }),
+  );
+  clearInterval(timer);
+  over.abort();
+  await Promise.all([...reading, ...changing]);
+  connections.destroy();
+  const [p50, p99] = [0.5, 0.99].map((p) => latencies.percentile(p).toFixed(1));
+  const seen = `${latencies.count} answers to ${made} changes`;
+  console.log(`${side.name}: ${seen}, p50 ${p50} ms, p99 ${p99} ms, longest ${latencies.maxMs.toFixed(1)} ms`);
+  console.log(`  ${used.join('; ')}`);
+  return { p50: latencies.percentile(0.5), p99: latencies.percentile(0.99), cpu };
+}
+
+interface Answer {
+  readonly index: string;
+  readonly text: string;
+}
+
+/** Resolves with undefined when `signal` fires. */
+function ask(
+  agent: Agent,
+  port: number,
+  method: string,
+  path: string,
+  body?: string,
+  signal?: AbortSignal,
+): Promise<Answer | undefined> {
+  return new Promise((resolve, reject) => {
+    const failed = (error: Error): void => (signal?.aborted ? resolve(undefined) : reject(error));
+    const options = { agent, host: '127.0.0.1', port, method, path: `/v1/${path}`, ...(signal && { signal }) };
+    const sent = request(options, (response) => {
+      const chunks: Buffer[] = [];
+      response.on('data', (chunk: Buffer) => chunks.push(chunk)).on('error', failed);
+      response.on('end', () => {
+        const text = Buffer.concat(chunks).toString('utf8');
+        if (response.statusCode === 200) resolve({ index: String(response.headers['x-consul-index']), text });
+        else failed(new Error(`${method} ${path}: ${response.statusCode} ${text}`));
+      });
+    });
+    sent.on('error', failed).end(body);
+  });
+}

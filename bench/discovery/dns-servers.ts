@@ -1,0 +1,23 @@
+/** The DNS servers that `npm run bench -- dns` compares. Both answer for `service.roster` from the same store. */
+import { steadyPort } from '../support/ports.ts';
+import { type Program, startProgram, startRoster } from '../support/programs.ts';
+
+export interface DnsServer extends Program {
+  readonly name: string;
+  readonly port: number;
+}
+
+export async function startAgent(endpoint: string): Promise<DnsServer> {
+  const port = await steadyPort();
+  const flags = ['--no-docker', '--endpoints', endpoint, '--layout', 'json', '--log-level', 'error'];
+  return { name: 'Roster', port, ...(await startRoster(['registrator', ...flags, '--dns-listen', String(port)])) };
+}
+
+/** Without its cache, CoreDNS asks the store for each query; with it, an answer may be five seconds old. */
+export async function startCoreDns(program: string, endpoint: string, caches: boolean): Promise<DnsServer> {
+  const port = await steadyPort();
+  const plugins = ['bind 127.0.0.1', `etcd {\nendpoint http://${endpoint}\n}`, ...(caches ? ['cache 5'] : [])];
+  const corefile = `service.roster:${port} {\n${plugins.join('\n')}\n}\n`;
+  const running = await startProgram(program, ['-quiet', '-conf', 'stdin'], { input: corefile });
+  return { name: caches ? 'CoreDNS, cache' : 'CoreDNS', port, ...running };
+}

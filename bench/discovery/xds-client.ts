@@ -1,0 +1,65 @@
+/** A gRPC client of the agent's xDS server, as far as it follows the endpoints of services. */
+import { type ClientHttp2Session, type ClientHttp2Stream, connect } from 'node:http2';
+import { decode, encode } from '../../core/wire/binary.ts';
+import { ClusterLoadAssignment, DiscoveryRequest, DiscoveryResponse } from '../../registrator/serve/xds/messages.ts';
+
+const PATH = '/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources';
+const ENDPOINTS = `type.googleapis.com/${ClusterLoadAssignment.name}`;
+/** A flag for compression, and the length of the message in four bytes. */
+const PREFIX_BYTES = 5;
+
+export class XdsClient {
+  readonly #session: ClientHttp2Session;
+  readonly #stream: ClientHttp2Stream;
+  readonly #names: readonly string[];
+  readonly #onPorts: (service: string, ports: readonly number[]) => void;
+  #received: Buffer = Buffer.alloc(0);
+
+  /** Calls `onPorts` with the ports of the endpoints of a service, at first and after each change. */
+  constructor(port: number, names: readonly string[], onPorts: (service: string, ports: readonly number[]) => void) {
+    this.#names = names;
+    this.#onPorts = onPorts;
+    this.#session = connect(`http://127.0.0.1:${port}`).on('error', fail);
+    this.#stream = this.#session.request({
+      ':method': 'POST',
+      ':path': PATH,
+      'content-type': 'application/grpc',
+      te: 'trailers',
+    });
+    this.#stream.on('error', fail).on('data', (chunk: Buffer) => this.#receive(chunk));
+    this.#ask('', '');
+  }
+
+  close(): void {
+    this.#session.destroy();
+  }
+
+  #ask(response_nonce: string, version_info: string): void {
+    const request = { type_url: ENDPOINTS, resource_names: [...this.#names], response_nonce, version_info };
+    const bytes = encode(DiscoveryRequest, request, PREFIX_BYTES);
+    new DataView(bytes.buffer, bytes.byteOffset).setUint32(1, bytes.length - PREFIX_BYTES);
+    this.#stream.write(bytes);
+  }
+
+  #receive(chunk: Buffer): void {
+    this.#received = this.#received.length === 0 ? chunk : Buffer.concat([this.#received, chunk]);
+    while (this.#received.length >= PREFIX_BYTES) {
+      const end = PREFIX_BYTES + this.#received.readUInt32BE(1);
+      if (this.#received.length < end) return;
+      const { nonce, version_info, resources } = decode(DiscoveryResponse, this.#received, PREFIX_BYTES, end);
+      for (const { value } of resources) {
+        const { cluster_name, endpoints } = decode(ClusterLoadAssignment, value);
+        const ports = endpoints.flatMap(({ lb_endpoints }) =>
+          lb_endpoints.map(({ endpoint }) => endpoint!.address!.socket_address!.port_value!),
+        );
+        this.#onPorts(cluster_name, ports);
+      }
+      this.#received = this.#received.subarray(end);
+      this.#ask(nonce, version_info);
+    }
+  }
+}
+
+function fail(error: Error): never {
+  throw error;
+}

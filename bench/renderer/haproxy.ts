@@ -1,0 +1,210 @@
+/**
+ * `npm run bench -- haproxy`: servers of a real HAProxy come and go while requests pass through it. The renderer changes
+ * them through HAProxy's runtime socket, or with `--reload` by reloads.
+ */
+import { execFile, fork } from 'node:child_process';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { Agent, get } from 'node:http';
+import { connect } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { parseArgs, promisify } from 'node:util';
+import { Client } from '../../client/etcd/client.ts';
+import { Histogram } from '../support/histogram.ts';
+import { steadyPort } from '../support/ports.ts';
+import { difference, RenderSetup } from './render-setup.ts';
+
+const help = `npm run bench -- haproxy [options]
+  --servers 500       servers in HAProxy at any time
+  --flips 50          per second; with each, one server is added and another removed
+  --seconds 30
+  --requests 500      per second through HAProxy
+  --reload            reload HAProxy for every change instead of using its runtime socket`;
+
+/** Servers that exist in addition to those in HAProxy, so that a removed one does not return at once. */
+const SPARE_SERVERS = 100;
+const CONNECTIONS = 16;
+
+interface Settings {
+  servers: number;
+  flips: number;
+  seconds: number;
+  requests: number;
+  reload: boolean;
+}
+
+export async function benchHaproxy(args: string[]): Promise<void> {
+  const { values } = parseArgs({
+    args,
+    options: {
+      servers: { type: 'string', default: '500' },
+      flips: { type: 'string', default: '50' },
+      seconds: { type: 'string', default: '30' },
+      requests: { type: 'string', default: '500' },
+      reload: { type: 'boolean', default: false },
+      help: { type: 'boolean', default: false },
+    },
+  });
+  if (values.help) return console.log(help);
+  const [servers, flips, seconds, requests] = [values.servers, values.flips, values.seconds, values.requests].map(
+    Number,
+  );
+  const folder = await mkdtemp(join(tmpdir(), 'roster-bench-haproxy-'));
+  const backends = fork(fileURLToPath(new URL('many-servers.js', import.meta.url)), [String(servers! + SPARE_SERVERS)]);
+  try {
+    const ports = await new Promise<number[]>(
+      (resolve) => void backends.once('message', (all) => resolve(all as number[])),
+    );
+    await measure(
+      { servers: servers!, flips: flips!, seconds: seconds!, requests: requests!, reload: values.reload },
+      folder,
+      ports,
+    );
+  } finally {
+    backends.kill();
+    await promisify(execFile)('/bin/sh', ['-c', `kill $(cat ${folder}/pid)`]).catch(() => {});
+    await rm(folder, { recursive: true, force: true });
+  }
+}
+
+function configuration(folder: string, port: number): string {
+  return `global
+  stats socket ${folder}/admin.sock mode 600 level admin
+defaults
+  mode http
+  timeout connect 2s
+  timeout client 30s
+  timeout server 30s
+frontend http
+  bind 127.0.0.1:${port}
+  default_backend web
+backend web
+  balance roundrobin
+{{range gets "/svc/*"}}  server {{base .Key}} {{.Value}}
+{{end}}`;
+}
+
+async function measure(settings: Settings, folder: string, ports: readonly number[]): Promise<void> {
+  const { servers, flips, seconds, requests, reload } = settings;
+  const port = await steadyPort();
+  const socket = `${folder}/admin.sock`;
+  const address = (i: number) => `127.0.0.1:${ports[i % ports.length]}`;
+  const key = (i: number) => `/svc/s${i % ports.length}`;
+  const setup = await RenderSetup.start({
+    keys: new Map(Array.from({ length: servers }, (_, i) => [key(i), address(i)])),
+    templates: new Map([['haproxy.cfg', configuration(folder, port)]]),
+    fields: {
+      reload_cmd: `haproxy -D -f {{dest}} -p ${folder}/pid -sf $(cat ${folder}/pid 2>/dev/null)`,
+      ...(reload ? {} : { haproxy_socket: socket }),
+    },
+  });
+  const load = new RequestLoad(port);
+  const client = new Client({ endpoints: [setup.endpoint] });
+  try {
+    const before = await setup.totals();
+    const startedMs = performance.now();
+    const writes: Promise<unknown>[] = [];
+    await Promise.all([
+      load.run(requests, seconds),
+      atRate(flips, seconds, (i) => {
+        writes.push(client.put(key(i + servers), address(i + servers)), client.delete(key(i)));
+      }),
+    ]);
+    await Promise.all(writes);
+    const reached = (writes.length / 2 / (performance.now() - startedMs)) * 1_000;
+    const first = flips * seconds;
+    const wanted = new Map(Array.from({ length: servers }, (_, i) => [key(i + first).slice(5), address(i + first)]));
+    await setup.until(async () => (await differences(socket, wanted)) === 0);
+    const done = difference(before, await setup.totals());
+    console.log(`${flips * seconds} flips at ${reached.toFixed(1)}/s among ${servers} servers`);
+    console.log(`  ${done.writes} files written, ${done.liveChanges} live changes, ${done.reloads} reloads`);
+    const changes = done.liveChanges + done.reloads;
+    console.log(
+      `  ${((done.delaySeconds / changes) * 1_000).toFixed(0)} ms from a change until HAProxy used it, on average`,
+    );
+    console.log(`  ${((done.cpuSeconds / seconds) * 100).toFixed(0)} % of a core for the renderer`);
+    const at = (p: number) => `${load.latencyMs.percentile(p).toFixed(1)} ms`;
+    console.log(`  ${load.latencyMs.count} requests, ${load.failed.length} failed; p50 ${at(0.5)}, p99 ${at(0.99)}`);
+    console.log('  HAProxy has the servers of the store at the end');
+    for (const text of load.failed.slice(0, 5)) console.log(`    ${text}`);
+    if (load.failed.length > 0) process.exitCode = 1;
+  } finally {
+    load.close();
+    client.close();
+    await setup.stop();
+  }
+}
+
+/** Calls `run` at a fixed rate, whatever it does. */
+async function atRate(perSecond: number, seconds: number, run: (i: number) => void): Promise<void> {
+  const startedMs = performance.now();
+  for (let i = 0; i < perSecond * seconds; i++) {
+    const waitMs = startedMs + (i * 1_000) / perSecond - performance.now();
+    if (waitMs > 0) await new Promise((resolve) => setTimeout(resolve, waitMs));
+    run(i);
+  }
+}
+
+class RequestLoad {
+  readonly latencyMs = new Histogram();
+  /** What went wrong with each failed request. */
+  readonly failed: string[] = [];
+  readonly #agent = new Agent({ keepAlive: true, maxSockets: CONNECTIONS });
+  readonly #port: number;
+
+  constructor(port: number) {
+    this.#port = port;
+  }
+
+  async run(perSecond: number, seconds: number): Promise<void> {
+    const requests: Promise<void>[] = [];
+    await atRate(perSecond, seconds, () => void requests.push(this.#request()));
+    await Promise.all(requests);
+  }
+
+  #request(): Promise<void> {
+    const sentMs = performance.now();
+    return new Promise((resolve) => {
+      const fail = (reason: string) => {
+        this.failed.push(reason);
+        resolve();
+      };
+      get({ host: '127.0.0.1', port: this.#port, agent: this.#agent }, (response) => {
+        response.on('error', (error) => fail(error.message));
+        response.on('end', () => {
+          this.latencyMs.record(performance.now() - sentMs);
+          if (response.statusCode === 200) resolve();
+          else fail(`status ${response.statusCode}`);
+        });
+        response.resume();
+      }).on('error', (error) => fail(error.message));
+    });
+  }
+
+  close(): void {
+    this.#agent.destroy();
+  }
+}
+
+/** The number of servers that HAProxy uses wrongly or not at all. */
+async function differences(socketPath: string, wanted: ReadonlyMap<string, string>): Promise<number> {
+  const answer = await new Promise<string>((resolve, reject) => {
+    let text = '';
+    const socket = connect(socketPath, () => void socket.write('show servers state web\n'));
+    socket.setEncoding('utf8').on('data', (chunk: string) => {
+      text += chunk;
+    });
+    socket.on('error', reject).on('end', () => resolve(text));
+  });
+  const [, names = '', ...lines] = answer.trim().split('\n');
+  const columns = names.slice(2).split(' ');
+  const used = new Map<string, string>();
+  for (const line of lines) {
+    const words = line.split(' ');
+    const value = (name: string) => words[columns.indexOf(name)]!;
+    // Removed servers with open connections stay in maintenance.
+    if (value('srv_admin_state') === '0') used.set(value('srv_name'), `${value('srv_addr')}:${value('srv_port')}`);
+  }
+  return [...new Set([...wanted.keys(), ...used.keys()])].filter((name) => wanted.get(name) !== used.get(name)).length;
+}

@@ -1,0 +1,53 @@
+/**
+ * Many programs that follow one configuration, each with a connection of its own. releases.ts starts several processes of
+ * them, and gets the time at which each program has a new value.
+ */
+import { connect, type RosterClient } from '../../client/index.ts';
+import { CONFIGURATIONS_PREFIX } from '../../model/releases/prefixes.ts';
+
+/** Programs that start at the same time. */
+const STARTS_AT_ONCE = 50;
+
+const [endpoint = '', prefix = '', first = '0', count = '0'] = process.argv.slice(2);
+const clients: RosterClient[] = [];
+/** When each change has arrived, by the value of `version`. */
+const arrivals = new Map<string, number[]>();
+let events = 0;
+
+async function start(i: number): Promise<void> {
+  const client = connect({ endpoints: [endpoint], timeoutMs: 60_000, dialTimeoutMs: 60_000 });
+  clients.push(client);
+  const config = await client.config<{ version: string }>(prefix, { instance: `web-${i}` });
+  config.on('change', ({ version }) => {
+    const times = arrivals.get(version) ?? [];
+    times.push(Date.now());
+    arrivals.set(version, times);
+  });
+}
+
+/** Follows the numbers of all configurations, instead of only the own one. */
+async function watchAll(client: RosterClient): Promise<void> {
+  await new Promise<void>((resolve, reject) => {
+    const follow = async () => {
+      const watch = client.etcd.watch(CONFIGURATIONS_PREFIX, { prefix: true, onCreated: () => resolve() });
+      for await (const { kind } of watch) if (kind === 'events') events++;
+    };
+    follow().catch(reject);
+  });
+}
+
+async function answer(message: { arrivals?: string; watchAll?: true }): Promise<void> {
+  if (message.watchAll) await Promise.all(clients.map(watchAll));
+  process.send!({ times: arrivals.get(message.arrivals ?? '') ?? [], events });
+}
+
+process.on('message', (message: Parameters<typeof answer>[0]) => void answer(message));
+process.on('disconnect', () => process.exit());
+
+const waiting = Array.from({ length: Number(count) }, (_, i) => Number(first) + i);
+await Promise.all(
+  Array.from({ length: STARTS_AT_ONCE }, async () => {
+    for (let i = waiting.pop(); i !== undefined; i = waiting.pop()) await start(i);
+  }),
+);
+process.send!({ times: [], events });

@@ -1,0 +1,227 @@
+/**
+ * A store and a renderer that watches it, as separate processes. Changes are made over plain HTTP, so that the gRPC
+ * traffic of the store is the renderer's alone.
+ */
+
+import { type ChildProcess, spawn } from 'node:child_process';
+import { watch } from 'node:fs';
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { rpcs } from '../../core/rpc/table.ts';
+import { steadyPort } from '../support/ports.ts';
+import { cpuSecondsOf, memoryOf } from '../support/proc.ts';
+import { ROSTER_MAIN } from '../support/programs.ts';
+import { type ClusterUnderTest, startServers } from '../support/servers.ts';
+
+/** Limit on the time until the renderer is ready, or until a change is in its file. */
+const PATIENCE_MS = 120_000;
+const POLL_MS = 10;
+/** Puts in one transaction while the store is filled. */
+const TXN_PUTS = 100;
+
+const running = new Set<ChildProcess>();
+process.once('exit', () => {
+  for (const child of running) child.kill('SIGKILL');
+});
+
+export interface RenderOptions {
+  readonly keys: ReadonlyMap<string, string>;
+  /** Templates by the name of their target. */
+  readonly templates: ReadonlyMap<string, string>;
+  /** Additional flags of `roster confd`. */
+  readonly flags?: readonly string[];
+  /** The renderer's program: that of this build unless given. */
+  readonly main?: string;
+  /** Additional or other fields of the resources. */
+  readonly fields?: Readonly<Record<string, string>>;
+}
+
+/** What the renderer has used and done since its start. */
+export interface Totals {
+  readonly cpuSeconds: number;
+  /** Bytes that the store has sent to it. */
+  readonly bytes: number;
+  readonly renders: number;
+  readonly writes: number;
+  readonly reloads: number;
+  /** Changes that the service has accepted without a reload. */
+  readonly liveChanges: number;
+  /** Seconds from changes until the service used them, summed up. */
+  readonly delaySeconds: number;
+}
+
+/** The sum of a metric over all of its labels. */
+async function metricsOf(url: string): Promise<(name: string) => number> {
+  const text = await (await fetch(`${url}/metrics`)).text();
+  return (name) => {
+    const lines = text.matchAll(new RegExp(`^${name}(?:\\{[^}]*\\})? (\\S+)$`, 'gm'));
+    return [...lines].reduce((sum, [, value]) => sum + Number(value), 0);
+  };
+}
+
+export class RenderSetup {
+  readonly #store: ClusterUnderTest;
+  readonly #folder: string;
+  readonly #renderer: ChildProcess;
+  readonly #rendererUrl: string;
+  /** Milliseconds from the start of the process until every file was written. */
+  readyMs = 0;
+
+  private constructor(store: ClusterUnderTest, folder: string, port: number, main: string, flags: readonly string[]) {
+    this.#store = store;
+    this.#folder = folder;
+    this.#rendererUrl = `http://127.0.0.1:${port}`;
+    const node = `127.0.0.1:${store.members[0]!.port}`;
+    const args = [
+      'confd',
+      '--watch',
+      '--confdir',
+      folder,
+      '--node',
+      node,
+      '--listen',
+      `127.0.0.1:${port}`,
+      '--interval',
+      '3600',
+    ];
+    this.#renderer = spawn(process.execPath, [main, ...args, '--log-level', 'warn', ...flags], {
+      stdio: ['ignore', 'ignore', 'inherit'],
+    });
+    running.add(this.#renderer);
+  }
+
+  /** Fills a new store, starts the renderer and waits until every file is written. */
+  static async start({
+    keys,
+    templates,
+    flags = [],
+    main = ROSTER_MAIN,
+    fields: more = {},
+  }: RenderOptions): Promise<RenderSetup> {
+    const store = await startServers('roster', 1);
+    const folder = await mkdtemp(join(tmpdir(), 'roster-bench-render-'));
+    try {
+      for (const name of ['conf.d', 'templates', 'out', 'log']) await mkdir(join(folder, name));
+      for (const [name, text] of templates) {
+        await writeFile(join(folder, 'templates', `${name}.tmpl`), text);
+        const fields = {
+          src: `${name}.tmpl`,
+          dest: join(folder, 'out', name),
+          engine: 'go',
+          reload_cmd: `echo >> ${join(folder, 'log', 'reloads')}`,
+          ...more,
+        };
+        const lines = Object.entries(fields).map(([field, value]) => `${field} = ${JSON.stringify(value)}\n`);
+        await writeFile(join(folder, 'conf.d', `${name}.toml`), `[template]\nkeys = ["/svc"]\n${lines.join('')}`);
+      }
+      await fill(`http://127.0.0.1:${store.members[0]!.port}`, keys);
+      const startedMs = performance.now();
+      const setup = new RenderSetup(store, folder, await steadyPort(), main, flags);
+      await setup.until(async () => (await fetch(`${setup.#rendererUrl}/ready`).catch(() => undefined))?.ok === true);
+      setup.readyMs = performance.now() - startedMs;
+      return setup;
+    } catch (error) {
+      await store.stop();
+      throw error;
+    }
+  }
+
+  /** `127.0.0.1:port` of the store. */
+  get endpoint(): string {
+    return `127.0.0.1:${this.#store.members[0]!.port}`;
+  }
+
+  target(name: string): string {
+    return join(this.#folder, 'out', name);
+  }
+
+  async put(key: string, value: string): Promise<void> {
+    const response = await fetch(`http://${this.endpoint}/kv/${key}`, { method: 'PUT', body: value });
+    if (!response.ok) throw new Error(`put ${key}: ${await response.text()}`);
+    await response.arrayBuffer();
+  }
+
+  /** Changes a key. Resolves with the milliseconds from sending the put to the new file, and to the end of its reload. */
+  async change(key: string, value: string, target: string): Promise<{ toFileMs: number; toReloadMs: number }> {
+    const stop = new AbortController();
+    const timer = setTimeout(() => stop.abort(new Error(`${key} did not reach ${target}`)), PATIENCE_MS);
+    const seen = (folder: string, file: string) =>
+      new Promise<number>((resolve, reject) => {
+        watch(join(this.#folder, folder), { signal: stop.signal }, (_event, name) => {
+          if (name === file) resolve(performance.now());
+        }).on('error', reject);
+        stop.signal.addEventListener('abort', () => reject(stop.signal.reason as Error));
+      });
+    try {
+      const both = Promise.all([seen('out', target), seen('log', 'reloads')]);
+      const sentMs = performance.now();
+      await this.put(key, value);
+      const [fileMs, reloadMs] = await both;
+      return { toFileMs: fileMs - sentMs, toReloadMs: reloadMs - sentMs };
+    } finally {
+      clearTimeout(timer);
+      stop.abort();
+    }
+  }
+
+  async until(condition: () => Promise<boolean>): Promise<void> {
+    const deadlineMs = performance.now() + PATIENCE_MS;
+    while (!(await condition())) {
+      if (performance.now() > deadlineMs) throw new Error('the renderer did not get there in time');
+      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    }
+  }
+
+  /** Waits until every reload is complete. */
+  async totals(): Promise<Totals> {
+    await this.until(async () => {
+      const { resources } = (await (await fetch(`${this.#rendererUrl}/status`)).json()) as {
+        resources: { state: string }[];
+      };
+      return resources.every(({ state }) => state === 'in sync');
+    });
+    const [renderer, store] = await Promise.all([
+      metricsOf(this.#rendererUrl),
+      metricsOf(`http://127.0.0.1:${this.#store.members[0]!.port}`),
+    ]);
+    return {
+      cpuSeconds: await cpuSecondsOf(this.#renderer.pid!),
+      bytes: store('etcd_network_client_grpc_sent_bytes_total'),
+      renders: renderer('roster_confd_renders_total'),
+      writes: renderer('roster_confd_writes_total'),
+      reloads: renderer('roster_confd_reloads_total'),
+      liveChanges: renderer('roster_confd_live_changes_total'),
+      delaySeconds: renderer('roster_confd_change_to_reload_seconds_sum'),
+    };
+  }
+
+  async peakBytes(): Promise<number> {
+    return (await memoryOf(this.#renderer.pid!)).peakBytes;
+  }
+
+  async stop(): Promise<void> {
+    const gone = new Promise((resolve) => this.#renderer.once('exit', resolve));
+    if (this.#renderer.kill('SIGTERM')) await gone;
+    running.delete(this.#renderer);
+    await this.#store.stop();
+    await rm(this.#folder, { recursive: true, force: true });
+  }
+}
+
+/** Returns what was used and done between two totals. */
+export function difference(before: Totals, after: Totals): Totals {
+  const entries = Object.entries(after).map(([name, value]) => [name, value - before[name as keyof Totals]]);
+  return Object.fromEntries(entries) as Totals;
+}
+
+async function fill(url: string, keys: ReadonlyMap<string, string>): Promise<void> {
+  const encode = (text: string) => Buffer.from(text).toString('base64');
+  const puts = [...keys].map(([key, value]) => ({ request_put: { key: encode(key), value: encode(value) } }));
+  for (let at = 0; at < puts.length; at += TXN_PUTS) {
+    const body = JSON.stringify({ success: puts.slice(at, at + TXN_PUTS) });
+    const response = await fetch(`${url}${rpcs.txn.http[0]}`, { method: 'POST', body });
+    if (!response.ok) throw new Error(`filling the store: ${await response.text()}`);
+    await response.arrayBuffer();
+  }
+}

@@ -1,0 +1,145 @@
+/**
+ * `npm run bench -- start`: how long commands and a new store take to start, and what they need, as one executable file,
+ * as the npm package, and beside etcd and etcdctl.
+ */
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync, statSync } from 'node:fs';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { parseArgs } from 'node:util';
+import { etcdBinary } from '../support/etcd-binary.ts';
+import { median } from '../support/histogram.ts';
+import { steadyPort } from '../support/ports.ts';
+import { memoryOf } from '../support/proc.ts';
+
+const help = `npm run bench -- start [options]
+  --file release/linux-x64/roster   the executable file; "npm run package" makes it
+  --etcdctl etcdctl                 the client of etcd
+  --rounds 9                        measurements of each, in turn`;
+
+/** Interval of the requests that wait for a new store. */
+const POLL_MS = 5;
+const START_MS_MAX = 60_000;
+
+interface Side {
+  readonly name: string;
+  readonly server: readonly string[];
+  readonly client: readonly string[];
+  /** What is copied to a machine; undefined: it has several parts. */
+  readonly file: string | undefined;
+}
+
+interface Round {
+  readonly versionMs: number;
+  readonly getMs: number;
+  readonly serveMs: number;
+  readonly residentBytes: number;
+  /** Memory that no other process can share, and that the system cannot read again from the file. */
+  readonly privateBytes: number;
+}
+
+export async function benchStart(args: string[]): Promise<void> {
+  const { values } = parseArgs({
+    args,
+    options: {
+      file: { type: 'string', default: 'release/linux-x64/roster' },
+      etcdctl: { type: 'string', default: 'etcdctl' },
+      rounds: { type: 'string', default: '9' },
+      help: { type: 'boolean', default: false },
+    },
+  });
+  if (values.help) return console.log(help);
+  const compiled = (path: string): string[] => [process.execPath, fileURLToPath(new URL(path, import.meta.url))];
+  const sides: Side[] = [
+    { name: 'executable file', server: [values.file, 'serve'], client: [`${values.file}ctl`], file: values.file },
+    {
+      name: `npm, Node ${process.versions.node}`,
+      server: [...compiled('../../server/main.js'), 'serve'],
+      client: compiled('../../ctl/main.js'),
+      file: undefined,
+    },
+    { name: 'etcd, etcdctl', server: [etcdBinary()], client: [values.etcdctl], file: pathOf(etcdBinary()) },
+  ];
+  const rounds = new Map<Side, Round[]>(sides.map((side) => [side, []]));
+  // The first round fills the system's cache of files.
+  for (let i = 0; i <= Number(values.rounds); i++) {
+    for (const side of sides) {
+      const round = await measure(side);
+      if (i > 0) rounds.get(side)!.push(round);
+    }
+  }
+  console.log('| | file | `version` | `get` | `serve` until healthy | memory | of it private |');
+  console.log('| --- | ---: | ---: | ---: | ---: | ---: | ---: |');
+  for (const [{ name, file }, all] of rounds) {
+    const of = (field: keyof Round): number => median(all.map((round) => round[field]));
+    const cells = [
+      file === undefined ? '' : megabytes(statSync(file).size),
+      ...(['versionMs', 'getMs', 'serveMs'] as const).map((field) => `${of(field).toFixed(0)} ms`),
+      ...(['residentBytes', 'privateBytes'] as const).map((field) => megabytes(of(field))),
+    ];
+    console.log(`| ${name} | ${cells.join(' | ')} |`);
+  }
+}
+
+async function measure({ server, client }: Side): Promise<Round> {
+  const folder = await mkdtemp(join(tmpdir(), 'roster-bench-start-'));
+  const url = `http://127.0.0.1:${await steadyPort()}`;
+  const peer = `http://127.0.0.1:${await steadyPort()}`;
+  const [program, ...words] = server as [string, ...string[]];
+  const flags = ['--data-dir', join(folder, 'data'), '--listen-client-urls', url, '--advertise-client-urls', url];
+  flags.push('--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer, '--initial-cluster', `default=${peer}`);
+  const beganMs = performance.now();
+  const child = spawn(program, [...words, ...flags], { stdio: 'ignore' });
+  const gone = once(child, 'exit');
+  try {
+    await healthy(url);
+    const serveMs = performance.now() - beganMs;
+    const { residentBytes } = await memoryOf(child.pid!);
+    const privateBytes = privateBytesOf(child.pid!);
+    const versionMs = timeOf([...client, 'version']);
+    return {
+      versionMs,
+      getMs: timeOf([...client, '--endpoints', url, 'get', 'key']),
+      serveMs,
+      residentBytes,
+      privateBytes,
+    };
+  } finally {
+    child.kill('SIGKILL');
+    await gone;
+    await rm(folder, { recursive: true, force: true });
+  }
+}
+
+async function healthy(url: string): Promise<void> {
+  const deadline = Date.now() + START_MS_MAX;
+  while (Date.now() < deadline) {
+    const response = await fetch(`${url}/health`).catch(() => undefined);
+    if (response?.ok === true) return;
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+  }
+  throw new Error(`nothing answers at ${url}`);
+}
+
+function timeOf([program, ...args]: readonly string[]): number {
+  const beganMs = performance.now();
+  const { status, error } = spawnSync(program!, args, { stdio: 'ignore', env: { ...process.env, ETCDCTL_API: '3' } });
+  if (status !== 0) throw new Error(`${program} ${args.join(' ')} failed`, { cause: error });
+  return performance.now() - beganMs;
+}
+
+function privateBytesOf(pid: number): number {
+  const text = readFileSync(`/proc/${pid}/smaps_rollup`, 'latin1');
+  return Number(/^Anonymous:\s+(\d+) kB/m.exec(text)?.[1]) * 1024;
+}
+
+function pathOf(program: string): string {
+  const { stdout } = spawnSync('/bin/sh', ['-c', 'command -v "$1"', 'sh', program], { encoding: 'utf8' });
+  if (stdout === '') throw new Error(`${program} is not installed`);
+  return stdout.trim();
+}
+
+const megabytes = (bytes: number): string => `${Math.round(bytes / 1e6)} MB`;

@@ -1,0 +1,177 @@
+/**
+ * `npm run bench -- table`: runs the whole suite. Each section runs on fresh servers; a failure is recorded and the
+ * suite continues. Saves the results under bench/results/ and prints the table of goals.
+ */
+import { parseArgs } from 'node:util';
+import {
+  calmTable,
+  failures,
+  generatorTable,
+  goalTable,
+  machineLine,
+  rateTable,
+  short,
+  sizeTable,
+} from '../report/tables.ts';
+import { type Measurement, type Results, thisMachine, work } from '../support/measurement.ts';
+import { RESULTS_FOLDER, saveResults } from '../support/results.ts';
+import { type ServerName, serverNames } from '../support/servers.ts';
+import { calmSection } from '../workloads/calm.ts';
+import { generatorSection } from '../workloads/generator.ts';
+import { leaseSection } from '../workloads/lease.ts';
+import { putSections } from '../workloads/put.ts';
+import { rangeSections } from '../workloads/range.ts';
+import { restoreSection } from '../workloads/restore.ts';
+import { recordFailure, type Scale, type Section, type SectionRun } from '../workloads/section.ts';
+import { sizesSection } from '../workloads/sizes.ts';
+import { txnSection } from '../workloads/txn.ts';
+import { watchSection } from '../workloads/watch.ts';
+
+const sections: readonly Section[] = [
+  generatorSection,
+  ...putSections,
+  ...rangeSections,
+  txnSection,
+  leaseSection,
+  watchSection,
+  calmSection,
+  restoreSection,
+  sizesSection,
+];
+
+const FULL: Scale = {
+  seconds: 5,
+  openSeconds: 10,
+  rounds: 5,
+  clients: [1, 100, 1000],
+  valueBytes: [16, 256, 4096, 65_536],
+  sizes: [10_000, 100_000, 1_000_000],
+  revisions: 1_000_000,
+  bigKeys: 100_000,
+  missedPuts: 200_000,
+  watchers: [1000, 10_000],
+};
+/** Checks that everything works; the figures are only a rough indication. */
+const QUICK: Scale = {
+  ...FULL,
+  seconds: 1,
+  openSeconds: 1,
+  rounds: 1,
+  sizes: [1000, 10_000],
+  revisions: 20_000,
+  bigKeys: 5000,
+  missedPuts: 40_000,
+};
+
+const help = `npm run bench -- table [options]
+  --quick              small run to check that everything works (minutes, not an hour)
+  --sections a,b       run only these sections: ${sections.map(({ name }) => name).join(', ')}
+  --seconds 5          length of one run
+  --rounds 5           runs of each server, alternating
+  --folder DIR         folder for the data directories (default: the system's temporary folder)
+  --before DIR         compare with another built checkout instead of etcd; saves nothing
+  --only roster|etcd   measure only this server
+  --out ${RESULTS_FOLDER}  folder for the results`;
+
+export async function benchTable(args: string[]): Promise<void> {
+  const { values } = parseArgs({
+    args,
+    options: {
+      quick: { type: 'boolean', default: false },
+      sections: { type: 'string' },
+      seconds: { type: 'string' },
+      rounds: { type: 'string' },
+      folder: { type: 'string' },
+      before: { type: 'string' },
+      only: { type: 'string' },
+      out: { type: 'string', default: RESULTS_FOLDER },
+      help: { type: 'boolean', default: false },
+    },
+  });
+  if (values.help) return console.log(help);
+  const base = values.quick ? QUICK : FULL;
+  const scale: Scale = {
+    ...base,
+    seconds: Number(values.seconds ?? base.seconds),
+    rounds: Number(values.rounds ?? base.rounds),
+  };
+  const wanted = values.sections?.split(',');
+  const unknown = wanted?.find((name) => !sections.some((section) => section.name === name));
+  if (unknown !== undefined) throw new Error(`unknown section ${unknown}\n${help}`);
+  const chosen = sections.filter(({ name }) => wanted === undefined || wanted.includes(name));
+  const { quick, folder, before } = values;
+  const compared = before === undefined ? serverNames : (['before', 'roster'] as const);
+  const servers = compared.filter((name) => values.only === undefined || values.only === name);
+  const results = await runSections(chosen, scale, servers, { quick, folder, before });
+  if (before !== undefined) return printComparison(results);
+  const path = await saveResults(results, values.out);
+  tell(results, path);
+}
+
+async function runSections(
+  chosen: readonly Section[],
+  scale: Scale,
+  servers: readonly ServerName[],
+  { quick, folder, before }: { quick: boolean } & Pick<SectionRun, 'folder' | 'before'>,
+): Promise<Results> {
+  const startMs = performance.now();
+  const startedAt = new Date().toISOString();
+  const measurements: Measurement[] = [];
+  const run: SectionRun = {
+    scale,
+    servers,
+    folder,
+    before,
+    record: (measurement) => {
+      measurements.push(measurement);
+      console.log(`    ${line(measurement)}`);
+    },
+    progress: (text) => console.log(`  ${text}`),
+  };
+  const minutes = (seconds: number): string => `${Math.max(1, Math.round(seconds / 60))} min`;
+  for (const [i, section] of chosen.entries()) {
+    const left = chosen.slice(i).reduce((sum, { estimateSeconds }) => sum + estimateSeconds(scale), 0);
+    const here = minutes(section.estimateSeconds(scale));
+    console.log(`[${i + 1}/${chosen.length}] ${section.name}: about ${here}, of ${minutes(left)} remaining`);
+    try {
+      await section.run(run);
+    } catch (error) {
+      for (const server of servers) recordFailure(run, work(`section ${section.name}`), server, 0, error);
+    }
+  }
+  const tookSeconds = (performance.now() - startMs) / 1000;
+  return { startedAt, tookSeconds, quick, machine: thisMachine(), measurements };
+}
+
+function line({ server, figures, error }: Measurement): string {
+  const name = server.padEnd(9);
+  if (error !== undefined) return `${name} FAILED: ${error}`;
+  const said = Object.entries(figures).map(([figure, value]) =>
+    figure.endsWith('Bytes')
+      ? `${figure.replace('Bytes', '')} ${short(value / 1024 ** 2)} MiB`
+      : `${figure} ${short(value)}`,
+  );
+  return `${name} ${said.join('  ')}`;
+}
+
+function printFailures(measurements: readonly Measurement[]): void {
+  const failed = failures(measurements);
+  if (failed.length > 0) console.log(`Failures:\n${failed.map((text) => `- ${text}`).join('\n')}\n`);
+}
+
+function printComparison({ measurements }: Results): void {
+  console.log('\nCells show before / now.\n');
+  for (const format of [rateTable, sizeTable, calmTable]) console.log(`${format(measurements)}\n`);
+  printFailures(measurements);
+}
+
+function tell(results: Results, path: string): void {
+  const { measurements } = results;
+  console.log(`\n${machineLine(results)}\n`);
+  console.log(`${goalTable(measurements)}\n`);
+  console.log(`The load generator alone:\n\n${generatorTable(measurements)}\n`);
+  printFailures(measurements);
+  console.log(
+    `saved as ${path}; npm run bench -- report ${path} writes bench/README.md and docs/performance.md from it`,
+  );
+}

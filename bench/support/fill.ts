@@ -1,0 +1,67 @@
+/** Fills a store with numbered keys, many in each transaction. */
+import { rpcs } from '../../core/rpc/table.ts';
+import { encode } from '../../core/wire/binary.ts';
+import { TxnRequest } from '../../core/wire/messages.ts';
+import { Load } from './load.ts';
+import type { MemberUnderTest } from './servers.ts';
+
+/** etcd accepts at most 128 operations and 1.5 MiB in one transaction. */
+const OPERATIONS_MAX = 100;
+const REQUEST_BYTES_MAX = 512 * 1024;
+const FILLING_CLIENTS = 10;
+
+export interface Filling {
+  readonly keys: number;
+  readonly valueBytes: number;
+  /** Prefix of all keys. Default: `fill-`. */
+  readonly prefix?: string;
+  /** How often each key is written, in separate passes. Default: 1. */
+  readonly versions?: number;
+}
+
+/** Keys consist of the prefix and eight digits, counted from 0. */
+export function filledKey(i: number, prefix = 'fill-'): string {
+  return `${prefix}${String(i).padStart(8, '0')}`;
+}
+
+/** `progress` is called now and then with the fraction (0..1) that is done. */
+export async function fill(
+  member: MemberUnderTest,
+  { keys, valueBytes, prefix, versions = 1 }: Filling,
+  progress: (part: number) => void = () => {},
+): Promise<void> {
+  const value = Buffer.alloc(valueBytes, 'v');
+  const each = Math.max(1, Math.min(OPERATIONS_MAX, Math.floor(REQUEST_BYTES_MAX / (valueBytes + 64))));
+  const passCalls = Math.ceil(keys / each);
+  let made = 0;
+  const request = (): Uint8Array => {
+    const from = (made++ % passCalls) * each;
+    const count = Math.min(each, keys - from);
+    const success = Array.from({ length: count }, (_, i) => ({
+      request_put: {
+        key: filledKey(from + i, prefix),
+        value,
+        lease: 0n,
+        prev_kv: false,
+        ignore_value: false,
+        ignore_lease: false,
+      },
+    }));
+    return encode(TxnRequest, { compare: [], success, failure: [] });
+  };
+  const load = await Load.open({
+    ports: [member.port],
+    clients: FILLING_CLIENTS,
+    connections: FILLING_CLIENTS,
+    kinds: [{ path: rpcs.txn.path, request }],
+  });
+  const calls = passCalls * versions;
+  try {
+    await load.run((sent) => {
+      if (sent % 100 === 0) progress(sent / calls);
+      return sent < calls;
+    });
+  } finally {
+    load.close();
+  }
+}

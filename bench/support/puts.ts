@@ -1,0 +1,36 @@
+/** The puts of the benchmarks: small values under a fixed number of keys. */
+import { rpcs } from '../../core/rpc/table.ts';
+import { encode } from '../../core/wire/binary.ts';
+import { PutRequest } from '../../core/wire/messages.ts';
+import { type CallKind, runLoad } from './load.ts';
+import type { ClusterUnderTest } from './servers.ts';
+
+export const PUT_PATH = rpcs.put.path;
+export const KEY_SPACE = 100_000;
+export const VALUE_BYTES = 256;
+/** As in etcd's own published benchmark: 100 connections for many clients. */
+export const CONNECTIONS_MAX = 100;
+
+const value = Buffer.alloc(VALUE_BYTES, 'v');
+
+function randomPut(prefix: string): Uint8Array {
+  const key = `${prefix}key-${String(Math.floor(Math.random() * KEY_SPACE)).padStart(6, '0')}`;
+  return encode(PutRequest, { key, value });
+}
+
+/**
+ * Load before puts are measured for the first time. V8 optimizes Roster's code while it runs, and stores run for
+ * months. A single client benefits most, but would need minutes to warm up the server alone. Measured with three
+ * members on a busy machine: one client's put takes 1.7 ms of processor time after 5 s of 100 clients, and 1.0 ms after
+ * 60 s.
+ */
+export const WARM_UP = { clients: 100, seconds: 20 } as const;
+
+export async function warmUp({ members }: ClusterUnderTest, seconds: number = WARM_UP.seconds): Promise<void> {
+  const ports = members.map(({ port }) => port);
+  await runLoad({ ports, clients: WARM_UP.clients, connections: CONNECTIONS_MAX, kinds: [randomPuts], seconds });
+}
+
+export const randomPutsBelow = (prefix: string): CallKind => ({ path: PUT_PATH, request: () => randomPut(prefix) });
+
+export const randomPuts = randomPutsBelow('');

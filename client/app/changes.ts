@@ -1,0 +1,194 @@
+/** A watch that outlasts compactions and restores: it lists the keys again and yields what differs from what it knows. */
+import type { RosterError } from '../../core/errors.ts';
+import { type ByteString, byteStringToUtf8 } from '../../core/util/bytes.ts';
+import { EventType, type KeyValue } from '../../core/wire/messages.ts';
+import { onAbort } from '../../lib/host/wait.ts';
+import { authorsOf } from '../history/authors.ts';
+import { checkCall, namesCheck } from '../kv/call-options.ts';
+import { keyBytes, watchRange } from '../kv/key.ts';
+import type { KeyCalls } from '../kv/key-calls.ts';
+import { untilAnswered } from '../kv/until-answered.ts';
+import { type Freshness, FreshnessTracker } from '../mirror/freshness.ts';
+import { type MirrorUpdate, mirror } from '../mirror/mirror.ts';
+import type { Author } from '../options/authorship.ts';
+import { type Entry, entryOf } from './entry.ts';
+
+export interface ChangesOptions {
+  /** Watch all keys that begin with the given one. */
+  prefix?: boolean;
+  /** First yield the existing keys, as if they were written now. */
+  initial?: boolean;
+  /**
+   * Begin with the changes of this revision; by default, with those after the call. To go on after a restart, pass the
+   * revision of the last change: its revision may have had more than one. Rejects with the code Compacted if the store
+   * has removed it.
+   */
+  from?: number;
+  /** Also say who made each change, when and why. */
+  authors?: boolean;
+  /** Ends the loop. */
+  signal?: AbortSignal;
+  /** Called with the reason whenever no endpoint could be reached. The watch goes on trying. */
+  onUnreachable?: (error: RosterError) => void;
+  /** Called when the watch becomes stale, and when it is current again. */
+  onFreshness?: (freshness: Freshness) => void;
+}
+
+const checkWatch = namesCheck<ChangesOptions>({
+  prefix: 'call',
+  initial: 'call',
+  from: 'call',
+  authors: 'call',
+  signal: 'call',
+  onUnreachable: 'call',
+  onFreshness: 'call',
+});
+
+interface AfterGap {
+  /**
+   * Earlier changes of this key may be missing: the store has compacted them before they were delivered, or it was
+   * restored or rebuilt. This one was found by listing the keys again.
+   */
+  readonly gap: boolean;
+}
+
+/** A change of one key. Those of one transaction have the same revision. */
+export type Change =
+  | (Entry & AfterGap & { readonly type: 'put' })
+  | (AfterGap & {
+      readonly type: 'delete';
+      readonly key: string;
+      readonly revision: number;
+      /** Only with the option `authors`. */
+      readonly author?: Author;
+    });
+
+export class Changes implements AsyncIterableIterator<Change> {
+  /** Resolves when the position is fixed: no change after that will be missed. */
+  readonly started: Promise<void>;
+  readonly #stop = new AbortController();
+  readonly #tracker: FreshnessTracker;
+  readonly #changes: AsyncGenerator<Change, void, void>;
+
+  constructor(client: KeyCalls, key: string, options: ChangesOptions = {}) {
+    checkWatch('watch', options);
+    checkCall(options);
+    const { prefix = false, initial = false, from, authors = false, signal, onUnreachable, onFreshness } = options;
+    // Later, so that an exception in the callback does not reach the client's stream.
+    this.#tracker = new FreshnessTracker((freshness) => onFreshness && process.nextTick(onFreshness, freshness));
+    onAbort(this.#stop.signal, () => this.#tracker.close());
+    const steps = mirror(client, watchRange(key, { prefix }), {
+      signal: this.#stop.signal,
+      tracker: this.#tracker,
+      isFatal: () => true,
+      onError: onUnreachable,
+      keysOnly: initial ? undefined : 'first',
+      // The keys as they were before the first change that is wanted.
+      ...(from !== undefined && { revision: Math.max(from - 1, 1) }),
+    });
+    const stop = () => this.#stop.abort();
+    const forget = [onAbort(signal, stop), onAbort(client.closed, stop)];
+    // Begins at once, not when the first change is asked for.
+    const first = steps.next();
+    this.started = first.then(() => {});
+    // The loop reports it.
+    this.started.catch(() => {});
+    const changes = changesOf(first, steps, initial, () => {
+      for (const one of forget) one();
+    });
+    this.#changes = authors ? withAuthors(client, changes, this.#stop.signal, onUnreachable) : changes;
+  }
+
+  /** Whether the store has recently confirmed that no change is missing. */
+  get freshness(): Freshness {
+    return this.#tracker.freshness;
+  }
+
+  next(): Promise<IteratorResult<Change, void>> {
+    return this.#changes.next();
+  }
+
+  return(): Promise<IteratorResult<Change, void>> {
+    this.#stop.abort();
+    return this.#changes.return();
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this;
+  }
+}
+
+async function* withAuthors(
+  client: KeyCalls,
+  changes: AsyncIterable<Change>,
+  signal: AbortSignal,
+  onUnreachable: (error: RosterError) => void = () => {},
+): AsyncGenerator<Change, void, void> {
+  let last: { revision: number; author: Author } | undefined;
+  try {
+    for await (const change of changes) {
+      const { key, revision, type, gap } = change;
+      // After a gap, only the last change of a deleted key can be asked for.
+      const mod_revision = gap && type === 'delete' ? 0 : revision;
+      if (last?.revision !== revision || mod_revision === 0) {
+        const pairs = [{ key: keyBytes(key), mod_revision }];
+        const [author] = await untilAnswered(signal, () => authorsOf(client, pairs, { signal }), onUnreachable);
+        last = { revision, author: author! };
+      }
+      yield { ...change, author: last.author };
+    }
+  } catch (error) {
+    if (!signal.aborted) throw error;
+  }
+}
+
+async function* changesOf(
+  first: Promise<IteratorResult<MirrorUpdate, void>>,
+  steps: AsyncGenerator<MirrorUpdate, void, void>,
+  initial: boolean,
+  onEnd: () => void,
+): AsyncGenerator<Change, void, void> {
+  /** The revision of each key, as far as it was yielded. */
+  let known: Map<ByteString, number> | undefined;
+  try {
+    for (let step = await first; !step.done; step = await steps.next()) {
+      const { value } = step;
+      if (value.kind === 'progress') continue;
+      if (value.kind === 'events') {
+        for (const { type, kv } of value.events) yield changeOf(known!, type === EventType.values.DELETE, kv);
+      } else if (known === undefined) {
+        known = new Map(value.kvs.map(({ key, mod_revision }) => [key, mod_revision]));
+        if (initial) for (const kv of value.kvs) yield { type: 'put', gap: false, ...entryOf(kv) };
+      } else yield* differences(known, value);
+    }
+  } finally {
+    onEnd();
+  }
+}
+
+function changeOf(known: Map<ByteString, number>, deleted: boolean, kv: KeyValue): Change {
+  if (deleted) known.delete(kv.key);
+  else known.set(kv.key, kv.mod_revision);
+  if (!deleted) return { type: 'put', gap: false, ...entryOf(kv) };
+  return { type: 'delete', gap: false, key: byteStringToUtf8(kv.key), revision: kv.mod_revision };
+}
+
+/** Writes come in the order of their revisions, then the deletions, whose revisions the store no longer knows. */
+function* differences(
+  known: Map<ByteString, number>,
+  { kvs, revision, cause }: Extract<MirrorUpdate, { kind: 'list' }>,
+): Generator<Change, void, void> {
+  // In another history, the same revision can have another value.
+  const written = kvs.filter(({ key, mod_revision }) => cause === 'reset' || known.get(key) !== mod_revision);
+  written.sort((a, b) => a.mod_revision - b.mod_revision);
+  for (const kv of written) {
+    known.set(kv.key, kv.mod_revision);
+    yield { type: 'put', gap: true, ...entryOf(kv) };
+  }
+  const present = new Set(kvs.map(({ key }) => key));
+  for (const key of [...known.keys()]) {
+    if (present.has(key)) continue;
+    known.delete(key);
+    yield { type: 'delete', gap: true, key: byteStringToUtf8(key), revision };
+  }
+}

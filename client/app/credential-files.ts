@@ -1,0 +1,23 @@
+/** Credential files for applications, with the argument checks that callers in JavaScript need. */
+import * as files from '../../lib/host/credential-files.ts';
+import type { Pem } from '../../lib/host/pem.ts';
+import { namesCheck, wrong } from '../kv/call-options.ts';
+
+const checkOptions = namesCheck<files.ReloadOptions>({ onProblem: 'call' });
+const PATH_NAMES = ['ca', 'cert', 'key'];
+
+/** Reads the files now, and again for each new connection. Pass the result as `tls`. Throws if a file is unreadable now. */
+export function readTlsFiles(paths: files.TlsPaths, options: files.ReloadOptions = {}): Pem {
+  // A misspelled `ca` would trust the system's CAs.
+  if (typeof paths !== 'object' || paths === null || Object.keys(paths).some((name) => !PATH_NAMES.includes(name))) {
+    throw wrong('paths', 'an object whose only properties are ca, cert and key', paths);
+  }
+  checkOptions('readTlsFiles', options);
+  return files.readTlsFiles(paths, { onProblem: options.onProblem });
+}
+
+/** Reads the file now, and again for each login. Pass the result as `password`. Throws if the file is unusable now. */
+export function readPasswordFile(path: string, options: files.ReloadOptions = {}): () => string {
+  checkOptions('readPasswordFile', options);
+  return files.readPasswordFile(path, options);
+}

@@ -1,0 +1,49 @@
+/** The keys under a prefix, read in pages at one revision. */
+import { conflicting } from '../kv/call-options.ts';
+import type { KeyCalls } from '../kv/key-calls.ts';
+import type { PageOptions } from '../kv/pages.ts';
+import type { Entry } from './entry.ts';
+import { type EntryOptions, entriesWith, revisionAt } from './past.ts';
+
+export type ListOptions = Omit<PageOptions, 'keysOnly'> & EntryOptions;
+
+export interface Page {
+  readonly entries: readonly Entry[];
+  /** The revision of the store that all pages show. A watch can continue after it. */
+  readonly revision: number;
+}
+
+/** `for await` reads one page after the other and yields their entries, in the order of their keys. */
+export class Listing implements AsyncIterable<Entry> {
+  readonly #client: KeyCalls;
+  readonly #prefix: string;
+  readonly #options: ListOptions;
+
+  constructor(client: KeyCalls, prefix: string, options: ListOptions) {
+    this.#client = client;
+    this.#prefix = prefix;
+    this.#options = options;
+  }
+
+  /** Rejects with the code Compacted if the store removes the revision meanwhile: start again then. */
+  async *pages(): AsyncGenerator<Page, void, void> {
+    const { at, authors = false, ...options } = this.#options;
+    if (at !== undefined) {
+      if (options.revision) throw conflicting('at', 'revision');
+      options.revision = await revisionAt(this.#client, at, options);
+    }
+    for await (const { kvs, revision } of this.#client.pages(this.#prefix, options)) {
+      yield { entries: await entriesWith(authors, this.#client, kvs, options), revision };
+    }
+  }
+
+  async *[Symbol.asyncIterator](): AsyncGenerator<Entry, void, void> {
+    for await (const { entries } of this.pages()) yield* entries;
+  }
+
+  async toArray(): Promise<Entry[]> {
+    const all: Entry[] = [];
+    for await (const { entries } of this.pages()) for (const entry of entries) all.push(entry);
+    return all;
+  }
+}

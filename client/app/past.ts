@@ -1,0 +1,94 @@
+/** The past of keys for applications: who changed them, when and why, and what they were at a time. */
+import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
+import { byteStringToUtf8 } from '../../core/util/bytes.ts';
+import type { KeyValue } from '../../core/wire/messages.ts';
+import { authorsOf, keepsNoHistory } from '../history/authors.ts';
+import { pastChanges } from '../history/past-changes.ts';
+import type { CallOptions } from '../kv/api.ts';
+import { CALL_NAMES, namesCheck, wrong } from '../kv/call-options.ts';
+import { keyBytes, prefixRange } from '../kv/key.ts';
+import type { KeyCalls } from '../kv/key-calls.ts';
+import type { Author } from '../options/authorship.ts';
+import { type Entry, entryOf } from './entry.ts';
+
+export interface GetOptions extends CallOptions {
+  /**
+   * Read the state that the store had at this time. Rejects if that is not known: it reaches back to the last
+   * compaction, and etcd keeps no times.
+   */
+  at?: Date;
+}
+
+export interface EntryOptions extends GetOptions {
+  /** Also say who wrote the value, when and why. */
+  authors?: boolean;
+}
+
+export interface HistoryOptions extends CallOptions {
+  /** The changes of all keys that begin with the given one. */
+  prefix?: boolean;
+  /** Maximum number of changes in one response of the store. Default 100. */
+  pageSize?: number;
+  /** Also the changes of Roster's own records, below `/_roster/`. */
+  own?: boolean;
+}
+
+/** A change that was made, with who, when and why. */
+export interface PastChange {
+  readonly type: 'put' | 'delete';
+  readonly key: string;
+  readonly revision: number;
+  /** Whether the change created the key. */
+  readonly created: boolean;
+  readonly author: Author;
+}
+
+const checkHistory = namesCheck<HistoryOptions & { endpoint?: string }>({
+  prefix: 'call',
+  pageSize: 'call',
+  own: 'call',
+  ...CALL_NAMES,
+});
+
+export async function* historyOf(
+  client: KeyCalls,
+  key: string,
+  options: HistoryOptions = {},
+): AsyncGenerator<PastChange, void, void> {
+  checkHistory('history', options);
+  const { prefix = false, pageSize, own = false, ...call } = options;
+  const range = prefix ? prefixRange(key) : { key: keyBytes(key), range_end: '' };
+  for await (const { changes } of pastChanges(client, range, { own, ...(pageSize && { pageSize }) }, call)) {
+    for (const { type, key: changed, revision, createdRevision, author } of changes) {
+      yield { type, key: byteStringToUtf8(changed), revision, created: createdRevision === revision, author };
+    }
+  }
+}
+
+/** The revision that the store had at `time`. */
+export async function revisionAt(client: KeyCalls, time: Date, call?: CallOptions): Promise<number> {
+  if (!(time instanceof Date) || Number.isNaN(time.getTime())) throw wrong('at', 'a valid Date', time);
+  const answer = await client.revisionAt(time.getTime(), call).catch((error: unknown) => {
+    if (!keepsNoHistory(error)) throw error;
+    throw otherError(GrpcStatus.UNIMPLEMENTED, 'this cluster does not record timestamps; read at a revision instead', {
+      cause: error,
+    });
+  });
+  if (answer.revision > 0) return answer.revision;
+  const first = answer.first_time_ms;
+  const start = first === 0 ? 'with the next change' : `at ${new Date(first).toISOString()}`;
+  const text = `no history is available for ${time.toISOString()}: timestamped history starts ${start}`;
+  throw new RosterError('Compacted', GrpcStatus.OUT_OF_RANGE, text);
+}
+
+/** The pairs as entries, with their authors if these are wanted. */
+export async function entriesWith(
+  authors: boolean,
+  client: KeyCalls,
+  kvs: readonly KeyValue[],
+  call?: CallOptions,
+): Promise<Entry[]> {
+  if (!authors) return kvs.map(entryOf);
+  const found = await authorsOf(client, kvs, call);
+  return kvs.map((pair, index) => ({ ...entryOf(pair), author: found[index]! }));
+}

@@ -1,0 +1,338 @@
+/**
+ * Feeds the layouts of one service, or of all, into a {@link CatalogReader}, with one list and one watch for each.
+ *
+ * Any watch can lag. None waits for another, which would delay removals. Instead, a deletion in one layout is remembered
+ * until the others have reached its revision. Until then, their older records cannot bring the instance back unless a
+ * read shows that the store still has them.
+ */
+import type { RosterError } from '../../core/errors.ts';
+import { byteStringToUtf8 } from '../../core/util/bytes.ts';
+import { EventType, type KeyValue } from '../../core/wire/messages.ts';
+import { onAbort, within } from '../../lib/host/wait.ts';
+import { type InstanceKey, readRegistration, splitInstanceKey } from '../../model/holds/catalog-state.ts';
+import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
+import type { InstanceList } from '../../model/holds/instance-list.ts';
+import type { Registration, TrackedInstance } from '../../model/holds/tracked-instance.ts';
+import { InvalidRecord } from '../../model/invalid-record.ts';
+import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
+import { DENIED_RETRY_MS, isDenial } from '../kv/denial.ts';
+import { prefixRange } from '../kv/key.ts';
+import { type MirrorUpdate, mirror, readConfirmed, type TailOptions } from '../mirror/mirror.ts';
+import type { SkippedKeys } from '../mirror/skipped-keys.ts';
+import { type CatalogReader, formatKey, toStoredValue } from './catalog-reader.ts';
+
+/**
+ * - `pending`: the store has not answered. Outputs must not show the service as empty.
+ * - `denied`: the layout has never been readable. Outputs work without an optional one, whose saved records are dropped.
+ *   Without a required one, the service is unknown.
+ * - `revoked`: it was readable before. The reader is stale, and keeps each record until the instance changes in another layout.
+ */
+type Access = 'pending' | 'listed' | 'denied' | 'revoked';
+
+export interface FeedLayout {
+  /** With a trailing slash. */
+  readonly root: string;
+  readonly isOptional?: boolean;
+}
+
+interface LayoutState extends FeedLayout {
+  access: Access;
+  /** The watch has delivered all changes up to this revision. */
+  revision: number;
+  /** The revision of its latest update. */
+  updated: number;
+  /** By key: the revision at which another layout deleted the instance, until this one reaches it. Oldest first. */
+  readonly tombstones: Map<string, number>;
+  /** By key: the reads that decide whether a record is outdated. */
+  readonly rereads: Map<string, AbortController>;
+}
+
+export interface FeedParts {
+  readonly reader: CatalogReader;
+  readonly skipped: SkippedKeys;
+  readonly mirrorOptions: Pick<TailOptions, 'tracker' | 'onError' | 'onConfirmed' | 'isGrouped'>;
+  /** Once {@link CatalogFeed.isAnswered}: called after each batch of keys and each denial. The caller must settle. */
+  onUpdate(feed: CatalogFeed): void | Promise<void>;
+  /** Whether a progress notification counts as an update. */
+  readonly reportsProgress?: boolean;
+  /** Called whenever a required layout is denied. Without it, that layout stays pending and the reader is stale. */
+  readonly onDenied?: ((directory: string) => void) | undefined;
+  /** For feeds that overlap: whether this one, and no other, supplies the service. */
+  supplies?(feed: CatalogFeed, name: string): boolean;
+  /** Called for each instance that is missing from the first list after a restore or rebuild. */
+  onLost?(tracked: TrackedInstance): void;
+}
+
+const PENDING_RETRY_MS = 3_000;
+
+export const ROOTS = { address: `${DEFAULT_PREFIXES.address}/`, json: `${DEFAULT_PREFIXES.json}/` } as const;
+
+export const formatDirectory = (root: string, name: string): string =>
+  name === ALL_SERVICES ? root : `${root}${name}/`;
+
+export class CatalogFeed {
+  readonly name: string;
+  readonly #layouts: readonly LayoutState[];
+  readonly #parts: FeedParts;
+  readonly #stop = new AbortController();
+
+  constructor(name: string, layouts: readonly FeedLayout[], parts: FeedParts) {
+    this.name = name;
+    this.#parts = parts;
+    // Documents are listed first: an older list of addresses could show an instance whose drain they no longer record.
+    this.#layouts = layouts
+      .toSorted((a, b) => Number(b.root === ROOTS.json) - Number(a.root === ROOTS.json))
+      .map((it) => ({ ...it, access: 'pending', revision: 0, updated: 0, tombstones: new Map(), rereads: new Map() }));
+  }
+
+  get isAnswered(): boolean {
+    return this.#layouts.every(({ access }) => access !== 'pending');
+  }
+
+  /** Whether a required layout is denied. */
+  get isDenied(): boolean {
+    return this.#layouts.some(({ access, isOptional }) => access === 'denied' && !isOptional);
+  }
+
+  get isComplete(): boolean {
+    return this.#layouts.every(({ access }) => access === 'listed');
+  }
+
+  get isRevoked(): boolean {
+    return this.#layouts.some(({ access }) => access === 'revoked');
+  }
+
+  /** The revision of the latest update. */
+  get revision(): number {
+    return Math.max(...this.#layouts.map(({ updated }) => updated));
+  }
+
+  /** Whether the catalog has the records of this layout, if only stale ones. */
+  includes(root: string): boolean {
+    return this.#layouts.some((each) => each.root === root && (each.access === 'listed' || each.access === 'revoked'));
+  }
+
+  /** Whether the list has an instance whose tags and attributes may be in a layout that the reader cannot see. */
+  hidesDetails({ instances }: InstanceList): boolean {
+    return this.#layouts.some(({ root, access, revision }) => {
+      if (access === 'listed') return false;
+      let hasBareAddress = false;
+      for (const { isMissing, record } of instances.values()) {
+        if (isMissing) continue;
+        const isBare = record.layout === 'address' && record.prefix !== root;
+        // A saved list with any document was saved by a reader that could see them all.
+        if (!isBare && access !== 'revoked') return false;
+        hasBareAddress ||= isBare && (access !== 'revoked' || record.modified > revision);
+      }
+      return hasBareAddress;
+    });
+  }
+
+  /** Runs until `signal` fires, by default until {@link close}. */
+  follow(signal: AbortSignal = this.#stop.signal): Promise<void> {
+    const [first, ...others] = this.#layouts;
+    return within(signal, (until) => {
+      return new Promise((resolve, reject) => {
+        const followOthers = (): void => {
+          for (const layout of others.splice(0)) this.#follow(layout, until).catch(reject);
+        };
+        this.#follow(first!, until, followOthers).then(resolve, reject);
+      });
+    });
+  }
+
+  close(): void {
+    this.#stop.abort();
+  }
+
+  async #follow(layout: LayoutState, signal: AbortSignal, onAnswer?: () => void): Promise<void> {
+    const { reader, mirrorOptions } = this.#parts;
+    const range = prefixRange(formatDirectory(layout.root, this.name));
+    const onError = (error: RosterError): void => {
+      if (isDenial(error) && layout.access === 'listed') this.#deny(layout, 'revoked');
+      mirrorOptions.onError?.(error);
+    };
+    const onDenied = (): number => {
+      this.#deny(layout, 'denied');
+      onAnswer?.();
+      // Keeps pace with a required layout that is retried at short intervals, as both may be granted together.
+      return this.isAnswered || this.#parts.onDenied !== undefined ? DENIED_RETRY_MS : PENDING_RETRY_MS;
+    };
+    const toleratesDenial = layout.isOptional || this.#parts.onDenied !== undefined;
+    const options = { ...mirrorOptions, source: layout, onError, ...(toleratesDenial && { onDenied }) };
+    while (!signal.aborted) {
+      // After a revocation, only a new list restores the records that were dropped in the meantime.
+      const relist = new AbortController();
+      const forget = onAbort(signal, () => relist.abort());
+      const onConfirmed = (): void => {
+        mirrorOptions.onConfirmed?.();
+        // Not at once, because it may be a list that has been confirmed.
+        if (layout.access === 'revoked') setImmediate(() => layout.access === 'revoked' && relist.abort());
+      };
+      for await (const update of mirror(reader.client, range, { ...options, signal: relist.signal, onConfirmed })) {
+        if (signal.aborted || (layout.access === 'revoked' && update.kind !== 'list')) break;
+        this.#apply(layout, update);
+        onAnswer?.();
+        if (update.kind === 'progress' && !this.#parts.reportsProgress) continue;
+        layout.updated = layout.revision;
+        await this.#notify();
+      }
+      forget();
+    }
+    cancelRereads(layout);
+    mirrorOptions.tracker.forget(layout);
+  }
+
+  #notify(): void | Promise<void> {
+    this.#parts.skipped.flush();
+    if (this.isAnswered) return this.#parts.onUpdate(this);
+  }
+
+  #deny(layout: LayoutState, access: 'denied' | 'revoked'): void {
+    const { reader, onDenied } = this.#parts;
+    layout.access = access;
+    cancelRereads(layout);
+    for (const [key, { records, instance }] of this.#instancesIn(layout)) {
+      // The record that another layout has deleted may be back, and then this one still has the details.
+      const isOutdated = layout.tombstones.has(formatKey(key)) && (records.length === 1 || instance.state !== 'up');
+      if (isOutdated) reader.state.delete(key);
+    }
+    layout.tombstones.clear();
+    this.#dropDenied();
+    if (access === 'denied' && !layout.isOptional) onDenied?.(formatDirectory(layout.root, this.name));
+    void this.#notify();
+  }
+
+  /** Not before the required layouts are listed: a reader that is denied everything keeps its saved lists whole. */
+  #dropDenied(): void {
+    if (this.#layouts.some(({ access, isOptional }) => !isOptional && access !== 'listed')) return;
+    for (const layout of this.#layouts.filter(({ access }) => access === 'denied')) {
+      for (const [key] of this.#instancesIn(layout)) this.#parts.reader.state.delete(key);
+    }
+  }
+
+  #apply(layout: LayoutState, update: MirrorUpdate): void {
+    if (update.kind === 'list') this.#replace(layout, update);
+    else if (update.kind === 'events') {
+      for (const { type, kv } of update.events) {
+        const isDeleted = type === EventType.values.DELETE;
+        const key = this.#readKey(layout, kv, isDeleted);
+        if (key !== undefined && isDeleted) this.#delete(key, kv.mod_revision);
+        else if (key !== undefined) this.#put(layout, key, kv, kv.mod_revision);
+      }
+    }
+    layout.revision = Math.max(update.revision, update.kind === 'progress' ? layout.revision : 0);
+    for (const [key, revision] of layout.tombstones) {
+      if (revision > layout.revision) break;
+      layout.tombstones.delete(key);
+    }
+  }
+
+  #replace(layout: LayoutState, { kvs, revision, cause }: Extract<MirrorUpdate, { kind: 'list' }>): void {
+    const { reader, skipped, onLost } = this.#parts;
+    const isReset = reader.beginList(revision, cause === 'start', cause === 'reset');
+    // Revisions cannot be compared across a restore.
+    if (isReset) for (const { tombstones } of this.#layouts) tombstones.clear();
+    layout.access = 'listed';
+    cancelRereads(layout);
+    for (const kv of kvs) {
+      const key = this.#readKey(layout, kv, false);
+      if (key !== undefined) this.#put(layout, key, kv, revision, isReset);
+    }
+    const listed = new Set(kvs.map(({ key }) => byteStringToUtf8(key)));
+    for (const [key, tracked] of this.#instancesIn(layout)) {
+      if (listed.has(formatKey(key))) continue;
+      if (isReset) onLost?.(tracked);
+      this.#delete(key, revision);
+    }
+    this.#dropDenied();
+    const directory = formatDirectory(layout.root, this.name);
+    skipped.retain({ has: (key) => listed.has(key) || !key.startsWith(directory) });
+  }
+
+  /** Returns undefined if the key is not for this feed. */
+  #readKey(layout: LayoutState, kv: KeyValue, isDeleted: boolean): InstanceKey | undefined {
+    const text = byteStringToUtf8(kv.key);
+    const key = splitInstanceKey(text);
+    layout.rereads.get(text)?.abort();
+    if (isDeleted) this.#parts.skipped.set(text, undefined);
+    if (key?.prefix === layout.root && key.name !== '') return this.#supplies(key.name) ? key : undefined;
+    if (!isDeleted) this.#parts.skipped.set(text, 'the key must be <prefix>/<name>/<id>');
+    return undefined;
+  }
+
+  /** `seenAt` is the latest revision at which the store is known to have had the record. */
+  #put(layout: LayoutState, key: InstanceKey, kv: KeyValue, seenAt: number, isReset = false): void {
+    const { reader, skipped } = this.#parts;
+    const text = formatKey(key);
+    // The successor of a usable record cannot bring the instance back, and may remove it.
+    if (seenAt < (layout.tombstones.get(text) ?? 0) && this.#recordAt(key)?.instance.state !== 'up') {
+      const record = readRegistration(key, toStoredValue(kv));
+      if (!(record instanceof InvalidRecord)) reader.state.skip(record);
+      void this.#reread(layout, key, kv.mod_revision);
+      return;
+    }
+    skipped.set(text, reader.put(key, toStoredValue(kv), isReset)?.reason);
+    for (const { root: prefix, access, revision } of this.#layouts)
+      if (access === 'revoked' && revision < kv.mod_revision) reader.state.delete({ ...key, prefix });
+  }
+
+  #delete(key: InstanceKey, revision: number): void {
+    const { state } = this.#parts.reader;
+    const wasWithdrawn = (this.#recordAt(key)?.instance.state ?? 'up') !== 'up';
+    state.delete(key);
+    for (const other of this.#layouts) {
+      const twin = { ...key, prefix: other.root };
+      if (other.root === key.prefix || other.access === 'denied') continue;
+      if (other.access === 'revoked') state.delete(twin);
+      else if (other.revision < revision) {
+        other.tombstones.set(formatKey(twin), revision);
+        // Only the deleted record has kept its twin out of the lists.
+        const uncovered = wasWithdrawn ? this.#recordAt(twin) : undefined;
+        if (uncovered === undefined) continue;
+        state.delete(twin);
+        void this.#reread(other, twin, uncovered.modified);
+      }
+    }
+  }
+
+  /** Stores a record if the store still has it. A newer one arrives through the watch. */
+  async #reread(layout: LayoutState, key: InstanceKey, modified: number): Promise<void> {
+    const { reader, mirrorOptions } = this.#parts;
+    const text = formatKey(key);
+    const deletedAt = layout.tombstones.get(text) ?? 0;
+    const source = new AbortController();
+    const { signal } = source;
+    layout.rereads.get(text)?.abort();
+    layout.rereads.set(text, source);
+    const read = () => reader.client.range({ key: prefixRange(text).key }, { signal });
+    const kv = (await readConfirmed({ ...mirrorOptions, signal, source }, read))?.kvs[0];
+    mirrorOptions.tracker.forget(source);
+    if (layout.rereads.get(text) === source) layout.rereads.delete(text);
+    if (signal.aborted || kv?.mod_revision !== modified || !this.#supplies(key.name)) return;
+    this.#put(layout, key, kv, deletedAt);
+    await this.#notify();
+  }
+
+  #supplies(name: string): boolean {
+    return this.#parts.supplies?.(this, name) ?? true;
+  }
+
+  #recordAt(key: InstanceKey): Registration | undefined {
+    const tracked = this.#parts.reader.state.findList(key)?.instances.get(key.id);
+    return tracked?.records.find(({ prefix }) => prefix === key.prefix);
+  }
+
+  #instancesIn({ root: prefix }: LayoutState): [InstanceKey, TrackedInstance][] {
+    const lists = this.#parts.reader.state.lists(this.name).filter(({ name }) => this.#supplies(name));
+    return lists.flatMap(({ name, instances }) =>
+      [...instances]
+        .filter(([, { records }]) => records.some((record) => record.prefix === prefix))
+        .map(([id, tracked]): [InstanceKey, TrackedInstance] => [{ prefix, name, id }, tracked]),
+    );
+  }
+}
+
+function cancelRereads({ rereads }: LayoutState): void {
+  for (const reread of rereads.values()) reread.abort();
+}

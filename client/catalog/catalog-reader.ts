@@ -1,0 +1,254 @@
+/** Runs a {@link CatalogState} for an output: mirrors the markers, probes held instances, keeps time and saves it. */
+import type { KeyValue } from '../../core/wire/messages.ts';
+import type { Logger } from '../../lib/host/log.ts';
+import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
+import { sleep } from '../../lib/host/wait.ts';
+import { CatalogState, type InstanceKey, readRegistration, type Settled } from '../../model/holds/catalog-state.ts';
+import type { InstanceList } from '../../model/holds/instance-list.ts';
+import { restoreCatalog, type SavedCatalog, saveCatalog } from '../../model/holds/saved-catalog.ts';
+import type { StoredValue } from '../../model/holds/tracked-instance.ts';
+import { InvalidRecord } from '../../model/invalid-record.ts';
+import { HOLD_MS_MAX } from '../../model/services/hold-marker.ts';
+import { textOf } from '../kv/key.ts';
+import type { FreshnessTracker } from '../mirror/freshness.ts';
+import type { MirrorClient } from '../mirror/mirror.ts';
+import { BUMPED_REVISIONS_MIN } from '../watch/checkpoint.ts';
+import { CatalogSaver, type CatalogStorage, loadCatalog } from './catalog-storage.ts';
+import { type Probe, Prober, probeTcp } from './prober.ts';
+import { RecordMirrors } from './record-mirrors.ts';
+import { type HoldStatus, toHoldStatus } from './report.ts';
+
+export const UNPROBED_HOLD_MS = 5 * 60_000;
+/** How long `resolve` and xDS keep instances without a marker if most of them disappear together. */
+const GUARD_MS = 60_000;
+/** Limit on the wait for the first probes, which stays below the timeout of DNS clients. */
+const FIRST_PROBE_WAIT_MS = 800;
+/** Probe results that arrive together are applied together. */
+const BATCH_MS = 20;
+const STARTUP_MS = 15_000;
+const TIMER_MS_MAX = 3_600_000;
+
+export interface HoldOptions {
+  /** The limit on any hold; 0 turns holds off. Default: 24 hours, or 5 minutes without probes. */
+  readonly maxMs?: number | undefined;
+  readonly probe?: Probe | false | undefined;
+  readonly storage?: CatalogStorage | undefined;
+}
+
+export interface CatalogReaderParts {
+  readonly client: MirrorClient;
+  readonly tracker: FreshnessTracker;
+  readonly log: Logger;
+  readonly mergesLayouts: boolean;
+  /** Default: 60 s, or the limit on holds if that is shorter. */
+  readonly guardMs?: number | undefined;
+  /** Called for changes that do not come from the output's own keys: markers, probes and deadlines. */
+  onChange(settled: Settled): void;
+}
+
+export const formatKey = ({ prefix, name, id }: InstanceKey): string => `${prefix}${name}/${id}`;
+
+export function toStoredValue(kv: KeyValue): StoredValue {
+  return {
+    value: textOf(kv.value),
+    lease: kv.lease.toString(16),
+    created: kv.create_revision,
+    modified: kv.mod_revision,
+  };
+}
+
+export class CatalogReader {
+  readonly state: CatalogState;
+  readonly client: MirrorClient;
+  readonly #parts: CatalogReaderParts;
+  readonly #storage: CatalogStorage | undefined;
+  readonly #mirrors: RecordMirrors;
+  readonly #prober: Prober;
+  readonly #saver: CatalogSaver | undefined;
+  readonly #settling = new ScheduledTask(() => this.#parts.onChange(this.settle()), { unref: true });
+  readonly #stop = new AbortController();
+  /** The clock is monotonic, and comparable across restarts. */
+  readonly #originMs = Date.now() - performance.now();
+  /** Services whose markers are needed, until the next `settle`. */
+  readonly #leased = new Set<string>();
+  readonly #demanded = new WeakSet<InstanceList>();
+  readonly #announced = new Set<string>();
+  #demandsAll = false;
+  #saved: Pick<SavedCatalog, 'revision' | 'confirmedMs'> | undefined;
+  #firstListMs: number | undefined;
+  #revision = 0;
+  #announcement: NodeJS.Timeout | undefined;
+  #wasDenied = false;
+
+  constructor({ maxMs, probe = probeTcp, storage }: HoldOptions, parts: CatalogReaderParts) {
+    const { client, tracker, log, mergesLayouts, guardMs = Math.min(GUARD_MS, maxMs ?? GUARD_MS) } = parts;
+    const policy = { maxMs: maxMs ?? (probe ? HOLD_MS_MAX : UNPROBED_HOLD_MS), isProbing: probe !== false, guardMs };
+    this.state = new CatalogState(policy, mergesLayouts);
+    this.client = client;
+    this.#parts = parts;
+    this.#storage = storage;
+    const onChange = (): void => parts.onChange(this.settle());
+    this.#mirrors = new RecordMirrors({
+      client,
+      state: this.state,
+      tracker,
+      onChange,
+      onDenied: (prefix) => this.#warnOfDenial(prefix),
+    });
+    if (maxMs === 0) this.#mirrors.close();
+    this.#prober = new Prober(probe || probeTcp, (list, held, result) => {
+      this.state.noteProbe(list, held, result);
+      this.#settling.runIn(BATCH_MS);
+    });
+    this.#saver = storage && new CatalogSaver(storage, () => this.save(), log);
+  }
+
+  get holds(): HoldStatus[] {
+    return toHoldStatus(this.state.holding);
+  }
+
+  /** Resumes from the storage. Resolves with the saved revision, if there is one. */
+  async load(isRead: (key: InstanceKey) => boolean): Promise<number | undefined> {
+    const saved = this.#storage && (await loadCatalog(this.#storage, this.#parts.log));
+    if (saved !== undefined) this.restore(saved, isRead);
+    return saved?.revision;
+  }
+
+  restore(saved: SavedCatalog, isRead: (key: InstanceKey) => boolean): void {
+    const { revision, confirmedMs } = saved;
+    this.#saved = { revision, confirmedMs };
+    this.#revision = revision;
+    this.#parts.tracker.resumeFrom(confirmedMs);
+    this.#mirrors.resumeFrom(confirmedMs);
+    restoreCatalog(this.state, saved, isRead, this.#nowMs());
+  }
+
+  save(): SavedCatalog {
+    return saveCatalog(this.state, this.#revision, this.#parts.tracker.freshness.confirmedAt?.getTime() ?? 0);
+  }
+
+  /** Must be called before the keys of a list are stored. Returns whether the store was restored or rebuilt. */
+  beginList(revision: number, isFirst: boolean, isKnownReset: boolean): boolean {
+    if (this.#firstListMs === undefined) this.#followSaved();
+    this.#firstListMs ??= performance.now();
+    // A range that is added later says nothing about the saved catalog.
+    const isStartup = isFirst && performance.now() - this.#firstListMs < STARTUP_MS;
+    const elapsed = isStartup && this.#saved !== undefined ? revision - this.#saved.revision : 0;
+    const isReset = isKnownReset || elapsed < 0 || elapsed >= BUMPED_REVISIONS_MIN;
+    if (isReset) {
+      this.#mirrors.noteReset();
+      this.#parts.tracker.noteReset();
+    }
+    this.#revision = revision;
+    return isReset;
+  }
+
+  /** Returns the reason if the value is no instance, which removes the record. */
+  put(key: InstanceKey, stored: StoredValue, isReset = false): InvalidRecord | undefined {
+    const record = readRegistration(key, stored);
+    if (record instanceof InvalidRecord) {
+      this.state.delete(key);
+      return record;
+    }
+    this.#revision = Math.max(this.#revision, stored.modified);
+    if (stored.lease !== '0') this.#leased.add(key.name);
+    this.state.put(record, this.#nowMs(), isReset);
+    return undefined;
+  }
+
+  /** Must be called after each batch of keys. */
+  settle(): Settled {
+    const settled = this.state.settle(this.#nowMs());
+    this.#mirrors.follow(this.#leased);
+    this.#leased.clear();
+    for (const list of settled.lists) {
+      if (list.held.length > 0 && (this.#demandsAll || this.#demanded.has(list))) this.#prober.add(list);
+    }
+    if (settled.lists.length > 0) this.#saver?.noteChange();
+    // Not at once, because a hold often ends within milliseconds, when the marker's deletion or a refusal arrives.
+    const isUnannounced = ({ name, held }: InstanceList): boolean => held.length > 0 !== this.#announced.has(name);
+    if (settled.lists.some(isUnannounced)) this.#announceSoon();
+    this.#settleAt(this.state.dueMs);
+    return settled;
+  }
+
+  /**
+   * Notes that a client has asked for these lists, or for all, so that their held instances are probed from now on.
+   * Returns a promise if the first answer should wait for the first probes.
+   */
+  demand(lists?: readonly InstanceList[]): Promise<void> | undefined {
+    if (this.#demandsAll) return undefined;
+    const added = (lists ?? this.state.holding).filter((list) => !this.#demanded.has(list));
+    this.#demandsAll = lists === undefined;
+    for (const list of added) {
+      this.#demanded.add(list);
+      if (list.held.length > 0) this.#prober.add(list);
+    }
+    return added.some(({ held }) => held.length > 0) ? this.verified(added) : undefined;
+  }
+
+  /** Resolves when the held instances have been probed and their markers read, or after a short wait. */
+  async verified(lists: readonly InstanceList[]): Promise<void> {
+    const isPending = (list: InstanceList): boolean =>
+      list.held.some((held) => !this.state.records.isAnswered(list.name) || (list.needsProbe(held) && !held.isProbed));
+    const endMs = performance.now() + FIRST_PROBE_WAIT_MS;
+    const { signal } = this.#stop;
+    while (lists.some(isPending) && performance.now() < endMs && !signal.aborted) await sleep(BATCH_MS, signal);
+    if (!signal.aborted) this.#parts.onChange(this.settle());
+  }
+
+  async close(): Promise<void> {
+    this.#stop.abort();
+    void this.#settling.close();
+    clearTimeout(this.#announcement);
+    this.#prober.close();
+    this.#mirrors.close();
+    await this.#saver?.close();
+  }
+
+  /** Not before the first list, which shows whether missing markers were lost in a reset. */
+  #followSaved(): void {
+    for (const { name, instances } of this.state.lists()) {
+      if ([...instances.values()].some(({ isMarked }) => isMarked)) this.#leased.add(name);
+    }
+  }
+
+  #nowMs(): number {
+    return this.#originMs + performance.now();
+  }
+
+  #settleAt(dueMs: number): void {
+    if (Number.isFinite(dueMs)) this.#settling.runIn(Math.min(Math.ceil(dueMs - this.#nowMs()), TIMER_MS_MAX));
+  }
+
+  #announceSoon(): void {
+    if (this.#stop.signal.aborted) return;
+    this.#announcement ??= setTimeout(() => this.#announce(), FIRST_PROBE_WAIT_MS).unref();
+  }
+
+  #announce(): void {
+    this.#announcement = undefined;
+    const { log } = this.#parts;
+    const holding = new Map(this.state.holding.map((list) => [list.name, list.held.length]));
+    for (const service of this.#announced) {
+      if (holding.has(service)) continue;
+      this.#announced.delete(service);
+      log.info({ service }, 'no longer holding expired instances');
+    }
+    for (const [service, instances] of holding) {
+      if (this.#announced.has(service)) continue;
+      this.#announced.add(service);
+      log.warn(
+        { service, instances },
+        'most instances of a service, tag or zone expired together; holding those that are reachable',
+      );
+    }
+  }
+
+  #warnOfDenial(prefix: string): void {
+    if (this.#wasDenied) return;
+    this.#wasDenied = true;
+    const reason = `permission denied: the user needs read permission on ${prefix}`;
+    this.#parts.log.warn({ reason }, 'outage protection is off, so expired instances will not be held');
+  }
+}

@@ -1,0 +1,75 @@
+/** Finds out whether the markers that a list lacks were deleted, or lost in a restore or rebuild. */
+import { byteStringToUtf8, utf8ToByteString } from '../../core/util/bytes.ts';
+import { EventType, type KeyValue } from '../../core/wire/messages.ts';
+import { groupBy } from '../../model/grouping.ts';
+import { isStillLost, type LostMarker } from '../../model/holds/catalog-state.ts';
+import {
+  coversMarker,
+  formatWriterPrefix,
+  MARKERS_PREFIX,
+  readWriterRecord,
+  WRITERS_PREFIX,
+} from '../../model/services/hold-marker.ts';
+import { prefixRange, textOf } from '../kv/key.ts';
+import type { FreshnessTracker } from '../mirror/freshness.ts';
+import { type MirrorClient, mirror, readConfirmed, type TailOptions } from '../mirror/mirror.ts';
+
+/** For more writers, the records of all are mirrored instead. */
+export const SEPARATE_WRITERS_MAX = 64;
+
+export interface LostMarkerParts {
+  readonly client: MirrorClient;
+  readonly tracker: FreshnessTracker;
+  readonly signal: AbortSignal;
+  onDeleted(markers: readonly LostMarker[]): void;
+  /** Returns the delay until the next attempt in milliseconds. */
+  onDenied(): number;
+}
+
+/** By the prefix of their writer's records. */
+type ByWriter = Map<string, LostMarker[]>;
+
+/** Follows the writers' records until each marker has been written again or is known to be deleted. */
+export async function followLostMarkers(markers: readonly LostMarker[], parts: LostMarkerParts): Promise<void> {
+  const byWriter = groupBy(markers, ({ origin }) => formatWriterPrefix(origin.writer));
+  if (byWriter.size > SEPARATE_WRITERS_MAX) await follow(WRITERS_PREFIX, byWriter, parts);
+  else await Promise.all([...byWriter].map((entry) => follow(entry[0], new Map([entry]), parts)));
+}
+
+async function follow(prefix: string, pending: ByWriter, parts: LostMarkerParts): Promise<void> {
+  const { client, tracker, signal, onDenied, onDeleted } = parts;
+  const options = { signal, tracker, source: pending, onDenied };
+  for await (const update of mirror(client, prefixRange(prefix), options)) {
+    let records: readonly KeyValue[] = [];
+    if (update.kind === 'list') records = update.kvs;
+    if (update.kind === 'events')
+      records = update.events.filter(({ type }) => type === EventType.values.PUT).map(({ kv }) => kv);
+    const deleted: LostMarker[] = [];
+    for (const each of records.flatMap((record) => findCovered(record, pending))) {
+      if (isStillLost(each) && (await isMissing(client, each, options))) deleted.push(each);
+    }
+    if (signal.aborted) break;
+    if (deleted.length > 0) onDeleted(deleted);
+    for (const [writer, markers] of pending) {
+      if (markers.some(isStillLost)) break;
+      pending.delete(writer);
+    }
+    if (pending.size === 0) break;
+  }
+  tracker.forget(pending);
+}
+
+function findCovered({ key, value }: KeyValue, pending: ByWriter): LostMarker[] {
+  const text = byteStringToUtf8(key);
+  const markers = pending.get(text.slice(0, text.lastIndexOf('/') + 1));
+  const record = markers && readWriterRecord(textOf(value));
+  return record === undefined ? [] : markers!.filter(({ origin }) => coversMarker(record, origin));
+}
+
+/** The writer may have restored the marker together with its record, and that event arrives on another watch. */
+async function isMissing(client: MirrorClient, { tracked }: LostMarker, options: TailOptions): Promise<boolean> {
+  const { name, id } = tracked.instance;
+  const request = { key: utf8ToByteString(`${MARKERS_PREFIX}${name}/${id}`), count_only: true };
+  const response = await readConfirmed(options, () => client.range(request, { signal: options.signal }));
+  return response?.count === 0;
+}

@@ -1,0 +1,229 @@
+/** The instances of a service, as `roster registrator` registers them, followed live. */
+import { GrpcStatus, otherError } from '../../core/errors.ts';
+import { type Logger, silentLogger } from '../../lib/host/log.ts';
+import type { InstanceList } from '../../model/holds/instance-list.ts';
+import { readSavedCatalog } from '../../model/holds/saved-catalog.ts';
+import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
+import { InvalidRecord } from '../../model/invalid-record.ts';
+import { formatEndpoint, type Instance } from '../../model/services/instance.ts';
+import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
+import { namesCheck, wrong } from '../kv/call-options.ts';
+import type { KeyCalls } from '../kv/key-calls.ts';
+import { Live, type LiveOptions } from '../live/live.ts';
+import type { Snapshot } from '../live/snapshot-file.ts';
+import { SkippedKeys, warnOfSkipped } from '../mirror/skipped-keys.ts';
+import { CatalogFeed } from './catalog-feed.ts';
+import { CatalogReader } from './catalog-reader.ts';
+
+export interface ResolveOptions extends LiveOptions {
+  /** The prefix or prefixes of the registrator's layouts. Default `/services` and `/catalog`. */
+  prefix?: string | readonly string[];
+  /** Prefer instances whose attribute `zone` has this value. */
+  zone?: string;
+  /**
+   * How long to hold instances if over half of them expire together, in milliseconds; 0 for never. Default: 24 hours
+   * while they accept connections, and 60,000 for instances without a hold marker.
+   */
+  keepMs?: number;
+  /** Set to false to hold instances without probing them, by default for 5 minutes. */
+  probe?: boolean;
+}
+
+export interface PickOptions {
+  /** Overrides the zone of the service. */
+  zone?: string;
+  /** Instances that have just failed. */
+  except?: Iterable<Pick<Instance, 'id'>>;
+}
+
+const checkResolve = namesCheck<ResolveOptions>({
+  prefix: 'call',
+  zone: 'call',
+  keepMs: 'call',
+  probe: 'call',
+  snapshot: 'call',
+  signal: 'call',
+});
+const checkPick = namesCheck<PickOptions>({ zone: 'call', except: 'call' });
+
+/** An instance that can be used. */
+export interface ServiceInstance extends Instance {
+  /** The store no longer lists it, and it is kept because many others have disappeared with it. */
+  readonly held?: true;
+  /** `ip:port`, ready for a URL. */
+  readonly address: string;
+}
+
+export class Service extends Live<readonly ServiceInstance[]> {
+  readonly name: string;
+  /** The prefixes of the layouts, each with a trailing slash. */
+  readonly #roots: readonly string[];
+  readonly #zone: string | undefined;
+  readonly #hasFile: boolean;
+  readonly #reader: CatalogReader;
+  readonly #feed: CatalogFeed;
+  #loading: Promise<void> | undefined;
+  #isLive = false;
+  /** Whether the service's instances have markers, so that an empty list is no accident. */
+  #wasMarked = false;
+  /** Decided when a list is made, because the catalog can change again before it is saved. */
+  readonly #worthSaving = new WeakSet<readonly ServiceInstance[]>();
+
+  constructor(client: KeyCalls, name: string, options: ResolveOptions) {
+    if (typeof name !== 'string' || name === '' || name.includes('/')) throw wrong('name', 'a service name', name);
+    checkResolve('resolve', options);
+    const roots = [options.prefix ?? Object.values(DEFAULT_PREFIXES)]
+      .flat()
+      .map((root) => `${root.replace(/\/+$/, '')}/`);
+    super(
+      roots.map((root) => `${root}${name}/`),
+      client.closed,
+      options,
+    );
+    this.name = name;
+    this.#roots = roots;
+    this.#zone = options.zone;
+    this.#hasFile = options.snapshot !== undefined;
+    const { keepMs, probe } = options;
+    this.#reader = new CatalogReader(
+      { maxMs: keepMs, ...(probe === false && { probe }) },
+      {
+        client,
+        tracker: this.tracker,
+        log: warningLogger(name),
+        mergesLayouts: true,
+        guardMs: keepMs,
+        onChange: ({ lists }) => {
+          if (lists.length > 0) void this.#publish();
+        },
+      },
+    );
+    void this.#reader.demand();
+    const layouts = roots.map((root) => ({ root }));
+    this.#feed = new CatalogFeed(name, layouts, {
+      reader: this.#reader,
+      skipped: new SkippedKeys(warnOfSkipped),
+      mirrorOptions: this.mirrorOptions(client.closed),
+      onUpdate: () => this.#update(),
+    });
+  }
+
+  /**
+   * Chooses an instance at random, by weight: one in the own zone if there is any. Throws an error of the kind
+   * `unreachable` if no instance is up.
+   */
+  pick(options: PickOptions = {}): ServiceInstance {
+    checkPick('pick', options);
+    const { zone = this.#zone, except = [] } = options;
+    const failed = new Set(Array.from(except, ({ id }) => id));
+    const usable = this.value.filter(({ id, weight }) => weight > 0 && !failed.has(id));
+    const near = zone === undefined ? [] : usable.filter(({ attrs }) => attrs.zone === zone);
+    const candidates = near.length > 0 ? near : usable;
+    let ticket = Math.random() * candidates.reduce((sum, { weight }) => sum + weight, 0);
+    const chosen = candidates.find(({ weight }) => {
+      ticket -= weight;
+      return ticket < 0;
+    });
+    if (chosen === undefined)
+      throw otherError(GrpcStatus.UNAVAILABLE, `service ${this.name} has no available instances`);
+    return chosen;
+  }
+
+  override close(): void {
+    void this.#reader.close();
+    super.close();
+  }
+
+  protected async follow(signal: AbortSignal): Promise<void> {
+    this.#loading ??= this.#load();
+    await this.#loading;
+    // `Live` has reported the failure of an earlier call under the default source.
+    this.tracker.forget(undefined);
+    await this.#feed.follow(signal);
+  }
+
+  /** The first value comes from the file if the store cannot be read. */
+  protected interpret({ layers }: Snapshot): ServiceInstance[] {
+    if (this.#isLive) return this.#instances();
+    // Only a file of an earlier version has instances that the reader has not loaded yet.
+    for (const [index, { values }] of this.#lists().length === 0 ? layers.entries() : []) {
+      for (const [id, value] of Object.entries(values)) {
+        this.#reader.put(
+          { prefix: this.#roots[index]!, name: this.name, id },
+          { value, lease: '0', created: 0, modified: 0 },
+        );
+      }
+    }
+    for (const list of this.#lists())
+      for (const tracked of list.instances.values()) this.#reader.state.confirm(tracked);
+    this.#reader.settle();
+    return this.#instances();
+  }
+
+  protected override isWorthSaving(instances: readonly ServiceInstance[]): boolean {
+    return this.#worthSaving.has(instances);
+  }
+
+  async #load(): Promise<void> {
+    const saved = readSavedCatalog((await this.readSnapshot())?.catalog);
+    if (!(saved instanceof InvalidRecord)) this.#reader.restore(saved, ({ name }) => name === this.name);
+    this.#wasMarked = this.#lists().some(({ instances }) => [...instances.values()].some(({ isMarked }) => isMarked));
+  }
+
+  async #update(): Promise<void> {
+    this.#reader.settle();
+    if (!this.#isLive) await this.#reader.verified(this.#lists());
+    this.#isLive = true;
+    await this.#publish();
+  }
+
+  async #publish(): Promise<void> {
+    if (!this.#isLive) return this.revise(this.#instances());
+    const revision = this.#feed.revision;
+    await this.received(
+      this.#hasFile ? { revision, layers: this.#layers(), catalog: this.#reader.save() } : { revision, layers: [] },
+    );
+  }
+
+  #lists(): readonly InstanceList[] {
+    return this.#reader.state.lists(this.name);
+  }
+
+  #instances(): ServiceInstance[] {
+    const [list] = this.#lists();
+    // Callers connect to the port.
+    const instances = list?.guarded(({ port }) => port !== 0).map(toServiceInstance) ?? [];
+    // By layout and ID, whichever layout was listed first. Held instances come last.
+    const rank = ({ id, held }: ServiceInstance): number => {
+      const records = list?.instances.get(id)?.records ?? [];
+      return held ? this.#roots.length : Math.min(...records.map(({ prefix }) => this.#roots.indexOf(prefix)));
+    };
+    instances.sort((a, b) => rank(a) - rank(b) || (a.id < b.id ? -1 : 1));
+    const isMarked = ({ id }: ServiceInstance): boolean => list?.instances.get(id)?.isMarked === true;
+    this.#wasMarked ||= instances.some(isMarked);
+    // The guard is not saved, so the file of a service without markers keeps the list from before it.
+    const isGuarded = instances.some((instance) => instance.held && !isMarked(instance));
+    if (this.#wasMarked || (instances.length > 0 && !isGuarded)) this.#worthSaving.add(instances);
+    return instances;
+  }
+
+  #layers(): Snapshot['layers'] {
+    const records = this.#lists().flatMap(({ instances }) => [...instances.values()].flatMap((each) => each.records));
+    return this.#roots.map((root) => {
+      const pairs = records.filter(({ prefix }) => prefix === root).map(({ instance, value }) => [instance.id, value]);
+      return { prefix: `${root}${this.name}/`, values: Object.fromEntries(pairs) };
+    });
+  }
+}
+
+function toServiceInstance({ created: _created, modified: _modified, ...instance }: CatalogInstance): ServiceInstance {
+  return { ...instance, address: formatEndpoint(instance) };
+}
+
+/** The library has no log. */
+function warningLogger(name: string): Logger {
+  const warn = ({ reason }: { reason?: string }, message: string): void => {
+    process.emitWarning(`service ${name}: ${message}${reason === undefined ? '' : ` (${reason})`}`, 'RosterWarning');
+  };
+  return { ...silentLogger, warn };
+}

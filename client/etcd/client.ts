@@ -1,0 +1,409 @@
+/**
+ * The etcd v3 client over gRPC, used by registrator, renderer and command line. This file decides which calls may be
+ * repeated and for how long; endpoints, watches and leases have their own files.
+ */
+import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
+import type { Callable } from '../../core/rpc/rpc.ts';
+import { readOnlyTxn, rpcs } from '../../core/rpc/table.ts';
+import type {
+  AuthorsRequest,
+  AuthorsResponse,
+  ChangesRequest,
+  ChangesResponse,
+  RevisionAtResponse,
+} from '../../core/wire/history.ts';
+import { AUTHOR_TOKEN_HEADER } from '../../core/wire/history.ts';
+import type {
+  AlarmMember,
+  DeleteRangeRequest,
+  DeleteRangeResponse,
+  LeaseGrantResponse,
+  LeaseKeepAliveResponse,
+  LeaseLeasesResponse,
+  LeaseTimeToLiveResponse,
+  MemberListResponse,
+  PutRequest,
+  PutResponse,
+  RangeRequest,
+  RangeResponse,
+  RequestOp,
+  StatusResponse,
+  TxnRequest,
+  TxnResponse,
+} from '../../core/wire/messages.ts';
+import { Backoff, onAbort, sleep } from '../../lib/host/wait.ts';
+import type {
+  CallOptions,
+  CallTarget,
+  DelegatedCall,
+  KeepLeaseOptions,
+  KeptLease,
+  Key,
+  WatchItem,
+  WatchOptions,
+} from '../kv/api.ts';
+import { checkCall } from '../kv/call-options.ts';
+import { watchRange } from '../kv/key.ts';
+import { KeyCalls } from '../kv/key-calls.ts';
+import { authorshipHeaders } from '../options/authorship.ts';
+import {
+  type ConnectionOptions,
+  cancelled,
+  type Endpoint,
+  type RequestMetadata,
+  wasUnhandled,
+} from '../transport/endpoint.ts';
+import { EndpointSet } from '../transport/endpoint-set.ts';
+import type { Credentials } from '../transport/login.ts';
+import type { TlsOptions } from '../transport/tls.ts';
+import { Checkpoint } from '../watch/checkpoint.ts';
+import { Watch } from '../watch/watch.ts';
+import { WatchHub } from '../watch/watch-hub.ts';
+import { ownName } from './author-name.ts';
+import { LeaseKeeper } from './lease-keeper.ts';
+
+export interface ClientOptions extends Credentials {
+  /** `host:port` or `http://`, `https://`, `unix://`, `unixs://` URLs; port 2379 when none is given. */
+  endpoints: readonly string[];
+  /** Time limit of a call in milliseconds. Default 5,000. */
+  timeoutMs?: number;
+  /**
+   * Time to find a reachable endpoint, in milliseconds. A login does not count towards it. Default: 2,000, or the time
+   * limit of the call while a TLS connection is pending.
+   */
+  dialTimeoutMs?: number;
+  /** If set, endpoints without a scheme use TLS. */
+  tls?: TlsOptions;
+  connection?: ConnectionOptions;
+  /**
+   * Name given with every write: Roster keeps it beside the time, as claimed, unless the client has logged in. Default:
+   * `user@host` of this program; '' for none.
+   */
+  author?: string;
+}
+
+export class Client extends KeyCalls {
+  readonly #endpoints: EndpointSet;
+  readonly #timeoutMs: number;
+  readonly #dialTimeoutMs: number;
+  readonly #watches: WatchHub;
+  readonly #leases: LeaseKeeper;
+  readonly #life = new AbortController();
+  readonly #options: ClientOptions;
+  /** The metadata of writes without a reason. */
+  readonly #authorship: RequestMetadata;
+
+  constructor(options: ClientOptions) {
+    super();
+    this.#options = options;
+    this.#authorship = authorshipHeaders({ author: options.author ?? ownName() }, refused);
+    this.#endpoints = new EndpointSet(options.endpoints, options.tls, options.connection, options);
+    this.#timeoutMs = options.timeoutMs ?? 5_000;
+    this.#dialTimeoutMs = options.dialTimeoutMs ?? 2_000;
+    this.#watches = new WatchHub(this.#endpoints, async (key, call) => {
+      const { header } = await this.range({ key, count_only: true }, call);
+      return header?.revision ?? 0;
+    });
+    this.#leases = new LeaseKeeper(this.#endpoints, (id, options) => this.#revokeKept(id, options));
+  }
+
+  /** The current login token; undefined before the first call, and without credentials. */
+  get token(): string | undefined {
+    return this.#endpoints.login.token;
+  }
+
+  // ---- keys
+
+  range(request: Partial<RangeRequest>, options?: CallTarget): Promise<RangeResponse> {
+    return this.#call(rpcs.range, request, options);
+  }
+
+  putRequest(request: Partial<PutRequest>, options?: CallTarget): Promise<PutResponse> {
+    return this.#call(rpcs.put, request, options);
+  }
+
+  deleteRange(request: Partial<DeleteRangeRequest>, options?: CallTarget): Promise<DeleteRangeResponse> {
+    return this.#call(rpcs.deleteRange, request, options);
+  }
+
+  txn(request: Partial<TxnRequest>, options?: DelegatedCall): Promise<TxnResponse> {
+    return this.#call(onlyReads(request) ? readOnlyTxn : rpcs.txn, request, options);
+  }
+
+  async compact(revision: number, options?: CallTarget & { physical?: boolean }): Promise<void> {
+    await this.#call(rpcs.compact, { revision, physical: options?.physical ?? false }, options);
+  }
+
+  changes(request: Partial<ChangesRequest>, options?: CallTarget): Promise<ChangesResponse> {
+    return this.#call(rpcs.changes, request, options);
+  }
+
+  authors(request: AuthorsRequest, options?: CallTarget): Promise<AuthorsResponse> {
+    return this.#call(rpcs.authors, request, options);
+  }
+
+  revisionAt(timeMs: number, options?: CallTarget): Promise<RevisionAtResponse> {
+    return this.#call(rpcs.revisionAt, { time_ms: timeMs }, options);
+  }
+
+  watch(key: Key, options: WatchOptions = {}): AsyncIterableIterator<WatchItem> {
+    checkCall(options);
+    const { prefix: _prefix, rangeEnd: _rangeEnd, signal, ...rest } = options;
+    const { whole, onCreated, onUnreachable, heartbeat, history: given, ...request } = rest;
+    const range = watchRange(key, options);
+    this.#refuseWhenClosed();
+    const start = { revision: 0, startRevision: request.start_revision, isFiltered: Boolean(request.filters?.length) };
+    const history = given ?? new Checkpoint(this, range, start);
+    const hooks = { whole, onCreated, onUnreachable, heartbeat, history };
+    const watch = new Watch(this.#watches, { ...request, ...range }, hooks);
+    this.#watches.add(watch);
+    watch.onEnd = onAbort(signal, () => void watch.return());
+    return watch;
+  }
+
+  requestProgress(): void {
+    this.#watches.requestProgress();
+  }
+
+  // ---- leases
+
+  async keepLease(ttlSeconds: number, options?: KeepLeaseOptions): Promise<KeptLease> {
+    this.#leases.refuseWhenFull();
+    let sentAt = this.#leases.nowMs();
+    const granted = await this.#grant(ttlSeconds, options, () => {
+      sentAt = this.#leases.nowMs();
+    });
+    this.#refuseWhenClosed();
+    return this.#leases.keep(granted.ID, granted.TTL, sentAt, options);
+  }
+
+  /** Like {@link keepLease}, for a lease that another process has stopped renewing. Undefined if it has expired. */
+  async resumeLease(id: bigint, options?: KeepLeaseOptions): Promise<KeptLease | undefined> {
+    this.#leases.refuseWhenFull();
+    const sentAt = this.#leases.nowMs();
+    const { TTL } = await this.leaseKeepAliveOnce(id, options);
+    this.#refuseWhenClosed();
+    return TTL > 0 ? this.#leases.keep(id, TTL, sentAt, options) : undefined;
+  }
+
+  /** Grants a lease that the caller must renew. With `id` 0, the server chooses an id. */
+  leaseGrant(ttlSeconds: number, options?: DelegatedCall & { id?: bigint }): Promise<LeaseGrantResponse> {
+    return this.#grant(ttlSeconds, options);
+  }
+
+  async #grant(
+    ttlSeconds: number,
+    options?: CallTarget & { id?: bigint },
+    onSend?: () => void,
+  ): Promise<LeaseGrantResponse> {
+    if (!Number.isSafeInteger(ttlSeconds)) {
+      throw otherError(GrpcStatus.INVALID_ARGUMENT, `the TTL must be a whole number of seconds, not ${ttlSeconds}`);
+    }
+    return this.#call(rpcs.leaseGrant, { TTL: BigInt(ttlSeconds), ID: options?.id ?? 0n }, options, onSend);
+  }
+
+  async leaseRevoke(id: bigint, options?: DelegatedCall): Promise<void> {
+    await this.#call(rpcs.leaseRevoke, { ID: id }, options);
+  }
+
+  /** A TTL of -1 in the response means that the lease does not exist. */
+  leaseTimeToLive(id: bigint, options?: CallTarget & { keys?: boolean }): Promise<LeaseTimeToLiveResponse> {
+    return this.#call(rpcs.leaseTimeToLive, { ID: id, keys: options?.keys ?? false }, options);
+  }
+
+  leases(options?: CallTarget): Promise<LeaseLeasesResponse> {
+    return this.#call(rpcs.leaseLeases, {}, options);
+  }
+
+  /** Renews a lease once. A TTL of 0 in the response means that the lease does not exist. */
+  async leaseKeepAliveOnce(id: bigint, options?: CallTarget): Promise<LeaseKeepAliveResponse> {
+    const deadline = Date.now() + (options?.timeoutMs ?? this.#timeoutMs);
+    for (let mayRepeat = true; ; mayRepeat = false) {
+      const endpoint = await this.#endpointFor(deadline, options, deadline);
+      const { token } = this.#endpoints.login;
+      try {
+        return await keepAliveOn(endpoint, id, deadline, options?.signal);
+      } catch (error) {
+        if (mayRepeat && this.#endpoints.login.renewable(error, token)) continue;
+        this.#endpoints.report(endpoint, error);
+        throw error;
+      }
+    }
+  }
+
+  // ---- cluster
+
+  status(endpoint: string, options?: CallOptions): Promise<StatusResponse> {
+    return this.#call(rpcs.status, {}, { ...options, endpoint });
+  }
+
+  memberList(options?: CallTarget & { serializable?: boolean }): Promise<MemberListResponse> {
+    return this.#call(rpcs.memberList, { linearizable: options?.serializable !== true }, options);
+  }
+
+  /** All alarms of the cluster. */
+  async alarms(options?: CallTarget): Promise<AlarmMember[]> {
+    return (await this.#call(rpcs.alarm, {}, options)).alarms;
+  }
+
+  get closed(): AbortSignal {
+    return this.#life.signal;
+  }
+
+  /** Ends all watches and calls and stops all renewals; leases expire by themselves. */
+  close(): void {
+    if (this.closed.aborted) return;
+    this.#life.abort();
+    this.#watches.close();
+    this.#leases.close();
+    this.#endpoints.close();
+  }
+
+  // ---- calls
+
+  /** Calls any RPC of rpcs.ts that has a single response. */
+  call<Req extends object, Res extends object>(
+    method: Callable<Req, Res>,
+    request: Partial<Req>,
+    options?: CallTarget,
+  ): Promise<Res> {
+    return this.#call(method, request, options);
+  }
+
+  /**
+   * Calls any RPC of rpcs.ts with a stream of responses. They arrive without a time limit until the server ends the
+   * stream.
+   */
+  async *answers<Req extends object, Res extends object>(
+    method: Callable<Req, Res>,
+    request: Partial<Req>,
+    options?: CallTarget,
+  ): AsyncGenerator<Res, void> {
+    const started = Date.now();
+    for (let mayRepeat = true; ; mayRepeat = false) {
+      const endpoint = await this.#endpointFor(started + this.#dialTimeoutMs, options, started + this.#timeoutMs);
+      const { token } = this.#endpoints.login;
+      try {
+        for await (const answer of endpoint.answers(method, request, options?.signal)) {
+          mayRepeat = false;
+          yield answer;
+        }
+        return;
+      } catch (error) {
+        if (mayRepeat && this.#endpoints.login.renewable(error, token)) continue;
+        this.#endpoints.report(endpoint, error);
+        throw error;
+      }
+    }
+  }
+
+  async #call<Req extends object, Res extends object>(
+    method: Callable<Req, Res>,
+    request: Partial<Req>,
+    options: CallTarget | undefined,
+    onSend?: () => void,
+  ): Promise<Res> {
+    const started = Date.now();
+    const deadline = started + (options?.timeoutMs ?? this.#timeoutMs);
+    const backoff = new Backoff();
+    const metadata = method.writes ? this.#metadata(options) : undefined;
+    let renewed = false;
+    for (;;) {
+      const endpoint = await this.#endpointFor(Math.min(deadline, started + this.#dialTimeoutMs), options, deadline);
+      const { token } = this.#endpoints.login;
+      const isLate = Date.now() > (started + deadline) / 2;
+      try {
+        onSend?.();
+        return await endpoint.unary(method, request, deadline, options?.signal, metadata);
+      } catch (error) {
+        if (this.closed.aborted) throw otherError(GrpcStatus.CANCELLED, 'the client is closed', { cause: error });
+        if (!(error instanceof RosterError)) throw error;
+        if (!renewed && this.#endpoints.login.renewable(error, token)) {
+          renewed = true;
+          continue;
+        }
+        // Connecting has used up the time. To fail over would cost a busy cluster another handshake.
+        if (isLate && error.status === GrpcStatus.DEADLINE_EXCEEDED) throw error;
+        this.#endpoints.report(endpoint, error);
+        if (error.status !== GrpcStatus.UNAVAILABLE) throw error;
+        const pause = backoff.next();
+        const mayRepeat = method.repeatable || wasUnhandled(error);
+        if (!mayRepeat || Date.now() + pause >= started + this.#dialTimeoutMs) throw error;
+        await sleep(pause, options?.signal);
+      }
+    }
+  }
+
+  #metadata(options: DelegatedCall | undefined): RequestMetadata {
+    const { reason, authorToken } = options ?? {};
+    if (reason === undefined && authorToken === undefined) return this.#authorship;
+    return {
+      ...this.#authorship,
+      ...authorshipHeaders({ reason }, refused),
+      ...(authorToken !== undefined && { [AUTHOR_TOKEN_HEADER]: authorToken }),
+    };
+  }
+
+  /** Connects until `deadline` and logs in until `callDeadline`. */
+  async #endpointFor(deadline: number, options: CallTarget | undefined, callDeadline: number): Promise<Endpoint> {
+    checkCall(options);
+    this.#refuseWhenClosed();
+    const only = options?.endpoint === undefined ? undefined : this.#endpoints.named(options.endpoint);
+    for (let until = deadline; ; until = Math.min(callDeadline, Date.now() + this.#dialTimeoutMs)) {
+      try {
+        return await this.#endpoints.connected(until, options?.signal, only, callDeadline);
+      } catch (error) {
+        const isUnavailable = error instanceof RosterError && error.status === GrpcStatus.UNAVAILABLE;
+        const hasTime = this.#options.dialTimeoutMs === undefined && until < callDeadline;
+        if (!isUnavailable || !hasTime || !(only ?? this.#endpoints).mayBeQueued) throw error;
+      }
+    }
+  }
+
+  #refuseWhenClosed(): void {
+    if (this.closed.aborted) throw otherError(GrpcStatus.CANCELLED, 'the client is closed');
+  }
+
+  /** Works after `close` as well: `await using lock` releases the lock after the last statement, which may close this client. */
+  async #revokeKept(id: bigint, options: CallOptions | undefined): Promise<void> {
+    const client = this.closed.aborted ? new Client(this.#options) : this;
+    try {
+      await client.leaseRevoke(id, options);
+    } catch (error) {
+      if (!(error instanceof RosterError) || error.code !== 'LeaseNotFound') throw error;
+    } finally {
+      if (client !== this) client.close();
+    }
+  }
+}
+
+const refused = (text: string) => otherError(GrpcStatus.INVALID_ARGUMENT, text);
+
+function onlyReads(request: Partial<TxnRequest>): boolean {
+  const reads = (op: RequestOp): boolean =>
+    op.request_range !== undefined || (op.request_txn !== undefined && onlyReads(op.request_txn));
+  return (request.success ?? []).every(reads) && (request.failure ?? []).every(reads);
+}
+
+async function keepAliveOn(
+  endpoint: Endpoint,
+  id: bigint,
+  deadline: number,
+  signal: AbortSignal | undefined,
+): Promise<LeaseKeepAliveResponse> {
+  const stream = endpoint.stream(rpcs.leaseKeepAlive, { deadline });
+  const forget = onAbort(signal, () => stream.cancel());
+  try {
+    return await new Promise<LeaseKeepAliveResponse>((resolve, reject) => {
+      stream.on('data', resolve);
+      stream.on('error', (error: Error) => reject(signal?.aborted ? cancelled(signal) : endpoint.errorOf(error)));
+      stream.on('end', () =>
+        reject(otherError(GrpcStatus.UNAVAILABLE, `${endpoint.name}: the server closed the stream`)),
+      );
+      stream.write({ ID: id });
+    });
+  } finally {
+    forget();
+    stream.cancel();
+  }
+}

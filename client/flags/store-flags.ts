@@ -1,0 +1,96 @@
+/**
+ * Flags for the connection to the store. Names and meanings are etcdctl's, and each flag is also a variable
+ * ETCDCTL_<NAME>.
+ */
+import { randomInt } from 'node:crypto';
+import type { Command } from 'commander';
+import { RosterError } from '../../core/errors.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
+import { readWith } from '../../lib/cli/values.ts';
+import {
+  type ConnectionSettings,
+  chooseLogin,
+  DEFAULT_ENDPOINT,
+  loadCredentials,
+  loadTls,
+  splitEndpoints,
+  withEtcdctlVariables,
+} from '../../lib/flags/connection.ts';
+import type { Environment } from '../../lib/flags/environment.ts';
+import type { Logger } from '../../lib/host/log.ts';
+import { agentName } from '../etcd/author-name.ts';
+import { Client } from '../etcd/client.ts';
+import type { Credentials } from '../transport/login.ts';
+import type { TlsOptions } from '../transport/tls.ts';
+
+export type StoreFlags = ConnectionSettings;
+
+export function addStoreFlags(command: Command, { redis = true } = {}): Command {
+  return command
+    .optionsGroup('Cluster (also settable as environment variables, such as ETCDCTL_ENDPOINTS):')
+    .option(
+      '--endpoints <list>',
+      `comma-separated cluster endpoints${redis ? ', or redis://host:port' : ''} (default: ${DEFAULT_ENDPOINT})`,
+      readWith(parseEndpoints),
+    )
+    .option('--user <name:password>', 'authenticate as this user')
+    .option('--password <password>', 'password, if not included in --user')
+    .option('--password-file <file>', 'file that contains the password; reread at each login')
+    .option('--auth-jwt-token <token>', 'JWT to use instead of a username and password')
+    .option('--cacert <file>', 'CA certificates for verifying the server certificate')
+    .option('--cert <file>', 'client certificate')
+    .option('--key <file>', 'private key for --cert')
+    .option('--insecure-skip-tls-verify', 'skip verification of the server certificate; for testing only');
+}
+
+export interface StoreSettings extends Credentials {
+  readonly endpoints: string[];
+  readonly tls?: TlsOptions;
+}
+
+/**
+ * Combines the flags with the variables, and reads the certificates and the password.
+ * @throws UsageError if a flag or variable cannot be used
+ */
+export function storeSettings(given: StoreFlags, env: Environment, log: Logger): StoreSettings {
+  const settings = withEtcdctlVariables(given, env);
+  const { endpoints = [DEFAULT_ENDPOINT], insecureSkipTlsVerify } = settings;
+  if (endpoints.length === 0) throw new UsageError('ETCDCTL_ENDPOINTS: expected at least one host:port');
+  const onProblem = (message: string): void => log.warn({}, message);
+  return asUsageError(() => {
+    // The agent has no --insecure-transport, so skipping verification also selects TLS for endpoints without a scheme.
+    const tls = loadTls(settings, { forceTls: insecureSkipTlsVerify, onProblem });
+    return { endpoints: [...endpoints], ...loadCredentials(chooseLogin(settings), { onProblem }), ...(tls && { tls }) };
+  });
+}
+
+/** @throws UsageError if a flag or variable cannot be used */
+export function openStore(settings: StoreSettings, program: 'registrator' | 'exec' = 'registrator'): Client {
+  return asUsageError(() => new Client({ ...settings, author: agentName(program) }));
+}
+
+/** A client prefers its first endpoint, so a fleet with one list would put all of its load on one member. */
+export function shuffleEndpoints(endpoints: readonly string[]): string[] {
+  const rest = [...endpoints];
+  return endpoints.flatMap(() => rest.splice(randomInt(rest.length), 1));
+}
+
+/** Returns a function that connects to the same store as somebody else. */
+export function storeForOthers({ endpoints: list, tls }: StoreSettings): (credentials: Credentials) => Client {
+  const author = agentName('registrator');
+  return (credentials) => new Client({ endpoints: list, ...(tls && { tls }), author, ...credentials });
+}
+
+export function asUsageError<T>(attempt: () => T): T {
+  try {
+    return attempt();
+  } catch (error) {
+    throw error instanceof RosterError ? new UsageError(error.message) : error;
+  }
+}
+
+function parseEndpoints(text: string): string[] {
+  const list = splitEndpoints(text);
+  if (list.length === 0) throw new Error('Expected at least one host:port.');
+  return list;
+}

@@ -1,0 +1,59 @@
+/** Splits reads and writes into transactions that the store accepts. */
+import type { KeyValue, RequestOp } from '../../core/wire/messages.ts';
+import type { CallOptions, EtcdClient } from './api.ts';
+import { get, pairAt } from './txn.ts';
+
+/** etcd allows 128 operations in a transaction, and nested ones only what their parent leaves. */
+const BATCH_OPS_MAX = 100;
+/** Well within etcd's default of 1.5 MiB. */
+const BATCH_BYTES_MAX = 512 * 1024;
+
+export type TxnClient = Pick<EtcdClient, 'txn'>;
+
+/** An item that is too large gets a batch of its own. */
+export function* splitIntoBatches<T>(
+  items: readonly T[],
+  itemsMax: number,
+  sizeOf: (item: T) => number,
+): Generator<T[]> {
+  let batch: T[] = [];
+  let bytes = 0;
+  for (const item of items) {
+    const size = sizeOf(item);
+    if (batch.length === itemsMax || (batch.length > 0 && bytes + size > BATCH_BYTES_MAX)) {
+      yield batch;
+      batch = [];
+      bytes = 0;
+    }
+    batch.push(item);
+    bytes += size;
+  }
+  if (batch.length > 0) yield batch;
+}
+
+export async function readInBatches(
+  client: TxnClient,
+  keys: readonly string[],
+  options: CallOptions,
+): Promise<(KeyValue | undefined)[]> {
+  const found: (KeyValue | undefined)[] = [];
+  for (const batch of splitIntoBatches(keys, BATCH_OPS_MAX, ({ length }) => length)) {
+    const response = await client.txn({ success: batch.map((key) => get(key)) }, options);
+    found.push(...batch.map((_, index) => pairAt(response, index)));
+  }
+  return found;
+}
+
+/** Resolves with the revision of the last operation. */
+export async function commitInBatches(
+  client: TxnClient,
+  operations: readonly RequestOp[],
+  options: CallOptions,
+): Promise<number> {
+  let revision = 0;
+  for (const success of splitIntoBatches(operations, BATCH_OPS_MAX, (op) => op.request_put?.value.length ?? 0)) {
+    const { header } = await client.txn({ success }, options);
+    revision = header?.revision ?? 0;
+  }
+  return revision;
+}

@@ -1,0 +1,107 @@
+/** The calls on keys that are made of others. Every kind of client has them. */
+import type {
+  AuthorsRequest,
+  AuthorsResponse,
+  ChangesRequest,
+  ChangesResponse,
+  RevisionAtResponse,
+} from '../../core/wire/history.ts';
+import type {
+  DeleteRangeRequest,
+  DeleteRangeResponse,
+  KeyValue,
+  LeaseGrantResponse,
+  MemberListResponse,
+  PutRequest,
+  PutResponse,
+  RangeRequest,
+  RangeResponse,
+  StatusResponse,
+  TxnRequest,
+  TxnResponse,
+} from '../../core/wire/messages.ts';
+import type {
+  CallOptions,
+  CallTarget,
+  EtcdClient,
+  KeepLeaseOptions,
+  KeptLease,
+  Key,
+  WatchItem,
+  WatchOptions,
+} from './api.ts';
+import { CALL_NAMES, namesCheck } from './call-options.ts';
+import { keyBytes, prefixRange, valueBytes } from './key.ts';
+import { leaseId } from './lease-reference.ts';
+import { PAGE_PAIRS, type PageOptions, readAll, readPages } from './pages.ts';
+
+/** Some of the pairs under a prefix, in the order of their keys. */
+export interface PairPage {
+  readonly kvs: readonly KeyValue[];
+  readonly revision: number;
+}
+
+const checkPut = namesCheck<CallTarget & { lease?: bigint }>(
+  { lease: 'data', ...CALL_NAMES },
+  { lease: ['ttl'], txn: ['ifRevision'] },
+);
+const checkDelete = namesCheck<CallTarget & { prefix?: boolean }>(
+  { prefix: 'data', ...CALL_NAMES },
+  { txn: ['ifRevision'] },
+);
+
+export abstract class KeyCalls implements EtcdClient {
+  abstract range(request: Partial<RangeRequest>, options?: CallTarget): Promise<RangeResponse>;
+  /** Like `put`, with all fields of the request. */
+  abstract putRequest(request: Partial<PutRequest>, options?: CallTarget): Promise<PutResponse>;
+  /** Like `delete`, with all fields of the request. */
+  abstract deleteRange(request: Partial<DeleteRangeRequest>, options?: CallTarget): Promise<DeleteRangeResponse>;
+  abstract txn(request: Partial<TxnRequest>, options?: CallTarget): Promise<TxnResponse>;
+  abstract compact(revision: number, options?: CallTarget & { physical?: boolean }): Promise<void>;
+  /** The calls of Roster's history (history/): etcd rejects them with UNIMPLEMENTED. */
+  abstract changes(request: Partial<ChangesRequest>, options?: CallTarget): Promise<ChangesResponse>;
+  abstract authors(request: AuthorsRequest, options?: CallTarget): Promise<AuthorsResponse>;
+  abstract revisionAt(timeMs: number, options?: CallTarget): Promise<RevisionAtResponse>;
+  abstract watch(key: Key, options?: WatchOptions): AsyncIterableIterator<WatchItem>;
+  /** Asks the server for the progress of this client's watches: if none is behind, each gets a progress item. */
+  abstract requestProgress(): void;
+  /** Grants a lease that the caller must renew. */
+  abstract leaseGrant(ttlSeconds: number, options?: CallTarget): Promise<LeaseGrantResponse>;
+  abstract leaseRevoke(id: bigint, options?: CallTarget): Promise<void>;
+  abstract keepLease(ttlSeconds: number, options?: KeepLeaseOptions): Promise<KeptLease>;
+  abstract status(endpoint: string, options?: CallOptions): Promise<StatusResponse>;
+  abstract memberList(options?: CallTarget): Promise<MemberListResponse>;
+  abstract close(): void;
+  /** Fires when the client is closed. */
+  abstract readonly closed: AbortSignal;
+
+  async get(key: Key, options?: CallTarget): Promise<KeyValue | undefined> {
+    return (await this.range({ key: keyBytes(key) }, options)).kvs[0];
+  }
+
+  async getPrefix(
+    prefix: Key,
+    options?: Omit<PageOptions, 'pageSize'>,
+  ): Promise<{ kvs: KeyValue[]; revision: number }> {
+    return readAll(this, prefixRange(prefix), options);
+  }
+
+  /**
+   * Reads the pairs under a prefix page by page, all at one revision. There is at least one page. Rejects with Compacted
+   * if that revision is compacted meanwhile.
+   */
+  async *pages(prefix: Key, options: PageOptions = {}): AsyncGenerator<PairPage, void, void> {
+    const paged = { ...options, pageSize: options.pageSize ?? PAGE_PAIRS };
+    for await (const { kvs, revision } of readPages(this, prefixRange(prefix), paged)) yield { kvs, revision };
+  }
+
+  async put(key: Key, value: string | Uint8Array, options?: CallTarget & { lease?: bigint }): Promise<PutResponse> {
+    checkPut('put', options);
+    return this.putRequest({ key: keyBytes(key), value: valueBytes(value), lease: leaseId(options?.lease) }, options);
+  }
+
+  async delete(key: Key, options?: CallTarget & { prefix?: boolean }): Promise<DeleteRangeResponse> {
+    checkDelete('delete', options);
+    return this.deleteRange(options?.prefix ? prefixRange(key) : { key: keyBytes(key) }, options);
+  }
+}

@@ -1,0 +1,90 @@
+/** Reads a range in pages, all at one revision. */
+import { GrpcStatus, RosterError } from '../../core/errors.ts';
+import type { KeyValue } from '../../core/wire/messages.ts';
+import type { CallOptions, EtcdClient } from './api.ts';
+import type { KeyRange } from './key.ts';
+
+/** Default page size of a list, in pairs. */
+export const PAGE_PAIRS = 1_000;
+/** Limit on restarts of {@link readAll} after its revision was compacted. */
+export const LISTING_ATTEMPTS_MAX = 5;
+
+const ADAPTIVE = { firstPairs: 200, pairsMax: 5_000, targetBytes: 2 * 1024 * 1024 };
+/** Size of a pair's fields other than key and value. */
+const PAIR_BYTES = 32;
+
+export interface PageOptions extends CallOptions {
+  /** Maximum number of pairs on a page. Default 1,000. */
+  pageSize?: number;
+  /** Read the keys as they were at this revision; by default, as they are at the first page. */
+  revision?: number;
+  /** Leave out the values. */
+  keysOnly?: boolean;
+}
+
+export interface RangePage {
+  readonly kvs: KeyValue[];
+  /** The revision of all pages. A watch can continue at the next one. */
+  readonly revision: number;
+  /** The number of keys on this and all later pages. */
+  readonly left: number;
+}
+
+/**
+ * Yields at least one page, which may be empty. Rejects with Compacted if the revision is compacted meanwhile. Without
+ * `pageSize`, the size adapts, so that large values need no more memory than small ones.
+ */
+export async function* readPages(
+  client: Pick<EtcdClient, 'range'>,
+  { key, range_end }: KeyRange,
+  { pageSize, keysOnly = false, revision = 0, ...call }: PageOptions = {},
+): AsyncGenerator<RangePage, void, void> {
+  let limit = pageSize ?? ADAPTIVE.firstPairs;
+  let limitMax = ADAPTIVE.pairsMax;
+  for (let from = key; ; ) {
+    const page = await client
+      .range({ key: from, range_end, limit, revision, keys_only: keysOnly }, call)
+      .catch((error: unknown) => {
+        if (error instanceof RosterError && error.status === GrpcStatus.RESOURCE_EXHAUSTED && limit > 1) return;
+        throw error;
+      });
+    if (page === undefined) {
+      // The response was too large for one message.
+      limit = Math.ceil(limit / 4);
+      limitMax = limit;
+      continue;
+    }
+    revision ||= page.header?.revision ?? 0;
+    const { kvs } = page;
+    // Consumers may change the pairs.
+    const last = kvs.at(-1)?.key;
+    yield { kvs, revision, left: page.count };
+    if (!page.more || last === undefined) return;
+    from = `${last}\0`;
+    if (pageSize !== undefined) continue;
+    const bytes = kvs.reduce((sum, kv) => sum + kv.key.length + kv.value.length + PAIR_BYTES, 0);
+    limit = Math.min(Math.max(Math.floor((ADAPTIVE.targetBytes * kvs.length) / bytes), 1), limitMax);
+  }
+}
+
+/** Reads all pairs of a range. Unless a revision is given, starts again if its own is compacted meanwhile. */
+export async function readAll(
+  client: Pick<EtcdClient, 'range'>,
+  range: KeyRange,
+  options: Omit<PageOptions, 'pageSize'> = {},
+): Promise<{ kvs: KeyValue[]; revision: number }> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      const kvs: KeyValue[] = [];
+      let revision = 0;
+      for await (const page of readPages(client, range, { ...options, pageSize: PAGE_PAIRS })) {
+        ({ revision } = page);
+        for (const pair of page.kvs) kvs.push(pair);
+      }
+      return { kvs, revision };
+    } catch (error) {
+      const canRestart = error instanceof RosterError && error.code === 'Compacted' && !options.revision;
+      if (!canRestart || attempt === LISTING_ATTEMPTS_MAX) throw error;
+    }
+  }
+}

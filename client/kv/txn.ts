@@ -1,0 +1,93 @@
+/** Builders for the comparisons and operations of a transaction. */
+import { type ByteString, EMPTY_BYTES } from '../../core/util/bytes.ts';
+import { defaults } from '../../core/wire/binary.ts';
+import {
+  Compare,
+  CompareResult,
+  CompareTarget,
+  DeleteRangeRequest,
+  type KeyValue,
+  PutRequest,
+  RangeRequest,
+  type RequestOp,
+  type TxnResponse,
+} from '../../core/wire/messages.ts';
+import type { Key } from './api.ts';
+import { keyBytes } from './key.ts';
+
+/** A key, or a key or range that is already encoded, such as a stored pair or the result of `prefixRange`. */
+export type Target = Key | { readonly key: ByteString; readonly range_end?: ByteString };
+
+const { CREATE, LEASE, MOD, VALUE } = CompareTarget.values;
+const { GREATER, LESS } = CompareResult.values;
+
+export function put(
+  target: Target,
+  value: Uint8Array = EMPTY_BYTES,
+  lease = 0n,
+  options: Partial<PutRequest> = {},
+): RequestOp {
+  return { request_put: { ...defaults(PutRequest), ...options, key: toRange(target).key, value, lease } };
+}
+
+export function get(target: Target, options: Partial<RangeRequest> = {}): RequestOp {
+  return { request_range: { ...defaults(RangeRequest), ...options, ...toRange(target) } };
+}
+
+export function del(target: Target): RequestOp {
+  return { request_delete_range: { ...defaults(DeleteRangeRequest), ...toRange(target) } };
+}
+
+/** An unconditional transaction within another one. */
+export function nested(success: RequestOp[]): RequestOp {
+  return { request_txn: { compare: [], success, failure: [] } };
+}
+
+/** True if the key does not exist, or the range is empty. */
+export function absent(target: Target): Compare {
+  return created(target, 0);
+}
+
+export function present(target: Target): Compare {
+  return compare(target, { target: CREATE, result: GREATER, create_revision: 0 });
+}
+
+/** True if the key was created at `createRevision`; 0 for a missing key. */
+export function created(target: Target, createRevision: number): Compare {
+  return compare(target, { target: CREATE, create_revision: createRevision });
+}
+
+/** True if the key was last written at `modRevision`; 0 for a missing key. */
+export function unchanged(target: Target, modRevision: number): Compare {
+  return compare(target, { target: MOD, mod_revision: modRevision });
+}
+
+/** True if no key was written after `revision`. A deletion does not show. */
+export function unchangedSince(target: Target, revision: number): Compare {
+  return compare(target, { target: MOD, result: LESS, mod_revision: revision + 1 });
+}
+
+/** True if the key exists and has this value. */
+export function hasValue(target: Target, value: Uint8Array): Compare {
+  return compare(target, { target: VALUE, value });
+}
+
+/** True if the key is attached to `lease`. 0 matches a missing key, and one without a lease. */
+export function hasLease(target: Target, lease: bigint): Compare {
+  return compare(target, { target: LEASE, lease });
+}
+
+/** The pair found by the get at `index` of a transaction. */
+export function pairAt(response: TxnResponse, index: number): KeyValue | undefined {
+  return response.responses[index]?.response_range?.kvs[0];
+}
+
+function compare(target: Target, condition: Partial<Compare>): Compare {
+  return { ...defaults(Compare), ...toRange(target), ...condition };
+}
+
+function toRange(target: Target): { key: ByteString; range_end: ByteString } {
+  // `keyBytes` rejects whatever else a JavaScript caller may pass.
+  const isEncoded = typeof target === 'object' && target !== null && 'key' in target;
+  return isEncoded ? { key: target.key, range_end: target.range_end ?? '' } : { key: keyBytes(target), range_end: '' };
+}

@@ -1,0 +1,67 @@
+/** Ends the holds of an address's previous users, because a probe would now reach its new user. */
+import { isPermanent } from '../../core/errors.ts';
+import type { KeyValue } from '../../core/wire/messages.ts';
+import { groupBy } from '../../model/grouping.ts';
+import {
+  formatAddressKey,
+  formatSentinelKey,
+  MARKERS_PREFIX,
+  readAddressRecord,
+} from '../../model/services/hold-marker.ts';
+import type { Instance } from '../../model/services/instance.ts';
+import type { CallOptions } from '../kv/api.ts';
+import { commitInBatches, readInBatches, type TxnClient } from '../kv/batches.ts';
+import { ignoreDenial } from '../kv/denial.ts';
+import { textOf } from '../kv/key.ts';
+import { del } from '../kv/txn.ts';
+
+export interface Eviction {
+  /** `<name>/<id>` of the instance. */
+  readonly name: string;
+  /** The key and lease of the address record that named it. */
+  readonly addressKey: string;
+  readonly lease: bigint;
+}
+
+/** Takes `<name>/<id>`. */
+export const serviceOf = (fullName: string): string => fullName.slice(0, fullName.indexOf('/'));
+
+export function listEvictions(addressRecords: readonly (KeyValue | undefined)[]): Eviction[] {
+  return addressRecords
+    .filter((record) => record !== undefined)
+    .flatMap(({ key, value, lease }) =>
+      readAddressRecord(textOf(value)).map((name) => ({ name, addressKey: key, lease })),
+    );
+}
+
+/** Deletes the markers, and then their owners' sentinels, so that an owner that is still running restores them. */
+export async function evictMarkers(
+  client: TxnClient,
+  evictions: readonly Eviction[],
+  options: CallOptions,
+): Promise<void> {
+  // Permissions are per service, and the address may have been another team's.
+  for (const group of groupBy(evictions, ({ name }) => serviceOf(name)).values()) {
+    const deletions = group.map(({ name }) => del(MARKERS_PREFIX + name));
+    await commitInBatches(client, deletions, options).catch(ignoreDenial);
+  }
+  const owners = new Set(evictions.map(({ lease }) => lease));
+  const deletions = Array.from(owners, (lease) => del(formatSentinelKey(lease)));
+  await commitInBatches(client, deletions, options);
+}
+
+/** For instances without markers of their own. */
+export async function releaseAddresses(
+  client: TxnClient,
+  instances: ReadonlyMap<string, Pick<Instance, 'ip' | 'port' | 'protocol'>>,
+  options: CallOptions,
+): Promise<void> {
+  const records = await readInBatches(client, Array.from(instances.values(), formatAddressKey), options);
+  const evictions = listEvictions(records).filter(({ name }) => !instances.has(name));
+  await evictMarkers(client, evictions, options);
+}
+
+/** Users need no permission for holds. */
+export function ignoreRejection(error: unknown): void {
+  if (!isPermanent(error)) throw error;
+}

@@ -1,0 +1,46 @@
+/** Releases expired instances in every reader, including those that are offline now. */
+import { hasCode } from '../../core/errors.ts';
+import { byteStringToUtf8 } from '../../core/util/bytes.ts';
+import { InvalidRecord } from '../../model/invalid-record.ts';
+import { MARKER_TTL_SECONDS, MARKERS_PREFIX, readMarker } from '../../model/services/hold-marker.ts';
+import type { CallOptions } from '../kv/api.ts';
+import { textOf } from '../kv/key.ts';
+import type { KeyCalls } from '../kv/key-calls.ts';
+import { absent, del, unchanged } from '../kv/txn.ts';
+
+export interface Forgotten {
+  /** The IDs of the expired instances whose markers were deleted. */
+  readonly forgotten: string[];
+  /** The IDs of the instances that are still registered, and keep their markers. */
+  readonly registered: string[];
+}
+
+export async function forgetInstances(
+  client: Pick<KeyCalls, 'getPrefix' | 'txn' | 'put' | 'leaseGrant'>,
+  name: string,
+  id?: string,
+  options: CallOptions = {},
+): Promise<Forgotten> {
+  const prefix = `${MARKERS_PREFIX}${name}/`;
+  const result: Forgotten = { forgotten: [], registered: [] };
+  for (const kv of (await client.getPrefix(prefix + (id ?? ''), options)).kvs) {
+    const found = byteStringToUtf8(kv.key).slice(prefix.length);
+    const marker = readMarker(textOf(kv.value));
+    const keys =
+      marker instanceof InvalidRecord ? [] : Object.keys(marker.leases).map((root) => `${root}${name}/${found}`);
+    if (keys.length === 0 || found !== (id ?? found)) continue;
+    const compare = [unchanged(kv, kv.mod_revision), ...keys.map(absent)];
+    const { succeeded } = await client.txn({ compare, success: [del(kv)] }, options);
+    (succeeded ? result.forgotten : result.registered).push(found);
+  }
+  if (id === undefined) {
+    // For instances whose markers were lost in a restore or rebuild.
+    try {
+      const { ID: lease } = await client.leaseGrant(MARKER_TTL_SECONDS, options);
+      await client.put(prefix, new Date().toISOString(), { ...options, lease });
+    } catch (error) {
+      if (!hasCode(error, 'NoSpace') || result.forgotten.length === 0) throw error;
+    }
+  }
+  return result;
+}

@@ -1,0 +1,326 @@
+/** Keeps the hold markers of one agent or program in the store. See model/services/hold-marker.ts. */
+
+import { GrpcStatus, hasCode, RosterError } from '../../core/errors.ts';
+import { byteStringToUtf8 } from '../../core/util/bytes.ts';
+import type { KeyValue, LeaseTimeToLiveResponse, RequestOp } from '../../core/wire/messages.ts';
+import { InvalidRecord } from '../../model/invalid-record.ts';
+import {
+  ADDRESSES_PREFIX,
+  formatSentinelKey,
+  formatWriterPrefix,
+  MARKER_TTL_SECONDS,
+  MARKERS_PREFIX,
+  readMarker,
+  readWriterRecord,
+  writeMarker,
+  writeWriterRecord,
+} from '../../model/services/hold-marker.ts';
+import type { CallOptions, EtcdClient, KeptLease } from '../kv/api.ts';
+import { commitInBatches, readInBatches } from '../kv/batches.ts';
+import { isDenial } from '../kv/denial.ts';
+import { textOf, valueBytes } from '../kv/key.ts';
+import { del, hasLease, put } from '../kv/txn.ts';
+import { evictMarkers, ignoreRejection, listEvictions, serviceOf } from './address-claims.ts';
+import { type Content, type MarkedInstances, MarkerContents } from './marker-contents.ts';
+
+export type MarkerClient = Pick<EtcdClient, 'getPrefix' | 'txn' | 'keepLease'> & {
+  leaseRevoke(id: bigint, options?: CallOptions): Promise<void>;
+  leaseTimeToLive?(id: bigint, options?: CallOptions & { keys?: boolean }): Promise<LeaseTimeToLiveResponse>;
+};
+
+export interface MarkerWriterEvents {
+  /** The store has lost acknowledged writes. */
+  onReset?(): void;
+  /** Other writers have registered these instances at addresses that this one uses for the same services. */
+  onDuplicates?(fullNames: readonly string[]): void;
+}
+
+interface Written {
+  readonly content: Content;
+  readonly text: string;
+}
+
+/** Calls must not overlap. All of them reject with a RosterError, and can be repeated. */
+export class MarkerWriter {
+  readonly #client: MarkerClient;
+  readonly #writer: string;
+  readonly #events: MarkerWriterEvents;
+  readonly #wanted = new MarkerContents();
+  /** By key; undefined if the key must be written again. */
+  readonly #stored = new Map<string, Written | undefined>();
+  /** The markers among those keys, and the names of their instances. */
+  readonly #markerNames = new Map<string, string>();
+  /** The markers that were deleted since the writer record was written. A restore of only those leaves it unchanged. */
+  readonly #retracted = new Set<string>();
+  #lease: KeptLease | undefined;
+  /** The writer record is rewritten after every change, so its revision shows whether the store still has them all. */
+  #recordRevision = 0;
+  #isRecordDue = false;
+  #isSweepDue = true;
+  /** The markers of previous runs and their leases, once a sweep is overdue. */
+  #inherited: Map<string, bigint> | undefined;
+  #sinceMs = Date.now();
+  #writtenMs = 0;
+  #digest: string | undefined;
+
+  /** `writer` stays the same across restarts, and is unique among the running writers. */
+  constructor(client: MarkerClient, writer: string, events: MarkerWriterEvents = {}) {
+    this.#client = client;
+    this.#writer = writer;
+    this.#events = events;
+  }
+
+  /** Undefined until it has been written. Its deletion calls for {@link verify}. */
+  get sentinelKey(): string | undefined {
+    return this.#lease && this.#recordRevision > 0 ? formatSentinelKey(this.#lease.id) : undefined;
+  }
+
+  /** The next {@link publish} puts it into the writer record, even if no marker has changed. */
+  setDigest(digest: string | undefined): void {
+    this.#isRecordDue ||= digest !== this.#digest;
+    this.#digest = digest;
+  }
+
+  /** Must succeed before an instance is removed. Only deletes, which a full store still allows. */
+  async retract(usable: { has(fullName: string): boolean }, options: CallOptions): Promise<void> {
+    const keys: string[] = [];
+    for (const [key, name] of this.#markerNames) if (!usable.has(name)) keys.push(key);
+    if (keys.length === 0) return;
+    const written = keys.filter((key) => this.#stored.get(key) !== undefined);
+    try {
+      await this.#delete(keys, options);
+    } catch (error) {
+      // One service that has lost its permission must not cause the instances of others to be held.
+      if (isDenial(error)) for (const key of written) await this.#delete([key], options).catch(ignoreRejection);
+      throw error;
+    }
+  }
+
+  async #delete(keys: readonly string[], options: CallOptions): Promise<void> {
+    for (const key of keys) this.#stored.set(key, undefined);
+    await commitInBatches(
+      this.#client,
+      keys.map((key) => this.#ifOwn(key, del(key))),
+      options,
+    );
+    this.#isRecordDue = true;
+    for (const key of keys) {
+      this.#stored.delete(key);
+      this.#markerNames.delete(key);
+      this.#retracted.add(key);
+    }
+  }
+
+  /**
+   * Like {@link retract}, for the markers of previous runs. {@link publish} deletes those, but cannot while the store is
+   * full. `usable` must be complete.
+   */
+  async retractInherited(usable: { has(fullName: string): boolean }, options: CallOptions): Promise<void> {
+    if (!this.#isSweepDue) return;
+    this.#inherited ??= await this.#listInherited(options);
+    const unusable = [...this.#inherited].filter(([key]) => !usable.has(key.slice(MARKERS_PREFIX.length)));
+    await commitInBatches(
+      this.#client,
+      unusable.map(([key, lease]) => this.#ifOwn(key, del(key), lease)),
+      options,
+    );
+    for (const [key] of unusable) this.#inherited.delete(key);
+  }
+
+  /** Finds markers that others have deleted or changed, for {@link publish} to restore. */
+  async verify(options: CallOptions): Promise<void> {
+    const lease = this.#lease;
+    if (lease === undefined) return;
+    const keys = [...this.#markerNames.keys()];
+    const [recordKey, sentinelKey] = [this.#recordKey(lease), formatSentinelKey(lease.id)];
+    let [record, sentinel, ...markers] = await readInBatches(this.#client, [recordKey, sentinelKey, ...keys], options);
+    if (this.#isOutdated(record)) return this.#startOver(options);
+    if (sentinel === undefined) {
+      await commitInBatches(this.#client, [this.#ifOwn(recordKey, putSentinel(lease.id))], options).catch(
+        ignoreRejection,
+      );
+      // Evictions go unnoticed while there is no sentinel.
+      markers = await readInBatches(this.#client, keys, options);
+    }
+    for (const [index, key] of keys.entries()) {
+      if (!isSettled(markers[index], this.#stored.get(key)?.text, lease.id)) this.#stored.set(key, undefined);
+    }
+  }
+
+  /**
+   * Call it after the instances have been written. Writes only what differs. With `isComplete`, also deletes the markers
+   * of previous runs. Resolves with false, and must be called again, if the store has lost earlier writes.
+   */
+  async publish(instances: MarkedInstances, isComplete: boolean, options: CallOptions): Promise<boolean> {
+    if (isComplete && this.#sinceMs !== 0) {
+      this.#sinceMs = 0;
+      this.#isRecordDue = true;
+    }
+    this.#wanted.update(instances);
+    if (!(await this.#write(options))) {
+      await this.#startOver(options);
+      return false;
+    }
+    if (this.#sinceMs === 0 && this.#isSweepDue) await this.#sweep(options);
+    return true;
+  }
+
+  /** Deletes all markers, so that no instance is held when its lease ends. The writer record stays, as proof. */
+  async release(options: CallOptions): Promise<void> {
+    if (this.#writtenMs === 0) return;
+    try {
+      await this.retract(new Set(), options);
+      if (!(await this.publish(new Map(), true, options))) await this.publish(new Map(), true, options);
+    } catch (error) {
+      // A client that has been closed can still revoke its leases.
+      if (error instanceof RosterError && error.status === GrpcStatus.CANCELLED) await this.#lease?.revoke(options);
+      else throw error;
+    } finally {
+      this.close();
+    }
+  }
+
+  /** Leaves the markers for a successor. */
+  close(): void {
+    this.#lease?.close();
+  }
+
+  /** Resolves with false if the store has lost the lease or the writer record. */
+  async #write(options: CallOptions): Promise<boolean> {
+    if (this.#lease?.lost.aborted) return false;
+    const wanted = this.#wanted;
+    const changed = wanted.listChanged(this.#stored);
+    const vacated = [...this.#stored.keys()].filter((key) => !wanted.has(key) && key.startsWith(ADDRESSES_PREFIX));
+    if (changed.length + vacated.length === 0 && !this.#isRecordDue) return true;
+    // A lease survives an outage of the store, however long.
+    this.#lease ??= await this.#client.keepLease(MARKER_TTL_SECONDS, { ...options, onOverdue() {} });
+    const { id } = this.#lease;
+    const recordKey = this.#recordKey(this.#lease);
+    const claimed = changed.map(([key]) => key).filter((key) => key.startsWith(ADDRESSES_PREFIX));
+    const [record, ...found] = await readInBatches(this.#client, [recordKey, ...claimed, ...this.#retracted], options);
+    if (this.#isOutdated(record) || found.slice(claimed.length).some((marker) => marker?.lease === id)) return false;
+
+    await this.#claim(found.slice(0, claimed.length), options);
+    // Both stay in order if the clock is set back.
+    const writtenMs = Math.max(Date.now(), this.#sinceMs, this.#writtenMs + 1);
+    const written = changed.map(([key, content]): [string, Written] => {
+      if (typeof content === 'string') return [key, { content, text: content }];
+      const leases = Object.fromEntries([...content.leases].map(([prefix, lease]) => [prefix, lease.toString(16)]));
+      return [key, { content, text: writeMarker({ ...content, leases, writer: this.#writer, writtenMs }) }];
+    });
+    this.#writtenMs = writtenMs;
+    this.#isRecordDue = true;
+    for (const [key, content] of changed) {
+      this.#stored.set(key, undefined);
+      this.#retracted.delete(key);
+      if (typeof content !== 'string') this.#markerNames.set(key, content.name);
+    }
+    try {
+      this.#recordRevision = await commitInBatches(
+        this.#client,
+        [
+          ...(this.#recordRevision === 0 ? [putSentinel(id)] : []),
+          ...vacated.map((key) => this.#ifOwn(key, del(key))),
+          ...written.map(([key, { text }]) => put(key, valueBytes(text), id)),
+          put(
+            recordKey,
+            valueBytes(writeWriterRecord({ sinceMs: this.#sinceMs, writtenMs, digest: this.#digest })),
+            id,
+          ),
+        ],
+        options,
+      );
+    } catch (error) {
+      if (hasCode(error, 'LeaseNotFound')) return false;
+      throw error;
+    }
+    for (const key of vacated) this.#stored.delete(key);
+    for (const [key, each] of written) this.#stored.set(key, each);
+    this.#retracted.clear();
+    this.#isRecordDue = false;
+    return true;
+  }
+
+  async #claim(addressRecords: readonly (KeyValue | undefined)[], options: CallOptions): Promise<void> {
+    const evictions = listEvictions(addressRecords).filter(
+      ({ name, lease }) => lease !== this.#lease?.id && !this.#wanted.has(MARKERS_PREFIX + name),
+    );
+    if (evictions.length === 0) return;
+    await evictMarkers(this.#client, evictions, options);
+    const ownLeases = new Set((await this.#listRecords(options)).map(({ lease }) => lease));
+    const duplicates = evictions.filter(({ name, addressKey, lease }) => {
+      return !ownLeases.has(lease) && this.#wanted.listNamesAt(addressKey).map(serviceOf).includes(serviceOf(name));
+    });
+    if (duplicates.length > 0) this.#events.onDuplicates?.(duplicates.map(({ name }) => name));
+  }
+
+  /** A later revision is no reset, but a write whose response was lost. */
+  #isOutdated(record: KeyValue | undefined): boolean {
+    return (record?.mod_revision ?? 0) < this.#recordRevision;
+  }
+
+  /** Continues on a new lease, because a restore can bring back deleted markers on the old one. */
+  async #startOver(options: CallOptions): Promise<void> {
+    const others = (await this.#listRecords(options)).map(({ value }) => readWriterRecord(textOf(value)));
+    this.#lease?.close();
+    this.#lease = undefined;
+    this.#stored.clear();
+    this.#markerNames.clear();
+    this.#retracted.clear();
+    this.#recordRevision = 0;
+    this.#isRecordDue = true;
+    // A second process with the same name has revoked the lease. To do the same would start an endless exchange.
+    if (others.some((record) => record !== undefined && record.writtenMs > this.#writtenMs)) return;
+    this.#isSweepDue = true;
+    this.#events.onReset?.();
+  }
+
+  async #sweep(options: CallOptions): Promise<void> {
+    for (const { lease } of await this.#listRecords(options)) {
+      if (lease === 0n || lease === this.#lease?.id) continue;
+      await this.#client.leaseRevoke(lease, options).catch((error: unknown) => {
+        if (!hasCode(error, 'LeaseNotFound')) throw error;
+      });
+    }
+    this.#isSweepDue = false;
+    this.#inherited = undefined;
+  }
+
+  async #listInherited(options: CallOptions): Promise<Map<string, bigint>> {
+    const markers = new Map<string, bigint>();
+    for (const { lease } of await this.#listRecords(options)) {
+      if (lease === 0n || lease === this.#lease?.id) continue;
+      for (const key of (await this.#client.leaseTimeToLive?.(lease, { ...options, keys: true }))?.keys ?? []) {
+        if (key.startsWith(MARKERS_PREFIX)) markers.set(byteStringToUtf8(key), lease);
+      }
+    }
+    return markers;
+  }
+
+  async #listRecords(options: CallOptions): Promise<readonly KeyValue[]> {
+    return (await this.#client.getPrefix(formatWriterPrefix(this.#writer), options)).kvs;
+  }
+
+  #recordKey({ id }: KeptLease): string {
+    return formatWriterPrefix(this.#writer) + id.toString(16);
+  }
+
+  #ifOwn(key: string, operation: RequestOp, lease = this.#lease?.id ?? 0n): RequestOp {
+    return { request_txn: { compare: [hasLease(key, lease)], success: [operation], failure: [] } };
+  }
+}
+
+const putSentinel = (lease: bigint): RequestOp => put(formatSentinelKey(lease), undefined, lease);
+
+/** Another writer can have the same name and ID under other prefixes. The later marker wins, as two would never settle. */
+function isSettled(found: KeyValue | undefined, written: string | undefined, lease: bigint): boolean {
+  if (found === undefined || written === undefined) return false;
+  if (found.lease === lease) return textOf(found.value) === written;
+  const [theirs, ours] = [textOf(found.value), written].map(readPrefixes);
+  return theirs!.length > 0 && !theirs!.some((prefix) => ours!.includes(prefix));
+}
+
+function readPrefixes(text: string): string[] {
+  const marker = readMarker(text);
+  return marker instanceof InvalidRecord ? [] : Object.keys(marker.leases);
+}

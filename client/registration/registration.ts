@@ -1,0 +1,238 @@
+/** A program that registers itself as an instance of a service, in the layouts that `resolve` and the registrator's readers read. */
+import { hostname } from 'node:os';
+import { basename } from 'node:path';
+import { GrpcStatus, otherError } from '../../core/errors.ts';
+import {
+  formatDefaultId,
+  formatEndpoint,
+  type InstanceDefinition,
+  PROTOCOLS,
+  type Protocol,
+  type ServiceState,
+} from '../../model/services/instance.ts';
+import { isInstanceAddress } from '../../model/services/ip-address.ts';
+import {
+  DEFAULT_PREFIXES,
+  formatInstanceKey,
+  type InstanceLayout,
+  normalizePrefix,
+  writeInstance,
+} from '../../model/services/layout.ts';
+import type { CallOptions } from '../kv/api.ts';
+import { checkName, namesCheck, wrong } from '../kv/call-options.ts';
+import { valueBytes } from '../kv/key.ts';
+import type { KeyCalls } from '../kv/key-calls.ts';
+import type { OptionNames } from '../options/option-names.ts';
+import type { KeptKey } from '../presence/kept-key.ts';
+import { KEEP_NAMES, KEEP_TTL_SECONDS, type KeepOptions, KeptKeys } from '../presence/kept-keys.ts';
+import type { WantedPairs } from '../presence/lease-writer.ts';
+import { checkReads, keepReads } from '../presence/reads.ts';
+import { ignoreRejection, releaseAddresses } from './address-claims.ts';
+import { hostAddresses } from './host-address.ts';
+import { OwnMarker } from './own-marker.ts';
+
+/** What can be changed while the instance is registered. */
+export interface InstanceDetails {
+  tags?: readonly string[];
+  /** Whatever clients should know, such as `zone`. */
+  attrs?: Readonly<Record<string, string | number | boolean>>;
+  /** The share of requests that `pick` gives to this instance. Default 1; 0 for none. */
+  weight?: number;
+}
+
+export interface RegisterOptions extends InstanceDetails, KeepOptions {
+  port: number;
+  /**
+   * The IP address at which clients reach this program. Default: that of this host, chosen as by `roster registrator`.
+   */
+  address?: string;
+  /** Unique among the instances of the service. Default: `<hostname>:<service>:<port>`. */
+  id?: string;
+  protocol?: Protocol;
+  /** The keys that this program reads, for people who look for the cause of a change; with `/` at the end, all keys below. */
+  reads?: readonly string[];
+  /** The layouts of `roster registrator` to write: `address`, `json`, or with a prefix, as in `json:/catalog`. Default: both. */
+  layouts?: readonly string[];
+  /** Lets readers hold the instance if most of the service expires. Off by default, because a hung process still accepts connections. */
+  hold?: boolean;
+}
+
+/** What others see of the instance is data. */
+const DETAILS: OptionNames<InstanceDetails> = { tags: 'data', attrs: 'data', weight: 'data' };
+const checkDetails = namesCheck<InstanceDetails>(DETAILS, { attrs: ['attributes', 'meta', 'metadata'] });
+const checkRegister = namesCheck<RegisterOptions>(
+  {
+    ...DETAILS,
+    ...KEEP_NAMES,
+    port: 'data',
+    address: 'data',
+    id: 'data',
+    protocol: 'data',
+    layouts: 'data',
+    reads: 'data',
+    hold: 'data',
+  },
+  { attrs: ['attributes', 'meta', 'metadata'], address: ['ip', 'host'], layouts: ['prefix'] },
+);
+
+type Layout = readonly [name: InstanceLayout, prefix: string];
+
+export class Registration extends KeptKeys {
+  readonly name: string;
+  readonly id: string;
+  protected override readonly title: string;
+  readonly #options: RegisterOptions;
+  readonly #layouts: readonly Layout[];
+  #details: Pick<InstanceDefinition, 'tags' | 'attrs'>;
+  #state: ServiceState = 'up';
+  readonly #client: KeyCalls;
+  readonly #marker: OwnMarker | undefined;
+  #reads: KeptKey | undefined;
+  #hasClaimedAddress = false;
+
+  constructor(client: KeyCalls, name: string, options: RegisterOptions) {
+    checkRegister('register', options);
+    const { port, address, protocol = 'tcp', layouts = Object.keys(DEFAULT_PREFIXES) } = options;
+    checkName('name', name);
+    if (!Number.isInteger(port) || port < 1 || port > 65_535) throw wrong('port', 'an integer from 1 to 65535', port);
+    if (address !== undefined && !isInstanceAddress(address)) {
+      throw wrong('address', 'an IP address without a zone', address);
+    }
+    if (!PROTOCOLS.includes(protocol)) throw wrong('protocol', `one of ${PROTOCOLS.join(', ')}`, protocol);
+    if (options.reads !== undefined) checkReads(options.reads);
+    super(client, options);
+    this.#client = client;
+    this.name = name;
+    this.id = options.id ?? formatDefaultId(hostname(), name, port, protocol);
+    checkName('id', this.id);
+    this.title = `service ${name} (${this.id})`;
+    this.#options = options;
+    this.#layouts = layouts.map(layoutOf);
+    this.#details = detailsOf(options);
+    this.#marker = options.hold === true ? new OwnMarker(client, `${name}/${this.id}`) : undefined;
+  }
+
+  override async start(): Promise<this> {
+    await super.start();
+    const { reads = [], ttlSeconds = KEEP_TTL_SECONDS, signal } = this.#options;
+    if (reads.length > 0) {
+      this.#reads = keepReads(this.#client, this.name, this.id, reads, { ttlSeconds, ...(signal && { signal }) });
+    }
+    return this;
+  }
+
+  override async close(): Promise<void> {
+    await Promise.all([super.close(), this.#reads?.close()]);
+  }
+
+  /** Where clients reach this instance: `ip:port`. */
+  get address(): string {
+    return formatEndpoint(this.#service());
+  }
+
+  /**
+   * Replaces the given details and keeps the others. Resolves when the store has them, or cannot be reached: they follow
+   * when it answers.
+   */
+  async update(details: InstanceDetails): Promise<void> {
+    checkDetails('update', details);
+    this.#details = detailsOf(details, this.#details);
+    return this.written();
+  }
+
+  /** Shows the instance as draining: clients send no new requests, and it can finish its work before `close`. */
+  drain(): Promise<void> {
+    this.#state = 'draining';
+    return this.written();
+  }
+
+  protected override wanted(): WantedPairs {
+    const service = this.#service();
+    return new Map(
+      this.#layouts.map(([layout, prefix]) => {
+        const value = writeInstance(layout, service);
+        return [formatInstanceKey(prefix, service), value === undefined ? undefined : valueBytes(value)];
+      }),
+    );
+  }
+
+  protected override async beforeWrite(options: CallOptions): Promise<void> {
+    if (this.#state !== 'up') await this.#marker?.retract(options);
+  }
+
+  protected override async afterWrite(lease: bigint | undefined, options: CallOptions): Promise<void> {
+    if (this.#marker === undefined && !this.#hasClaimedAddress) {
+      const instances = new Map([[`${this.name}/${this.id}`, this.#service()]]);
+      await releaseAddresses(this.#client, instances, options).catch(ignoreRejection);
+      this.#hasClaimedAddress = true;
+    }
+    if (lease === undefined || this.#state !== 'up') return this.#marker?.publish(undefined, options);
+    const leases = new Map(this.#layouts.map(([, prefix]) => [`${prefix}/`, lease]));
+    await this.#marker?.publish({ ...this.#service(), leases }, options);
+  }
+
+  protected override async beforeRemoval(options: CallOptions): Promise<void> {
+    await this.#marker?.release(options);
+  }
+
+  /** Otherwise clients would keep the last instance for a while, because it could have lost its lease. */
+  protected override prepareEnd(): boolean {
+    if (this.#state === 'draining' || !this.#layouts.some(([layout]) => layout === 'json')) return false;
+    this.#state = 'draining';
+    return true;
+  }
+
+  #service(): InstanceDefinition {
+    const { port, protocol = 'tcp', address } = this.#options;
+    const { name, id } = this;
+    const origin = `program:${basename(process.argv[1] ?? process.execPath)}`;
+    return {
+      name,
+      id,
+      node: hostname(),
+      ip: address ?? ownAddress(),
+      port,
+      protocol,
+      state: this.#state,
+      ...this.#details,
+      origin,
+    };
+  }
+}
+
+/** Read again for each comparison with the store, because a machine can get another address. */
+function ownAddress(): string {
+  const [best] = hostAddresses();
+  if (best !== undefined) return best.ip;
+  const text = 'cannot find a routable IP address for this host; set the address option';
+  throw otherError(GrpcStatus.FAILED_PRECONDITION, text);
+}
+
+function detailsOf(
+  { tags, attrs, weight }: InstanceDetails,
+  before: Pick<InstanceDefinition, 'tags' | 'attrs'> = { tags: [], attrs: {} },
+): Pick<InstanceDefinition, 'tags' | 'attrs'> {
+  if (tags !== undefined && !(Array.isArray(tags) && tags.every((tag) => typeof tag === 'string'))) {
+    throw wrong('tags', 'a list of strings', tags);
+  }
+  if (attrs !== undefined && (typeof attrs !== 'object' || attrs === null)) throw wrong('attrs', 'an object', attrs);
+  if (weight !== undefined && !(Number.isInteger(weight) && weight >= 0)) {
+    throw wrong('weight', 'a non-negative integer', weight);
+  }
+  // The layouts have the weight as an attribute.
+  const { weight: weightBefore } = before.attrs;
+  const texts = Object.entries(attrs ?? before.attrs).map(([name, value]) => [name, String(value)]);
+  const own = weight ?? (attrs?.weight === undefined ? weightBefore : undefined);
+  return {
+    tags: tags ?? before.tags,
+    attrs: { ...Object.fromEntries(texts), ...(own !== undefined && { weight: String(own) }) },
+  };
+}
+
+function layoutOf(text: string): Layout {
+  const [, name, prefix] = /^(address|json)(?::(.+))?$/.exec(text) ?? [];
+  if (name === undefined)
+    throw wrong('layouts', 'a list of "address" or "json", each with an optional prefix as in "json:/catalog"', text);
+  const layout = name as InstanceLayout;
+  return [layout, normalizePrefix(prefix ?? DEFAULT_PREFIXES[layout])];
+}

@@ -1,0 +1,144 @@
+/** One gRPC call on a stream of HTTP/2: sends messages, receives messages, and finds out how the call ended. */
+import { type ClientHttp2Stream, constants, type IncomingHttpHeaders } from 'node:http2';
+import { GrpcStatus, RosterError } from '../../../core/errors.ts';
+import { MessageReader, type MessageSink } from '../../../lib/grpc/framing/message-reader.ts';
+import { addPrefix } from '../../../lib/grpc/framing/prefix.ts';
+import { foreignOutcome, GrpcError, type Outcome, resetOutcome, statedOutcome } from './grpc-error.ts';
+
+/** The limit of setTimeout. Later deadlines have no effect. */
+const TIMER_MS_MAX = 2 ** 31 - 1;
+
+export interface CallOptions {
+  /** Epoch, in milliseconds. Default: none. */
+  readonly deadline?: number | undefined;
+  /** Limits on the size of messages. */
+  readonly sendBytesMax: number;
+  readonly receiveBytesMax: number;
+  /** Why the connection of this call is gone; undefined while it is open. */
+  readonly connectionLost: () => string | undefined;
+}
+
+export interface CallEvents {
+  /** Called with the length of each message before it arrives. A GrpcError that it throws ends the call. */
+  expect?(bytes: number): void;
+  message(bytes: Buffer): void;
+  /** Called once, after the last message. */
+  ended(error: GrpcError | undefined): void;
+}
+
+export class Call {
+  readonly #stream: ClientHttp2Stream;
+  readonly #options: CallOptions;
+  readonly #events: CallEvents;
+  readonly #deadline: NodeJS.Timeout | undefined;
+  #outcome: Outcome | undefined;
+  #over = false;
+
+  constructor(stream: ClientHttp2Stream, options: CallOptions, events: CallEvents) {
+    this.#stream = stream;
+    this.#options = options;
+    this.#events = events;
+    const sink: MessageSink = {
+      announce: (bytes) => events.expect?.(bytes),
+      message: (bytes, start, end) => {
+        if (this.#over) return false;
+        // Decoded values are views of the message, and must not keep the rest of a chunk alive.
+        const message = Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start);
+        events.message(message.length === bytes.buffer.byteLength ? message : Buffer.from(message));
+        return true;
+      },
+    };
+    const reader = new MessageReader(sink, options.receiveBytesMax);
+    stream.on('response', (headers: IncomingHttpHeaders) => {
+      this.#outcome ??= statedOutcome(headers);
+      const foreign = this.#outcome === undefined ? foreignOutcome(headers) : undefined;
+      if (foreign !== undefined) this.#abort(foreign);
+    });
+    stream.on('trailers', (headers: IncomingHttpHeaders) => {
+      this.#outcome ??=
+        statedOutcome(headers) ?? new GrpcError(GrpcStatus.UNKNOWN, 'the server ended the call without a status');
+    });
+    stream.on('data', (chunk: Buffer) => {
+      try {
+        if (!this.#over) reader.push(chunk, 0, chunk.length);
+      } catch (error) {
+        // The reader throws the former, and `events.expect` the latter.
+        if (!(error instanceof RosterError || error instanceof GrpcError)) throw error;
+        this.#abort(new GrpcError(error.status, error.message));
+      }
+    });
+    stream.on('end', () => {
+      if (this.#outcome !== undefined) this.#end(this.#outcome);
+      // The server has ended the call: this side, too.
+      this.finish();
+    });
+    // `close` follows, and knows more.
+    stream.on('error', () => {});
+    stream.once('close', () => this.#end(this.#outcome ?? this.#lost()));
+    this.#deadline = this.#limit(options.deadline);
+  }
+
+  /** Sends a message, and with `last` ends the request. */
+  send(message: Uint8Array, last = false): void {
+    const { sendBytesMax } = this.#options;
+    if (message.length > sendBytesMax) {
+      const text = `grpc: trying to send message larger than max (${message.length} vs. ${sendBytesMax})`;
+      this.#abort(new GrpcError(GrpcStatus.RESOURCE_EXHAUSTED, text, { unhandled: true }));
+    } else if (this.#stream.writable) {
+      if (last) this.#stream.end(addPrefix(message));
+      else this.#stream.write(addPrefix(message));
+    }
+  }
+
+  /** Ends the request without another message. */
+  finish(): void {
+    if (this.#stream.writable) this.#stream.end();
+  }
+
+  pause(): void {
+    this.#stream.pause();
+  }
+
+  resume(): void {
+    this.#stream.resume();
+  }
+
+  cancel(): void {
+    this.#abort(new GrpcError(GrpcStatus.CANCELLED, 'the call was canceled'));
+  }
+
+  #limit(deadline = Number.POSITIVE_INFINITY): NodeJS.Timeout | undefined {
+    const started = Date.now();
+    if (deadline - started > TIMER_MS_MAX) return undefined;
+    const expire = (): void => {
+      const text = `no response within ${((Date.now() - started) / 1_000).toFixed(3)} s`;
+      this.#abort(new GrpcError(GrpcStatus.DEADLINE_EXCEEDED, text));
+    };
+    // After a stall of this process, timers run before the sockets are read.
+    return setTimeout(() => setImmediate(expire), Math.max(0, deadline - started));
+  }
+
+  /** Ends the call from this side. */
+  #abort(error: GrpcError): void {
+    if (this.#over) return;
+    this.#stream.close(constants.NGHTTP2_CANCEL);
+    this.#end(error);
+  }
+
+  #end(outcome: Outcome): void {
+    if (this.#over) return;
+    this.#over = true;
+    clearTimeout(this.#deadline);
+    this.#events.ended(outcome === 'ok' ? undefined : outcome);
+  }
+
+  /** The outcome of a stream that was closed before its end. */
+  #lost(): GrpcError {
+    const { rstCode, id } = this.#stream;
+    const reason = this.#options.connectionLost();
+    if (reason === undefined) return resetOutcome(rstCode);
+    // A stream without a number has never been sent.
+    const unhandled = id === undefined || rstCode === constants.NGHTTP2_REFUSED_STREAM;
+    return new GrpcError(GrpcStatus.UNAVAILABLE, reason, { unhandled });
+  }
+}

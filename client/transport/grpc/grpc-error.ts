@@ -1,0 +1,76 @@
+/** How a gRPC call failed, and what the last headers of a response say about it (gRPC over HTTP/2: Responses). */
+import { constants, type IncomingHttpHeaders } from 'node:http2';
+import { GrpcStatus } from '../../../core/errors.ts';
+
+export class GrpcError extends Error {
+  readonly status: GrpcStatus;
+  /** The server has certainly not handled the call, so that even a write may be repeated. */
+  readonly unhandled: boolean;
+
+  constructor(status: GrpcStatus, message: string, options: { cause?: unknown; unhandled?: boolean } = {}) {
+    super(message, options.cause === undefined ? {} : { cause: options.cause });
+    this.status = status;
+    this.unhandled = options.unhandled ?? false;
+  }
+}
+
+/** Statuses for responses of proxies and load balancers (gRPC: HTTP to gRPC Status Code Mapping). */
+const statusOfHttp: Readonly<Record<number, GrpcStatus>> = {
+  400: GrpcStatus.INTERNAL,
+  401: GrpcStatus.UNAUTHENTICATED,
+  403: GrpcStatus.PERMISSION_DENIED,
+  404: GrpcStatus.UNIMPLEMENTED,
+  429: GrpcStatus.UNAVAILABLE,
+  502: GrpcStatus.UNAVAILABLE,
+  503: GrpcStatus.UNAVAILABLE,
+  504: GrpcStatus.UNAVAILABLE,
+};
+
+const statusOfReset: Readonly<Record<number, GrpcStatus>> = {
+  [constants.NGHTTP2_REFUSED_STREAM]: GrpcStatus.UNAVAILABLE,
+  [constants.NGHTTP2_CANCEL]: GrpcStatus.CANCELLED,
+  [constants.NGHTTP2_ENHANCE_YOUR_CALM]: GrpcStatus.RESOURCE_EXHAUSTED,
+  [constants.NGHTTP2_INADEQUATE_SECURITY]: GrpcStatus.PERMISSION_DENIED,
+};
+
+/** The outcome of a call: an error, or `ok`. */
+export type Outcome = GrpcError | 'ok';
+
+/** Returns the outcome that `headers` state, or undefined if they state none. */
+export function statedOutcome(headers: IncomingHttpHeaders): Outcome | undefined {
+  const status = headers['grpc-status'];
+  if (status === undefined) return undefined;
+  const code = Number(status);
+  if (code === GrpcStatus.OK) return 'ok';
+  const known = Object.values(GrpcStatus).includes(code as GrpcStatus);
+  return new GrpcError(known ? (code as GrpcStatus) : GrpcStatus.UNKNOWN, decoded(headers['grpc-message']));
+}
+
+/** The outcome of a response that does not come from a gRPC server; undefined if it may. */
+export function foreignOutcome(headers: IncomingHttpHeaders): GrpcError | undefined {
+  const httpStatus = Number(headers[':status']);
+  if (httpStatus !== 200) {
+    const text = `the server responded with HTTP status ${httpStatus}`;
+    return new GrpcError(statusOfHttp[httpStatus] ?? GrpcStatus.UNKNOWN, text);
+  }
+  const type = headers['content-type'] ?? 'no content type';
+  if (type.startsWith('application/grpc')) return undefined;
+  return new GrpcError(GrpcStatus.UNKNOWN, `the server responded with ${type} instead of gRPC`);
+}
+
+/** The outcome of a stream that the server has reset with `code`. */
+export function resetOutcome(code: number): GrpcError {
+  const status = statusOfReset[code] ?? GrpcStatus.INTERNAL;
+  const unhandled = code === constants.NGHTTP2_REFUSED_STREAM;
+  return new GrpcError(status, `the server ended the call with HTTP/2 error ${code}`, { unhandled });
+}
+
+/** Decodes a Status-Message; one that is not encoded correctly is returned as it is. */
+function decoded(text: string | string[] | undefined): string {
+  const message = String(text ?? '');
+  try {
+    return decodeURIComponent(message);
+  } catch {
+    return message;
+  }
+}

@@ -1,0 +1,139 @@
+/**
+ * The credentials of a client: a given token, or a user and password that are exchanged for a token, once and again
+ * whenever the server no longer accepts it.
+ */
+import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
+import { rpcs } from '../../core/rpc/table.ts';
+import { Backoff, sleep, withTimeout } from '../../lib/host/wait.ts';
+import { cancelled, type Endpoint } from './endpoint.ts';
+
+/** No login is attempted for this long after the server had too many. */
+const OVERLOAD_PAUSE_MS_MIN = 200;
+const OVERLOAD_PAUSE_MS_MAX = 10_000;
+/** A call sits out those pauses as long as it keeps this much of its time, or half of it, for the login and itself. */
+const RESERVED_MS = 2_500;
+
+export interface Credentials {
+  /** With `password`: they are exchanged for a token before the first call. */
+  user?: string;
+  /** A function is called for each login. */
+  password?: string | (() => string);
+  /** A token from elsewhere, for example a JWT. */
+  token?: string;
+}
+
+export const currentPassword = (password: Credentials['password']): string | undefined =>
+  typeof password === 'function' ? password() : password;
+
+export class Login {
+  readonly #user: string | undefined;
+  readonly #password: Credentials['password'];
+  #token: string | undefined;
+  #done: boolean;
+  #hasSucceeded = false;
+  #underWay: Promise<void> | undefined;
+  /** Shared by all calls of the client, whose own retries would add up. */
+  readonly #backoff = new Backoff(OVERLOAD_PAUSE_MS_MIN, OVERLOAD_PAUSE_MS_MAX);
+  #overload: { readonly error: RosterError; readonly untilMs: number } | undefined;
+
+  constructor({ user, password, token }: Credentials) {
+    this.#user = user;
+    this.#password = password;
+    this.#token = token;
+    this.#done = user === undefined;
+  }
+
+  /** The token to send with calls; undefined if auth is off or there are no credentials. */
+  get token(): string | undefined {
+    return this.#token;
+  }
+
+  /**
+   * Gets a token from `endpoint` if there is none yet. Calls that start during a login wait for it, because a password
+   * check can take the server seconds. Rejects with the RosterError of a refused login.
+   */
+  async on(endpoint: Endpoint, deadline: number, signal?: AbortSignal): Promise<void> {
+    const started = Date.now();
+    while (!this.#done) {
+      if (this.#underWay === undefined) {
+        this.#underWay = this.#logIn(endpoint, deadline, signal).finally(() => {
+          this.#underWay = undefined;
+        });
+        return this.#underWay;
+      }
+      const ended = this.#underWay.catch(ignorePassing).then(() => true);
+      if (!(await withTimeout(ended, Math.max(deadline - Date.now(), 0), signal)))
+        throw signal?.aborted ? cancelled(signal) : slow(endpoint, started);
+    }
+  }
+
+  async #logIn(endpoint: Endpoint, deadline: number, signal?: AbortSignal): Promise<void> {
+    const remainingMs = deadline - Date.now();
+    const latestMs = performance.now() + remainingMs - Math.min(RESERVED_MS, remainingMs / 2);
+    while (!this.#done) {
+      if (this.#overload !== undefined) {
+        if (this.#overload.untilMs > latestMs) throw this.#overload.error;
+        await sleep(Math.max(this.#overload.untilMs - performance.now(), 0), signal);
+        this.#overload = undefined;
+      }
+      await this.#attempt(endpoint, deadline, signal);
+    }
+  }
+
+  async #attempt(endpoint: Endpoint, deadline: number, signal?: AbortSignal): Promise<void> {
+    const started = Date.now();
+    try {
+      const request = { name: this.#user!, password: currentPassword(this.#password) ?? '' };
+      this.#token = (await endpoint.unary(rpcs.authenticate, request, deadline, signal)).token;
+    } catch (error) {
+      if (!(error instanceof RosterError)) throw error;
+      if (error.status === GrpcStatus.DEADLINE_EXCEEDED) throw slow(endpoint, started, error);
+      if (error.code === 'RequestTooManyRequests') {
+        this.#overload = { error, untilMs: performance.now() + this.#backoff.next() };
+        return;
+      }
+      if (error.code !== 'AuthNotEnabled') throw error;
+    }
+    this.#backoff.reset();
+    this.#done = true;
+    this.#hasSucceeded = true;
+  }
+
+  /** Whether `error` may end by itself, because the password has changed in the store but not yet in its file. */
+  isRotating(error: RosterError): boolean {
+    return error.code === 'AuthFailed' && this.#hasSucceeded && typeof this.#password === 'function';
+  }
+
+  /**
+   * Whether a request that had the token `sent` and failed with `error` may succeed after a new login. If so, drops the
+   * token, unless another request has already dropped or replaced it.
+   */
+  renewable(error: unknown, sent: string | undefined): boolean {
+    if (this.#user === undefined || !(error instanceof RosterError) || !NEEDS_LOGIN.has(error.code)) return false;
+    if (sent === this.#token) {
+      this.#token = undefined;
+      this.#done = false;
+    }
+    return true;
+  }
+}
+
+/** `UserEmpty` means that a request had no token, for example because auth was off at the last login. */
+const NEEDS_LOGIN: ReadonlySet<string | undefined> = new Set(['InvalidAuthToken', 'AuthOldRevision', 'UserEmpty']);
+
+const PASSING: ReadonlySet<number> = new Set([
+  GrpcStatus.CANCELLED,
+  GrpcStatus.DEADLINE_EXCEEDED,
+  GrpcStatus.UNAVAILABLE,
+]);
+
+/** A time limit or connection error of the call that logs in does not concern the calls that wait for it. */
+function ignorePassing(error: unknown): void {
+  if (!(error instanceof RosterError && PASSING.has(error.status))) throw error;
+}
+
+function slow(endpoint: Endpoint, started: number, cause?: RosterError): RosterError {
+  const seconds = ((Date.now() - started) / 1_000).toFixed(1);
+  const text = `${endpoint.name}: authentication timed out after ${seconds} s`;
+  return otherError(GrpcStatus.DEADLINE_EXCEEDED, text, { cause });
+}

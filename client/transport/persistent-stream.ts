@@ -1,0 +1,127 @@
+/**
+ * A stream that is reopened for as long as it is needed, to any reachable endpoint. Handles connecting, backoff and
+ * changing endpoints. Its owner sends the requests, and repeats them after a reconnect.
+ */
+import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
+import type { Callable } from '../../core/rpc/rpc.ts';
+import { Backoff, onAbort, sleep } from '../../lib/host/wait.ts';
+import type { Duplex, StreamOptions } from './endpoint.ts';
+import type { EndpointSet } from './endpoint-set.ts';
+
+/** Time limit of one attempt to connect, after which the owner is notified. */
+const CONNECT_MS = 5_000;
+
+export interface StreamOwner<Res> {
+  /** A new stream is open: requests sent on earlier streams must be repeated. */
+  opened(): void;
+  message(response: Res): void;
+  /** The stream ended or could not be opened. Another attempt follows unless `stop` is called. */
+  broken(error: RosterError): void;
+  /** Before `broken`: no endpoint could be reached, or logged in to. */
+  unreachable?(error: RosterError): void;
+}
+
+export class LastingStream<Req extends object, Res extends object> {
+  readonly #endpoints: EndpointSet;
+  readonly #method: Callable<Req, Res>;
+  readonly #owner: StreamOwner<Res>;
+  readonly #options: StreamOptions;
+  #life: AbortController | undefined;
+  #stream: Duplex<Req, Res> | undefined;
+  /** The token with which the stream was opened. */
+  #token: string | undefined;
+  #restartReason: RosterError | undefined;
+
+  constructor(endpoints: EndpointSet, method: Callable<Req, Res>, owner: StreamOwner<Res>, options: StreamOptions) {
+    this.#endpoints = endpoints;
+    this.#method = method;
+    this.#owner = owner;
+    this.#options = options;
+  }
+
+  /** Opens the stream and keeps it open. Does nothing if it is already started. */
+  start(): void {
+    if (this.#life !== undefined) return;
+    this.#life = new AbortController();
+    void this.#run(this.#life.signal);
+  }
+
+  /** Closes the stream and does not reopen it. */
+  stop(): void {
+    this.#life?.abort();
+    this.#life = undefined;
+    this.#stream = undefined;
+  }
+
+  /** Replaces the current stream, as if it had failed with `reason`. */
+  restart(reason?: RosterError): void {
+    this.#restartReason = reason;
+    this.#stream?.cancel();
+  }
+
+  /** Replaces the current stream if `error`, which came in a response, asks for a new login. Returns whether it does. */
+  renewLogin(error: RosterError): boolean {
+    const renewable = this.#endpoints.login.renewable(error, this.#token);
+    if (renewable) this.restart(otherError(GrpcStatus.UNAVAILABLE, error.message, { cause: error }));
+    return renewable;
+  }
+
+  /** Sends on the current stream. Returns false if there is none: `opened` will be called. */
+  send(request: Req): boolean {
+    if (this.#stream === undefined) return false;
+    this.#stream.write(request);
+    return true;
+  }
+
+  async #run(signal: AbortSignal): Promise<void> {
+    const backoff = new Backoff();
+    while (!signal.aborted) {
+      const error = await this.#once(signal, backoff);
+      if (signal.aborted) return;
+      this.#stream = undefined;
+      this.#owner.broken(error);
+      await sleep(backoff.next(), signal);
+    }
+  }
+
+  /** Opens one stream, and resolves with the error that ended it. */
+  async #once(signal: AbortSignal, backoff: Backoff): Promise<RosterError> {
+    try {
+      const endpoint = await this.#endpoints.connected(Date.now() + CONNECT_MS, signal);
+      const { token } = this.#endpoints.login;
+      const stream = endpoint.stream(this.#method, this.#options);
+      const ended = new Promise<RosterError>((resolve) => {
+        stream.on('error', (error: Error) => resolve(endpoint.errorOf(error)));
+        stream.on('end', () =>
+          resolve(otherError(GrpcStatus.UNAVAILABLE, `${endpoint.name}: the server closed the stream`)),
+        );
+      });
+      stream.on('data', (response: Res) => {
+        if (this.#stream !== stream) return;
+        backoff.reset();
+        this.#owner.message(response);
+      });
+      const forget = onAbort(signal, () => stream.cancel());
+      if (!signal.aborted) {
+        this.#stream = stream;
+        this.#token = token;
+        this.#restartReason = undefined;
+        this.#owner.opened();
+      }
+      const error = await ended;
+      forget();
+      if (signal.aborted) return error;
+      // If the token expired in the meantime, the next attempt gets a new one.
+      if (this.#endpoints.login.renewable(error, token)) {
+        return otherError(GrpcStatus.UNAVAILABLE, `${endpoint.name}: ${error.message}`, { cause: error });
+      }
+      this.#endpoints.failed(endpoint);
+      return this.#restartReason ?? error;
+    } catch (error) {
+      if (!(error instanceof RosterError)) throw error;
+      if (!signal.aborted) this.#owner.unreachable?.(error);
+      if (!this.#endpoints.login.isRotating(error)) return error;
+      return otherError(GrpcStatus.UNAVAILABLE, error.message, { cause: error });
+    }
+  }
+}

@@ -1,0 +1,40 @@
+/** The address after `#`: a screen, what is chosen in it, and how it is shown. */
+import { signal } from '@preact/signals';
+import { type Bytes, fromPath, toPath } from '../store/bytes.ts';
+
+export interface Route {
+  readonly screen: string;
+  /** What is chosen, such as a key; undefined: nothing. */
+  readonly chosen: Bytes | undefined;
+  readonly query: URLSearchParams;
+}
+
+/** Screens that had another name; links to them go on working. */
+const RENAMED: Readonly<Record<string, string>> = { templates: 'files' };
+
+export const route = signal(parse());
+addEventListener('hashchange', () => {
+  route.value = parse();
+});
+
+function parse(): Route {
+  const [path = '', query] = location.hash.replace(/^#\/?/, '').split('?', 2);
+  const slash = path.indexOf('/');
+  const screen = slash < 0 ? path : path.slice(0, slash);
+  return {
+    screen: RENAMED[screen] ?? screen,
+    chosen: slash < 0 ? undefined : fromPath(path.slice(slash + 1)),
+    query: new URLSearchParams(query),
+  };
+}
+
+export function address(screen: string, chosen?: Bytes, query?: Readonly<Record<string, string | number>>): string {
+  const path = chosen === undefined ? `#/${screen}` : `#/${screen}/${toPath(chosen)}`;
+  if (query === undefined) return path;
+  return `${path}?${new URLSearchParams(Object.entries(query).map(([name, value]) => [name, String(value)]))}`;
+}
+
+export function go(to: string, replace = false): void {
+  if (replace) location.replace(to);
+  else location.hash = to;
+}

@@ -1,0 +1,26 @@
+/** Changes that a command does not make, because they would undo what somebody else has done. */
+import type { Context } from '../context/context.ts';
+import { changeLines } from './change-text.ts';
+import type { Change } from './changes.ts';
+import { plural, type ShowFlags, widthOf } from './plan.ts';
+
+export interface Conflict {
+  change: Change;
+  why: string;
+}
+
+const SHOWN_MAX = 50;
+
+export function showConflicts(context: Context, conflicts: readonly Conflict[], { all, keysOnly }: ShowFlags): void {
+  if (conflicts.length === 0) return;
+  context.print(`\n${plural(conflicts.length, 'conflict')}:`);
+  const width = widthOf(context);
+  const shown = all === true ? conflicts : conflicts.slice(0, SHOWN_MAX);
+  for (const { change, why } of shown) {
+    for (const line of changeLines(change, width, keysOnly)) context.print(line);
+    context.print(`    ${why}`);
+  }
+  if (shown.length < conflicts.length) {
+    context.print(`... and ${conflicts.length - shown.length} more (use --all to show everything)`);
+  }
+}

@@ -1,0 +1,165 @@
+/**
+ * Shows what a command would change, asks for confirmation, and carries it out, with progress and totals. If there are
+ * too many changes to keep, they are computed twice, so that even a million changes need little memory.
+ */
+import { CommandError, type Context } from '../context/context.ts';
+import { confirm } from '../input/prompt.ts';
+import { ProgressBar } from '../output/progress-bar.ts';
+import { changeLines, shownKey } from './change-text.ts';
+import { ChangeWriter, type Steps } from './change-writer.ts';
+import type { Change, Step } from './changes.ts';
+import { warnIfDenied } from './preview.ts';
+
+export interface Plan {
+  /** Must return the same steps on each call. */
+  steps: () => AsyncIterable<Step> | Iterable<Step>;
+  /** The approximate number of keys to examine. */
+  keys: number;
+  /** Additional notes, available after the last step. */
+  notes?: () => string[];
+  /** Called before the first write. */
+  prepare?: () => Promise<void>;
+}
+
+export interface PlanFlags extends ShowFlags {
+  yes?: boolean;
+  plan?: boolean;
+  dryRun?: boolean;
+  maxTxnOps: number;
+}
+
+export interface ShowFlags {
+  all?: boolean;
+  keysOnly?: boolean;
+}
+
+/** Limit on the memory of changes kept for writing, in bytes of keys and values. */
+const KEPT_BYTES_MAX = 16 * 1024 * 1024;
+
+interface Totals {
+  /** All changes, if they fit into the limit. */
+  kept: Change[] | undefined;
+  created: number;
+  changed: number;
+  deleted: number;
+  unchanged: number;
+}
+
+/** Limit on the changes shown without --all. */
+const SHOWN_MAX = 50;
+const WIDTH = 80;
+/** Exit code of --plan if there would be changes. */
+export const DIFFERS = 2;
+
+export const plural = (count: number, noun: string): string =>
+  `${count.toLocaleString('en-US')} ${noun}${count === 1 ? '' : 's'}`;
+
+/** Shows the plan and carries it out, unless there is nothing to do or the user declines. */
+export async function carryOut(context: Context, plan: Plan, flags: PlanFlags): Promise<void> {
+  const totals = await showPlan(context, plan, flags);
+  const { created, changed, deleted } = totals;
+  const changes = created + changed + deleted;
+  if (changes === 0) {
+    context.print('Nothing to change.');
+    return;
+  }
+  const steps = (): Steps => (totals.kept === undefined ? plan.steps() : [{ changes: totals.kept }]);
+  const writer = new ChangeWriter(context.client, context.call, flags.maxTxnOps);
+  if (flags.plan === true || flags.dryRun === true) await warnIfDenied(context, writer.validate(steps()));
+  if (flags.plan === true) {
+    context.print('Plan only: nothing was changed.');
+    context.exitCode = DIFFERS;
+    return;
+  }
+  if (flags.dryRun === true) {
+    context.print('Dry run: nothing was changed.');
+    return;
+  }
+  if (flags.yes !== true && !(await agreed(context, changes))) {
+    context.print('Nothing was changed.');
+    return;
+  }
+  await plan.prepare?.();
+  await writeChanges(context, steps(), writer, changes);
+}
+
+const sizeOf = ({ key, before, after }: Change): number =>
+  key.length + (before?.value.length ?? 0) + (after?.value.length ?? 0) + 256;
+
+async function agreed(context: Context, changes: number): Promise<boolean> {
+  const answer = await confirm(context.io, `Apply ${changes === 1 ? 'this change' : 'these changes'}? [y/N] `);
+  if (answer !== undefined) return answer;
+  const failure = new CommandError(
+    'cannot ask for confirmation because standard input is not a terminal: nothing was changed',
+  );
+  failure.hint = 'use --yes to apply the changes, or --plan to preview them';
+  throw failure;
+}
+
+/** The width of the screen, in characters. */
+export const widthOf = ({ io }: Context): number => (io.stdout as { columns?: number }).columns ?? WIDTH;
+
+/** Prints the changes and their number. Without `all`, only the first ones. */
+export async function showPlan(context: Context, plan: Plan, { all, keysOnly }: ShowFlags): Promise<Totals> {
+  const width = widthOf(context);
+  const bar = new ProgressBar(context.io.stderr, 'comparing');
+  const totals: Totals = { kept: [], created: 0, changed: 0, deleted: 0, unchanged: 0 };
+  let shown = 0;
+  let seen = 0;
+  let bytes = 0;
+  for await (const { changes, unchanged } of plan.steps()) {
+    totals.unchanged += unchanged;
+    if (changes.length > 0) bar.end();
+    bytes += changes.reduce((sum, change) => sum + sizeOf(change), 0);
+    if (bytes > KEPT_BYTES_MAX) totals.kept = undefined;
+    totals.kept?.push(...changes);
+    for (const change of changes) {
+      if (change.before === undefined) totals.created++;
+      else if (change.after === undefined) totals.deleted++;
+      else totals.changed++;
+      if (all !== true && shown === SHOWN_MAX) continue;
+      shown++;
+      for (const line of changeLines(change, width, keysOnly)) context.print(line);
+    }
+    seen += changes.length + unchanged;
+    bar.show(seen, Math.max(plan.keys, seen), (value) => plural(value, 'key'));
+  }
+  bar.end();
+  const { created, changed, deleted, unchanged } = totals;
+  const more = created + changed + deleted - shown;
+  if (more > 0) context.print(`... and ${plural(more, 'more change')} (use --all to show everything)`);
+  if (shown > 0) context.print('');
+  context.print(`${created} to create, ${changed} to change, ${deleted} to delete, ${unchanged} unchanged`);
+  for (const note of plan.notes?.() ?? []) context.print(note);
+  return totals;
+}
+
+/** Writes `total` changes and reports the result. Throws a CommandError if some were left out. */
+export async function writeChanges(context: Context, steps: Steps, writer: ChangeWriter, total: number): Promise<void> {
+  const bar = new ProgressBar(context.io.stderr, 'writing');
+  try {
+    for await (const { changes } of steps) {
+      await writer.write(changes);
+      bar.show(writer.written, total, (value) => plural(value, 'key'));
+    }
+    await writer.finish();
+  } catch (error) {
+    bar.end();
+    context.warn(`stopped after ${writer.written} of ${total} changes; run the command again to apply the rest`);
+    throw error;
+  }
+  bar.end();
+  if (context.globals.format === 'simple')
+    context.print(`Changed ${plural(writer.written, 'key')} in ${plural(writer.transactions, 'transaction')}.`);
+  if (writer.leaseEnded > 0) {
+    context.warn(`skipped ${plural(writer.leaseEnded, 'key')} whose lease expired after the plan was computed`);
+  }
+  if (writer.overtaken === 0) return;
+  for (const key of writer.overtakenKeys) context.warn(`skipped: ${shownKey(key)}`);
+  const others = writer.whole ? `, so ${writer.written} of ${total} changes were applied` : '';
+  const failure = new CommandError(
+    `${plural(writer.overtaken, 'key')} changed after the plan was computed and ${writer.overtaken === 1 ? 'was' : 'were'} skipped${others}`,
+  );
+  failure.hint = 'run the command again to see an updated plan';
+  throw failure;
+}

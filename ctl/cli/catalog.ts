@@ -1,0 +1,207 @@
+/**
+ * All commands with their description and module, so that a command line loads only the file it needs, and help loads
+ * none. `load` returns the function that adds a group's commands with their flags to the program.
+ */
+import type { Group } from './command-group.ts';
+
+/** Commands of etcdctl (API 3) and etcdutl. */
+export const version3: readonly Group[] = [
+  {
+    commands: {
+      put: 'Writes a key',
+      get: 'Reads a key or a range of keys',
+      del: 'Deletes a key or a range of keys [key, range_end)',
+    },
+    load: async () => (await import('../etcdctl/v3/kv.ts')).addKvCommands,
+  },
+  {
+    commands: { txn: 'Runs comparisons and requests in a single transaction' },
+    load: async () => (await import('../etcdctl/v3/txn.ts')).addTxnCommand,
+  },
+  {
+    commands: { watch: 'Watches keys or prefixes and prints their events' },
+    load: async () => (await import('../etcdctl/v3/watch.ts')).addWatchCommand,
+  },
+  {
+    commands: { lease: 'Grants, renews, revokes and lists leases' },
+    load: async () => (await import('../etcdctl/v3/lease.ts')).addLeaseCommands,
+  },
+  {
+    commands: { member: 'Lists, adds, removes, updates and promotes members' },
+    load: async () => (await import('../etcdctl/v3/member.ts')).addMemberCommands,
+  },
+  {
+    commands: { endpoint: 'Checks the status, health and KV hash of endpoints' },
+    load: async () => (await import('../etcdctl/v3/endpoint.ts')).addEndpointCommands,
+  },
+  {
+    commands: {
+      compaction: 'Compacts the event history',
+      alarm: 'Lists and disarms alarms',
+      defrag: 'Defragments the storage of the members at the given endpoints',
+      'move-leader': 'Transfers leadership to another member',
+      downgrade: 'Validates, starts and cancels downgrades',
+    },
+    load: async () => (await import('../etcdctl/v3/maintenance.ts')).addMaintenanceCommands,
+  },
+  {
+    commands: {
+      snapshot: 'Saves, verifies and restores member snapshots',
+      hashkv: 'Prints the KV history hash of a snapshot file',
+    },
+    load: async () => (await import('../etcdctl/v3/snapshot.ts')).addSnapshotCommands,
+  },
+  {
+    commands: { migrate: 'Copies data between running Roster or etcd clusters' },
+    load: async () => (await import('../commands/migrate/command.ts')).addMigrateCommand,
+  },
+  {
+    commands: { lock: 'Acquires a named lock', elect: 'Observes and participates in leader election' },
+    load: async () => (await import('../etcdctl/v3/lock.ts')).addLockCommands,
+  },
+  {
+    commands: {
+      auth: 'Enables or disables authentication and shows its status',
+      user: 'Manages users and their roles',
+    },
+    load: async () => (await import('../etcdctl/v3/user.ts')).addUserCommands,
+  },
+  {
+    commands: { role: 'Manages roles and their permissions' },
+    load: async () => (await import('../etcdctl/v3/role.ts')).addRoleCommands,
+  },
+  {
+    commands: { check: 'Checks cluster performance and memory usage' },
+    load: async () => (await import('../etcdctl/v3/check.ts')).addCheckCommands,
+  },
+  {
+    commands: { 'make-mirror': 'Mirrors a prefix to another cluster' },
+    load: async () => (await import('../etcdctl/v3/make-mirror.ts')).addMakeMirrorCommand,
+  },
+  {
+    commands: {
+      version: 'Prints the version of rosterctl',
+      options: 'Lists the global flags',
+      completion: 'Generates completion scripts for bash, zsh and fish',
+    },
+    load: async () => {
+      const { addAboutCommands } = await import('./about.ts');
+      return (program, context) => addAboutCommands(program, context, listApis());
+    },
+    offline: true,
+  },
+];
+
+/** Commands that etcdctl does not have. */
+export const beyond: readonly Group[] = [
+  {
+    commands: { history: 'Shows the change history of a key or prefix' },
+    load: async () => (await import('../commands/history/history.ts')).addHistoryCommand,
+  },
+  {
+    commands: { du: 'Shows key counts and sizes under a prefix, grouped by child' },
+    load: async () => (await import('../commands/du/du.ts')).addExploreCommands,
+  },
+  {
+    commands: { diff: 'Compares a prefix with another prefix, an earlier revision or a directory' },
+    load: async () => (await import('../commands/apply/diff.ts')).addDiffCommand,
+    failure: 2,
+  },
+  {
+    commands: { restore: 'Restores a key or prefix to an earlier revision or time' },
+    load: async () => (await import('../commands/restore/restore.ts')).addRestoreCommand,
+  },
+  {
+    commands: { export: 'Exports keys and values as human-readable JSON' },
+    load: async () => (await import('../commands/import-export/export.ts')).addExportCommand,
+  },
+  {
+    commands: { import: 'Imports keys from a file created by export' },
+    load: async () => (await import('../commands/import-export/import.ts')).addImportCommand,
+  },
+  {
+    commands: { apply: 'Syncs a directory of files to the keys under a prefix' },
+    load: async () => (await import('../commands/apply/apply.ts')).addApplyCommand,
+    failure: 1,
+  },
+  {
+    commands: { config: 'Manages configuration releases, schemas and secrets' },
+    load: async () => (await import('../commands/config/command.ts')).addConfigCommand,
+  },
+  {
+    commands: { backup: 'Saves verified snapshots to a directory and prunes old ones' },
+    load: async () => (await import('../commands/backup/command.ts')).addBackupCommand,
+  },
+  {
+    commands: { top: 'Shows live load statistics for each member' },
+    load: async () => (await import('../commands/diagnose/top.ts')).addTopCommand,
+  },
+  {
+    commands: { service: 'Lists, drains and waits for the instances of services' },
+    load: async () => (await import('../commands/services/command.ts')).addServiceCommand,
+  },
+  {
+    commands: { node: 'Lists, drains and resumes the hosts of agents and renderers' },
+    load: async () => (await import('../commands/services/node-command.ts')).addNodeCommand,
+  },
+  {
+    commands: { failing: 'Lists failing services and files with their errors' },
+    load: async () => (await import('../commands/diagnose/failing.ts')).addFailingCommand,
+  },
+  {
+    commands: { doctor: 'Diagnoses cluster problems and suggests fixes' },
+    load: async () => (await import('../commands/diagnose/doctor.ts')).addDoctorCommand,
+  },
+];
+
+/** Commands of etcdctl with ETCDCTL_API=2. */
+export const version2: readonly Group[] = [
+  {
+    commands: {
+      set: 'Sets the value of a key',
+      mk: 'Makes a new key with a given value',
+      mkdir: 'Makes a new directory',
+      setdir: 'Creates a new directory, or updates the TTL of an existing one',
+      update: 'Updates an existing key with a given value',
+      updatedir: 'Updates an existing directory',
+      get: 'Retrieves the value of a key',
+      ls: 'Retrieves a directory',
+      rm: 'Removes a key or a directory',
+      rmdir: 'Removes the key if it is an empty directory or a key-value pair',
+    },
+    load: async () => (await import('../etcdctl/v2/keys.ts')).addKeyCommands,
+    offline: true,
+  },
+  {
+    commands: { watch: 'Watches a key for changes', 'exec-watch': 'Watches a key and runs a command for each change' },
+    load: async () => (await import('../etcdctl/v2/watch.ts')).addWatchCommands,
+    offline: true,
+  },
+  {
+    commands: {
+      'cluster-health': 'Checks the health of the cluster',
+      member: 'Lists, adds, removes and updates members',
+    },
+    load: async () => (await import('../etcdctl/v2/members.ts')).addMemberCommands,
+    offline: true,
+  },
+  {
+    commands: {
+      user: 'Manages users and their roles',
+      role: 'Manages roles and their permissions',
+      auth: 'Enables or disables authentication',
+    },
+    load: async () => (await import('../etcdctl/v2/auth.ts')).addAuthCommands,
+    offline: true,
+  },
+  {
+    commands: { backup: 'Backs up a data directory', import: 'Imports an etcd 0.4 snapshot' },
+    load: async () => (await import('../etcdctl/v2/backup.ts')).addBackupCommands,
+    offline: true,
+  },
+];
+
+export const namesOf = (groups: readonly Group[]): string[] => groups.flatMap(({ commands }) => Object.keys(commands));
+
+/** The commands of API 3, then those of API 2. */
+export const listApis = (): (readonly Group[])[] => [[...version3, ...beyond], version2];

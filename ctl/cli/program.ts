@@ -1,0 +1,86 @@
+/**
+ * The commander program for one command line: global flags, the group with the given command in full, and only the
+ * names of all others. Also formats the help.
+ */
+import { Command } from 'commander';
+import type { Context } from '../context/context.ts';
+import { normalised } from '../input/arguments.ts';
+import { expectTexts } from '../input/raw-input.ts';
+import type { Choice, Group } from './command-group.ts';
+import { globalOptions, readGlobals } from './globals.ts';
+
+export interface Program {
+  program: Command;
+  /** The arguments for commander. */
+  parsable: string[];
+}
+
+export async function programOf(choice: Choice, context: Context): Promise<Program> {
+  const program = bareProgram(context);
+  const group = groupOf(choice);
+  program.hook('preAction', (_, command) => expectTexts(command));
+  await addGlobals(program, context, choice, group);
+  for (const other of choice.groups) {
+    if (other === group) (await other.load())(program, context);
+    else for (const [name, text] of Object.entries(other.commands)) program.command(name).description(text);
+  }
+  return { program, parsable: normalised(program, choice.args) };
+}
+
+/** The group of the given command; undefined if there is none. */
+export function groupOf({ groups, name }: Choice): Group | undefined {
+  return groups.find(({ commands }) => name !== undefined && name in commands);
+}
+
+/** All commands in full, for the completion scripts. */
+export async function fullProgram(groups: readonly Group[], context: Context): Promise<Command> {
+  const program = bareProgram(context);
+  for (const option of globalOptions()) program.addOption(option);
+  for (const group of groups) (await group.load())(program, context);
+  return program;
+}
+
+function bareProgram({ io }: Context): Command {
+  return new Command('rosterctl')
+    .description('Command-line client for Roster and other etcd-compatible stores')
+    .exitOverride()
+    .helpCommand(false)
+    .configureHelp({ showGlobalOptions: false })
+    .configureOutput({
+      writeOut: (text) => io.stdout.write(text),
+      // Prints only the help of a group without a command; run.ts reports errors.
+      writeErr: (text) => {
+        if (!text.startsWith('error:')) io.stdout.write(text);
+      },
+    });
+}
+
+async function addGlobals(program: Command, context: Context, choice: Choice, group?: Group): Promise<void> {
+  if (choice.generation === 2) {
+    const { addGlobals2 } = await import('../etcdctl/v2/globals.ts');
+    addGlobals2(program, context);
+    return;
+  }
+  for (const option of globalOptions()) program.addOption(option.hideHelp());
+  program.addHelpText('after', topHelp);
+  program.hook('preAction', async (_, action) => {
+    context.globals = await readGlobals(program, context.io, action);
+    if (context.globals.debug) context.warn(`endpoints: ${context.globals.endpoints.join(', ')}`);
+    if (group?.offline !== true) await context.loadClient();
+  });
+}
+
+/** Only added below the list of all commands. */
+function topHelp({ command }: { command: Command }): string {
+  if (command.parent !== null) return '\nRun "rosterctl options" to list the global flags.';
+  return `
+Run "rosterctl options" to list the global flags.
+Run "rosterctl --api 2 --help" to list the etcd v2 commands (set, ls, mk, ...).
+
+Examples:
+  $ rosterctl put /app/port 8080
+  $ rosterctl get /app/ --prefix --keys-only
+  $ rosterctl watch /app/ --prefix -- sh -c 'echo $ETCD_WATCH_KEY'
+  $ rosterctl --endpoints a:2379,b:2379,c:2379 endpoint status -w table
+  $ rosterctl doctor`;
+}

@@ -1,0 +1,56 @@
+/** Error messages for unknown commands and flags, in etcdctl's format. */
+import type { Command, CommanderError } from 'commander';
+import { similarNames } from '../../core/util/similar-names.ts';
+
+/** `complaint` names `word`; `usage` is the command whose help lists the alternatives. */
+export function unknownText(complaint: string, word: string, known: Iterable<string>, usage: string): string {
+  const names = similarNames(word, known);
+  const guess = names.length === 0 ? '' : `\n\nDid you mean this?\n${names.map((name) => `\t${name}\n`).join('')}`;
+  return `${complaint}${guess}\nRun '${usage} --help' for usage.`;
+}
+
+/** Commands that users of other programs expect, and what does it here. */
+const ELSEWHERE: Readonly<Record<string, string>> = {
+  rollback: 'config rollback',
+  revert: 'config rollback',
+  undo: 'config rollback',
+  abort: 'config abort',
+  promote: 'config promote',
+  deploy: 'config publish PREFIX@N',
+  release: 'config publish PREFIX -m REASON',
+  set: 'config publish PREFIX NAME=VALUE -m REASON',
+  copy: 'config publish PREFIX NAME --from OTHER -m REASON',
+  history: 'history PREFIX',
+  diff: 'diff PREFIX@N PREFIX',
+  list: 'config status',
+};
+
+/** The message for an error of commander. `args` is the command line that it has parsed. */
+export function usageText({ code, message }: CommanderError, program: Command, args: readonly string[]): string {
+  const path = commandsIn(program, args);
+  const command = path.at(-1)!;
+  const usage = path.map((one) => one.name()).join(' ');
+  const word = /'(.*?)'/.exec(message)?.[1] ?? '';
+  if (code === 'commander.unknownOption') {
+    const flags = path.flatMap((one) => one.options.map(({ long, short }) => (long ?? short)!));
+    return unknownText(`unknown flag: ${word}`, word, flags, usage);
+  }
+  if (code === 'commander.unknownCommand') {
+    const names = command.commands.map((one) => one.name());
+    const elsewhere = command.name() === 'config' && Object.hasOwn(ELSEWHERE, word) ? ELSEWHERE[word] : undefined;
+    if (elsewhere !== undefined) {
+      return `unknown command "${word}" for "${usage}"\n\nDid you mean this?\n\trosterctl ${elsewhere}`;
+    }
+    return unknownText(`unknown command "${word}" for "${usage}"`, word, names, usage);
+  }
+  return message.replace(/^error: /, '');
+}
+
+function commandsIn(program: Command, args: readonly string[]): Command[] {
+  const path = [program];
+  for (const arg of args) {
+    const next = path.at(-1)!.commands.find((one) => one.name() === arg);
+    if (next !== undefined) path.push(next);
+  }
+  return path;
+}

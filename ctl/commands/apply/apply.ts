@@ -1,0 +1,228 @@
+/**
+ * apply: makes the keys of a prefix equal to the files of a folder, for example of a git repository. Changes only what
+ * nobody else has changed, and deletes only what it has written itself.
+ */
+
+import type { Command } from 'commander';
+import type { KeyValue } from '../../../client/index.ts';
+import { prefixRange } from '../../../client/kv/key.ts';
+import { toEntry } from '../../../client/kv/model-store.ts';
+import { readPages } from '../../../client/kv/pages.ts';
+import { type ByteString, fromByteString, toByteString } from '../../../core/util/bytes.ts';
+import { createConflictTest } from '../../../model/config/document.ts';
+import { APPLY_PREFIX } from '../../../model/prefixes.ts';
+import { applyChanges, EMPTY_PLAN, findDrift, needsRelease } from '../../../model/releases/plan.ts';
+import { shownKey } from '../../changes/change-text.ts';
+import { ChangeWriter } from '../../changes/change-writer.ts';
+import type { Change, Wanted } from '../../changes/changes.ts';
+import { DIFFERS, plural, type ShowFlags, writeChanges } from '../../changes/plan.ts';
+import { warnIfDenied } from '../../changes/preview.ts';
+import { CommandError, type Context, Exit } from '../../context/context.ts';
+import { integer } from '../../input/numbers.ts';
+import { takesBytes } from '../../input/raw-input.ts';
+import { unsupported } from '../../output/print.ts';
+import { folderOf } from '../../reading/children.ts';
+import { type AutoPromoteFlags, addAutoPromoteFlags, autoPromote, readPromoteAfter } from '../releases/auto-promote.ts';
+import { rethrowForUser } from '../releases/errors.ts';
+import type { Outcome } from '../releases/outcome.ts';
+import { getAuthor, publishDraft } from '../releases/publish.ts';
+import { loadConfiguration } from '../releases/releases.ts';
+import { addWaitFlags, type WaitFlags, waitForRollout } from '../releases/wait.ts';
+import { checkRelease, refuseMisfits } from '../schema/schema-check.ts';
+import { type Decision, decide } from './decide.ts';
+import { addMappingFlags, isLossless, type MappingFlags, readPairs } from './mapping.ts';
+import { ApplyOutput } from './output.ts';
+import { Ownership } from './ownership.ts';
+import { PrunedKeys } from './pruned-keys.ts';
+
+interface ApplyFlags extends MappingFlags, ShowFlags, AutoPromoteFlags, WaitFlags {
+  prefix: string;
+  name: string;
+  plan?: boolean;
+  prune?: boolean;
+  force?: boolean;
+  maxTxnOps: number;
+}
+
+/** Changes between two updates of the progress bar. */
+const CHANGES_AT_ONCE = 500;
+
+export function addApplyCommand(program: Command, context: Context): void {
+  const command = takesBytes(program.command('apply [args...]'), { options: ['prefix'] })
+    .usage('<directory> --prefix <prefix> [options]')
+    .description('Syncs the keys under a prefix with the files in a directory')
+    .requiredOption('--prefix <prefix>', 'key prefix; a trailing slash is added if missing')
+    .option('--plan', 'preview the changes; exit with code 2 if there are any')
+    .option('--prune', 'delete previously applied keys that are no longer in the directory')
+    .option('--force', 'overwrite or delete keys even if another client changed them')
+    .option(
+      '--canary <selector>',
+      'canary instances: a count (2), percentage (10%) or label (zone=a, instance=web-2); requires -m',
+    );
+  addWaitFlags(addAutoPromoteFlags(command)).option(
+    '--name <name>',
+    'name to track this directory under, when several directories share a prefix',
+    'default',
+  );
+  addMappingFlags(command)
+    .option('--all', 'show all changes instead of the first 50')
+    .option('--keys-only', 'hide values, which may contain secrets')
+    .option('--max-txn-ops <n>', 'maximum number of operations per transaction', integer('max-txn-ops'), 128)
+    .addHelpText(
+      'after',
+      `
+Each file becomes a key: DIR/web/port is stored as PREFIX/web/port. Hidden files
+and editor backups are ignored. If another client has changed one of the keys
+since the last apply, nothing is written unless you use --force. With -m, the
+result is published as a release (see rosterctl config publish --help).
+
+Examples:
+  $ rosterctl apply config/prod --prefix /config/prod/ --plan
+  $ rosterctl apply config/prod --prefix /config/prod/ --prune -m "New ports"
+  $ rosterctl apply values.yaml --lossless --prefix /config/web/
+  $ rosterctl apply config-repo --spring --prefix /config/`,
+    )
+    .action(async (args: string[], flags: ApplyFlags) => {
+      await apply(context, args, flags);
+      await waitForRollout(context, folderOf({ prefix: flags.prefix, separator: '/' }), flags);
+    });
+}
+
+async function apply(context: Context, args: readonly string[], flags: ApplyFlags): Promise<void> {
+  const { format, message } = context.globals;
+  if (format !== 'simple' && format !== 'json') throw unsupported(format);
+  if (args.length !== 1) throw new CommandError('apply requires exactly one directory', Exit.BAD_ARGUMENTS);
+  if (flags.name === '' || flags.name.includes('/')) {
+    throw new CommandError('--name must not be empty or contain slashes', Exit.BAD_ARGUMENTS);
+  }
+  checkCanaryFlags(context, flags);
+  const prefix = folderOf({ prefix: flags.prefix, separator: '/' });
+  const wanted = await readPairs(context, args[0]!, prefix, flags);
+  const reserved = wanted.find(({ key }) => key.startsWith(APPLY_PREFIX));
+  if (reserved !== undefined) {
+    throw new CommandError(
+      `${shownKey(reserved.key)}: keys under ${APPLY_PREFIX} are reserved for Roster`,
+      Exit.INVALID_INPUT,
+    );
+  }
+  if (wanted.length === 0 && flags.prune === true && flags.force !== true) {
+    const failure = new CommandError(`${args[0]!} contains no files: nothing was deleted`);
+    failure.hint = 'if this is intended, use --force to delete all previously applied keys';
+    throw failure;
+  }
+  const ownership = new Ownership(flags.name, prefix);
+  context.because(`applied from ${args[0]!}`);
+  const pruned = await PrunedKeys.read(context, flags.name, prefix);
+  const decision = await decisionOf(context, prefix, wanted, { ownership, pruned }, flags);
+  const { changes, conflicts, records } = decision;
+  const { maxTxnOps } = flags;
+  const writer = new ChangeWriter(context.client, context.call, maxTxnOps, (change) => ownership.recorded(change));
+  const output = new ApplyOutput(context, prefix, decision, flags);
+  const isAtomic = message !== '' || changes.length === 0 || writer.joinAll(changes);
+  await output.showPlan(isAtomic);
+  await refuseMisfits(context, prefix, changes);
+  if (flags.plan === true) {
+    const validateRelease = () => prepareRelease(context, prefix, changes, flags).then((publish) => publish?.(0n));
+    if (message === '') await warnIfDenied(context, writer.validate(inParts(changes)));
+    else if (conflicts.length === 0) await warnIfDenied(context, validateRelease());
+    output.showResult('Plan only: nothing was changed.');
+    if (changes.length + conflicts.length > 0) context.exitCode = DIFFERS;
+    return;
+  }
+  if (conflicts.length > 0) {
+    output.showResult();
+    const failure = new CommandError(`found ${plural(conflicts.length, 'conflict')}: nothing was changed`);
+    failure.hint = 'copy the conflicting changes into the directory, or overwrite them with --force';
+    throw failure;
+  }
+  const writeRecords = async (): Promise<void> => {
+    // A record that another run has changed meanwhile is right already.
+    const recordWriter = new ChangeWriter(context.client, context.call, maxTxnOps);
+    await recordWriter.write(records);
+    await recordWriter.finish();
+    await pruned.add(decision.pruned);
+  };
+  const publish = message === '' ? undefined : await prepareRelease(context, prefix, changes, flags);
+  if (publish === undefined) {
+    if (!isAtomic) await writer.validate(inParts(changes));
+    if (changes.length > 0) await writeChanges(context, inParts(changes), writer, changes.length);
+    output.showResult(changes.length === 0 ? 'Nothing to change.' : undefined);
+    return writeRecords();
+  }
+  const start = async (lease: bigint): Promise<Outcome> => {
+    const outcome = await publish(lease);
+    output.showRelease(outcome);
+    await writeRecords();
+    return outcome;
+  };
+  const promoteAfter = readPromoteAfter(flags);
+  if (promoteAfter === undefined) await start(0n);
+  else await autoPromote(context, prefix, promoteAfter, start);
+}
+
+function checkCanaryFlags({ globals }: Context, flags: ApplyFlags): void {
+  if (flags.canary !== undefined && globals.message === '') {
+    throw new CommandError('--canary requires a release message; add -m MESSAGE', Exit.BAD_ARGUMENTS);
+  }
+  readPromoteAfter(flags);
+}
+
+/** Returns a function that publishes the changes, or validates them with --plan. Undefined if no release is needed. */
+async function prepareRelease(
+  context: Context,
+  prefix: ByteString,
+  changes: readonly Change[],
+  flags: ApplyFlags,
+): Promise<((lease: bigint) => Promise<Outcome>) | undefined> {
+  const configuration = await loadConfiguration(context, prefix);
+  const planned = changes.map(({ key, before, after }) => {
+    return { key, before: before && toEntry(before), value: after && toByteString(after.value), lease: after?.lease };
+  });
+  if (!needsRelease(configuration, { changes: planned, conflicts: [], drift: findDrift(configuration) }))
+    return undefined;
+  await checkRelease(context, prefix, applyChanges(configuration, planned));
+  const draft = { changes: planned, message: context.globals.message, by: getAuthor(context), applied: flags.name };
+  return async (lease) => {
+    // The plan has been shown.
+    const options = { plan: EMPTY_PLAN, flags, lease };
+    const outcome = await publishDraft(context, configuration, draft, options).catch(rethrowForUser);
+    if (outcome === undefined) throw overtaken(prefix);
+    return outcome;
+  };
+}
+
+function overtaken(prefix: ByteString): CommandError {
+  const failure = new CommandError(`${shownKey(prefix)} changed after the plan was computed: nothing was changed`);
+  failure.hint = 'run the command again to see an updated plan';
+  return failure;
+}
+
+/** Reads the store at one revision and compares it with the folder. */
+async function decisionOf(
+  context: Context,
+  prefix: ByteString,
+  wanted: readonly Wanted[],
+  { ownership, pruned }: { ownership: Ownership; pruned: PrunedKeys },
+  flags: ApplyFlags,
+): Promise<Decision> {
+  const range = prefixRange(fromByteString(prefix));
+  const { header } = await context.client.range({ ...range, count_only: true }, context.call);
+  const revision = header?.revision ?? 0;
+  const owned = await ownership.read(context, revision);
+  const concerned = new Set([...owned.keys(), ...pruned.keys, ...wanted.map(({ key }) => key)]);
+  const contradicts = isLossless(flags) ? createConflictTest(wanted, false) : () => false;
+  const present = new Map<ByteString, KeyValue>();
+  for await (const { kvs } of readPages(context.client, range, { ...context.call, revision })) {
+    for (const pair of kvs) if (concerned.has(pair.key) || contradicts(pair)) present.set(pair.key, pair);
+  }
+  const unowned = [...present.values()].filter(({ key }) => !owned.has(key));
+  for (const [key, record] of await pruned.findRestored(unowned.map(toEntry), revision)) owned.set(key, record);
+  const isPruned = !flags.prune && isLossless(flags) ? createConflictTest(wanted) : () => flags.prune === true;
+  return decide({ wanted, present, owned, ownership, isPruned, contradicts, force: flags.force === true });
+}
+
+function* inParts(changes: readonly Change[]): Generator<{ changes: readonly Change[] }, void> {
+  for (let at = 0; at < changes.length; at += CHANGES_AT_ONCE) {
+    yield { changes: changes.slice(at, at + CHANGES_AT_ONCE) };
+  }
+}

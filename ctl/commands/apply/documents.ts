@@ -1,0 +1,35 @@
+/** What the lossless imports share: errors that name the file and line. */
+import { DEPTH_MAX, TOO_DEEP } from '../../../lib/formats/depth.ts';
+import type { SourceDocument } from '../../../lib/formats/documents/document.ts';
+import { documentFormatOf } from '../../../lib/formats/documents/format.ts';
+import { readDocuments } from '../../../lib/formats/documents/read.ts';
+import { messageOf } from '../../../lib/host/log.ts';
+import { createValueSeparator, type Entry, findHiddenValue } from '../../../model/config/document.ts';
+import { formatPropertyName } from '../../../model/config/key-path.ts';
+import { CommandError, Exit } from '../../context/context.ts';
+
+export type Warn = (message: string) => void;
+
+export function readFile(path: string, bytes: Uint8Array, isSpring: boolean): SourceDocument[] {
+  try {
+    return readDocuments(documentFormatOf(path)!, bytes, isSpring);
+  } catch (error) {
+    throw new CommandError(`${path}: ${messageOf(error)}`, Exit.INVALID_INPUT);
+  }
+}
+
+export function rejectAt(path: string, line: number, reason: string): never {
+  throw new CommandError(`${path}, line ${line}: ${reason}`, Exit.INVALID_INPUT);
+}
+
+/** Rejects what only dotted names can express. */
+export function checkEntries(entries: Entry[], path: string, line: number): Entry[] {
+  if (entries.some(({ steps }) => steps.length > DEPTH_MAX)) rejectAt(path, line, `the document has ${TOO_DEEP}`);
+  const hidden = findHiddenValue(entries.map(createValueSeparator(entries)));
+  if (hidden === undefined) return entries;
+  return rejectAt(
+    path,
+    line,
+    `${JSON.stringify(formatPropertyName(hidden.steps))} conflicts with another setting of that name in this document`,
+  );
+}

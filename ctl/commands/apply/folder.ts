@@ -1,0 +1,150 @@
+/** Reads the files of a directory, for `apply` and `diff`. */
+import { lstatSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
+import { resolve } from 'node:path';
+import type { Command } from 'commander';
+import {
+  type ByteString,
+  byteStringToUtf8,
+  toByteString,
+  utf8ToByteString,
+  utf8ToText,
+} from '../../../core/util/bytes.ts';
+import { compileGlob, type Glob } from '../../../lib/text/glob.ts';
+import { CommandError, Exit } from '../../context/context.ts';
+import { humanBytes } from '../../output/text.ts';
+
+/** Limits on what is kept in memory. */
+export const KEYS_MAX = 100_000;
+const BYTES_MAX = 256 * 1024 * 1024;
+
+export interface FolderFlags {
+  outsideLinks?: boolean;
+  exclude?: Glob[];
+}
+
+export function addFolderFlags(command: Command): Command {
+  return command
+    .option('--exclude <glob>', 'skip files and directories whose names match (repeatable)', collect)
+    .option('--outside-links', 'follow symbolic links that point outside the directory');
+}
+
+function collect(pattern: string, others: Glob[] = []): Glob[] {
+  try {
+    return [...others, compileGlob(pattern)];
+  } catch (error) {
+    throw new CommandError(`--exclude: ${(error as Error).message}`, Exit.BAD_ARGUMENTS);
+  }
+}
+
+/** `path` can also be a single file. Throws a CommandError that names the file. */
+export function listFiles(path: string, flags: FolderFlags): Listing {
+  return new FolderReader(utf8ToByteString(resolve(path)), flags).read();
+}
+
+const invalid = (message: string) => new CommandError(message, Exit.INVALID_INPUT);
+
+interface Listing {
+  readonly files: SourceFile[];
+  /** The paths of hidden files and backups. */
+  readonly ignored: string[];
+}
+
+export interface SourceFile {
+  /** The path within the directory; undefined for a single file, whose name is not part of the keys. */
+  readonly key: ByteString | undefined;
+  readonly value: Uint8Array;
+  readonly path: string;
+}
+
+/** Reads on the calling thread: with thousands of small files, the way to other threads takes most of the time. */
+class FolderReader {
+  readonly #start: ByteString;
+  readonly #flags: FolderFlags;
+  readonly #found: SourceFile[] = [];
+  readonly #ignored: string[] = [];
+  #root: ByteString = '';
+  #bytes = 0;
+
+  constructor(start: ByteString, flags: FolderFlags) {
+    this.#start = start;
+    this.#flags = flags;
+  }
+
+  read(): Listing {
+    try {
+      this.#root = realOf(this.#start);
+      const found = statSync(fileOf(this.#start));
+      if (found.isDirectory()) this.#readFolder(this.#start, '', []);
+      else if (found.isFile() || found.isFIFO()) this.#readFile(this.#start, undefined, found.size);
+      else throw invalid(`${shown(this.#start)} is not a regular file or directory`);
+    } catch (error) {
+      // The message of a failed system call names the file.
+      if ((error as NodeJS.ErrnoException).syscall === undefined) throw error;
+      throw invalid(`cannot read ${shown(this.#start)}: ${(error as Error).message}`);
+    }
+    return { files: this.#found, ignored: this.#ignored };
+  }
+
+  /** `above`: the real paths of the folders above, because a link can lead back to one of them. */
+  #readFolder(path: ByteString, key: ByteString, above: readonly ByteString[]): void {
+    const real = realOf(path);
+    if (above.includes(real)) throw invalid(`${shown(path)} is a symbolic link to one of its parent directories`);
+    const names = readdirSync(fileOf(path), { encoding: 'buffer' });
+    for (const name of names.map((bytes) => toByteString(bytes)).sort()) {
+      if (this.#flags.exclude?.some((glob) => glob.match(shown(name)))) continue;
+      const child = `${path}/${name}`;
+      if (isIgnored(name)) {
+        this.#ignored.push(shown(child));
+        continue;
+      }
+      let found = lstatSync(fileOf(child));
+      if (found.isSymbolicLink()) {
+        this.#checkLink(child);
+        found = statSync(fileOf(child));
+      }
+      if (found.isDirectory()) this.#readFolder(child, `${key}${name}/`, [...above, real]);
+      else if (found.isFile()) this.#readFile(child, key + name, found.size);
+      else throw invalid(`${shown(child)} is not a regular file or directory`);
+    }
+  }
+
+  /** A link in somebody's pull request must not publish the files of the machine that runs the command. */
+  #checkLink(path: ByteString): void {
+    const target = realOf(path);
+    if (this.#flags.outsideLinks === true || `${target}/`.startsWith(`${this.#root}/`)) return;
+    throw invalid(
+      `${shown(path)} links to ${shown(target)}, which is outside the directory; use --outside-links to allow this`,
+    );
+  }
+
+  #readFile(path: ByteString, key: ByteString | undefined, bytes: number): void {
+    this.#bytes += bytes;
+    if (this.#bytes > BYTES_MAX) throw invalid(`${shown(this.#start)} is larger than ${humanBytes(BYTES_MAX)}`);
+    this.#found.push({ key, value: readFileSync(fileOf(path)), path: shown(path) });
+    if (this.#found.length > KEYS_MAX) throw invalid(`${shown(this.#start)} has more than ${KEYS_MAX} keys`);
+  }
+}
+
+const shown = byteStringToUtf8;
+/** A path for system calls. Names need not be UTF-8. */
+const fileOf = (path: ByteString): Buffer => Buffer.from(path, 'latin1');
+
+const realOf = (path: ByteString): ByteString =>
+  toByteString(realpathSync.native(fileOf(path), { encoding: 'buffer' }));
+
+/**
+ * Hidden files (`.git`, and `..data` of a mounted ConfigMap, to which its visible links lead) and the backups of
+ * editors.
+ */
+function isIgnored(name: ByteString): boolean {
+  return name.startsWith('.') || name.endsWith('~') || /^#.*#$/s.test(name);
+}
+
+const LINE_FEED = 0x0a;
+const CARRIAGE_RETURN = 0x0d;
+
+export function trimmed(value: Uint8Array): Uint8Array {
+  const end = value.length - 1;
+  if (end < 0 || value.indexOf(LINE_FEED) !== end || utf8ToText(value) === undefined) return value;
+  return value.subarray(0, value[end - 1] === CARRIAGE_RETURN ? end - 1 : end);
+}

@@ -1,0 +1,68 @@
+/** What `rosterctl apply` prints: the plan and then the result as text, or both in one line of JSON. */
+import type { ByteString } from '../../../core/util/bytes.ts';
+import { byteStringToText } from '../../../lib/text/byte-text.ts';
+import { changeJson, shownKey } from '../../changes/change-text.ts';
+import { showConflicts } from '../../changes/conflicts.ts';
+import { plural, type ShowFlags, showPlan } from '../../changes/plan.ts';
+import type { Context } from '../../context/context.ts';
+import { keyJson } from '../../output/text.ts';
+import { type Outcome, showOutcome } from '../releases/outcome.ts';
+import type { Decision } from './decide.ts';
+
+export class ApplyOutput {
+  readonly #context: Context;
+  readonly #prefix: ByteString;
+  readonly #decision: Decision;
+  readonly #flags: ShowFlags;
+  readonly #isJson: boolean;
+
+  constructor(context: Context, prefix: ByteString, decision: Decision, flags: ShowFlags) {
+    this.#context = context;
+    this.#prefix = prefix;
+    this.#decision = decision;
+    this.#flags = flags;
+    this.#isJson = context.globals.format === 'json';
+  }
+
+  async showPlan(isAtomic: boolean): Promise<void> {
+    const { changes, conflicts, unchanged, left, foreign } = this.#decision;
+    const notes = [
+      left > 0 && `No longer in the directory: ${plural(left, 'key')}. Use --prune to delete previously applied keys.`,
+      foreign > 0 && `Keeping ${plural(foreign, 'key')} not managed by rosterctl apply.`,
+      !isAtomic && 'The changes do not fit in one transaction, so clients may briefly see a partial update.',
+    ].filter((note) => note !== false);
+    if (this.#isJson) {
+      for (const note of notes) this.#context.warn(note);
+      return;
+    }
+    const plan = { keys: changes.length + unchanged, steps: () => [{ changes, unchanged }], notes: () => notes };
+    await showPlan(this.#context, plan, this.#flags);
+    showConflicts(this.#context, conflicts, this.#flags);
+  }
+
+  /** For a run that has published nothing. `text` replaces the JSON in the simple format. */
+  showResult(text?: string): void {
+    if (this.#isJson) this.#printJson(null, []);
+    else if (text !== undefined) this.#context.print(text);
+  }
+
+  showRelease(outcome: Outcome): void {
+    const { release } = outcome;
+    if (this.#isJson) this.#printJson(release, outcome.kind === 'canary' ? outcome.selection.names : []);
+    else if (outcome.kind === 'canary') showOutcome(this.#context, this.#prefix, outcome, { known: true });
+    else this.#context.print(`Published release ${release} of ${shownKey(this.#prefix)} to all instances.`);
+  }
+
+  #printJson(release: number | null, canary: readonly string[]): void {
+    const { keysOnly } = this.#flags;
+    const changes = this.#decision.changes.map((change) => changeJson(change, keysOnly));
+    const conflicts = this.#decision.conflicts.map(({ change, why }) => ({
+      ...changeJson(change, keysOnly),
+      reason: why,
+    }));
+    const prefix = keyJson(byteStringToText(this.#prefix));
+    this.#context.print(
+      JSON.stringify({ prefix, release, canary, changes, ...(conflicts.length > 0 && { conflicts }) }),
+    );
+  }
+}

@@ -1,0 +1,121 @@
+/**
+ * The keys that `rosterctl apply` wrote and that were later deleted. A rollback restores values but no ownership records,
+ * so this list lets the next run recognize its keys, whichever client rolled back.
+ */
+import { type ByteString, fromByteString } from '../../../core/util/bytes.ts';
+import { tryParseJson } from '../../../model/json.ts';
+import { prunedKey } from '../../../model/releases/applied.ts';
+import { releaseKey } from '../../../model/releases/key-layout.ts';
+import { RELEASES_PREFIX } from '../../../model/releases/prefixes.ts';
+import { getStableRelease } from '../../../model/releases/state.ts';
+import { decodeValues, type Values } from '../../../model/releases/values.ts';
+import { type Entry, listEntries, readIfPermitted } from '../../../model/store.ts';
+import type { Context } from '../../context/context.ts';
+import { openReader, openStore } from '../releases/releases.ts';
+import { hashOf, type Owned } from './ownership.ts';
+
+/** The oldest names are dropped first. */
+const LIST_BYTES_MAX = 256 * 1024;
+
+/** A key relative to the prefix, and the stable release when it was deleted. */
+type Pruned = readonly [name: ByteString, release: number];
+
+interface Rollback {
+  readonly values: Values;
+  /** The release that first had these values. */
+  readonly origin: number;
+}
+
+export class PrunedKeys {
+  /** Newest first. */
+  readonly #releases: ReadonlyMap<ByteString, number>;
+  readonly #context: Context;
+  readonly #name: string;
+  readonly #prefix: ByteString;
+
+  private constructor(context: Context, name: string, prefix: ByteString, list: readonly Pruned[]) {
+    this.#releases = new Map(list.map(([each, release]) => [prefix + each, release]));
+    this.#context = context;
+    this.#name = name;
+    this.#prefix = prefix;
+  }
+
+  static async read(context: Context, name: string, prefix: ByteString): Promise<PrunedKeys> {
+    const store = openStore(context);
+    const lookup = await readIfPermitted(store, store.get([prunedKey(name, prefix)]));
+    return new PrunedKeys(context, name, prefix, parseList(lookup?.entries[0]?.value ?? '[]'));
+  }
+
+  get keys(): Iterable<ByteString> {
+    return this.#releases.keys();
+  }
+
+  /** Ownership of the listed keys that a rollback has brought back from before their deletion. */
+  async findRestored(entries: readonly Entry[], revision: number): Promise<Map<ByteString, Owned>> {
+    const restored = new Map<ByteString, Owned>();
+    const candidates = entries.filter(({ key }) => this.#releases.has(key));
+    if (candidates.length === 0) return restored;
+    const store = openStore(this.#context);
+    const listing = listEntries(store, RELEASES_PREFIX + this.#prefix, { revision, keysOnly: true });
+    const releases = ((await readIfPermitted(store, listing)) ?? []).sort((a, b) => a.modRevision - b.modRevision);
+    const rollbacks = new Map<Entry, Rollback | undefined>();
+    for (const { key, createRevision } of candidates) {
+      // A large rollback writes its keys before its record.
+      const release = releases.find(({ modRevision }) => modRevision >= createRevision);
+      if (release === undefined) continue;
+      if (!rollbacks.has(release)) rollbacks.set(release, await this.#readRollback(release.key, revision));
+      const rollback = rollbacks.get(release);
+      const value = rollback?.values.get(key);
+      if (rollback === undefined || value === undefined || rollback.origin > (this.#releases.get(key) ?? 0)) continue;
+      restored.set(key, { hash: hashOf(fromByteString(value)), written: true, pair: undefined });
+    }
+    return restored;
+  }
+
+  /** Does nothing for a prefix without releases, which cannot be rolled back. */
+  async add(keys: readonly ByteString[]): Promise<void> {
+    if (keys.length === 0) return;
+    const store = openStore(this.#context);
+    const state = await readIfPermitted(store, openReader(this.#context).readState(this.#prefix));
+    if (state === undefined || state.kind === 'unreleased') return;
+    const added = new Set(keys);
+    let bytes = 0;
+    const list = [...new Set([...keys, ...this.keys])]
+      .map((key): Pruned => {
+        const release = added.has(key) ? undefined : this.#releases.get(key);
+        return [key.slice(this.#prefix.length), release ?? getStableRelease(state)];
+      })
+      .filter((pruned) => {
+        bytes += JSON.stringify(pruned).length + 1;
+        return bytes <= LIST_BYTES_MAX;
+      });
+    const write = { key: prunedKey(this.#name, this.#prefix), value: JSON.stringify(list) };
+    await store.commit({ conditions: [], writes: [write] }).catch((error: unknown) => {
+      if (!store.isPermissionDenied(error)) throw error;
+      this.#context.warn(
+        `Warning: if a rollback restores the deleted keys, apply will not manage them: ${error.message}`,
+      );
+    });
+  }
+
+  /** Undefined unless the release republishes an earlier one. */
+  async #readRollback(key: ByteString, revision: number): Promise<Rollback | undefined> {
+    const read = (number: number) => openReader(this.#context).readRelease(this.#prefix, number, revision);
+    let origin = Number(key.slice(key.lastIndexOf('/') + 1));
+    const record = key === releaseKey(this.#prefix, origin) ? await read(origin) : undefined;
+    if (record?.again === undefined) return undefined;
+    for (let again: number | undefined = record.again; again !== undefined && again < origin; ) {
+      origin = again;
+      again = (await read(origin))?.again;
+    }
+    return { values: decodeValues(record, this.#prefix), origin };
+  }
+}
+
+/** Anyone may have written the record. */
+function parseList(value: ByteString): Pruned[] {
+  const isPruned = (each: unknown): each is Pruned =>
+    Array.isArray(each) && typeof each[0] === 'string' && typeof each[1] === 'number';
+  const list = tryParseJson(value);
+  return Array.isArray(list) ? list.filter(isPruned) : [];
+}

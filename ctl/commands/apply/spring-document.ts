@@ -1,0 +1,63 @@
+/** One document of a Spring configuration file: its settings, and the profiles that activate it. */
+import { type Entry, listEntries } from '../../../model/config/document.ts';
+import { formatKey, formatPropertyName } from '../../../model/config/key-path.ts';
+import { checkEntries, readFile, rejectAt, type Warn } from './documents.ts';
+
+/** By key. A whole list is one setting, because Spring never merges two lists. */
+export type Settings = ReadonlyMap<string, readonly Entry[]>;
+
+export interface SpringDocument {
+  readonly line: number;
+  /** Any of these activates it. Empty if it is always active. */
+  readonly profiles: readonly string[];
+  readonly settings: Settings;
+}
+
+/** `spring.profiles` is the form before Spring Boot 2.4. */
+const ON_PROFILE = /^spring\.(?:config\.activate\.on[-_]?profile|profiles)(?:\[\d+\])?$/i;
+const ON_PLATFORM = /^spring\.config\.activate\.on[-_]?cloud[-_]?platform$/i;
+const LOADS_MORE = /^spring\.(?:config\.import|profiles\.(?:include|group))\b/;
+const PROFILE_NAME = /^[\p{L}\p{N}_.+@-]+$/u;
+
+export const isActivation = ({ steps }: Entry): boolean => ON_PROFILE.test(formatPropertyName(steps));
+
+export function readSpringDocuments(path: string, bytes: Uint8Array, warn: Warn): SpringDocument[] {
+  return readFile(path, bytes, true).map(({ root, line }) => {
+    if (Array.isArray(root)) rejectAt(path, line, 'expected a map, not a list');
+    const entries = checkEntries(listEntries(root, 'paths'), path, line);
+    const names = entries.map(({ steps }) => formatPropertyName(steps));
+    if (names.some((name) => ON_PLATFORM.test(name)))
+      rejectAt(path, line, 'on-cloud-platform is not supported; use a profile');
+    for (const name of new Set(names.flatMap((each) => LOADS_MORE.exec(each) ?? []))) {
+      warn(
+        `${path}, line ${line}: ${name} is passed to the application, and does not make Roster serve additional sources`,
+      );
+    }
+    const profiles = entries
+      .filter(isActivation)
+      .flatMap(({ value }) => value.split(/[,|]/))
+      .map((name) => name.trim())
+      .filter(Boolean);
+    const expression = profiles.find((name) => !PROFILE_NAME.test(name));
+    if (expression !== undefined) {
+      rejectAt(
+        path,
+        line,
+        `the profile expression ${JSON.stringify(expression)} is not supported; list the profiles to which the document applies`,
+      );
+    }
+    return { line, profiles, settings: groupSettings(entries.filter((entry) => !isActivation(entry))) };
+  });
+}
+
+function groupSettings(entries: readonly Entry[]): Settings {
+  const lists = new Set(entries.filter(({ marker }) => marker === 'list').map(({ steps }) => formatKey({ steps })));
+  const settings = new Map<string, Entry[]>();
+  for (const entry of entries) {
+    const paths = entry.steps.map((_, at, steps) => formatKey({ steps: steps.slice(0, at + 1) }));
+    const list = paths.find((path) => lists.has(path));
+    if (list !== undefined && settings.has(list)) settings.get(list)!.push(entry);
+    else settings.set(list ?? paths.at(-1)!, [entry]);
+  }
+  return settings;
+}

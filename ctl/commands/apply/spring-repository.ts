@@ -1,0 +1,134 @@
+/** Converts a Spring Cloud Config repository to the prefixes `APP/` and `APP,PROFILE/`. */
+import { basename, extname } from 'node:path';
+import { createValueSeparator, toKeys } from '../../../model/config/document.ts';
+import { rejectAt, type Warn } from './documents.ts';
+import { readSpringDocuments, type Settings, type SpringDocument } from './spring-document.ts';
+
+const SHARED = 'application';
+/** In ascending precedence. */
+const SUFFIXES = ['.yaml', '.yml', '.properties'];
+const USUAL_PROFILES = 'default dev development local test qa uat stage staging prod production docker'.split(' ');
+
+interface Target {
+  readonly app: string;
+  readonly profile?: string;
+}
+
+interface Source extends SpringDocument {
+  readonly app: string;
+  readonly isProfileFile: boolean;
+}
+
+/** `files` are by path. If `profiles` is given, only these are recognized in file names. */
+export function importSpringRepository(
+  files: ReadonlyMap<string, Uint8Array>,
+  profiles: readonly string[] | undefined,
+  warn: Warn,
+): Map<string, string> {
+  const keys = new Map<string, string>();
+  const sources = readSources(files, profiles, warn);
+  const separate = createValueSeparator(sources.flatMap(({ settings }) => [...settings.values()].flat()));
+  for (const [layer, settings] of buildLayers(sources)) {
+    for (const [key, value] of toKeys([...settings.values()].flat().map(separate))) keys.set(`${layer}/${key}`, value);
+  }
+  return keys;
+}
+
+function readSources(
+  files: ReadonlyMap<string, Uint8Array>,
+  chosen: readonly string[] | undefined,
+  warn: Warn,
+): Source[] {
+  const rank = (path: string): number => SUFFIXES.indexOf(extname(path).toLowerCase());
+  const read = [...files]
+    .sort(([a], [b]) => rank(a) - rank(b))
+    .map(([path, bytes]) => ({
+      path,
+      stem: basename(path, extname(path)),
+      documents: readSpringDocuments(path, bytes, warn),
+    }));
+  const stems = new Set(read.map(({ stem }) => stem));
+  const known = chosen ?? [
+    ...USUAL_PROFILES,
+    ...[...stems].flatMap(splitName).flatMap(({ app, profile }) => (app === SHARED ? profile : [])),
+    ...read.flatMap(({ documents }) => documents.flatMap(({ profiles }) => profiles)),
+  ];
+  const findProfile = (stem: string): Required<Target> | undefined =>
+    splitName(stem).find(({ app, profile }) => app === SHARED || known.includes(profile));
+  const findTargets = (path: string, stem: string): Target[] => {
+    const certain = findProfile(stem);
+    if (certain !== undefined) {
+      // `load-test.yml` may well be an application.
+      const isGuess = chosen === undefined && certain.app !== SHARED && !stems.has(certain.app);
+      if (isGuess)
+        warn(`${path}: imported as the profile ${certain.profile} of ${certain.app}; choose with --profiles`);
+      return [certain];
+    }
+    // Spring's server answers with such a file under both names.
+    const possible =
+      chosen === undefined ? splitName(stem).filter(({ app }) => stems.has(app) && findProfile(app) === undefined) : [];
+    for (const { app, profile } of possible) {
+      warn(
+        `${path}: imported as the application ${stem} and as the profile ${profile} of ${app}; choose with --profiles`,
+      );
+    }
+    return [{ app: stem }, ...possible];
+  };
+  return read.flatMap(({ path, stem, documents }) =>
+    findTargets(path, stem).flatMap(({ app, profile }, at) =>
+      documents.flatMap((document): Source | [] => {
+        if (profile === undefined) return { ...document, app, isProfileFile: false };
+        if (document.profiles.length === 0 || document.profiles.includes(profile)) {
+          return { ...document, app, profiles: [profile], isProfileFile: true };
+        }
+        return at > 0
+          ? []
+          : rejectAt(
+              path,
+              document.line,
+              `a document that requires both ${profile} and another profile is not supported`,
+            );
+      }),
+    ),
+  );
+}
+
+/** Each way to read a file name as `APP-PROFILE`. */
+function splitName(stem: string): Required<Target>[] {
+  return Array.from(stem.matchAll(/(?<=.)-(?=.)/g), ({ index }) => ({
+    app: stem.slice(0, index),
+    profile: stem.slice(index + 1),
+  }));
+}
+
+/**
+ * Roster ranks every profile above every base prefix, whereas Spring ranks the documents of a file together. Where the two
+ * would disagree, the profile's prefix repeats the value that wins in Spring.
+ */
+function buildLayers(sources: readonly Source[]): Map<string, Settings> {
+  const rank = ({ app, isProfileFile }: Source): number => 2 * Number(isProfileFile) + Number(app !== SHARED);
+  const ranked = sources.toSorted((a, b) => rank(a) - rank(b));
+  const select = (test: (source: Source) => boolean): Settings =>
+    merge(ranked.filter(test).map(({ settings }) => settings));
+  const layers = new Map<string, Settings>();
+  for (const app of new Set([SHARED, ...sources.map((source) => source.app)])) {
+    const applies = (source: Source): boolean => source.app === app || source.app === SHARED;
+    layers.set(
+      app,
+      select((source) => source.app === app && source.profiles.length === 0),
+    );
+    for (const profile of new Set(sources.filter(applies).flatMap(({ profiles }) => profiles))) {
+      const expected = select(
+        (source) => applies(source) && (source.profiles.length === 0 || source.profiles.includes(profile)),
+      );
+      const inherited = merge([SHARED, app, `${SHARED},${profile}`].flatMap((name) => layers.get(name) ?? []));
+      layers.set(
+        `${app},${profile}`,
+        new Map([...expected].filter(([key, entries]) => inherited.get(key) !== entries)),
+      );
+    }
+  }
+  return layers;
+}
+
+const merge = (all: readonly Settings[]): Settings => new Map(all.flatMap((settings) => [...settings]));

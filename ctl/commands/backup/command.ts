@@ -1,0 +1,233 @@
+/**
+ * backup: saves verified snapshots in a folder, once or on a schedule, and deletes old ones. With --archive, also the
+ * changes between them.
+ */
+import { mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
+import { basename, join } from 'node:path';
+import type { Command } from 'commander';
+import type { FreshnessTracker } from '../../../client/mirror/freshness.ts';
+import { RosterError } from '../../../core/errors.ts';
+import { parseDuration } from '../../../lib/flags/duration.ts';
+import { sleep } from '../../../lib/host/wait.ts';
+import { BACKUP_REPORT_KEY, writeBackupReport } from '../../../model/backup-report.ts';
+import { type FolderLock, lockFolder } from '../../../server/storage/disk/folder-lock.ts';
+import { backupFiles, backupPath } from '../../../server/storage/snapshot/backup-folder.ts';
+import { snapshotStatus } from '../../../server/storage/snapshot/status.ts';
+import { LISTEN_FLAG, withMonitor } from '../../connection/monitor.ts';
+import { CommandError, type Context, Exit } from '../../context/context.ts';
+import { receiveSnapshot } from '../../etcdctl/v3/receive-snapshot.ts';
+import { integer } from '../../input/numbers.ts';
+import { ProgressBar } from '../../output/progress-bar.ts';
+import { humanBytes } from '../../output/text.ts';
+import { ChangeArchiver } from './archiver.ts';
+
+interface BackupFlags {
+  /** In milliseconds, as `keepFor`. */
+  every?: number;
+  keep?: number;
+  keepFor?: number;
+  archive?: boolean;
+  report?: boolean;
+  listen?: string;
+}
+
+const DAY_MS = 24 * 3_600_000;
+const EVERY_MS_MIN = 1_000;
+/** Time until a failed snapshot is tried again; less with a shorter --every. */
+const RETRY_MS = 60_000;
+/** Snapshots under way have such a name. */
+const PART = /^\.snapshot-\d+\.part$/;
+
+export function addBackupCommand(program: Command, context: Context): void {
+  program
+    .command('backup [args...]')
+    .usage('<directory> [options]')
+    .description('Saves verified snapshots to a directory and prunes old snapshots')
+    .option(
+      '--every <duration>',
+      'keep running and save a snapshot at this interval, such as 6h or 1d',
+      duration('every'),
+    )
+    .option('--keep <n>', 'number of snapshots to keep (default: all)', integer('keep'))
+    .option(
+      '--keep-for <duration>',
+      'delete snapshots older than this, such as 30d (default: never)',
+      duration('keep-for'),
+    )
+    .option('--archive', 'also archive every change, for point-in-time recovery (requires --every)')
+    .option('--report', 'record each backup in the store, for doctor and the backup age alert')
+    .option(...LISTEN_FLAG)
+    .addHelpText(
+      'after',
+      `
+The newest snapshot is always kept.
+
+Examples:
+  $ rosterctl backup /backups --keep 7
+  $ rosterctl backup /backups --every 6h --keep 28 --archive
+  $ rosterctl snapshot restore /backups --until 2026-01-31T12:00:00Z \\
+      --data-dir /var/lib/roster
+
+To copy the data directory of a stopped member:
+  $ rosterctl backup --data-dir DIR --backup-dir DIR`,
+    )
+    .action((args: string[], flags: BackupFlags) => backup(context, args, flags));
+}
+
+function duration(flag: string): (text: string) => number {
+  return (text) => {
+    const ms = parseDuration(text);
+    if (ms !== undefined && ms >= EVERY_MS_MIN) return ms;
+    throw new CommandError(
+      `invalid argument "${text}" for "--${flag}" flag: expected a duration of at least 1s, such as 6h or 30d`,
+    );
+  };
+}
+
+async function backup(context: Context, args: readonly string[], flags: BackupFlags): Promise<void> {
+  if (args.length !== 1) throw new CommandError('backup requires exactly one directory', Exit.BAD_ARGUMENTS);
+  if (flags.archive === true && flags.every === undefined) {
+    throw new CommandError('--archive requires --every', Exit.BAD_ARGUMENTS);
+  }
+  if (flags.listen !== undefined && flags.archive !== true) {
+    throw new CommandError('--listen requires --archive', Exit.BAD_ARGUMENTS);
+  }
+  if (flags.keep !== undefined && flags.keep < 1)
+    throw new CommandError('--keep must be at least 1', Exit.BAD_ARGUMENTS);
+  const folder = args[0]!;
+  const lock = await openFolder(folder);
+  try {
+    await withMonitor(context, 'archiver', flags.listen, (tracker) => fill(context, folder, flags, tracker));
+  } finally {
+    lock.release();
+  }
+}
+
+/** Creates the folder if needed. Two commands in one folder would delete each other's files. */
+async function openFolder(folder: string): Promise<FolderLock> {
+  let lock: FolderLock | undefined;
+  try {
+    await mkdir(folder, { recursive: true, mode: 0o700 });
+    // Backups may well be on a file system without sockets: there, the lock works within one machine.
+    lock = await lockFolder(folder, { what: 'backup directory', warn: () => {} });
+    await removeOldParts(folder);
+    return lock;
+  } catch (error) {
+    lock?.release();
+    const { message } = error as Error;
+    throw new CommandError(error instanceof RosterError ? message : `cannot use ${folder}: ${message}`);
+  }
+}
+
+async function fill(context: Context, folder: string, flags: BackupFlags, tracker: FreshnessTracker): Promise<void> {
+  if (flags.every === undefined) {
+    await takeSnapshot(context, folder);
+    await prune(context, folder, flags);
+    if (flags.report) await report(context);
+    return;
+  }
+  const archiver = flags.archive === true ? new ChangeArchiver(context, folder, tracker) : undefined;
+  const archived = archiver?.run();
+  // The archive begins before the first snapshot, so that nothing is missing in between.
+  await archiver?.begun;
+  if (archiver?.incomplete.aborted !== true) await tellNext(context, folder, flags.every);
+  await repeat(context, folder, { ...flags, every: flags.every }, archiver);
+  await archived;
+  context.exitCode = Exit.OK;
+}
+
+/** A recent snapshot delays the first one, perhaps by days. */
+async function tellNext(context: Context, folder: string, everyMs: number): Promise<void> {
+  const last = (await backupFiles(folder, 'snapshot')).at(-1);
+  if (last === undefined || last.timeMs + everyMs <= Date.now()) return;
+  const due = new Date(last.timeMs + everyMs).toISOString().replace(/\.\d+/, '');
+  context.print(`the newest snapshot is ${basename(last.path)}; the next one is due at ${due}`);
+}
+
+/** Runs until the user interrupts. */
+async function repeat(
+  context: Context,
+  folder: string,
+  flags: BackupFlags & { every: number },
+  archiver: ChangeArchiver | undefined,
+): Promise<void> {
+  const { signal } = context.io;
+  while (!signal.aborted) {
+    const last = (await backupFiles(folder, 'snapshot')).at(-1);
+    const leftMs = last === undefined ? 0 : last.timeMs + flags.every - Date.now();
+    if (leftMs > 0 && archiver?.incomplete.aborted !== true) {
+      const waiting = archiver === undefined ? signal : AbortSignal.any([signal, archiver.incomplete]);
+      // A timer cannot be longer than 24 days.
+      await sleep(Math.min(leftMs, DAY_MS), waiting);
+      continue;
+    }
+    try {
+      const save = () => takeSnapshot(context, folder);
+      await (archiver?.withSnapshot(save) ?? save());
+      await prune(context, folder, flags);
+      if (flags.report) await report(context);
+    } catch (error) {
+      if (signal.aborted) return;
+      if (!(error instanceof RosterError || error instanceof CommandError)) throw error;
+      const retryMs = Math.min(RETRY_MS, flags.every);
+      context.warn(`cannot save a snapshot: ${error.message}; retrying in ${retryMs / 1000} seconds`);
+      await sleep(retryMs, signal);
+    }
+  }
+}
+
+/** Returns the revision of the snapshot. The file gets its name only when its content has been read back. */
+async function takeSnapshot(context: Context, folder: string): Promise<number> {
+  const part = join(folder, `.snapshot-${process.pid}.part`);
+  let revision = 0;
+  await receiveSnapshot(context, part, async () => {
+    // Names have whole seconds. All changes in the snapshot must be older than its name.
+    const timeMs = Math.ceil(Date.now() / 1000) * 1000;
+    const bar = new ProgressBar(context.io.stderr, 'verifying');
+    const status = await snapshotStatus(part, (done, total) => bar.show(done, total)).finally(() => bar.end());
+    ({ revision } = status);
+    const path = backupPath(folder, 'snapshot', timeMs, revision);
+    await rename(part, path);
+    const directory = await open(folder, 'r');
+    try {
+      await directory.sync();
+    } finally {
+      await directory.close();
+    }
+    context.print(`saved ${basename(path)}: revision ${revision}, ${humanBytes(status.totalBytes)}`);
+  });
+  return revision;
+}
+
+/** A cluster that rejects writes can still be backed up, so a failure is only a warning. */
+async function report(context: Context): Promise<void> {
+  try {
+    await context.client.put(BACKUP_REPORT_KEY, writeBackupReport({ savedMs: Date.now() }), context.call);
+  } catch (error) {
+    if (!(error instanceof RosterError)) throw error;
+    context.warn(`the snapshot was saved, but cannot be reported in ${BACKUP_REPORT_KEY}: ${error.message}`);
+  }
+}
+
+/** Deletes snapshots beyond --keep or older than --keep-for, and the changes that only they need. */
+async function prune(context: Context, folder: string, { keep, keepFor }: BackupFlags): Promise<void> {
+  const snapshots = await backupFiles(folder, 'snapshot');
+  const tooMany = keep === undefined ? 0 : snapshots.length - keep;
+  const expiredMs = keepFor === undefined ? 0 : Date.now() - keepFor;
+  const old = snapshots.slice(0, -1).filter(({ timeMs }, i) => i < tooMany || timeMs < expiredMs);
+  const oldest = snapshots.find((file) => !old.includes(file));
+  const changes = await backupFiles(folder, 'changes');
+  const unneeded = changes.filter(
+    (_, i) => (changes[i + 1]?.revision ?? Number.POSITIVE_INFINITY) <= (oldest?.revision ?? 0),
+  );
+  for (const { path } of [...old, ...unneeded]) await rm(path, { force: true });
+  if (old.length > 0) context.print(`deleted ${old.map(({ path }) => basename(path)).join(', ')}`);
+}
+
+/** Files of runs that were killed. */
+async function removeOldParts(folder: string): Promise<void> {
+  for (const name of await readdir(folder)) {
+    const path = join(folder, name);
+    if (PART.test(name) && (await stat(path)).mtimeMs < Date.now() - DAY_MS) await rm(path, { force: true });
+  }
+}

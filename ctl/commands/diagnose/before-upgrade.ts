@@ -1,0 +1,125 @@
+/** Judges whether a cluster can bear that its members are replaced one by one, and tells what the operator needs then. */
+import type { Member } from '../../../client/index.ts';
+import { humanBytes, shortHexId } from '../../output/text.ts';
+import type { Examination, Examined, Finding } from './findings.ts';
+
+export type Note = Omit<Finding, 'severity'> & { severity: Finding['severity'] | 'note' };
+
+/** Entries that a member may lag behind without being late. */
+const LAG_MAX = 1_000;
+/** An older snapshot lacks too much of what would be lost. */
+export const SNAPSHOT_AGE_MS_MAX = 24 * 60 * 60 * 1000;
+export const HOUR_MS = 60 * 60 * 1000;
+
+export function beforeUpgrade(examination: Examination, nowMs: number = Date.now()): Note[] {
+  const members = voters(examination);
+  return [
+    ...majority(members),
+    ...contacts(members),
+    ...disks(examination.examined),
+    ...snapshot(examination.examined, nowMs),
+    ...releases(examination.examined),
+  ];
+}
+
+interface Voter {
+  readonly name: string;
+  readonly id: string;
+  /** Undefined: it cannot serve. */
+  readonly working: Examined | undefined;
+}
+
+function voters({ members, examined }: Examination): Voter[] {
+  const newest = Math.max(0, ...examined.map(({ status }) => status?.raftIndex ?? 0));
+  const works = ({ status, readProblem }: Examined) =>
+    readProblem === undefined && status?.leader !== 0n && newest - (status?.raftAppliedIndex ?? 0) <= LAG_MAX;
+  const serving = (member: Member) =>
+    examined.find((one) => one.status?.header?.member_id === member.ID && works(one)) ?? undefined;
+  return members
+    .filter(({ isLearner }) => !isLearner)
+    .map((member) => ({
+      name: member.name || shortHexId(member.ID),
+      id: member.ID.toString(16),
+      working: serving(member),
+    }));
+}
+
+/** While one member is away, the others must still be a majority. */
+function majority(all: readonly Voter[]): Note[] {
+  const absent = all.filter(({ working }) => working === undefined).map(({ name }) => name);
+  const needed = Math.floor(all.length / 2) + 1;
+  if (all.length - absent.length - 1 >= needed) return [];
+  if (absent.length > 0) {
+    const text = `restarting another member would lose quorum (unavailable: ${absent.join(', ')})`;
+    return [{ severity: 'wrong', text, remedy: 'Wait until all members are healthy and caught up.' }];
+  }
+  if (all.length === 0 || all.length > 2) return [];
+  const text = `a ${all.length}-member cluster cannot accept writes while a member restarts`;
+  return [
+    {
+      severity: 'warning',
+      text,
+      remedy: 'Writes are unavailable during each restart. Use three members to avoid downtime.',
+    },
+  ];
+}
+
+function contacts(all: readonly Voter[]): Note[] {
+  return all.flatMap(({ name, working }) => {
+    const connected = working?.reserves?.connected;
+    // Without metrics, nobody knows.
+    if (connected === undefined || connected.size === 0) return [];
+    const missing = all.filter((one) => one.name !== name && one.working !== undefined && !connected.has(one.id));
+    if (missing.length === 0) return [];
+    const text = `${name} is not connected to ${missing.map((one) => one.name).join(', ')}`;
+    return [{ severity: 'wrong', text, remedy: 'Check the peer URLs and the network between these hosts.' }];
+  });
+}
+
+/** A member that has missed too much gets the whole state, beside its own. */
+function disks(examined: readonly Examined[]): Note[] {
+  return examined.flatMap(({ endpoint, reserves }) => {
+    const { diskFreeBytes, databaseBytes = 0 } = reserves ?? {};
+    if (diskFreeBytes === undefined || diskFreeBytes > databaseBytes) return [];
+    const text = `${endpoint} has ${humanBytes(diskFreeBytes)} of free disk space, less than its database size (${humanBytes(databaseBytes)})`;
+    const remedy = 'Free up disk space. A member that falls far behind needs room for a second copy of the database.';
+    return [{ severity: 'wrong', text, remedy }];
+  });
+}
+
+function snapshot(examined: readonly Examined[], nowMs: number): Note[] {
+  const times = examined.flatMap(({ reserves }) => [reserves?.snapshotAtMs ?? [], reserves?.backupAtMs ?? []].flat());
+  const newest = Math.max(0, ...times);
+  const remedy = 'Run rosterctl snapshot save FILE.';
+  if (times.length === 0)
+    return [{ severity: 'warning', text: 'cannot determine when the last snapshot was saved', remedy }];
+  if (newest === 0) {
+    return [{ severity: 'warning', text: 'no snapshot has been saved since the members started', remedy }];
+  }
+  const hours = Math.floor((nowMs - newest) / HOUR_MS);
+  const text = `the last snapshot was saved ${hours < 1 ? 'within the last hour' : `${hours} h ago`}`;
+  if (nowMs - newest > SNAPSHOT_AGE_MS_MAX) return [{ severity: 'warning', text, remedy }];
+  return [{ severity: 'note', text, remedy: '' }];
+}
+
+/** What runs, what all members can do, and the way back. */
+function releases(examined: readonly Examined[]): Note[] {
+  const known = examined.flatMap(({ release }) => release?.replace('Roster ', '') ?? []);
+  const running = [...new Set(known)].sort((a, b) => a.localeCompare(b, 'en', { numeric: true }));
+  if (running.length === 0) {
+    const remedy =
+      'On etcd 3.6 or later, use rosterctl downgrade to return to the previous minor version. Otherwise, restore a snapshot.';
+    return [{ severity: 'note', text: 'the cluster is running etcd, which has its own downgrade procedure', remedy }];
+  }
+  const agreed = examined.map(({ status }) => status?.roster?.clusterRelease).find((release) => release !== undefined);
+  const used = agreed === undefined ? '' : ` with the ${agreed || '0.1.0'} feature set`;
+  const [oldest] = running;
+  return [
+    { severity: 'note', text: `the cluster is running Roster ${running.join(' and ')}${used}`, remedy: '' },
+    {
+      severity: 'note',
+      text: `after the upgrade, you can downgrade to ${oldest} one member at a time and keep your data`,
+      remedy: `If every member has already been upgraded, first run rosterctl downgrade enable ${oldest}.`,
+    },
+  ];
+}

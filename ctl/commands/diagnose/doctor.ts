@@ -1,0 +1,184 @@
+/**
+ * doctor: asks every member for its state, and reports problems with their remedies. findings.ts interprets the
+ * answers.
+ */
+import { X509Certificate } from 'node:crypto';
+import type { Command } from 'commander';
+import type { Member } from '../../../client/index.ts';
+import { RosterError } from '../../../core/errors.ts';
+import { rpcs } from '../../../core/rpc/table.ts';
+import { getDate, getText } from '../../connection/http.ts';
+import { CommandError, type Context } from '../../context/context.ts';
+import { unsupported } from '../../output/print.ts';
+import { wrapped } from '../../output/wrap.ts';
+import { beforeUpgrade, type Note } from './before-upgrade.ts';
+import { type Examination, type Examined, findings } from './findings.ts';
+import { examineNodes } from './fleet-trouble.ts';
+import { isRoster, readProblems, readProductionSettings, readReserves } from './problems.ts';
+import { checkProduction, formatChecklist } from './production.ts';
+import { examineRollouts } from './rollout-trouble.ts';
+
+interface DoctorFlags {
+  readonly beforeUpgrade?: boolean;
+  readonly production?: boolean;
+}
+
+/** Reads per member; the fastest shows its distance. */
+const PROBES = 3;
+
+const READY = 'Ready to upgrade. Upgrade one member at a time, and run rosterctl doctor after each one.';
+const NOT_READY = 'Not ready to upgrade. Fix the errors above before you upgrade any member.';
+
+export function addDoctorCommand(program: Command, context: Context): void {
+  program
+    .command('doctor')
+    .description('Diagnoses cluster problems and suggests fixes')
+    .option('--before-upgrade', 'also check that the cluster is ready for a rolling upgrade')
+    .option(
+      '--production',
+      'also require authentication, TLS, separate peer trust, compaction, a recent backup and an odd number of voters',
+    )
+    .addHelpText(
+      'after',
+      '\nExits with code 1 if there are errors, and 0 otherwise.\n\nExample:\n  $ rosterctl --endpoints a:2379 doctor',
+    )
+    .action((flags: DoctorFlags) => doctor(context, flags));
+}
+
+async function doctor(context: Context, { beforeUpgrade: upgrade, production }: DoctorFlags): Promise<void> {
+  const { format, endpoints } = context.globals;
+  if (format !== 'simple' && format !== 'json') throw unsupported(format);
+  const members = await memberList(context);
+  const advertised = members.flatMap(({ clientURLs }) => clientURLs);
+  // Endpoints given by the user are checked even if no member advertises them, because the user's programs connect to
+  // them.
+  const known = new Set(advertised.map(bare));
+  const asked = [...endpoints.filter((endpoint) => !known.has(bare(endpoint))), ...new Set(advertised)];
+  const examined = dropAliases(await Promise.all(asked.map((endpoint) => examine(context, endpoint))));
+  const examination = { members, examined, given: endpoints, certificate: ownCertificate(context) };
+  const found: Note[] = [...findings(examination), ...(upgrade ? beforeUpgrade(examination) : [])];
+  // Without a readable member, the findings above already say what is wrong.
+  if (examined.some(({ status, readProblem }) => status !== undefined && readProblem === undefined)) {
+    found.push(...(await examineNodes(context)), ...(await examineRollouts(context)));
+  }
+  const isWrong = found.some(({ severity }) => severity === 'wrong');
+  const checklist = production ? checkProduction(examination, await readAuthStatus(context)) : [];
+  if (format === 'json') context.print(JSON.stringify([...found, ...checklist]));
+  else {
+    const reached = new Set(examined.flatMap(({ status }) => status?.header?.member_id ?? []));
+    tell(context, found, reached.size, members.length);
+    const older = examined.filter(({ problems }) => problems === 'older').map(({ endpoint }) => endpoint);
+    if (older.length > 0) {
+      const what = 'disk space, certificate and address checks';
+      context.print(`Skipped the ${what} for ${older.join(', ')}: they require a newer Roster version.`);
+    }
+    if (upgrade) context.print(isWrong ? NOT_READY : READY);
+    if (production) context.print(['', 'Production checklist:', ...formatChecklist(checklist)].join('\n'));
+  }
+  if (isWrong || checklist.some(({ result }) => result !== 'pass')) throw new CommandError('');
+}
+
+/**
+ * Several endpoints can lead to one member, such as 127.0.0.1 and localhost. Of those with the same outcome, keeps the
+ * last that served metrics, which is an advertised URL rather than a load balancer.
+ */
+function dropAliases(examined: readonly Examined[]): Examined[] {
+  const identify = ({ endpoint, status, readProblem }: Examined) =>
+    status?.header ? [status.header.cluster_id, status.header.member_id, readProblem === undefined].join() : endpoint;
+  const withMetrics = examined.filter(({ problems }) => problems !== undefined);
+  return [...new Map([...examined, ...withMetrics].map((one) => [identify(one), one])).values()];
+}
+
+async function readAuthStatus({ client, call }: Context): Promise<boolean | undefined> {
+  try {
+    return (await client.call(rpcs.authStatus, {}, call)).enabled;
+  } catch (error) {
+    if (error instanceof RosterError) return undefined;
+    throw error;
+  }
+}
+
+const bare = (endpoint: string): string => endpoint.replace(/^https?:\/\//, '').replace(/\/$/, '');
+
+/** The members according to any endpoint that answers, even without a quorum; empty if none does. */
+async function memberList(context: Context): Promise<Member[]> {
+  try {
+    return (await context.client.memberList({ serializable: true, ...context.call })).members;
+  } catch (error) {
+    if (error instanceof RosterError) return [];
+    throw error;
+  }
+}
+
+async function examine(context: Context, endpoint: string): Promise<Examined> {
+  const target = { endpoint, ...context.call };
+  const examined: Examined = { endpoint, alarms: [] };
+  try {
+    examined.status = await context.client.status(endpoint, context.call);
+  } catch (error) {
+    if (!(error instanceof RosterError)) throw error;
+    examined.problem = error;
+    return examined;
+  }
+  try {
+    const times: number[] = [];
+    for (let i = 0; i < PROBES; i++) {
+      const started = performance.now();
+      await context.client.range({ key: 'health' }, target);
+      times.push(performance.now() - started);
+    }
+    examined.readMs = Math.min(...times);
+  } catch (error) {
+    if (!(error instanceof RosterError)) throw error;
+    if (error.code !== 'PermissionDenied') examined.readProblem = error;
+  }
+  try {
+    examined.alarms = (await context.client.call(rpcs.alarm, {}, target)).alarms;
+  } catch (error) {
+    if (!(error instanceof RosterError)) throw error;
+  }
+  const metrics = await getText(context, endpoint, '/metrics').catch(() => '');
+  const { roster } = examined.status;
+  examined.problems = readProblems(metrics);
+  examined.settings = readProductionSettings(metrics);
+  examined.reserves = readReserves(metrics);
+  if (roster !== undefined) examined.release = `Roster ${roster.release}`;
+  else if (isRoster(metrics)) examined.release = 'Roster 0.1.0';
+  examined.clockSkewMs = await clockSkew(context, endpoint);
+  return examined;
+}
+
+/** The client certificate that was given to this program. */
+function ownCertificate({ globals }: Context): Examination['certificate'] {
+  const cert = globals.tls?.cert;
+  if (cert === undefined) return undefined;
+  const { validFrom, validTo } = new X509Certificate(Buffer.from(cert as string));
+  return { fromMs: Date.parse(validFrom), toMs: Date.parse(validTo), nowMs: Date.now() };
+}
+
+/**
+ * The difference between the server's clock and ours, from the Date of an HTTP response; undefined if there is none.
+ */
+async function clockSkew(context: Context, endpoint: string): Promise<number | undefined> {
+  const before = Date.now();
+  const date = await getDate(context, endpoint, '/version').catch(() => undefined);
+  const between = (before + Date.now()) / 2;
+  return date === undefined ? undefined : date - between;
+}
+
+const LABELS = { wrong: 'Error', warning: 'Warning', note: 'Note' };
+
+function tell(context: Context, found: readonly Note[], reached: number, members: number): void {
+  const order = Object.keys(LABELS);
+  for (const { severity, text, remedy } of found.toSorted(
+    (a, b) => order.indexOf(a.severity) - order.indexOf(b.severity),
+  )) {
+    const finding = `${LABELS[severity]}: ${text}. ${remedy}`.trimEnd();
+    // In a pipe, each finding stays on one line for grep.
+    const { columns } = context.io.stdout as { columns?: number };
+    context.print(columns ? wrapped(finding, columns - 2).join('\n  ') : finding);
+  }
+  if (found.every(({ severity }) => severity === 'note')) {
+    context.print(`${reached}/${Math.max(members, reached)} members healthy`);
+  }
+}

@@ -1,0 +1,216 @@
+/**
+ * failing: tells which instances of services fail and why, and which files cannot be written. Reads the records of
+ * agents and renderers (`model/`), so it works with any etcd.
+ */
+
+import type { Command } from 'commander';
+import { shell } from '../../../core/util/shell-words.ts';
+import { findTeamProblems } from '../../../model/fleet/node-problems.ts';
+import { DEFAULT_ROOTS } from '../../../model/fleet/records.ts';
+import { checkRendered } from '../../../model/fleet/rendered.ts';
+import { hasOnlyZeroWeights, type ServiceStatus } from '../../../model/fleet/service-status.ts';
+import { SUBSCRIBERS_PREFIX } from '../../../model/releases/report.ts';
+import type { PublishedTemplate } from '../../../model/renderer-report.ts';
+import type { GroupProgress } from '../../../model/rollouts/progress.ts';
+import { FAILURES_PREFIX, readFailure } from '../../../model/services/failure.ts';
+import { CommandError, type Context, Exit } from '../../context/context.ts';
+import { printable } from '../../output/columns.ts';
+import { unsupported } from '../../output/print.ts';
+import { warnOfScope } from '../../reading/own-permissions.ts';
+import { readRecords } from '../../reading/read-records.ts';
+import { describeHalt, describeMember, suggestResume } from '../rollouts/wording.ts';
+import { readFleet, type View, warnOfDenial, warnOfHiddenFiles, wasRead } from '../services/read-fleet.ts';
+import { STATUS_SOURCES } from '../services/show.ts';
+import { describeUnreachable, measureUnreachable } from '../services/unreachable.ts';
+import { listNames, quote } from '../services/wording.ts';
+import { readNodes } from './fleet-trouble.ts';
+import { readRollouts } from './rollout-trouble.ts';
+
+/** Something that fails, on some host. */
+interface Trouble {
+  readonly kind: 'service' | 'outage' | 'file' | 'node' | 'hold' | 'reader' | 'problem' | 'rollout';
+  readonly name: string;
+  readonly id?: string;
+  /** For a rollout, the name of the instance. */
+  readonly host: string;
+  /** The configuration prefix of a rollout. */
+  readonly prefix?: string;
+  readonly address?: string | undefined;
+  readonly since?: string | undefined;
+  readonly reasons: readonly string[];
+}
+
+export function addFailingCommand(program: Command, context: Context): void {
+  program
+    .command('failing [service]')
+    .description('Lists unhealthy services and failed files, with the cause')
+    .addHelpText(
+      'after',
+      '\nService failures require agent 0.2.0 or later. File failures require a renderer\nthat runs with --publish. Also lists unreachable nodes, held instances, stale\nreaders, agent problems such as invalid definitions, services that have no\ninstances although a renderer uses them, halted rollouts, and the unhealthy\ninstances of rollout groups. A service name also selects the group of that name.\nExits with code 1 if anything is failing, and 0 otherwise.\n\nExample:\n  $ rosterctl failing shop',
+    )
+    .action((service: string | undefined) => failing(context, service));
+}
+
+async function failing(context: Context, service: string | undefined): Promise<void> {
+  const { format } = context.globals;
+  if (format !== 'simple' && format !== 'json') throw unsupported(format);
+  if (service?.includes('/') || service === '') {
+    throw new CommandError('failing expects a single service name, without slashes', Exit.BAD_ARGUMENTS);
+  }
+  const view = await readFleet(context, {
+    services: service === undefined ? undefined : [service],
+    required: ['failures'],
+    optional: ['instances', ...STATUS_SOURCES.filter((source) => source !== 'failures')],
+  });
+  warnOfHiddenFiles(context, view);
+  const instances: Trouble[] = [];
+  for (const prefix of view.prefixes.filter((each) => each.startsWith(FAILURES_PREFIX))) {
+    for (const trouble of await readRecords(context, prefix, instance)) instances.push(trouble);
+  }
+  // Without permission for a layout, a service in it would look empty.
+  const isComplete = (name: string): boolean => DEFAULT_ROOTS.every((root) => wasRead(view, `${root}${name}/`));
+  const nodes = await findNodeTroubles(context, view, service);
+  const groups = await findGroups(context, service);
+  const troubles = [
+    ...instances,
+    ...view.services.filter(({ name }) => isComplete(name)).flatMap((each) => findOutages(each, nodes)),
+    ...findFailedFiles(view, service),
+    ...nodes,
+    ...groups.flatMap((group) => findRolloutTroubles(group, instances)),
+  ];
+  // Not an error, because an older agent with another prefix or layout leaves no trace of a healthy service.
+  const isFound = troubles.length > 0 || groups.length > 0;
+  if (service !== undefined && isComplete(service) && !isFound && !isKnown(view, service)) {
+    context.warn(`Warning: service ${quote(service)} not found; check the name with "rosterctl service list"`);
+  }
+  if (format === 'json') context.print(JSON.stringify(troubles));
+  else for (const trouble of troubles) for (const line of linesOf(trouble)) context.print(line);
+  if (troubles.length > 0) throw new CommandError('');
+  if (format === 'simple') context.print(`No failing ${service === undefined ? 'services' : 'instances'} reported.`);
+}
+
+const isKnown = ({ services, nodes }: View, name: string): boolean =>
+  services.length > 0 || nodes.some(({ processes }) => processes.some((each) => Object.hasOwn(each.services, name)));
+
+/** Problems that no failing check reports. An expiry is omitted if `nodes` already has its cause. */
+function findOutages({ name, instances, total, usedBy }: ServiceStatus, nodes: readonly Trouble[]): Trouble[] {
+  const outage = (host: string, reason: string): Trouble => ({ kind: 'outage', name, host, reasons: [reason] });
+  if (total === 0) return usedBy.map((host) => outage(host, 'no instances, but a template uses the service'));
+  const expired = instances.filter(
+    ({ state, node }) => state === 'expired' && !nodes.some(({ kind, host }) => kind === 'node' && host === node),
+  );
+  const unweighted = hasOnlyZeroWeights(instances) ? instances.filter(({ isInUse }) => isInUse) : [];
+  return [
+    ...expired.map(({ id, node = '' }) => ({
+      ...outage(node, shell`expired; if it is gone for good, run: rosterctl service forget ${[name]}`),
+      id,
+    })),
+    ...unweighted.map(({ id, node = '' }) => ({ ...outage(node, 'no traffic: all weights of the service are 0'), id })),
+  ];
+}
+
+function findFailedFiles({ records }: View, service: string | undefined): Trouble[] {
+  const isInScope = (record: PublishedTemplate): boolean =>
+    service === undefined || checkRendered(record, service, []).state !== 'unused';
+  return records.flatMap((part) =>
+    part.kind === 'file' && part.record !== undefined && isInScope(part.record)
+      ? describeFailedFile(part.node, part.record)
+      : [],
+  );
+}
+
+async function findGroups(context: Context, service: string | undefined): Promise<GroupProgress[]> {
+  const { groups, coverage } = await readRollouts(context);
+  const selected = groups.filter(({ group }) => service === undefined || group === service);
+  if (coverage === 'none') warnOfDenial(context, [SUBSCRIBERS_PREFIX]);
+  if (coverage === 'some' && (service === undefined || selected.length === 0)) warnOfScope(context, 'rollouts');
+  return selected;
+}
+
+/** An unhealthy member is omitted if `failures` already has its check output. */
+function findRolloutTroubles(group: GroupProgress, failures: readonly Trouble[]): Trouble[] {
+  const { group: name, prefix, halts, members } = group;
+  const trouble = (host: string, ...reasons: string[]): Trouble => ({ kind: 'rollout', name, prefix, host, reasons });
+  const reported = new Set(failures.flatMap((each) => (each.name === name ? [each.host, each.id] : [])));
+  return [
+    ...halts.map((halt) =>
+      trouble(halt.instance, `halted: ${describeHalt(halt)}`, `to continue, run: ${suggestResume(group)}`),
+    ),
+    ...members
+      .filter(({ instance, state }) => state === 'unhealthy' && !reported.has(instance))
+      .map((member) => trouble(member.instance, describeMember(member))),
+  ];
+}
+
+function instance(key: string, text: string): Trouble | undefined {
+  const record = readFailure(text);
+  if (record === undefined) return undefined;
+  const [name = '', id = ''] = key.slice(FAILURES_PREFIX.length).split('/');
+  const { agent, address, since, checks } = record;
+  // Agents of 0.2.0 ignore --hostname in `host`.
+  const host = agent || record.host;
+  const reasons = checks.map(({ check, output }) => `${check}: ${output}`);
+  return { kind: 'service', name, id, host, address: address || undefined, since: since || undefined, reasons };
+}
+
+/** Empty if the file is not failing. */
+function describeFailedFile(host: string, record: PublishedTemplate): Trouble[] {
+  const { state, dest, resource, error = '', failedAt: since } = record;
+  if (state !== 'failed') return [];
+  return [{ kind: 'file', name: dest ?? resource, host, since, reasons: [error] }];
+}
+
+function describeSubject({ kind, name, id, host, address, prefix }: Trouble): string {
+  if (kind === 'node') return `node ${name}`;
+  if (kind === 'rollout') return `rollout of ${name} (${prefix}) on ${host}`;
+  return `${id === undefined ? name : `${name}/${id}`}${address === undefined ? '' : ` at ${address}`} on ${host}`;
+}
+
+function linesOf(trouble: Trouble): string[] {
+  const { since, reasons } = trouble;
+  const head = `${describeSubject(trouble)}${since === undefined ? '' : ` since ${since}`}`;
+  return [head, ...reasons.flatMap((reason) => reason.split('\n').map((line) => `  ${line}`))].map(printable);
+}
+
+/** With `service`, only the nodes that had it, and its holds and problems. */
+async function findNodeTroubles(context: Context, view: View, service: string | undefined): Promise<Trouble[]> {
+  const nodes = await readNodes(context);
+  if (nodes === undefined) return [];
+  const unreachable = nodes.filter(({ processes }) =>
+    processes.some(
+      ({ state, services }) => state === 'unreachable' && (service === undefined || Object.hasOwn(services, service)),
+    ),
+  );
+  const seconds = await measureUnreachable(context, unreachable);
+  return [
+    ...unreachable.map((node): Trouble => {
+      const { name } = node;
+      return { kind: 'node', name, host: name, reasons: [describeUnreachable(node, seconds.get(name))] };
+    }),
+    ...nodes.flatMap(({ name: host, holds }) =>
+      holds
+        .filter((hold) => service === undefined || hold.service === service)
+        .map(({ service: name, instances, since }): Trouble => {
+          return { kind: 'hold', name, host, since, reasons: [`holding expired instances: ${listNames(instances)}`] };
+        }),
+    ),
+    ...nodes.flatMap((node) =>
+      findTeamProblems(node, (prefix) => wasRead(view, prefix))
+        .filter(({ services }) => service === undefined || services.includes(service))
+        .map(
+          ({ subject, reason }): Trouble => ({ kind: 'problem', name: subject, host: node.name, reasons: [reason] }),
+        ),
+    ),
+    ...(service === undefined ? nodes : []).flatMap(({ name: host, stale }) =>
+      stale.map(
+        ({ reader: name, cause, since }): Trouble => ({
+          kind: 'reader',
+          name,
+          host,
+          since,
+          reasons: [`stale (${cause})`],
+        }),
+      ),
+    ),
+  ];
+}

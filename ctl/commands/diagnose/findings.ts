@@ -1,0 +1,322 @@
+/** Derives problems and their remedies from the answers of the members, one sentence each. */
+import type { AlarmMember, Member, StatusResponse } from '../../../client/index.ts';
+import type { RosterError } from '../../../core/errors.ts';
+import { AlarmType } from '../../../core/wire/messages.ts';
+import type { ProductionSettings } from '../../../model/production-settings.ts';
+import { remedy } from '../../context/hints.ts';
+import { humanBytes, shortHexId } from '../../output/text.ts';
+import type { MemberProblem, MemberReserves } from './problems.ts';
+
+/** The answers of one endpoint. */
+export interface Examined {
+  endpoint: string;
+  status?: StatusResponse;
+  /** The error if it did not answer. */
+  problem?: RosterError;
+  /** The error if it could not do a linearizable read. */
+  readProblem?: RosterError;
+  /** The duration of the fastest read. */
+  readMs?: number;
+  alarms: readonly AlarmMember[];
+  /** The release of a member of Roster. */
+  release?: string | undefined;
+  /** The difference between its clock and ours. */
+  clockSkewMs?: number | undefined;
+  /** What it says is wrong with itself; `older` and undefined: it does not tell. */
+  problems?: readonly MemberProblem[] | 'older' | undefined;
+  settings?: Partial<ProductionSettings>;
+  reserves?: MemberReserves | undefined;
+}
+
+export interface Examination {
+  /** The members according to the cluster; empty if no endpoint knows them. */
+  members: readonly Member[];
+  examined: readonly Examined[];
+  /** The value of --endpoints. */
+  given: readonly string[];
+  /** The life of the client certificate that is used, if there is one. */
+  certificate?: { readonly fromMs: number; readonly toMs: number; readonly nowMs: number } | undefined;
+}
+
+export interface Finding {
+  severity: 'wrong' | 'warning';
+  text: string;
+  remedy: string;
+}
+
+/** In a healthy cluster, a read takes a millisecond or two plus the network latency. */
+const READ_MS_MAX = 100;
+/** HTTP dates have whole seconds. */
+const SKEW_MS_MAX = 2_000;
+const QUOTA_SHARE_MAX = 0.8;
+/** Share of free pages in a large database above which defragmentation is worthwhile, which only etcd needs. */
+const FREE_SHARE_MAX = 0.5;
+const FREE_BYTES_MIN = 100_000_000;
+const APPLY_LAG_MAX = 1_000;
+const LEARNER_LAG_MAX = 1_000;
+/** A certificate ends soon when less than this is left, or less than this part of its life. */
+const CERTIFICATE_LEFT_MS = 14 * 24 * 60 * 60 * 1000;
+const CERTIFICATE_LEFT_PART = 1 / 5;
+
+export function findings(examination: Examination): Finding[] {
+  return [
+    reachability,
+    leadership,
+    alarms,
+    reports,
+    uncheckedPeerPorts,
+    reads,
+    quotas,
+    versions,
+    learners,
+    clocks,
+    lags,
+    certificate,
+  ].flatMap((look) => look(examination));
+}
+
+const wrong = (text: string, what: string): Finding => ({ severity: 'wrong', text, remedy: what });
+const warning = (text: string, what: string): Finding => ({ severity: 'warning', text, remedy: what });
+
+const sentence = (text: string): string => `${text[0]!.toUpperCase()}${text.slice(1)}${/[.?]$/.test(text) ? '' : '.'}`;
+
+function nameOf({ members }: Examination, id: bigint): string {
+  const name = members.find(({ ID }) => ID === id)?.name;
+  return name ? `${name} (${shortHexId(id)})` : shortHexId(id);
+}
+
+const answering = ({ examined }: Examination) =>
+  examined.flatMap(({ status, ...rest }) => (status === undefined ? [] : [{ ...rest, status }]));
+
+function reachability({ members, examined }: Examination): Finding[] {
+  const found = examined.flatMap(({ endpoint, problem }) => {
+    if (problem === undefined) return [];
+    const hint = remedy(problem) ?? 'check that the server is running';
+    return [wrong(`${endpoint} is unreachable: ${problem.message.replace(`${endpoint}: `, '')}`, sentence(hint))];
+  });
+  for (const { ID, name, clientURLs, isLearner } of members) {
+    if (name !== '') {
+      // Every member publishes its client URLs when it first starts; founders have their names before that.
+      if (clientURLs.length > 0) continue;
+      const text = `member ${name} has never joined the cluster`;
+      found.push(
+        wrong(text, 'Start it with the same --initial-cluster as the other members. If it is running, check its log.'),
+      );
+      continue;
+    }
+    found.push(
+      warning(
+        `member ${shortHexId(ID)} was added but never started`,
+        `Start it with --initial-cluster-state existing, or remove it${isLearner ? '' : ', because it counts toward quorum'}.`,
+      ),
+    );
+  }
+  const voters = members.filter(({ isLearner }) => !isLearner).length;
+  if (voters > 0 && voters % 2 === 0) {
+    const text = `${voters} voting members provide the same fault tolerance as ${voters - 1}`;
+    found.push(warning(text, 'Add or remove a member so that the number of voters is odd.'));
+  }
+  return found;
+}
+
+/** Members report a peer port that accepts user certificates only since 0.3.0. */
+function uncheckedPeerPorts(examination: Examination): Finding[] {
+  return answering(examination).flatMap(({ endpoint, status, release = '' }) => {
+    const member = examination.members.find(({ ID }) => ID === status.header?.member_id);
+    if (!/^Roster 0\.[12]\./.test(release) || !member?.peerURLs.some((url) => url.startsWith('https:'))) return [];
+    return warning(
+      `${endpoint} runs ${release}, which cannot report whether its peer port accepts user certificates`,
+      'Check that the CA in --peer-trusted-ca-file signs only member certificates (docs/tls.md), or upgrade.',
+    );
+  });
+}
+
+function leadership(examination: Examination): Finding[] {
+  const found: Finding[] = [];
+  const leaders = new Set<bigint>();
+  for (const { endpoint, status } of answering(examination)) {
+    if (status.leader === 0n) {
+      const text = `${endpoint} has no leader and cannot serve reads or writes`;
+      found.push(
+        wrong(text, 'Check that a majority of members are running and can reach each other at their peer URLs.'),
+      );
+    } else leaders.add(status.leader);
+  }
+  if (leaders.size > 1) {
+    const names = [...leaders].map((id) => nameOf(examination, id)).join(' and ');
+    const text = `members disagree on the leader: ${names}`;
+    found.push(
+      warning(text, 'An election may be in progress. If this persists, check the network between the members.'),
+    );
+  }
+  const clusters = new Set(answering(examination).map(({ status }) => status.header?.cluster_id));
+  if (clusters.size > 1) {
+    const text = `the endpoints belong to ${clusters.size} different clusters`;
+    found.push(
+      wrong(
+        text,
+        'Use endpoints from a single cluster. If these members should form one cluster, they were bootstrapped separately.',
+      ),
+    );
+  }
+  return found;
+}
+
+function alarms(examination: Examination): Finding[] {
+  const raised = new Map<string, AlarmMember>();
+  for (const one of examination.examined.flatMap((examined) => examined.alarms)) {
+    raised.set(`${one.memberID} ${one.alarm}`, one);
+  }
+  return [...raised.values()].map(({ memberID, alarm }) => {
+    const name = nameOf(examination, memberID);
+    if (alarm === AlarmType.values.NOSPACE) {
+      return wrong(
+        `member ${name} is out of space, so the cluster is rejecting writes`,
+        'Run rosterctl compaction REV (on etcd, also rosterctl defrag) or raise --quota-backend-bytes, then run rosterctl alarm disarm. If the disk is full, free up space first.',
+      );
+    }
+    if (alarm === AlarmType.values.CORRUPT) {
+      return wrong(
+        `member ${name} has inconsistent data, so the cluster is rejecting writes`,
+        'Find the member that differs with rosterctl endpoint hashkv --cluster, remove and re-add it, then run rosterctl alarm disarm.',
+      );
+    }
+    return wrong(`member ${name} has raised alarm ${alarm}`, "Check the member's log.");
+  });
+}
+
+/** What the members know of themselves. Several can report the same about another one. */
+function reports({ examined }: Examination): Finding[] {
+  const found = new Map<string, { readonly by: string[]; readonly problem: MemberProblem }>();
+  for (const { endpoint, problems } of examined) {
+    if (typeof problems !== 'object') continue;
+    for (const problem of problems) {
+      const known = found.get(problem.text);
+      if (known === undefined) found.set(problem.text, { by: [endpoint], problem });
+      else known.by.push(endpoint);
+    }
+  }
+  return [...found.values()].map(({ by, problem: { severity, text, remedy: what } }) => ({
+    severity,
+    text: `${by.join(', ')}: ${text}`,
+    remedy: what,
+  }));
+}
+
+function certificate({ certificate: given }: Examination): Finding[] {
+  if (given === undefined) return [];
+  const { fromMs, toMs, nowMs } = given;
+  if (toMs - nowMs > Math.min(CERTIFICATE_LEFT_MS, (toMs - fromMs) * CERTIFICATE_LEFT_PART)) return [];
+  const date = new Date(toMs).toISOString().slice(0, 10);
+  return [
+    warning(
+      `the client certificate (--cert) expires on ${date}`,
+      'Renew it and update every application that uses it.',
+    ),
+  ];
+}
+
+function reads({ examined }: Examination): Finding[] {
+  return examined.flatMap(({ endpoint, readProblem, readMs, status }) => {
+    if (readProblem !== undefined && status?.leader !== 0n && !status?.isLearner) {
+      const hint = remedy(readProblem) ?? "Check the member's log.";
+      return [wrong(`${endpoint} cannot serve reads: ${readProblem.message}`, sentence(hint))];
+    }
+    if (readMs === undefined || readMs <= READ_MS_MAX) return [];
+    const text = `reads from ${endpoint} take ${Math.round(readMs)} ms`;
+    return [warning(text, 'Check network latency to and between the members, and the CPU and disk load on the host.')];
+  });
+}
+
+function quotas(examination: Examination): Finding[] {
+  return answering(examination).flatMap(({ endpoint, status }) => {
+    const { dbSize, dbSizeInUse, dbSizeQuota } = status;
+    const found: Finding[] = [];
+    if (dbSizeQuota > 0 && dbSizeInUse > dbSizeQuota * QUOTA_SHARE_MAX) {
+      const share = Math.round((dbSizeInUse / dbSizeQuota) * 100);
+      const text = `${endpoint} is using ${share}% of its ${humanBytes(dbSizeQuota)} quota`;
+      found.push(
+        warning(text, 'Delete keys, compact, shorten --auto-compaction-retention, or raise --quota-backend-bytes.'),
+      );
+    }
+    if (dbSize - dbSizeInUse > Math.max(FREE_BYTES_MIN, dbSize * FREE_SHARE_MAX)) {
+      const text = `the database at ${endpoint} is using only ${humanBytes(dbSizeInUse)} of its allocated ${humanBytes(dbSize)}`;
+      found.push(warning(text, 'On etcd, run rosterctl defrag to reclaim the space. Roster reuses it automatically.'));
+    }
+    return found;
+  });
+}
+
+function versions(examination: Examination): Finding[] {
+  const seen = new Map<string, string[]>();
+  for (const { endpoint, status, release = status.version } of answering(examination)) {
+    seen.set(release, [...(seen.get(release) ?? []), endpoint]);
+  }
+  const found: Finding[] = [];
+  if (seen.size > 1) {
+    const list = [...seen].map(([version, endpoints]) => `${version} (${endpoints.join(', ')})`).join(', ');
+    found.push(
+      warning(
+        `members are running different versions: ${list}`,
+        'Finish the upgrade. Until then, the cluster is limited to the features of the oldest version.',
+      ),
+    );
+  }
+  const changing = answering(examination).find(({ status }) => status.downgradeInfo?.enabled === true);
+  if (changing !== undefined) {
+    const target = changing.status.downgradeInfo!.targetVersion;
+    found.push(warning(`a downgrade to ${target} is in progress`, 'Finish it, or run rosterctl downgrade cancel.'));
+  }
+  return found;
+}
+
+function learners(examination: Examination): Finding[] {
+  const newest = Math.max(0, ...answering(examination).map(({ status }) => status.raftIndex));
+  return answering(examination).flatMap(({ endpoint, status }) => {
+    if (!status.isLearner) return [];
+    const behind = newest - status.raftAppliedIndex;
+    const id = shortHexId(status.header?.member_id ?? 0n);
+    return behind > LEARNER_LAG_MAX
+      ? [
+          warning(
+            `${endpoint} is a learner and is ${behind} entries behind`,
+            'Wait until it has caught up, then promote it.',
+          ),
+        ]
+      : [
+          warning(
+            `${endpoint} is a learner that has caught up`,
+            `Promote it to a voter: rosterctl member promote ${id}`,
+          ),
+        ];
+  });
+}
+
+function clocks({ examined }: Examination): Finding[] {
+  return examined.flatMap(({ endpoint, clockSkewMs }) => {
+    if (clockSkewMs === undefined || Math.abs(clockSkewMs) <= SKEW_MS_MAX) return [];
+    const seconds = Math.round(Math.abs(clockSkewMs) / 1_000);
+    const text = `the clock on ${endpoint} is ${seconds} s ${clockSkewMs > 0 ? 'ahead of' : 'behind'} the local clock`;
+    return [warning(text, 'Certificates and signed tokens depend on accurate clocks. Run NTP on all hosts.')];
+  });
+}
+
+function lags(examination: Examination): Finding[] {
+  return answering(examination).flatMap(({ endpoint, status }) => {
+    const lag = status.raftIndex - status.raftAppliedIndex;
+    const found: Finding[] = [];
+    if (lag > APPLY_LAG_MAX) {
+      found.push(
+        warning(
+          `${endpoint} has a backlog of ${lag} unapplied entries`,
+          'Check whether its disk or CPU is overloaded.',
+        ),
+      );
+    }
+    for (const text of status.errors) {
+      if (/no leader|alarm/.test(text)) continue;
+      found.push(warning(`${endpoint} reports: ${text}`, "Check the member's log."));
+    }
+    return found;
+  });
+}

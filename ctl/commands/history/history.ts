@@ -1,0 +1,198 @@
+/** history: who changed a key, or the keys below a prefix, when, to what and why. */
+
+import type { Command } from 'commander';
+import { keepsNoHistory } from '../../../client/history/authors.ts';
+import type { PastChange } from '../../../client/history/past-change.ts';
+import { pastChanges } from '../../../client/history/past-changes.ts';
+import { type KeyRange, prefixRange } from '../../../client/kv/key.ts';
+import { toBase64 } from '../../../core/util/bytes.ts';
+import { shellWord } from '../../../core/util/shell-words.ts';
+import { byteStringToText, textToByteString, textToBytes } from '../../../lib/text/byte-text.ts';
+import { widthOf } from '../../changes/plan.ts';
+import { CommandError, type Context, Exit } from '../../context/context.ts';
+import { goQuote } from '../../input/go-text.ts';
+import { integer } from '../../input/numbers.ts';
+import { takesBytes } from '../../input/raw-input.ts';
+import { unsupported } from '../../output/print.ts';
+import { keyJson } from '../../output/text.ts';
+import { longTime } from '../../output/time.ts';
+import { timeOf, withoutTimes } from '../../reading/at.ts';
+import { compactRevisionOf } from '../../reading/past-pages.ts';
+import { historyLines } from './history-lines.ts';
+import { historyTable } from './history-table.ts';
+import { printReleases } from './releases.ts';
+import { type Valued, valuesOf } from './values.ts';
+
+interface HistoryFlags {
+  prefix?: boolean;
+  since?: string;
+  limit?: number;
+  cursor?: string;
+  keysOnly?: boolean;
+  own?: boolean;
+  changes?: boolean;
+}
+
+/** Changes in a table, unless --since or --limit says otherwise. */
+const TABLE_CHANGES = 20;
+/** Limit on what one call keeps in memory. --cursor continues after it. */
+const CHANGES_MAX = 10_000;
+
+export function addHistoryCommand(program: Command, context: Context): void {
+  takesBytes(program.command('history [args...]'))
+    .usage('[options] [<key> | <prefix>/]')
+    .description('Shows the change history of keys, with authors and reasons')
+    .option('--prefix', 'treat the key as a prefix (implied by a trailing slash)')
+    .option('--since <time>', 'show changes since this time, such as "18:00" or "2h ago"')
+    .option(
+      '--limit <n>',
+      'maximum number of changes; 0 for no limit (table output defaults to 20 unless --since is set)',
+      integer('limit'),
+    )
+    .option('--cursor <cursor>', 'continue from the cursor printed by a previous command')
+    .option('--keys-only', 'hide values, which may contain secrets')
+    .option('--own', "include Roster's internal keys")
+    .option('--changes', 'list key changes instead of releases')
+    .addHelpText(
+      'after',
+      `
+The table lists the newest change first. "(unverified)" marks a name that the
+client reported without authenticating. Compaction removes all but the latest
+change to each key. etcd does not record authors or timestamps.
+
+JSON output lists the newest change last. Piped output for a single key has one
+line per change, also with the newest last; use -w table to get the table.
+
+Examples:
+  $ rosterctl history /app/port                # who changed this last?
+  $ rosterctl history /app/ --since 18:00      # what changed since then?
+  $ rosterctl restore --prefix /app/ --at 18:00          # undo the changes`,
+    )
+    .action((args: string[], flags: HistoryFlags) => history(context, args, flags));
+}
+
+async function history(context: Context, args: readonly string[], flags: HistoryFlags): Promise<void> {
+  const { format } = context.globals;
+  if (format !== 'simple' && format !== 'table' && format !== 'json') throw unsupported(format);
+  if (args.length > 1) throw new CommandError('history accepts at most one key or prefix', Exit.BAD_ARGUMENTS);
+  const name = args[0] ?? '';
+  // Everything else is about changes of keys.
+  if (name.endsWith('/') && format !== 'table' && Object.keys(flags).length === 0) {
+    if (await printReleases(context, textToByteString(name))) return;
+  }
+  const range = rangeOf(name, flags);
+  const withKeys = isRange(range);
+  const isTable = format === 'table' || (format === 'simple' && !isForScripts(context, range, flags));
+  const found = await foundChanges(context, range, flags, isTable);
+  const changes: readonly Valued[] = flags.keysOnly === true ? found.changes : await valuesOf(context, found.changes);
+  if (format === 'json') {
+    const compactRevision = await compactRevisionOf(context, range);
+    const rows = changes.map((change) => changeJson(change, withKeys)).reverse();
+    const next = found.next === '' ? {} : { next: found.next };
+    context.print(JSON.stringify({ key: keyJson(name), compactRevision, changes: rows, ...next }));
+    return;
+  }
+  const lines = isTable ? historyTable(changes, widthOf(context), withKeys) : historyLines(changes);
+  for (const line of lines) context.print(line);
+  await notes(context, args, flags, found, isTable);
+}
+
+interface Found {
+  changes: readonly PastChange[];
+  /** The cursor of older changes; '' if there are none. */
+  next: string;
+}
+
+async function foundChanges(context: Context, range: KeyRange, flags: HistoryFlags, isTable: boolean): Promise<Found> {
+  const from = flags.since === undefined ? undefined : await sinceOf(context, flags.since);
+  const wanted = flags.limit ?? (from === undefined && isTable ? TABLE_CHANGES : 0);
+  const limit = Math.min(wanted || CHANGES_MAX, CHANGES_MAX);
+  const changes: PastChange[] = [];
+  let next = flags.cursor ?? '';
+  do {
+    const options = { pageSize: limit - changes.length, cursor: next, own: flags.own === true };
+    const { value: page } = await pastChanges(context.client, range, options, context.call).next();
+    if (page === undefined) break;
+    // Changes without a time are older than all that have one.
+    const end = page.changes.findIndex(
+      ({ author: { time } }) => from !== undefined && (time === undefined || time < from),
+    );
+    changes.push(...(end < 0 ? page.changes : page.changes.slice(0, end)));
+    next = end < 0 ? page.next : '';
+  } while (next !== '' && changes.length < limit && !context.io.signal.aborted);
+  return { changes, next };
+}
+
+async function sinceOf(context: Context, text: string): Promise<Date> {
+  const { time, exact } = timeOf('--since', text);
+  const { revision, first_time_ms: first } = await context.client
+    .revisionAt(time.getTime(), context.call)
+    .catch((error: unknown) => {
+      throw keepsNoHistory(error) ? withoutTimes('--since') : error;
+    });
+  if (!exact) context.warn(`changes since ${longTime(time)}:`);
+  if (revision === 0 && first > 0) context.warn(`history only goes back to ${longTime(new Date(first))}`);
+  return time;
+}
+
+/** What a table cannot show: how to see more, and what is not known any more. */
+async function notes(
+  context: Context,
+  args: readonly string[],
+  flags: HistoryFlags,
+  { changes, next }: Found,
+  isTable: boolean,
+): Promise<void> {
+  const name = args[0] ?? '';
+  if (isTerminal(context)) {
+    if (changes.some(({ author }) => author.kind === 'claimed'))
+      context.warn('(unverified): the client reported this name without authenticating');
+    const [last] = changes;
+    if (last !== undefined && flags.cursor === undefined && !isRange(rangeOf(name, flags))) {
+      context.warn(`to undo the last change: rosterctl restore ${shellWord(name)} --rev ${last.revision - 1}`);
+    }
+  }
+  if (next !== '') {
+    // A script that gives a limit wants no more.
+    if (isTable || !flags.limit) context.warn(`to see older changes, add --cursor ${next}, or --limit 0 for all`);
+    return;
+  }
+  if (flags.since !== undefined) {
+    if (changes.length === 0) context.warn('no changes in this period');
+    return;
+  }
+  const range = rangeOf(name, flags);
+  const compacted = await compactRevisionOf(context, range);
+  if (compacted > 0) context.warn(`revisions before ${compacted} have been compacted and are no longer available`);
+  if (changes.length > 0) return;
+  context.warn(`no history found for ${goQuote(name)}`);
+  if (isRange(range)) return;
+  const { count } = await context.client.range(
+    { ...prefixRange(textToBytes(`${name}/`)), count_only: true },
+    context.call,
+  );
+  if (count > 0)
+    context.warn(`hint: to see the keys under this prefix, run rosterctl history ${shellWord(`${name}/`)}`);
+}
+
+const isTerminal = ({ io }: Context): boolean => (io.stdout as { isTTY?: boolean }).isTTY === true;
+/** Whether the call is one that release 0.1.0 knew, and its output goes to another program. */
+const isForScripts = (context: Context, range: KeyRange, { limit: _limit, ...others }: HistoryFlags): boolean =>
+  !isTerminal(context) && !isRange(range) && Object.values(others).every((flag) => flag === undefined);
+const isRange = ({ range_end }: KeyRange): boolean => range_end !== '';
+
+function rangeOf(name: string, { prefix }: HistoryFlags): KeyRange {
+  if (prefix === true || name === '' || name.endsWith('/')) return prefixRange(textToBytes(name));
+  return { key: textToByteString(name), range_end: '' };
+}
+
+function changeJson({ type, key, revision, author, version, value }: Valued, withKey: boolean): object {
+  const { time, name, kind, reason } = author;
+  return {
+    revision,
+    type: type === 'put' ? 'PUT' : 'DELETE',
+    ...(withKey && { key: keyJson(byteStringToText(key)) }),
+    ...(value !== undefined && { version, value: toBase64(value) }),
+    author: time === undefined ? null : { time: time.toISOString(), name, kind, reason },
+  };
+}

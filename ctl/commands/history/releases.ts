@@ -1,0 +1,130 @@
+/** The releases of a configuration for `history`: which one everyone runs, who published each, when and why. */
+
+import { authorsOf } from '../../../client/history/authors.ts';
+import type { Author } from '../../../client/index.ts';
+import { ignoreDenial } from '../../../client/kv/denial.ts';
+import type { ByteString } from '../../../core/util/bytes.ts';
+import { byteStringToText } from '../../../lib/text/byte-text.ts';
+import { listEditors } from '../../../model/releases/editors.ts';
+import { findDrift } from '../../../model/releases/plan.ts';
+import type { ReleaseReader, StoredRelease } from '../../../model/releases/reader.ts';
+import { getCanaryRelease, getStableRelease } from '../../../model/releases/state.ts';
+import { shellKey, shownKey } from '../../changes/change-text.ts';
+import { widthOf } from '../../changes/plan.ts';
+import type { Context } from '../../context/context.ts';
+import { shownWho } from '../../output/author.ts';
+import { printable } from '../../output/columns.ts';
+import { keyJson } from '../../output/text.ts';
+import { shortTime } from '../../output/time.ts';
+import { wrapped } from '../../output/wrap.ts';
+import { describeSource, hasReleases, loadConfiguration, openReader } from '../releases/releases.ts';
+
+interface Row {
+  readonly release: number;
+  readonly author: Author;
+  /** Others who have rewritten the record, for example by ending its canary. */
+  readonly editors: readonly Author[];
+  readonly message: string;
+  readonly again: number | undefined;
+  /** Describes the release that this one republishes; '' for none. */
+  readonly source: string;
+  readonly current: boolean;
+  /** For whom it is or was; '' for everyone. */
+  readonly only: string;
+}
+
+const GAP = '  ';
+/** If the other columns leave less room than this, each message goes under its row. */
+const MESSAGE_MIN = 20;
+
+/** Returns false, and prints nothing, if the prefix has no releases, or the user may not read them. */
+export async function printReleases(context: Context, prefix: ByteString): Promise<boolean> {
+  if (!(await hasReleases(context, prefix).catch(ignoreDenial))) return false;
+  const configuration = await loadConfiguration(context, prefix);
+  const reader = openReader(context);
+  const found = await reader.readHistory(prefix, configuration.revision);
+  const authors = await authorsOf(
+    context.client,
+    found.map(({ creation }) => ({ key: creation.key, mod_revision: creation.modRevision })),
+    context.call,
+  );
+  const editors = await Promise.all(found.map((release, i) => findEditors(context, reader, release, authors[i]!)));
+  const records = new Map(found.map(({ number, record }) => [number, record]));
+  const rows = found.map(({ number: release, record }, i): Row => {
+    const { message, by, at, again, canary = '', ended } = record;
+    const known = authors[i]!;
+    // Another store than Roster knows only what the record says.
+    const author = known.time === undefined ? { ...known, time: new Date(at), name: by, kind: 'claimed' } : known;
+    const current = release === getStableRelease(configuration);
+    const isCanary = getCanaryRelease(configuration) === release;
+    const only = canary === '' || ended === 'everyone' ? '' : `${canary}${isCanary ? '' : ', ended'}`;
+    const source = again === undefined ? '' : describeSource(again, records.get(again));
+    return { release, author: author as Author, editors: editors[i]!, message, again, source, current, only };
+  });
+  const drifted = findDrift(configuration);
+  if (context.globals.format === 'json') printJson(context, prefix, rows, drifted);
+  else printTable(context, prefix, rows, drifted);
+  return true;
+}
+
+const UNKNOWN_WRITER: Author = { time: undefined, name: 'unknown users', kind: 'unknown', reason: undefined };
+
+async function findEditors(
+  { client, call }: Context,
+  reader: ReleaseReader,
+  release: StoredRelease,
+  creator: Author,
+): Promise<Author[]> {
+  const { writes, isComplete } = await reader.listRewrites(release);
+  const changes = writes.map(({ key, modRevision }) => ({ key, mod_revision: modRevision }));
+  const toWriter = (author: Author) =>
+    author.time === undefined ? undefined : { author, name: author.name ?? '', claimed: author.kind === 'claimed' };
+  const writers = (await authorsOf(client, changes, call)).map(toWriter);
+  const { named, hasUnknown } = listEditors(toWriter(creator), writers, isComplete);
+  return [...named.map(({ author }) => author), ...(hasUnknown ? [UNKNOWN_WRITER] : [])];
+}
+
+function printTable(context: Context, prefix: ByteString, rows: readonly Row[], drifted: readonly ByteString[]): void {
+  const now = new Date();
+  const cells = rows.map(({ release, author, current, only }) => [
+    `${current ? '* ' : ''}${release}`,
+    shortTime(author.time!, now),
+    shownWho(author),
+    printable(only) || 'all',
+  ]);
+  const head = ['RELEASE', 'TIME', 'AUTHOR', 'TARGET'];
+  const widths = head.map((title, i) => Math.max(title.length, ...cells.map((row) => row[i]!.length)));
+  const start = (row: readonly string[]) =>
+    row.map((cell, i) => (i === 0 ? cell.padStart(widths[i]!) : cell.padEnd(widths[i]!)) + GAP).join('');
+  const width = widthOf(context);
+  const messageColumn = start(head).length;
+  const isBeside = width - messageColumn >= MESSAGE_MIN;
+  const indent = ' '.repeat(isBeside ? messageColumn : widths[0]! + 2 * GAP.length);
+  context.print(isBeside ? `${start(head)}MESSAGE` : start(head).trimEnd());
+  for (const [i, { message, source, editors }] of rows.entries()) {
+    const edited = editors.length === 0 ? '' : `(also written by ${editors.map(shownWho).join(', ')})`;
+    const lines = wrapped(
+      [printable(message), source, edited].filter(Boolean).join(' '),
+      Math.max(width - indent.length, MESSAGE_MIN),
+    );
+    const beside = isBeside ? (lines.shift() ?? '') : '';
+    context.print((start(cells[i]!) + beside).trimEnd());
+    for (const line of lines) context.print(indent + line);
+  }
+  context.print('');
+  if (drifted.length > 0) context.print(`Drift (changed outside a release): ${drifted.map(shownKey).join(', ')}`);
+  context.print(`* Stable release. For per-key changes: rosterctl history ${shellKey(prefix)} --changes`);
+}
+
+function printJson(context: Context, prefix: ByteString, rows: readonly Row[], drifted: readonly ByteString[]): void {
+  const name = (key: ByteString) => keyJson(byteStringToText(key));
+  const releases = rows.map(({ release, author: { time, name: by, kind }, editors, message, again, current, only }) => {
+    const more = {
+      ...(again !== undefined && { again }),
+      ...(only !== '' && { only }),
+      ...(editors.length > 0 && { editors: editors.map((editor) => editor.name) }),
+    };
+    return { release, at: time!.toISOString(), by, message, ...more, current, verified: kind === 'user' };
+  });
+  context.print(JSON.stringify({ prefix: name(prefix), releases, changed: drifted.map(name) }));
+}

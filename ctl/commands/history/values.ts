@@ -1,0 +1,66 @@
+/** The values that past changes wrote: read at their revisions, several at once. */
+
+import type { PastChange } from '../../../client/history/past-change.ts';
+import type { KeyValue } from '../../../client/index.ts';
+import { RosterError } from '../../../core/errors.ts';
+import { CommandError, type Context } from '../../context/context.ts';
+import { compactRevisionOf } from '../../reading/past-pages.ts';
+
+const READS_AT_ONCE = 16;
+/** Limit on the values in memory. */
+const BYTES_MAX = 64 * 1024 * 1024;
+
+/** A change with the value that it wrote, unless that has been compacted meanwhile. */
+export interface Valued extends PastChange {
+  readonly value?: Uint8Array;
+  readonly version?: number;
+  readonly lease?: bigint;
+}
+
+export async function valuesOf(context: Context, changes: readonly PastChange[]): Promise<Valued[]> {
+  const valued: Valued[] = [...changes];
+  let next = 0;
+  let bytes = 0;
+  let found: Promise<number> | undefined;
+  const oldest = () => (found ??= compactRevisionOf(context, { key: changes[0]!.key, range_end: '' }));
+  const reader = async (): Promise<void> => {
+    while (next < changes.length) {
+      const index = next++;
+      const change = changes[index]!;
+      const pair = change.type === 'put' ? await pairOf(context, change, oldest) : undefined;
+      if (pair === undefined) continue;
+      const { value, version, lease } = pair;
+      bytes += value.length;
+      if (bytes > BYTES_MAX) {
+        const failure = new CommandError('the values of these changes exceed 64 MiB');
+        failure.hint = 'use a smaller --limit or --keys-only';
+        throw failure;
+      }
+      valued[index] = { ...change, value, version, lease };
+    }
+  };
+  await Promise.all(Array.from({ length: READS_AT_ONCE }, reader));
+  return valued;
+}
+
+async function pairOf(
+  { client, call }: Context,
+  { key, revision }: PastChange,
+  oldest: () => Promise<number>,
+): Promise<KeyValue | undefined> {
+  const readAt = async (at: number): Promise<KeyValue | undefined> =>
+    (await client.range({ key, revision: at }, call)).kvs[0];
+  try {
+    return await readAt(revision);
+  } catch (error) {
+    if (!isCompacted(error)) throw error;
+  }
+  // The last change before a compaction can be read at its revision.
+  const pair = await readAt(await oldest()).catch((error: unknown) => {
+    if (!isCompacted(error)) throw error;
+    return undefined;
+  });
+  return pair?.mod_revision === revision ? pair : undefined;
+}
+
+const isCompacted = (error: unknown): boolean => error instanceof RosterError && error.code === 'Compacted';

@@ -1,0 +1,89 @@
+/**
+ * An exported file that has been validated completely. Returns its entries in key order as often as needed: from the
+ * file or, if they were reordered by hand, from memory.
+ */
+import { stat } from 'node:fs/promises';
+import type { ByteString } from '../../../core/util/bytes.ts';
+import { CommandError, Exit } from '../../context/context.ts';
+import { humanBytes } from '../../output/text.ts';
+import { type Entry, ExportFile } from './export-file.ts';
+
+/** Limit on the size of a file that must be sorted in memory. */
+const SORTED_BYTES_MAX = 256 * 1024 * 1024;
+
+export interface CheckedFile {
+  prefix: ByteString | undefined;
+  count: number;
+  /** TTL of each lease, in seconds. */
+  leases: ReadonlyMap<bigint, number>;
+  entries(): AsyncIterable<Entry[]>;
+}
+
+/** `name` is the file's name in messages. */
+export async function checkedFile(path: string, name = path): Promise<CheckedFile> {
+  const { size } = await stat(path).catch((error: Error) => {
+    throw new CommandError(`cannot read ${name}: ${error.message}`, Exit.INVALID_INPUT);
+  });
+  const file = new ExportFile(path, name);
+  const leases = new Map<bigint, number>();
+  let count = 0;
+  let first: Entry | undefined;
+  let last: Entry | undefined;
+  let sorted = true;
+  for await (const entries of file.entries()) {
+    for (const entry of entries) {
+      if (last !== undefined && entry.key < last.key) sorted = false;
+      if (entry.key === last?.key) throw twice(file, entry, last);
+      if (entry.lease !== undefined) learnLease(file, leases, entry);
+      first ??= entry;
+      last = entry;
+    }
+    count += entries.length;
+  }
+  const { prefix } = file;
+  if (sorted) {
+    expectPrefix(file, [first, last]);
+    return { prefix, count, leases, entries: () => new ExportFile(path, name).entries() };
+  }
+  if (size > SORTED_BYTES_MAX) {
+    throw new CommandError(
+      `${name} has unsorted keys and is too large to sort (${humanBytes(size)}; the limit is ${humanBytes(SORTED_BYTES_MAX)})`,
+      Exit.INVALID_INPUT,
+    );
+  }
+  const all = await sortedEntries(new ExportFile(path, name));
+  expectPrefix(file, [all[0], all.at(-1)]);
+  return { prefix, count, leases, entries: () => inParts(all) };
+}
+
+/** If the first and the last key have the prefix, so do all keys in between. */
+function expectPrefix(file: ExportFile, entries: readonly (Entry | undefined)[]): void {
+  const { prefix } = file;
+  const wrong = entries.find((entry) => entry !== undefined && !entry.key.startsWith(prefix ?? ''));
+  if (wrong !== undefined) throw file.wrong(wrong.place, 'key does not start with the "prefix" declared in the file');
+}
+
+async function sortedEntries(file: ExportFile): Promise<Entry[]> {
+  const all: Entry[] = [];
+  for await (const entries of file.entries()) for (const entry of entries) all.push(entry);
+  all.sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : a.place.line - b.place.line));
+  all.forEach((entry, i) => {
+    if (entry.key === all[i - 1]?.key) throw twice(file, entry, all[i - 1]!);
+  });
+  return all;
+}
+
+const PART = 500;
+
+async function* inParts(all: readonly Entry[]): AsyncGenerator<Entry[], void> {
+  for (let at = 0; at < all.length; at += PART) yield all.slice(at, at + PART);
+}
+
+const twice = (file: ExportFile, { place }: Entry, first: Entry): Error =>
+  file.wrong(place, `duplicate key (first defined on line ${first.place.line})`);
+
+function learnLease(file: ExportFile, leases: Map<bigint, number>, { lease, ttl, place }: Entry): void {
+  const known = leases.get(lease!) ?? ttl;
+  if (known !== ttl) throw file.wrong(place, `this lease was already defined with a ttl of ${known} seconds`);
+  leases.set(lease!, ttl);
+}

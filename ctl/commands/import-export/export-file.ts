@@ -1,0 +1,161 @@
+/**
+ * Reads a file of exported keys entry by entry, and reports mistakes with their position, because people edit these
+ * files. export-text.ts describes the format.
+ */
+import { type ByteString, fromBase64, toByteString, utf8ToByteString } from '../../../core/util/bytes.ts';
+import type { Wanted } from '../../changes/changes.ts';
+import { parseInteger } from '../../input/go-text.ts';
+import { BASE64_KEY } from '../../output/text.ts';
+import { VERSION } from './export-text.ts';
+import { JsonTokens, type Place, type Token } from './json-tokens.ts';
+import { textOf } from './text-source.ts';
+
+const ENTRIES_AT_ONCE = 500;
+
+export interface Entry extends Wanted {
+  /** TTL of the lease in seconds, if given. */
+  ttl: number;
+  place: Place;
+}
+
+/** The entries of the file at `path`, in chunks. Throws a CommandError with line and column. */
+export class ExportFile {
+  readonly #tokens: JsonTokens;
+  /** Known after all entries have been read; undefined if the file has none. */
+  prefix: ByteString | undefined;
+
+  constructor(path: string, name = path) {
+    this.#tokens = new JsonTokens(name, textOf(path));
+  }
+
+  wrong(place: Place, what: string): Error {
+    return this.#tokens.wrong(place, what);
+  }
+
+  async *entries(): AsyncGenerator<Entry[], void> {
+    const seen = new Set<string>();
+    try {
+      const start = await this.#expect('{', 'expected { at the start of the file');
+      for await (const field of this.#fields()) {
+        if (seen.has(field.text)) throw this.wrong(field, `duplicate field "${field.text}"`);
+        seen.add(field.text);
+        if (field.text === 'keys') {
+          await this.#expect('{', '"keys" must be an object');
+          yield* this.#keys();
+        } else if (field.text === 'prefix') {
+          this.prefix = this.#key(await this.#expect('string', '"prefix" must be a string'));
+        } else if (field.text === 'rosterExport') {
+          const version = await this.#tokens.next();
+          if (version.text !== String(VERSION)) {
+            throw this.wrong(version, `unsupported format version ${version.text}; expected ${VERSION}`);
+          }
+        } else throw this.wrong(field, `unknown field "${field.text}"; keys belong inside "keys": { }`);
+      }
+      if (!seen.has('keys')) throw this.wrong(start, 'missing field "keys"');
+      await this.#expect('end', 'expected the file to end after the closing }');
+    } finally {
+      await this.#tokens.close();
+    }
+  }
+
+  async *#keys(): AsyncGenerator<Entry[], void> {
+    let entries: Entry[] = [];
+    for await (const name of this.#fields()) {
+      const key = this.#key(name);
+      if (key === '') throw this.wrong(name, 'keys must not be empty');
+      const { line, column } = name;
+      entries.push({ key, ...(await this.#value(await this.#tokens.next())), place: { line, column } });
+      if (entries.length < ENTRIES_AT_ONCE) continue;
+      yield entries;
+      entries = [];
+    }
+    yield entries;
+  }
+
+  #key(token: Token): ByteString {
+    if (!token.text.startsWith(BASE64_KEY)) return utf8ToByteString(token.text);
+    return toByteString(this.#octets(token, token.text.slice(BASE64_KEY.length)));
+  }
+
+  async #value(token: Token): Promise<Pick<Entry, 'value' | 'lease' | 'ttl'>> {
+    if (token.kind === 'string') return { value: Buffer.from(token.text), lease: undefined, ttl: 0 };
+    if (token.kind !== '{') {
+      const written = token.kind === 'number' || token.kind === 'word' ? `; use "${token.text}"` : '';
+      throw this.wrong(token, `values must be strings${written}`);
+    }
+    let value: Uint8Array | undefined;
+    let lease: bigint | undefined;
+    let ttl = 0;
+    for await (const field of this.#fields()) {
+      if (['value', 'lines', 'base64'].includes(field.text)) {
+        if (value !== undefined) throw this.wrong(field, 'only one of "value", "lines" and "base64" is allowed');
+        value = await this.#content(field.text);
+      } else if (field.text === 'lease') {
+        const token = await this.#expect('string', '"lease" must be a hexadecimal string');
+        const id = /^[\dA-Fa-f]{1,16}$/.test(token.text) ? BigInt.asIntN(64, BigInt(`0x${token.text}`)) : 0n;
+        if (id === 0n) throw this.wrong(token, '"lease" must be a nonzero hexadecimal ID');
+        lease = id;
+      } else if (field.text === 'ttl') {
+        const token = await this.#expect('number', '"ttl" must be a number of seconds');
+        const seconds = parseInteger(token.text);
+        if (typeof seconds !== 'bigint' || seconds < 1n) throw this.wrong(token, '"ttl" must be a positive integer');
+        ttl = Number(seconds);
+      } else throw this.wrong(field, `unknown field "${field.text}"; expected value, lines, base64, lease or ttl`);
+    }
+    if (value === undefined) throw this.wrong(token, 'missing "value", "lines" or "base64"');
+    if ((lease === undefined) !== (ttl === 0)) throw this.wrong(token, '"lease" and "ttl" must be set together');
+    return { value, lease, ttl };
+  }
+
+  async #content(form: string): Promise<Uint8Array> {
+    if (form !== 'lines') {
+      const token = await this.#expect('string', `"${form}" must be a string`);
+      return form === 'value' ? Buffer.from(token.text) : this.#octets(token, token.text);
+    }
+    await this.#expect('[', '"lines" must be a list of strings');
+    const lines: string[] = [];
+    for (
+      let token = await this.#tokens.next();
+      token.kind !== ']' || lines.length > 0;
+      token = await this.#tokens.next()
+    ) {
+      if (token.kind !== 'string') throw this.wrong(token, '"lines" must contain only strings, with no trailing comma');
+      lines.push(token.text);
+      const next = await this.#tokens.next();
+      if (next.kind === ']') break;
+      if (next.kind !== ',') throw this.wrong(next, 'missing comma before this line');
+    }
+    return Buffer.from(lines.join('\n'));
+  }
+
+  #octets(place: Place, text: string): Uint8Array {
+    const octets = fromBase64(text);
+    if (octets === undefined) throw this.wrong(place, 'invalid base64');
+    return octets;
+  }
+
+  /** Yields the field names of an object up to its }. The caller reads each value. */
+  async *#fields(): AsyncGenerator<Token, void> {
+    let token = await this.#tokens.next();
+    if (token.kind === '}') return;
+    for (;;) {
+      if (token.kind === '}') throw this.wrong(token, 'trailing comma before } is not allowed');
+      if (token.kind !== 'string') throw this.wrong(token, `expected a name in double quotes, found ${found(token)}`);
+      await this.#expect(':', 'expected : after the name');
+      yield token;
+      const next = await this.#tokens.next();
+      if (next.kind === '}') return;
+      if (next.kind !== ',') throw this.wrong(next, `expected , or }, found ${found(next)}`);
+      token = await this.#tokens.next();
+    }
+  }
+
+  async #expect(kind: Token['kind'], what: string): Promise<Token> {
+    const token = await this.#tokens.next();
+    if (token.kind === kind) return token;
+    throw this.wrong(token, `${what}; found ${found(token)}`);
+  }
+}
+
+const found = ({ kind, text }: Token): string =>
+  kind === 'end' ? 'the end of the file' : kind === 'string' ? `"${text.slice(0, 40)}"` : text;

@@ -1,0 +1,130 @@
+/**
+ * import: writes the content of a file from `rosterctl export` to a store, and with --prune deletes everything else.
+ * The whole file is validated first.
+ */
+
+import { createWriteStream } from 'node:fs';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import type { Command } from 'commander';
+import type { KeyValue } from '../../../client/index.ts';
+import { prefixRange } from '../../../client/kv/key.ts';
+import { readPages } from '../../../client/kv/pages.ts';
+import { type ByteString, fromByteString } from '../../../core/util/bytes.ts';
+import { changeOf, changesBetween, type Step } from '../../changes/changes.ts';
+import { carryOut, type PlanFlags } from '../../changes/plan.ts';
+import { CommandError, type Context, Exit } from '../../context/context.ts';
+import { integer } from '../../input/numbers.ts';
+import { unsupported } from '../../output/print.ts';
+import { type CheckedFile, checkedFile } from './checked-file.ts';
+import type { Entry } from './export-file.ts';
+
+interface ImportFlags extends PlanFlags {
+  prune?: boolean;
+}
+
+export function addImportCommand(program: Command, context: Context): void {
+  program
+    .command('import [args...]')
+    .usage('<file.json> [options]')
+    .description('Imports keys from an export file')
+    .option('--prune', 'delete keys under the prefix that are not in the file')
+    .option('--plan', 'preview the changes; exit with code 2 if there are any')
+    .option('--dry-run', 'like --plan, but exit with code 0')
+    .option('--yes', 'skip the confirmation prompt')
+    .option('--all', 'show all changes instead of the first 50')
+    .option('--max-txn-ops <n>', 'maximum number of operations per transaction', integer('max-txn-ops'), 128)
+    .addHelpText(
+      'after',
+      `
+Validates the file, shows the planned changes, and asks for confirmation. Keys
+that another client changes in the meantime are skipped (exit code 1).
+Use - as the file name to read from standard input.
+
+Examples:
+  $ rosterctl import app.json --plan
+  $ rosterctl import app.json --prune --yes
+
+To import an etcd 0.4 snapshot: rosterctl import --snap FILE`,
+    )
+    .action((args: string[], flags: ImportFlags) => importFile(context, args, flags));
+}
+
+async function importFile(context: Context, args: readonly string[], flags: ImportFlags): Promise<void> {
+  if (context.globals.format !== 'simple') throw unsupported(context.globals.format);
+  if (args.length !== 1)
+    throw new CommandError('import requires exactly one file, or - for standard input', Exit.BAD_ARGUMENTS);
+  context.because(`imported from ${args[0] === '-' ? 'standard input' : args[0]}`);
+  if (args[0] !== '-') return importFrom(context, await checkedFile(args[0]!), flags);
+  // The file is read several times, so standard input is saved first.
+  const folder = await mkdtemp(join(tmpdir(), 'rosterctl-import-'));
+  try {
+    const path = join(folder, 'stdin.json');
+    await pipeline(context.io.stdin, createWriteStream(path, { mode: 0o600 }), context.call);
+    await importFrom(context, await checkedFile(path, 'standard input'), flags);
+  } finally {
+    await rm(folder, { recursive: true, force: true });
+  }
+}
+
+async function importFrom(context: Context, file: CheckedFile, flags: ImportFlags): Promise<void> {
+  const { client, call } = context;
+  if (flags.prune === true && file.prefix === undefined) {
+    const failure = new CommandError('--prune requires a "prefix" field in the file', Exit.BAD_ARGUMENTS);
+    failure.hint = 'add "prefix": "/app/" before "keys", or "prefix": "" for the entire store';
+    throw failure;
+  }
+  const range = prefixRange(fromByteString(file.prefix ?? ''));
+  const now = await client.range({ ...range, count_only: true }, call);
+  const revision = now.header?.revision ?? 0;
+  const live = file.leases.size === 0 ? [] : (await client.leases(call)).leases.map(({ ID }) => ID);
+  const toGrant = new Map(file.leases);
+  for (const id of live) toGrant.delete(id);
+  await carryOut(
+    context,
+    {
+      keys: flags.prune === true ? Math.max(now.count, file.count) : file.count,
+      steps: () =>
+        flags.prune === true ? changesBetween(file.entries(), present()) : lookedUp(context, file, revision),
+      notes: () =>
+        toGrant.size === 0
+          ? []
+          : [`Leases to grant: ${toGrant.size}. Attached keys expire unless the leases are renewed.`],
+      prepare: async () => {
+        for (const [id, ttl] of toGrant) await client.leaseGrant(ttl, { id, ...call });
+      },
+    },
+    flags,
+  );
+
+  async function* present(): AsyncGenerator<KeyValue[]> {
+    for await (const { kvs } of readPages(client, range, { ...call, revision })) yield kvs;
+  }
+}
+
+/** Compares the keys of the file with the same keys in the store, without reading those in between. */
+async function* lookedUp(context: Context, file: CheckedFile, revision: number): AsyncGenerator<Step, void> {
+  for await (const entries of file.entries()) {
+    if (entries.length === 0) continue;
+    const present = await pairsOf(context, entries, revision);
+    const changes = entries.flatMap((entry) => changeOf(present.get(entry.key), entry) ?? []);
+    yield { changes, unchanged: entries.length - changes.length };
+  }
+}
+
+async function pairsOf(
+  { client, call }: Context,
+  entries: readonly Entry[],
+  revision: number,
+): Promise<Map<ByteString, KeyValue>> {
+  // Usually the store has these keys and few in between, so one read is enough.
+  const span = { key: entries[0]!.key, range_end: `${entries.at(-1)!.key}\0`, revision };
+  const { count } = await client.range({ ...span, count_only: true }, call);
+  if (count <= entries.length * 2) return byKey((await client.range(span, call)).kvs);
+  const found = await Promise.all(entries.map(({ key }) => client.range({ key, revision }, call)));
+  return byKey(found.flatMap(({ kvs }) => kvs));
+}
+
+const byKey = (pairs: readonly KeyValue[]) => new Map(pairs.map((pair) => [pair.key, pair]));

@@ -1,0 +1,224 @@
+/**
+ * migrate: copies a running store into another one, replicates further changes, and compares both. Never writes to the
+ * source.
+ */
+import type { Command } from 'commander';
+import type { FreshnessTracker } from '../../../client/mirror/freshness.ts';
+import { RosterError } from '../../../core/errors.ts';
+import { rpcs } from '../../../core/rpc/table.ts';
+import { LISTEN_FLAG, withMonitor } from '../../connection/monitor.ts';
+import { CommandError, type Context, Exit } from '../../context/context.ts';
+import { integer } from '../../input/numbers.ts';
+import { takesBytes } from '../../input/raw-input.ts';
+import { unsupported } from '../../output/print.ts';
+import { copyAll } from './copy.ts';
+import { type Followed, follow } from './follow.ts';
+import { LeaseMirror } from './leases.ts';
+import { Mark, sourceName } from './mark.ts';
+import { count, type Migration } from './migration.ts';
+import { patiently } from './retry.ts';
+import { addSideFlags, lookAt, type SideFlags, sideOf } from './side.ts';
+import { authOf, copyUsers } from './users.ts';
+import { verdict } from './verdict.ts';
+
+interface MigrateFlags {
+  prefix?: string;
+  destPrefix?: string;
+  follow?: boolean;
+  overwrite?: boolean;
+  listen?: string;
+  maxTxnOps: number;
+}
+
+export function addMigrateCommand(program: Command, context: Context): void {
+  const command = takesBytes(program.command('migrate [args...]'), { options: ['prefix', 'destPrefix'] })
+    .usage('--from <endpoints> --to <endpoints> [options]')
+    .description('Copies data between running Roster or etcd clusters');
+  addSideFlags(command, 'from', 'source endpoints (never written to)');
+  addSideFlags(command, 'to', 'target endpoints');
+  command
+    .option('--prefix <prefix>', 'copy only keys with this prefix, and skip users and roles')
+    .option('--dest-prefix <prefix>', 'key prefix on the target (default: same as --prefix)')
+    .option('--follow', 'keep replicating changes until interrupted')
+    .option(...LISTEN_FLAG)
+    .option('--overwrite', 'allow a non-empty target; its keys are changed or deleted to match the source')
+    .option('--max-txn-ops <n>', 'maximum number of operations per transaction', integer('max-txn-ops'), 128)
+    .addHelpText('after', HELP)
+    .action((args: string[], flags: MigrateFlags & SideFlags) => migrate(context, args, flags));
+  // Flags of etcdctl and etcdutl, which convert data directories.
+  for (const flag of [
+    'data-dir <dir>',
+    'wal-dir <dir>',
+    'transformer <program>',
+    'target-version <version>',
+    'force',
+  ]) {
+    command.addOption(command.createOption(`--${flag}`).hideHelp());
+  }
+}
+
+const HELP = `
+Leases and user passwords are preserved. Authors and timestamps are not: the
+target records each key as written by you during the migration. To resume after
+an interruption or copy newer changes, run the same command again.
+Exits with code 0 if the stores match, and 1 if they differ or an error occurs.
+
+Examples:
+  $ rosterctl migrate --from old:2379 --to new:2379 --follow    # ahead of time
+  $ rosterctl migrate --from old:2379 --to new:2379  # after stopping writers
+  $ rosterctl migrate --from old:2379 --from-user root:secret --to new:2379
+
+See docs/migration.md for how to migrate from etcd and back.`;
+
+async function migrate(context: Context, args: readonly string[], flags: MigrateFlags & SideFlags): Promise<void> {
+  if (flags.from === undefined && flags.to === undefined) {
+    context.print('Nothing to migrate: Roster data directories use one format for both etcd v2 and v3 keys.');
+    context.print('To copy data between running clusters: rosterctl migrate --from ENDPOINTS --to ENDPOINTS');
+    return;
+  }
+  if (args.length > 0) throw new CommandError('migrate takes no arguments; use --from and --to', Exit.BAD_ARGUMENTS);
+  if (context.globals.format !== 'simple') throw unsupported(context.globals.format);
+  if (flags.maxTxnOps < 2) throw new CommandError('--max-txn-ops must be at least 2', Exit.BAD_ARGUMENTS);
+  await withMonitor(context, 'migration', flags.listen, (tracker) => copy(context, flags, tracker));
+}
+
+async function copy(context: Context, flags: MigrateFlags & SideFlags, tracker: FreshnessTracker): Promise<void> {
+  const { prefix = '', destPrefix = prefix } = flags;
+  context.because(`copied from ${String(flags.from)}`);
+  const from = await sideOf(context, flags, 'from', prefix);
+  const to = await sideOf(context, flags, 'to', destPrefix);
+  const ended = new AbortController();
+  try {
+    const { cluster } = await lookAt(from);
+    const migration: Migration = {
+      context,
+      from,
+      to,
+      source: sourceName(cluster, from),
+      mark: await Mark.read(to),
+      leases: new LeaseMirror(from, to),
+      opsMax: flags.maxTxnOps,
+      overwrite: flags.overwrite === true,
+      tracker,
+    };
+    const start = await begin(migration);
+    const leases = migration.leases.follow(AbortSignal.any([ended.signal, context.io.signal]));
+    await Promise.race([run(migration, start, flags.follow === true), leases.then(() => new Promise<never>(() => {}))]);
+  } catch (error) {
+    if (context.io.signal.aborted) context.warn('Interrupted. Run the same command again to resume.');
+    throw error;
+  } finally {
+    ended.abort();
+    from.client.close();
+    to.client.close();
+  }
+}
+
+/**
+ * Returns the revision up to which the target has everything, or 0 when all keys must be compared. Rejects a target
+ * that is in use.
+ */
+async function begin(migration: Migration): Promise<number> {
+  const { context, from, to, mark, leases, source, overwrite } = migration;
+  const [here, there] = [await lookAt(from), await lookAt(to)];
+  context.print(
+    `Source ${from.name}: ${count(here.keys, 'key')} at revision ${here.revision}. Target ${to.name}: ${count(there.keys, 'key')}.`,
+  );
+  const { standing } = mark;
+  const isSame = standing?.source === source && standing.revision <= here.revision;
+  if (!isSame && !overwrite && (there.keys > 0 || standing !== undefined)) {
+    const why = standing === undefined ? 'is not empty' : 'contains data from another unfinished migration';
+    const failure = new CommandError(`${to.name} ${why}: nothing was changed`);
+    failure.hint = 'use an empty target, or add --overwrite to change and delete its keys to match the source';
+    throw failure;
+  }
+  await mark.write({ source, revision: isSame ? standing.revision : 0 });
+  if (await mark.isIn(from)) {
+    await mark.remove();
+    throw new CommandError(`${from.name} and ${to.name} are the same store`, Exit.BAD_ARGUMENTS);
+  }
+  if (!isSame || standing.revision === 0) return 0;
+  // A lease missing at the target may have expired there and deleted its keys.
+  if (from.prefix !== '' || (await leases.adoptAll()) > 0) return 0;
+  context.print(`Resuming from revision ${standing.revision}.`);
+  return standing.revision;
+}
+
+async function run(migration: Migration, start: number, forever: boolean): Promise<void> {
+  const { context, from, to, mark } = migration;
+  const { signal } = context.io;
+  const reached = await catchUp(migration, start);
+  const auth = from.prefix === '' ? await authOf(migration) : undefined;
+  const passwords = auth === undefined || (await copyUsers(migration, auth));
+  const compare = () => patiently(signal, () => verdict(migration, reached.revision));
+  let equal = await compare();
+  if (!equal && migration.leases.lost > 0) {
+    context.print('Leases expired on the target before they could be renewed. Comparing and copying again.');
+    reached.revision = (await catchUp(migration, 0)).revision;
+    equal = await compare();
+  }
+  if (!equal) throw new CommandError('the stores differ');
+  if (forever) {
+    context.print(`Replicating changes from ${from.name} until interrupted.`);
+    for (let at = reached.revision; !signal.aborted; ) {
+      const { revision, compacted } = await follow(migration, at, undefined, signal);
+      at = compacted ? (await catchUp(migration, 0)).revision : revision;
+    }
+    signal.throwIfAborted();
+  }
+  const since = await catchUp(migration, reached.revision);
+  if (since.changes > 0) {
+    context.print(
+      `${from.name} is still receiving writes. Copied ${count(since.changes, 'more change')} after the comparison.`,
+    );
+    context.print("To finish, stop the source's clients and run the same command again.");
+    return;
+  }
+  // Read before auth may be enabled, after which there may be no login yet.
+  const there = await lookAt(to);
+  await mark.remove();
+  if (auth?.enabled === true) await enableAuth(migration, passwords);
+  context.print(`Migration complete. ${from.name} has no new changes, so you can switch clients to ${to.name}.`);
+  if (there.revision >= since.revision) return;
+  context.print(
+    `Restart any clients that use watches. They expect revision ${since.revision}, but the target is at ${there.revision}.`,
+  );
+}
+
+/**
+ * Copies everything if `start` is 0, then replicates changes until the target has the current revision of the source.
+ */
+async function catchUp(migration: Migration, start: number): Promise<Followed> {
+  const { context, from } = migration;
+  let again = false;
+  for (let at = start; ; again = true) {
+    try {
+      if (at === 0) at = await patiently(context.io.signal, () => copyAll(migration));
+      const { revision: goal } = await lookAt(from);
+      const followed = await follow(migration, at, goal, context.io.signal);
+      context.io.signal.throwIfAborted();
+      // The changes of a second copy are not counted one by one, but there are some.
+      if (!followed.compacted) return again ? { ...followed, changes: followed.changes + 1 } : followed;
+    } catch (error) {
+      if (!(error instanceof RosterError) || error.code !== 'Compacted') throw error;
+    }
+    context.print(`${from.name} compacted revisions that had not been copied yet. Comparing all keys again.`);
+    at = 0;
+  }
+}
+
+async function enableAuth({ context, to }: Migration, passwords: boolean): Promise<void> {
+  if (!passwords) {
+    context.warn(
+      `Authentication is still disabled on ${to.name} because passwords were not copied. Set the root password, then run rosterctl auth enable`,
+    );
+    return;
+  }
+  try {
+    await to.client.call(rpcs.authEnable, {}, to.call);
+    context.print(`Enabled authentication on ${to.name} to match the source.`);
+  } catch (error) {
+    if (!(error instanceof RosterError)) throw error;
+    context.warn(`cannot enable authentication on ${to.name}: ${error.message}`);
+  }
+}

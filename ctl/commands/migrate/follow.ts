@@ -1,0 +1,266 @@
+/**
+ * Replicates changes of the source to the target in order, each revision as one transaction if the target allows
+ * transactions of that size. When the target is far behind, several revisions are merged into one transaction:
+ * intermediate states are skipped, but never mixed.
+ */
+
+import type { Event, RequestOp, WatchItem } from '../../../client/index.ts';
+import { del, put } from '../../../client/kv/txn.ts';
+import { tail } from '../../../client/mirror/mirror.ts';
+import { Checkpoint } from '../../../client/watch/checkpoint.ts';
+import { LagError } from '../../../client/watch/lag-error.ts';
+import { RosterError } from '../../../core/errors.ts';
+import type { ByteString } from '../../../core/util/bytes.ts';
+import { EventType } from '../../../core/wire/messages.ts';
+import { Notifier } from '../../../lib/host/notifier.ts';
+import { MIGRATION_PREFIX } from '../../../model/prefixes.ts';
+import { Batches, OP_BYTES, type Sized } from '../../changes/batches.ts';
+import { CommandError } from '../../context/context.ts';
+import { count, type Migration } from './migration.ts';
+import { reasonsOf } from './origins.ts';
+import { renamedKey } from './side.ts';
+
+/** Above this number of waiting revisions, those with the same reason are merged. */
+const BEHIND_REVISIONS = 50;
+/** Above this number, all that fit are merged, and who made each change is not copied. */
+const FAR_BEHIND_REVISIONS = 500;
+/** Limit on the received items that wait for the target; the source keeps the rest. */
+const WAITING_ITEMS_MAX = 2_000;
+const WAITING_BYTES_MAX = 32 * 1024 * 1024;
+const COMBINED_BYTES_MAX = 512 * 1024;
+/** Interval at which the source is asked for the progress of the watch. */
+const PROGRESS_MS = 200;
+/**
+ * etcd before 3.5 may report progress before it has sent earlier events, so a time without events is needed as well.
+ */
+const QUIET_MS = 1_000;
+const REPORT_MS = 30_000;
+/** The migration is stale if the target takes longer than this for a revision. */
+const STALL_MS = 8_000;
+
+type Change = Sized & { event: Event };
+
+/** Revisions merged into one transaction. */
+interface Step {
+  revision: number;
+  changes: Map<ByteString, Change>;
+  bytes: number;
+  /** Undefined: that of the migration. */
+  reason: string | undefined;
+}
+
+export interface Followed {
+  /** The target has everything up to this revision. */
+  revision: number;
+  changes: number;
+  /** Changes were lost: the source has compacted them, or it was restored or rebuilt. */
+  compacted: boolean;
+}
+
+/** Replicates everything after revision `after` until `goal` is reached or, without one, until `signal` fires. */
+export async function follow(
+  migration: Migration,
+  after: number,
+  goal: number | undefined,
+  signal: AbortSignal,
+): Promise<Followed> {
+  const { from, context } = migration;
+  const result: Followed = { revision: after, changes: 0, compacted: false };
+  if (goal !== undefined && after >= goal) return result;
+  const inbox = new Inbox(migration, after, goal === undefined, signal);
+  let quietSince = performance.now();
+  let said = { at: performance.now(), revision: after };
+  try {
+    while (!signal.aborted) {
+      const items = await inbox.take();
+      const steps = await stepsOf(migration, items);
+      for (const step of steps) {
+        await reportStall(migration, write(migration, step));
+        result.revision = step.revision;
+        result.changes += step.changes.size;
+      }
+      const last = items.at(-1);
+      if (last === undefined) break;
+      if (last.kind === 'compacted') {
+        if (last.reset) confirmReset(migration);
+        return { ...result, compacted: true };
+      }
+      const now = performance.now();
+      if (steps.length > 0) quietSince = now;
+      else if (last.kind === 'progress' && now - quietSince >= QUIET_MS)
+        result.revision = Math.max(result.revision, last.revision);
+      if (goal !== undefined && result.revision >= goal) break;
+      if (now - said.at < REPORT_MS || result.revision === said.revision) continue;
+      said = { at: now, revision: result.revision };
+      const waiting = inbox.size > 0 ? `, ${count(inbox.size, 'revision')} pending` : '';
+      context.print(`Replicated ${from.name} up to revision ${result.revision}${waiting}.`);
+    }
+  } finally {
+    await inbox.close();
+    // Copying and comparing can take long, and report their own progress.
+    migration.tracker.forget(undefined);
+  }
+  return result;
+}
+
+/** The source confirms only that the watch is current, not that the target is. */
+async function reportStall({ tracker, to }: Migration, writing: Promise<void>): Promise<void> {
+  const stall = () =>
+    tracker.fail(to, new LagError(`the target ${to.name} has not completed a write for ${STALL_MS / 1_000} s`));
+  const timer = setTimeout(stall, STALL_MS);
+  try {
+    await writing;
+  } finally {
+    clearTimeout(timer);
+    tracker.forget(to);
+  }
+}
+
+/** Copying an empty, rebuilt source would delete the only copy of the keys. */
+function confirmReset({ context, from, to, overwrite }: Migration): void {
+  if (!overwrite) {
+    const failure = new CommandError(
+      `${from.name} was restored or rebuilt; ${to.name} still has the keys copied before that`,
+    );
+    failure.hint = 'run the command again with --overwrite to make the target match the source';
+    throw failure;
+  }
+  context.warn(`${from.name} was restored or rebuilt`);
+}
+
+/** Receives the items of the watch while the target is being written to. */
+class Inbox {
+  readonly #items: WatchItem[] = [];
+  readonly #stop = new AbortController();
+  readonly #timer: NodeJS.Timeout;
+  readonly #pump: Promise<void>;
+  #ended = false;
+  #failure: { error: unknown } | undefined;
+  #bytes = 0;
+  readonly #arrived = new Notifier();
+  readonly #taken = new Notifier();
+
+  /** `isEndless`: also wait out a source that rejects the requests. */
+  constructor({ from, tracker }: Migration, after: number, isEndless: boolean, signal: AbortSignal) {
+    // Starts one revision early: a change at `after` identifies the source's history.
+    const checkpoint = new Checkpoint(from.client, from.range, { revision: after - 1 });
+    const options = { signal: AbortSignal.any([signal, this.#stop.signal]), tracker, isFatal: () => !isEndless };
+    this.#timer = setInterval(() => from.client.requestProgress(), PROGRESS_MS);
+    this.#pump = this.#run(tail(from.client, checkpoint, options), after);
+  }
+
+  get size(): number {
+    return this.#items.length;
+  }
+
+  /** Returns everything received, at least one item; nothing at the end of the watch. */
+  async take(): Promise<WatchItem[]> {
+    await this.#arrived.until(() => this.#items.length > 0 || this.#ended);
+    if (this.#items.length === 0 && this.#failure !== undefined) throw this.#failure.error;
+    this.#bytes = 0;
+    this.#taken.notify();
+    return this.#items.splice(0);
+  }
+
+  async close(): Promise<void> {
+    this.#stop.abort();
+    clearInterval(this.#timer);
+    await this.#pump;
+  }
+
+  async #run(items: AsyncIterable<WatchItem>, after: number): Promise<void> {
+    try {
+      for await (const item of items) {
+        if (item.kind === 'events' && item.revision <= after) continue;
+        this.#items.push(item);
+        if (item.kind === 'events') this.#bytes += item.events.reduce((sum, { kv }) => sum + kv!.value.length, 0);
+        this.#arrived.notify();
+        const isFull = this.#items.length >= WAITING_ITEMS_MAX || this.#bytes >= WAITING_BYTES_MAX;
+        if (isFull) await this.#taken.next({ signal: this.#stop.signal });
+      }
+    } catch (error) {
+      this.#failure = { error };
+    }
+    this.#ended = true;
+    this.#arrived.notify();
+  }
+}
+
+async function stepsOf({ from, to, opsMax }: Migration, items: readonly WatchItem[]): Promise<Step[]> {
+  const combine = items.length > BEHIND_REVISIONS;
+  const received = items.filter((item) => item.kind === 'events');
+  const firsts = received.map(({ revision, events }) => ({ key: events[0]!.kv!.key, mod_revision: revision }));
+  const reasons = items.length > FAR_BEHIND_REVISIONS ? [] : await reasonsOf(from, firsts, to.call.reason ?? '');
+  const steps: Step[] = [];
+  for (const [i, item] of received.entries()) {
+    const step: Step = { revision: item.revision, changes: new Map(), bytes: 0, reason: reasons[i] };
+    for (const event of item.events) {
+      if (event.kv!.key.startsWith(MIGRATION_PREFIX)) continue;
+      const key = renamedKey(from, to.prefix, event.kv!.key);
+      const change = { key, event, bytes: key.length + event.kv!.value.length + OP_BYTES };
+      step.changes.set(key, change);
+      step.bytes += change.bytes;
+    }
+    const last = steps.at(-1);
+    const fits =
+      combine &&
+      last !== undefined &&
+      last.reason === step.reason &&
+      last.changes.size + step.changes.size < opsMax &&
+      last.bytes + step.bytes <= COMBINED_BYTES_MAX;
+    if (!fits) steps.push(step);
+    else {
+      // Of several changes of a key, the last one counts.
+      for (const [key, change] of step.changes) last.changes.set(key, change);
+      last.revision = step.revision;
+      last.bytes += step.bytes;
+    }
+  }
+  return steps;
+}
+
+/** Writes one transaction, or as many as the target needs. The last one records that the revision is complete. */
+async function write(migration: Migration, step: Step): Promise<void> {
+  const { mark, source, opsMax, context } = migration;
+  const before = mark.standing?.revision ?? 0;
+  let written = 0;
+  let transactions = 0;
+  // One operation is needed for the progress record.
+  const batches = new Batches<Change>(opsMax - 1, 1, async (batch) => {
+    const isLast = written + batch.length === step.changes.size;
+    await withLeases(migration, batch, (ops) =>
+      mark.write({ source, revision: isLast ? step.revision : before }, ops, step.reason),
+    );
+    written += batch.length;
+    transactions++;
+  });
+  await batches.add([...step.changes.values()]);
+  await batches.flush();
+  if (transactions > 1) {
+    context.print(`Revision ${step.revision} is too large for one transaction and was split into ${transactions}.`);
+  }
+}
+
+async function withLeases(
+  { leases }: Migration,
+  batch: readonly Change[],
+  send: (ops: RequestOp[]) => Promise<void>,
+): Promise<void> {
+  const ids = batch.map(({ event }) => event.kv!.lease);
+  for (let attempt = 1; ; attempt++) {
+    await leases.adopt(ids);
+    try {
+      return await send(batch.map((change) => operation(change, leases.has(change.event.kv!.lease))));
+    } catch (error) {
+      if (!(error instanceof RosterError) || error.code !== 'LeaseNotFound' || attempt === 3) throw error;
+      for (const id of ids) leases.forget(id);
+    }
+  }
+}
+
+/** A key whose lease has expired at the source gets no lease: its deletion follows. */
+function operation({ key, event }: Change, hasLease: boolean): RequestOp {
+  if (event.type === EventType.values.DELETE) return del({ key });
+  const { value, lease } = event.kv!;
+  return put({ key }, value, hasLease ? lease : 0n);
+}

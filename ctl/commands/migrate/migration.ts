@@ -1,0 +1,53 @@
+/** Shared state of the steps of a migration, and their progress output. */
+import type { FreshnessTracker } from '../../../client/mirror/freshness.ts';
+import type { Context } from '../../context/context.ts';
+import { ProgressBar } from '../../output/progress-bar.ts';
+import type { LeaseMirror } from './leases.ts';
+import type { Mark } from './mark.ts';
+import type { Side } from './side.ts';
+
+export interface Migration {
+  context: Context;
+  from: Side;
+  to: Side;
+  /** Identifies the source in the progress record. */
+  source: string;
+  mark: Mark;
+  leases: LeaseMirror;
+  /** Limit on the operations in a transaction. */
+  opsMax: number;
+  /** Whether keys of the target may be changed and deleted to match a source with another history. */
+  overwrite: boolean;
+  tracker: FreshnessTracker;
+}
+
+const LINE_MS = 10_000;
+
+export const count = (number: number, noun: string): string =>
+  `${number.toLocaleString('en-US')} ${noun}${number === 1 ? '' : 's'}`;
+
+/** A progress bar on a terminal, occasional lines in a log. */
+export class Progress {
+  readonly #context: Context;
+  readonly #label: string;
+  readonly #bar: ProgressBar;
+  #saidAt = performance.now();
+
+  constructor(context: Context, label: string) {
+    this.#context = context;
+    this.#label = label;
+    this.#bar = new ProgressBar(context.io.stderr, label);
+  }
+
+  show(done: number, total: number, noun: string): void {
+    this.#bar.show(done, total, (value) => count(value, noun));
+    const isTerminal = (this.#context.io.stderr as { isTTY?: boolean }).isTTY === true;
+    if (isTerminal || performance.now() - this.#saidAt < LINE_MS) return;
+    this.#saidAt = performance.now();
+    this.#context.print(`${this.#label}: ${count(done, noun)} of ${total.toLocaleString('en-US')}`);
+  }
+
+  end(): void {
+    this.#bar.end();
+  }
+}

@@ -1,0 +1,101 @@
+/**
+ * Source or target of a migration: its flags, client and keys. Keys of the source are named as they will be at the
+ * target.
+ */
+import type { Command } from 'commander';
+import type { Client, KeyValue } from '../../../client/index.ts';
+import type { KeyRange } from '../../../client/kv/key.ts';
+import { prefixRange } from '../../../client/kv/key.ts';
+import { readPages } from '../../../client/kv/pages.ts';
+import { type ByteString, fromByteString } from '../../../core/util/bytes.ts';
+import { splitEndpoints } from '../../../lib/flags/connection.ts';
+import { textToByteString } from '../../../lib/text/byte-text.ts';
+import { MIGRATION_PREFIX } from '../../../model/prefixes.ts';
+import { readCredentials, readTls } from '../../connection/credentials.ts';
+import { CommandError, type Context, Exit } from '../../context/context.ts';
+import { textPrefix } from '../../input/key-range.ts';
+import { patiently } from './retry.ts';
+
+export interface Side {
+  /** The name that the user gave. */
+  name: string;
+  client: Client;
+  call: { signal: AbortSignal; reason?: string };
+  prefix: ByteString;
+  range: KeyRange;
+}
+
+/** The flags of each side, without `--from-` or `--to-`. */
+const FLAGS: readonly [string, string][] = [
+  ['user <name:password>', 'username; must be root if authentication is enabled'],
+  ['password <password>', 'password, if not included with the username'],
+  ['password-file <file>', 'file containing the password, reread on each login'],
+  ['cacert <file>', 'CA bundle used to verify the server certificate'],
+  ['cert <file>', 'client certificate'],
+  ['key <file>', 'private key for the client certificate'],
+];
+
+export function addSideFlags(command: Command, side: 'from' | 'to', what: string): void {
+  command.option(`--${side} <endpoints>`, what);
+  for (const [flag, text] of FLAGS) command.option(`--${side}-${flag}`, text);
+}
+
+export type SideFlags = Readonly<Record<string, unknown>>;
+
+/** Creates the client of one side, which the caller must close. */
+export async function sideOf(context: Context, flags: SideFlags, side: 'from' | 'to', prefix: string): Promise<Side> {
+  const flag = (name: string) => (flags[`${side}${name}`] as string | undefined) ?? '';
+  const name = flags[side] as string | undefined;
+  if (name === undefined) {
+    throw new CommandError('migrate requires both --from and --to', Exit.BAD_ARGUMENTS);
+  }
+  const user = flag('User');
+  const question = `Password for ${user} (--${side}): `;
+  const tls = readTls({ cacert: flag('Cacert'), cert: flag('Cert'), key: flag('Key') }, { prefix: `${side}-` });
+  const client = context.clientOf({
+    endpoints: splitEndpoints(name),
+    tls,
+    credentials: await readCredentials(
+      context.io,
+      { user, password: flag('Password'), passwordFile: flag('PasswordFile') },
+      question,
+    ),
+  });
+  return { name, client, call: context.call, prefix: textToByteString(prefix), range: textPrefix(prefix) };
+}
+
+export interface PairsPage {
+  pairs: KeyValue[];
+  /** The number of keys in and after this page. */
+  left: number;
+}
+
+/** All pairs at one revision (0 for the current one), without the progress record, and renamed to `prefix`. */
+export async function* pairsOf(side: Side, revision: number, prefix = side.prefix): AsyncGenerator<PairsPage, void> {
+  for await (const { kvs, left } of readPages(side.client, side.range, { ...side.call, revision })) {
+    const pairs = kvs.filter(({ key }) => !key.startsWith(MIGRATION_PREFIX));
+    const renamed =
+      prefix === side.prefix ? pairs : pairs.map((pair) => ({ ...pair, key: renamedKey(side, prefix, pair.key) }));
+    yield { pairs: renamed, left };
+  }
+}
+
+export const renamedKey = (side: Side, prefix: ByteString, key: ByteString): ByteString =>
+  prefix + key.slice(side.prefix.length);
+
+/** The current revision and the number of keys. */
+export async function lookAt({
+  client,
+  range,
+  call,
+}: Side): Promise<{ revision: number; keys: number; cluster: bigint }> {
+  const countOf = (keys: KeyRange) => patiently(call.signal, () => client.range({ ...keys, count_only: true }, call));
+  const { header, count } = await countOf(range);
+  const marks = await countOf(prefixRange(fromByteString(MIGRATION_PREFIX)));
+  const within = range.key <= MIGRATION_PREFIX && (range.range_end === '\0' || MIGRATION_PREFIX < range.range_end);
+  return {
+    revision: header?.revision ?? 0,
+    keys: within ? count - marks.count : count,
+    cluster: header?.cluster_id ?? 0n,
+  };
+}

@@ -1,0 +1,90 @@
+/**
+ * `--promote-after`: monitors a canary, and promotes it after a healthy period or aborts it. The canary record is on a
+ * lease of this command, so the canary ends if the command dies.
+ */
+import { type Command, Option } from 'commander';
+import type { ByteString } from '../../../core/util/bytes.ts';
+import { parseDuration } from '../../../lib/flags/duration.ts';
+import { CommandError, type Context, Exit } from '../../context/context.ts';
+import { printable } from '../../output/columns.ts';
+import { ProgressBar } from '../../output/progress-bar.ts';
+import { CanaryWatch } from './canary-watch.ts';
+import type { Outcome } from './outcome.ts';
+import { endCanary } from './publish.ts';
+
+const LEASE_SECONDS = 15;
+
+export interface AutoPromoteFlags {
+  canary?: string;
+  promoteAfter?: string;
+  /** The former name of --promote-after. */
+  everyoneAfter?: string;
+  check?: string;
+  /** False with --no-service. */
+  service?: string | false;
+}
+
+interface PromoteAfter {
+  readonly check: string | undefined;
+  readonly service: string | false | undefined;
+  readonly periodMs: number;
+}
+
+export function addAutoPromoteFlags(command: Command): Command {
+  return command
+    .option(
+      '--promote-after <duration>',
+      'promote the canary once it has been healthy this long, such as 10m; otherwise abort it (alias: --everyone-after)',
+    )
+    .option('--check <command>', 'with --promote-after: run this shell command every 10s; abort if it fails')
+    .option('--service <name>', "with --promote-after: abort if this service fails its health check on a canary's node")
+    .option('--no-service', 'with --promote-after: ignore the health checks of services')
+    .addOption(new Option('--everyone-after <duration>').hideHelp());
+}
+
+/** Returns undefined if the flag is not set. Throws a CommandError for an invalid combination of flags. */
+export function readPromoteAfter(flags: AutoPromoteFlags): PromoteAfter | undefined {
+  const { canary, promoteAfter, everyoneAfter, check, service } = flags;
+  if (promoteAfter !== undefined && everyoneAfter !== undefined) {
+    throw new CommandError('--everyone-after is an alias of --promote-after; specify only one', Exit.BAD_ARGUMENTS);
+  }
+  const after = promoteAfter ?? everyoneAfter;
+  for (const [name, value] of Object.entries({ check, service })) {
+    if (value !== undefined && after === undefined)
+      throw new CommandError(`--${name} requires --promote-after`, Exit.BAD_ARGUMENTS);
+    if (value !== false && value?.trim() === '')
+      throw new CommandError(`--${name} must not be empty`, Exit.BAD_ARGUMENTS);
+  }
+  if (after === undefined) return undefined;
+  const flag = promoteAfter === undefined ? '--everyone-after' : '--promote-after';
+  if (canary === undefined) throw new CommandError(`${flag} requires --canary`, Exit.BAD_ARGUMENTS);
+  const periodMs = parseDuration(after);
+  if (periodMs === undefined || periodMs <= 0)
+    throw new CommandError(`${flag} ${after}: expected a duration such as 10m`, Exit.BAD_ARGUMENTS);
+  return { periodMs, check, service };
+}
+
+/** `start` starts the canary on the lease. */
+export async function autoPromote(
+  context: Context,
+  prefix: ByteString,
+  options: PromoteAfter,
+  start: (lease: bigint) => Promise<Outcome | undefined>,
+): Promise<void> {
+  const { periodMs } = options;
+  const lease = await context.client.keepLease(LEASE_SECONDS, { signal: context.call.signal });
+  try {
+    const started = await start(lease.id);
+    if (started?.kind !== 'canary') return;
+    const bar = new ProgressBar(context.io.stderr, 'canary healthy for');
+    const onProgress = (ms: number) => bar.show(ms, periodMs, (each) => `${Math.floor(each / 1_000)}s`);
+    const watch = new CanaryWatch(context, { ...options, ...started, prefix, lost: lease.lost, onProgress });
+    const { state, problem } = await watch.decide().finally(() => bar.end());
+    await endCanary(context, state, problem === undefined ? started.release : state.record.release, { known: true });
+    if (problem !== undefined) throw new CommandError(printable(problem));
+  } finally {
+    await lease.revoke().catch(() => {
+      // It expires.
+    });
+  }
+}

@@ -1,0 +1,121 @@
+/** What `--promote-after` knows about canaries besides their own reports. */
+import { isDenial } from '../../../client/kv/denial.ts';
+import { decodeUtf8, encodeUtf8 } from '../../../model/byte-text.ts';
+import { InvalidRecord } from '../../../model/invalid-record.ts';
+import type { Subscriber } from '../../../model/releases/subscribers.ts';
+import { mergeRecords } from '../../../model/services/catalog.ts';
+import type { Instance } from '../../../model/services/instance.ts';
+import { DEFAULT_PREFIXES, type InstanceRecord, readInstance } from '../../../model/services/layout.ts';
+import { listEntries } from '../../../model/store.ts';
+import { CommandError, type Context } from '../../context/context.ts';
+import { printable } from '../../output/columns.ts';
+import { openStore } from './releases.ts';
+
+/** A new leader extends all leases by about an election timeout, which is no sign of life. */
+const LEADER_CHANGE_MS = 3_000;
+
+/** The health checks of each canary's service on its node. */
+export class ServiceHealth {
+  readonly #context: Context;
+  /** From the flags, which take precedence over the canaries' reports. */
+  readonly #service: string | false | undefined;
+  /** By name: its ID or node, and the most instances seen there. A failing one is missing from the `address` layout. */
+  readonly #canaries = new Map<string, { place: string; count: number }>();
+
+  constructor(context: Context, service: string | false | undefined) {
+    this.#context = context;
+    this.#service = service;
+  }
+
+  /** Returns what is failing, by the name of each unhealthy canary. Throws if a canary's health is unknown. */
+  async read(canaries: readonly Subscriber[]): Promise<Map<string, string>> {
+    const services = new Map<string, Map<string, Instance[]>>();
+    const unhealthy = new Map<string, string>();
+    for (const { name, reporters } of canaries) {
+      const service = this.#service ?? reporters.find((each) => each.service !== undefined)?.service;
+      if (!service) continue;
+      const byPlace = services.get(service) ?? (await this.#readService(service));
+      services.set(service, byPlace);
+      const known = this.#canaries.get(name);
+      // An instance that is named like the canary is its own; otherwise, any on its node may be.
+      const place =
+        known?.place ?? [name, ...reporters.flatMap(({ node }) => node ?? [])].find((each) => byPlace.has(each));
+      if (place === undefined) {
+        if (byPlace.size > 0 || this.#service !== undefined)
+          throw unknownHealth(`canary ${name} has no registered instance of the service ${service}`);
+        this.#context.warnOnce(
+          `Warning: the service ${printable(service)} is not registered, so it has no health checks to monitor`,
+        );
+        continue;
+      }
+      const instances = byPlace.get(place) ?? [];
+      const count = Math.max(instances.length, known?.count ?? 0);
+      this.#canaries.set(name, { place, count });
+      const failing = instances.find(({ state }) => state === 'failing' || state === 'starting');
+      if (failing !== undefined) unhealthy.set(name, `instance ${failing.id} of ${service}`);
+      else if (instances.length < count) unhealthy.set(name, `an instance of ${service} on ${place}`);
+    }
+    return unhealthy;
+  }
+
+  /** By node and by ID. */
+  async #readService(service: string): Promise<Map<string, Instance[]>> {
+    const records: InstanceRecord[] = [];
+    for (const root of [DEFAULT_PREFIXES.address, DEFAULT_PREFIXES.json]) {
+      const entries = await listEntries(openStore(this.#context), encodeUtf8(`${root}/${service}/`)).catch(
+        (error: unknown) => {
+          throw isDenial(error) ? unknownHealth(error.message) : error;
+        },
+      );
+      for (const { key, value } of entries) {
+        const record = readInstance(decodeUtf8(key.slice(root.length + 1)) ?? '', decodeUtf8(value) ?? '');
+        if (!(record instanceof InvalidRecord)) records.push(record);
+      }
+    }
+    const byPlace = new Map<string, Instance[]>();
+    for (const { instance } of mergeRecords(records)) {
+      for (const place of new Set([instance.id, instance.node ?? instance.id]))
+        byPlace.set(place, [...(byPlace.get(place) ?? []), instance]);
+    }
+    return byPlace;
+  }
+}
+
+function unknownHealth(reason: string): CommandError {
+  const failure = new CommandError(`aborting the canary, because its health is unknown: ${printable(reason)}`);
+  failure.hint =
+    "a canary must have its agent's hostname or its instance's ID; to rely on other signals, add --no-service";
+  return failure;
+}
+
+/** The report of a process that was killed stays until its lease expires, so only a renewal proves that it is alive. */
+export class Liveness {
+  readonly #context: Context;
+  /** By lease: it was renewed at this time or later. */
+  readonly #renewedMs = new Map<bigint, number>();
+  #term: number | undefined;
+  #trustedFromMs = 0;
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  async isAliveSince(canaries: readonly Subscriber[], sinceMs: number): Promise<boolean> {
+    const { client, call } = this.#context;
+    const leases = new Set(canaries.flatMap(({ reporters }) => reporters.map(({ leaseId }) => leaseId)));
+    // A script may write its report without a lease.
+    leases.delete(0n);
+    const isProven = (lease: bigint): boolean => (this.#renewedMs.get(lease) ?? 0) >= sinceMs;
+    for (const lease of leases) {
+      if (isProven(lease)) continue;
+      const askedMs = performance.now();
+      const { TTL, grantedTTL, header } = await client.leaseTimeToLive(lease, call);
+      if (this.#term !== undefined && header?.raft_term !== this.#term)
+        this.#trustedFromMs = askedMs + LEADER_CHANGE_MS;
+      this.#term = header?.raft_term;
+      const renewedMs = askedMs - 1_000 * (Number(grantedTTL) - Number(TTL));
+      if (TTL > 0 && renewedMs >= this.#trustedFromMs) this.#renewedMs.set(lease, renewedMs);
+    }
+    return [...leases].every(isProven);
+  }
+}

@@ -1,0 +1,163 @@
+/** Polls everything that decides on a canary, until it has passed or failed. */
+import { ProgressReader } from '../../../client/rollout/progress-reader.ts';
+import { isTransient } from '../../../core/errors.ts';
+import type { ByteString } from '../../../core/util/bytes.ts';
+import { sleep } from '../../../lib/host/wait.ts';
+import { runCommand } from '../../../lib/process/command.ts';
+import { loadCanaryChanges } from '../../../model/releases/assignment.ts';
+import { type CanaryFault, CanaryMonitor } from '../../../model/releases/canary-monitor.ts';
+import type { CanaryState } from '../../../model/releases/state.ts';
+import type { Subscriber } from '../../../model/releases/subscribers.ts';
+import type { MemberState } from '../../../model/rollouts/records.ts';
+import { readIfPermitted } from '../../../model/store.ts';
+import { shownKey } from '../../changes/change-text.ts';
+import { CommandError, type Context } from '../../context/context.ts';
+import { Liveness, ServiceHealth } from './canary-evidence.ts';
+import { openReader, openStore } from './releases.ts';
+
+const POLL_MS = 500;
+const CHECK_INTERVAL_MS = 10_000;
+const CHECK_TIMEOUT_MS = 30_000;
+const CHECK_OUTPUT_MAX = 200;
+const IN_ROLLOUT: readonly MemberState[] = ['starting', 'waiting', 'restarting'];
+
+export interface WatchedCanary {
+  readonly prefix: ByteString;
+  readonly release: number;
+  readonly canaries: readonly Subscriber[];
+  readonly periodMs: number;
+  readonly check: string | undefined;
+  /** False turns health checks off. */
+  readonly service: string | false | undefined;
+  /** Fires when the canary's lease is lost. */
+  readonly lost: AbortSignal;
+  onProgress(healthyMs: number): void;
+}
+
+export interface Decision {
+  readonly state: CanaryState;
+  /** Undefined if the canaries have been healthy for the period, and are known to have outlived it. */
+  readonly problem: string | undefined;
+}
+
+export class CanaryWatch {
+  readonly #context: Context;
+  readonly #canary: WatchedCanary;
+  readonly #monitor: CanaryMonitor;
+  readonly #health: ServiceHealth;
+  readonly #liveness: Liveness;
+  /** The last report of each. */
+  readonly #subscribers: Map<string, Subscriber>;
+  #changes: Awaited<ReturnType<typeof loadCanaryChanges>> | undefined;
+  #canaryRevision: number | undefined;
+  #lastCheck = { startMs: Number.NEGATIVE_INFINITY, endMs: Number.NEGATIVE_INFINITY };
+
+  constructor(context: Context, canary: WatchedCanary) {
+    this.#context = context;
+    this.#canary = canary;
+    this.#monitor = new CanaryMonitor(canary.release, canary.canaries, canary.periodMs);
+    this.#health = new ServiceHealth(context, canary.service);
+    this.#liveness = new Liveness(context);
+    this.#subscribers = new Map(canary.canaries.map((each) => [each.name, each]));
+  }
+
+  async decide(): Promise<Decision> {
+    const { signal } = this.#context.call;
+    for (;;) {
+      const startMs = performance.now();
+      const decision = await this.#poll(startMs).catch((error: unknown) => this.#noteError(error));
+      if (decision !== undefined) return decision;
+      const pollMs = performance.now() - Math.max(startMs, this.#lastCheck.endMs);
+      await sleep(Math.min(Math.max(POLL_MS, 2 * pollMs), CHECK_INTERVAL_MS), signal);
+      signal.throwIfAborted();
+    }
+  }
+
+  /** Time without observations does not count as healthy. */
+  #noteError(error: unknown): undefined {
+    if (!isTransient(error)) throw error;
+    const { lost, release } = this.#canary;
+    if (lost.aborted) {
+      throw new CommandError(
+        `lost contact with the cluster, so the canary for release ${release} ends when its lease expires`,
+      );
+    }
+    this.#context.warnOnce('Warning: the cluster is unreachable; the period starts over when it responds');
+    this.#monitor.startOver();
+    return undefined;
+  }
+
+  async #poll(startMs: number): Promise<Decision | undefined> {
+    const { prefix, release, periodMs, check, onProgress } = this.#canary;
+    const reader = openReader(this.#context);
+    const state = await reader.readState(prefix);
+    this.#canaryRevision ??= state.canaryRevision;
+    if (state.kind !== 'canary' || state.canary.release !== release || state.canaryRevision !== this.#canaryRevision) {
+      throw new CommandError(`another client promoted, aborted or changed the canary for release ${release}`);
+    }
+    const hotfix = await this.#findHotfix();
+    if (hotfix !== undefined)
+      return { state, problem: `${shownKey(hotfix)} was changed during the canary, which hides its new value` };
+    const subscribers = await reader.readSubscribers(state);
+    for (const each of subscribers) if (this.#subscribers.has(each.name)) this.#subscribers.set(each.name, each);
+    const canaries = [...this.#subscribers.values()];
+    const unhealthy = await this.#health.read(canaries);
+    const { client, call } = this.#context;
+    const groups =
+      (await readIfPermitted(openStore(this.#context), new ProgressReader(client, call).read(prefix))) ?? [];
+    const members = groups.flatMap((group) => group.members).filter(({ instance }) => this.#subscribers.has(instance));
+    const inRollout = new Set(
+      members.filter(({ state }) => IN_ROLLOUT.includes(state)).map(({ instance }) => instance),
+    );
+    const verdict = this.#monitor.observe(subscribers, unhealthy, performance.now(), inRollout);
+    const halt = members.find((member) => member.release === release && member.halt !== undefined)?.halt;
+    if (halt !== undefined && verdict.kind !== 'failed')
+      return { state, problem: `the rollout of release ${release} halted: ${halt.instance} ${halt.reason}` };
+    if (verdict.kind === 'failed') return { state, problem: describeFault(verdict.fault, release, unhealthy) };
+    onProgress(verdict.kind === 'healthy' ? Math.min(performance.now() - verdict.sinceMs, periodMs) : 0);
+    if (verdict.kind !== 'healthy') return undefined;
+
+    const endMs = verdict.sinceMs + periodMs;
+    const isOver = startMs >= endMs;
+    const last = this.#lastCheck;
+    if (check !== undefined && (startMs - last.endMs >= CHECK_INTERVAL_MS || (isOver && last.startMs < endMs))) {
+      const problem = await runCheck(check, this.#context.call.signal);
+      this.#lastCheck = { startMs, endMs: performance.now() };
+      // The canaries may have failed while the command ran.
+      return problem === undefined ? undefined : { state, problem };
+    }
+    return isOver && (await this.#liveness.isAliveSince(canaries, endMs)) ? { state, problem: undefined } : undefined;
+  }
+
+  /** A key for which the canaries do not run the release's value. Instances reject a release that is unreadable. */
+  async #findHotfix(): Promise<ByteString | undefined> {
+    const store = openStore(this.#context);
+    this.#changes ??= await loadCanaryChanges(store, this.#canary.prefix, this.#canary.release);
+    const changes = 'why' in this.#changes ? [] : [...this.#changes];
+    const { entries } = await store.get(changes.map(([key]) => key));
+    return changes.find(([, { before, value }], index) => ![before, value].includes(entries[index]?.value))?.[0];
+  }
+}
+
+async function runCheck(command: string, signal: AbortSignal): Promise<string | undefined> {
+  const { ok, outcome, output } = await runCommand(command, CHECK_TIMEOUT_MS, signal);
+  signal.throwIfAborted();
+  const tail = output.trim().slice(-CHECK_OUTPUT_MAX);
+  return ok ? undefined : `the --check command failed: ${outcome}${tail === '' ? '' : `: ${tail}`}`;
+}
+
+function describeFault(fault: CanaryFault, release: number, unhealthy: ReadonlyMap<string, string>): string {
+  const { name } = fault;
+  switch (fault.kind) {
+    case 'rejected':
+      return `${name} rejected release ${release}: ${fault.why}`;
+    case 'restarted':
+      return `${name} restarted while running release ${release}`;
+    case 'vanished':
+      return `${name} exited or became unreachable during the canary for release ${release}`;
+    case 'unhealthy':
+      return `${unhealthy.get(name)} failed its health check while ${name} ran release ${release}`;
+    case 'not-applied':
+      return `${name} did not apply release ${release} in time`;
+  }
+}

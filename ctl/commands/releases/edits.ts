@@ -1,0 +1,73 @@
+/** The options of `config publish`: NAME=VALUE, --delete NAME, or names to copy with --from. */
+import type { ByteString } from '../../../core/util/bytes.ts';
+import { byteStringToText, textToByteString } from '../../../lib/text/byte-text.ts';
+import { type Edits, getCurrentValues } from '../../../model/releases/plan.ts';
+import { decodeValues } from '../../../model/releases/values.ts';
+import { shownKey } from '../../changes/change-text.ts';
+import { CommandError, type Context, Exit } from '../../context/context.ts';
+import { rethrowForUser } from './errors.ts';
+import { openReader, type Place, parsePlace, requireRelease } from './releases.ts';
+
+export interface EditFlags {
+  delete: string[];
+  from?: string;
+}
+
+/** The options that a command line changes: keys with their new value, or undefined to delete them. */
+export async function readEdits(
+  context: Context,
+  prefix: ByteString,
+  args: readonly string[],
+  { delete: deleted, from }: EditFlags,
+): Promise<Edits> {
+  const values = new Map<ByteString, ByteString | undefined>();
+  const add = (option: string, value: ByteString | undefined) => {
+    const key = prefix + textToByteString(option);
+    if (option === '') throw new CommandError('option names must not be empty', Exit.BAD_ARGUMENTS);
+    if (option.startsWith('/')) {
+      throw new CommandError(`${option}: option names must be relative to ${shownKey(prefix)}`, Exit.BAD_ARGUMENTS);
+    }
+    if (values.has(key)) throw new CommandError(`${option} is specified more than once`, Exit.BAD_ARGUMENTS);
+    values.set(key, value);
+  };
+  for (const option of deleted) add(option, undefined);
+  if (from !== undefined) {
+    for (const [option, value] of await copyOptions(context, parsePlace(from), args)) add(option, value);
+    return values;
+  }
+  for (const argument of args) {
+    const at = argument.indexOf('=');
+    if (at < 0) throw new CommandError(`${argument}: expected NAME=VALUE`, Exit.BAD_ARGUMENTS);
+    add(argument.slice(0, at), textToByteString(argument.slice(at + 1)));
+  }
+  return values;
+}
+
+/** The options of another configuration with these names. Each must match something. */
+async function copyOptions(
+  context: Context,
+  place: Place,
+  names: readonly string[],
+): Promise<ReadonlyMap<string, ByteString>> {
+  if (names.length === 0) {
+    throw new CommandError("--from requires the names of the options to copy, such as 'db/*'", Exit.BAD_ARGUMENTS);
+  }
+  const { prefix, release } = place;
+  const values =
+    release === undefined
+      ? getCurrentValues({ entries: await openReader(context).readEntries(prefix).catch(rethrowForUser) })
+      : decodeValues((await requireRelease(context, prefix, release)).record, prefix);
+  const options = Array.from(values, ([key, value]) => [key.slice(prefix.length), value] as const);
+  const found = new Map<string, ByteString>();
+  for (const name of names) {
+    const wanted = textToByteString(name);
+    const matches = options.filter(([option]) =>
+      wanted.endsWith('*') ? option.startsWith(wanted.slice(0, -1)) : option === wanted,
+    );
+    if (matches.length === 0) {
+      throw new CommandError(`${shownKey(prefix)} has no option matching ${shownKey(wanted)}`, Exit.INVALID_INPUT);
+    }
+    for (const [option, value] of matches) found.set(byteStringToText(option), value);
+  }
+  return found;
+}

@@ -1,0 +1,71 @@
+/** rosterctl's wording of the model's release errors. */
+import { ReleaseError } from '../../../model/releases/errors.ts';
+import { shellKey, shownKey } from '../../changes/change-text.ts';
+import { plural } from '../../changes/plan.ts';
+import { CommandError, Exit } from '../../context/context.ts';
+import { humanBytes } from '../../output/text.ts';
+
+interface Wording {
+  readonly message: string;
+  readonly hint?: string;
+  readonly exitCode?: number;
+}
+
+/** Rethrows a ReleaseError as a CommandError, and other errors unchanged. */
+export function rethrowForUser(error: unknown): never {
+  if (!(error instanceof ReleaseError)) throw error;
+  const { message, hint, exitCode } = describeError(error);
+  const failure = new CommandError(message, exitCode);
+  failure.hint = hint;
+  throw failure;
+}
+
+function describeError({ prefix, problem }: ReleaseError): Wording {
+  const name = shownKey(prefix);
+  switch (problem.kind) {
+    case 'no-keys':
+      return { message: `no keys found under ${name}`, exitCode: Exit.INVALID_INPUT };
+    case 'overlap':
+      return {
+        message: `${name} overlaps ${shownKey(problem.other)}, which already has releases`,
+        hint: `publish ${shellKey(problem.other)}, or use prefixes that are not nested`,
+      };
+    case 'too-large-to-read':
+      return { message: `cannot read ${name}: its values exceed ${humanBytes(problem.max)}` };
+    case 'too-large':
+      return {
+        message: `${name} has ${humanBytes(problem.bytes)} of values; a release is limited to ${humanBytes(problem.max)}`,
+        hint: 'split the configuration into smaller prefixes and publish each separately',
+      };
+    case 'too-many-changes':
+      return {
+        message: `cannot publish ${plural(problem.changes, 'change')}; a release is limited to ${plural(problem.max, 'change')}`,
+        hint: 'run rosterctl apply without -m, then publish the result: rosterctl config publish PREFIX -m MESSAGE',
+      };
+    case 'canary-in-progress':
+      return {
+        message: `canary in progress for release ${problem.canary} of ${name}: nothing was changed`,
+        hint: `run rosterctl config promote ${shellKey(prefix)} or rosterctl config abort ${shellKey(prefix)}`,
+      };
+    case 'interrupted':
+      return {
+        message: `${name} changed during the rollback, after ${problem.written} of ${plural(problem.changes, 'change')}`,
+        hint: 'the configuration is partly rolled back; run the same command again to finish',
+      };
+    case 'no-stable-release':
+      return {
+        message: `a canary requires a stable release, and ${name} has none`,
+        hint: `publish the current values first: rosterctl config publish ${shellKey(prefix)} -m MESSAGE`,
+      };
+    case 'no-subscribers':
+      return {
+        message: `no instances are subscribed to ${name}: nothing was published`,
+        hint: 'to subscribe an instance, use client.config(PREFIX, { instance: NAME }) or roster confd --publish state',
+      };
+    case 'no-match':
+      return {
+        message: `no instance matches ${problem.label} (${problem.subscribers} subscribed): nothing was published`,
+        exitCode: Exit.INVALID_INPUT,
+      };
+  }
+}

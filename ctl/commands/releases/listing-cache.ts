@@ -1,0 +1,19 @@
+import type { ByteString } from '../../../core/util/bytes.ts';
+import { SUBSCRIBERS_PREFIX } from '../../../model/releases/report.ts';
+import type { Entry, ListOptions } from '../../../model/store.ts';
+import { ReadableStore } from '../../reading/readable-store.ts';
+
+/** Reports and rollout records share a prefix. Listing it once halves the load, and shows both at one revision. */
+export class ListingCache extends ReadableStore {
+  #last: { readonly prefix: ByteString; readonly pages: Entry[][] } | undefined;
+
+  override async *list(prefix: ByteString, options?: ListOptions): AsyncGenerator<Entry[], void> {
+    if (options !== undefined || !prefix.startsWith(SUBSCRIBERS_PREFIX)) return yield* super.list(prefix, options);
+    if (this.#last?.prefix !== prefix) {
+      const pages: Entry[][] = [];
+      for await (const page of super.list(prefix)) pages.push(page);
+      this.#last = { prefix, pages };
+    }
+    yield* this.#last.pages;
+  }
+}

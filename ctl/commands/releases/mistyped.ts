@@ -1,0 +1,59 @@
+/** Notices names of configurations that have no keys, but nearly are those of others. */
+import { prefixRange } from '../../../client/kv/key.ts';
+import { type ByteString, fromByteString } from '../../../core/util/bytes.ts';
+import { shellWord } from '../../../core/util/shell-words.ts';
+import { textToByteString } from '../../../lib/text/byte-text.ts';
+import { shownKey } from '../../changes/change-text.ts';
+import { CommandError, type Context, Exit } from '../../context/context.ts';
+import { folderOf } from '../../reading/children.ts';
+
+interface Guess {
+  readonly prefix: ByteString;
+  readonly args: readonly string[];
+}
+
+/** Throws a CommandError if `text` was probably meant to name another configuration, or a release of one. */
+export async function refuseMistyped(context: Context, text: string): Promise<void> {
+  const guess = releaseWithoutSlash(text) ?? optionInPrefix(text) ?? withoutFirstSlash(text);
+  if (guess !== undefined) await refuseIfEmpty(context, text, guess);
+}
+
+/** The same, but only for `/config/web@3`. */
+export async function refuseMistypedRelease(context: Context, text: string): Promise<void> {
+  const guess = releaseWithoutSlash(text);
+  if (guess !== undefined) await refuseIfEmpty(context, text, guess);
+}
+
+async function refuseIfEmpty(context: Context, text: string, guess: Guess): Promise<void> {
+  const prefix = folderOf({ prefix: text, separator: '/' });
+  // The user may have no right to read what was not named.
+  if ((await hasKeys(context, prefix)) || !(await hasKeys(context, guess.prefix).catch(() => false))) return;
+  const failure = new CommandError(`no keys found under ${shownKey(prefix)}`, Exit.INVALID_INPUT);
+  failure.hint = `did you mean ${guess.args.map(shellWord).join(' ')}?`;
+  throw failure;
+}
+
+async function hasKeys(context: Context, prefix: ByteString): Promise<boolean> {
+  const range = prefixRange(fromByteString(prefix));
+  return (await context.client.range({ ...range, count_only: true }, context.call)).count > 0;
+}
+
+/** `/config/web@3` */
+function releaseWithoutSlash(text: string): Guess | undefined {
+  const [, name, release] = /^(.*[^/])@([1-9]\d{0,8})$/s.exec(text) ?? [];
+  return name === undefined ? undefined : { prefix: textToByteString(`${name}/`), args: [`${name}/@${release}`] };
+}
+
+/** `/config/web/port=9090` */
+function optionInPrefix(text: string): Guess | undefined {
+  const at = text.lastIndexOf('/', text.indexOf('=')) + 1;
+  if (!text.includes('=') || at === 0) return undefined;
+  return { prefix: textToByteString(text.slice(0, at)), args: [text.slice(0, at), text.slice(at)] };
+}
+
+/** `config/web/` */
+function withoutFirstSlash(text: string): Guess | undefined {
+  return text.startsWith('/')
+    ? undefined
+    : { prefix: folderOf({ prefix: `/${text}`, separator: '/' }), args: [`/${text}`] };
+}

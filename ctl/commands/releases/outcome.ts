@@ -1,0 +1,130 @@
+/** What the commands that change releases print. */
+import type { ByteString } from '../../../core/util/bytes.ts';
+import { byteStringToText } from '../../../lib/text/byte-text.ts';
+import type { CanarySelection } from '../../../model/releases/canary.ts';
+import type { Change, Plan } from '../../../model/releases/plan.ts';
+import type { Release } from '../../../model/releases/release.ts';
+import type { Subscriber } from '../../../model/releases/subscribers.ts';
+import { changeJson, changeLines, shellKey, shownKey } from '../../changes/change-text.ts';
+import type { Change as PairChange } from '../../changes/changes.ts';
+import { showConflicts } from '../../changes/conflicts.ts';
+import { DIFFERS, plural, widthOf } from '../../changes/plan.ts';
+import type { Context } from '../../context/context.ts';
+import { printable } from '../../output/columns.ts';
+import { keyJson } from '../../output/text.ts';
+import { describeSource, toPair } from './releases.ts';
+
+export interface PrintFlags {
+  keysOnly?: boolean;
+  /** The changes have been shown before. */
+  known?: boolean;
+}
+
+export type Outcome =
+  | { kind: 'unchanged'; release: number }
+  /** `keys`: number of keys, for a release without changes. */
+  | { kind: 'stable'; release: number; plan: Plan; keys: number; source: Release | undefined }
+  | {
+      kind: 'canary';
+      release: number;
+      plan: Plan;
+      selection: CanarySelection;
+      stable: number;
+      canaries: readonly Subscriber[];
+    }
+  | { kind: 'aborted'; release: number; canary: number };
+
+const NAMES_MAX = 10;
+
+export function showPlanned(context: Context, prefix: ByteString, plan: Plan, flags: PrintFlags): void {
+  context.exitCode = DIFFERS;
+  if (context.globals.format === 'json') {
+    printJson(context, prefix, { release: null, names: [], plan }, flags);
+    return;
+  }
+  printChanges(context, plan, flags);
+  showDriftConflicts(context, prefix, plan, flags);
+  context.print('Plan only: nothing was changed.');
+}
+
+export function showDriftConflicts(context: Context, prefix: ByteString, plan: Plan, flags: PrintFlags): void {
+  if (context.globals.format === 'json') {
+    printJson(context, prefix, { release: null, names: [], plan }, flags);
+    return;
+  }
+  const conflicts = plan.conflicts.map((change) => ({
+    change: toPairChange(change),
+    why: 'changed outside a release',
+  }));
+  showConflicts(context, conflicts, flags);
+}
+
+/** The form in which rosterctl prints and validates changes. */
+export function toPairChange({ key, before, value }: Change): PairChange {
+  const after = value === undefined ? undefined : { ...toPair(key, value), lease: undefined };
+  return { key, before: before && toPair(key, before.value), after };
+}
+
+export function showOutcome(context: Context, prefix: ByteString, outcome: Outcome, flags: PrintFlags): void {
+  const { release } = outcome;
+  const plan = 'plan' in outcome ? outcome.plan : undefined;
+  if (context.globals.format === 'json') {
+    printJson(
+      context,
+      prefix,
+      { release, names: outcome.kind === 'canary' ? outcome.selection.names : [], plan },
+      flags,
+    );
+    return;
+  }
+  if (plan !== undefined && flags.known !== true) printChanges(context, plan, flags);
+  for (const line of linesOf(prefix, outcome)) context.print(line);
+}
+
+function linesOf(key: ByteString, outcome: Outcome): string[] {
+  const prefix = shownKey(key);
+  const { kind, release } = outcome;
+  if (kind === 'unchanged') return [`Nothing to publish: the stable release (${release}) already has these values.`];
+  if (kind === 'aborted')
+    return [`Aborted the canary for release ${outcome.canary}. Release ${release} is active for all instances.`];
+  if (kind === 'stable') {
+    const { plan, keys, source } = outcome;
+    const same = source === undefined ? '' : ` ${describeSource(source.number, source.record)}`;
+    const isUnchanged = plan.changes.length === 0 && keys > 0 && same === '';
+    const what = isUnchanged ? `: ${plural(keys, 'key')}, no changes` : ' to all instances';
+    // A mistyped prefix shows.
+    const isNew = release === 1 && keys === 0 ? [`${prefix} is a new prefix: it had no keys before this release.`] : [];
+    return [`Published release ${release} of ${prefix}${what}${same}.`, ...isNew];
+  }
+  const { stable } = outcome;
+  const { names, size } = outcome.selection;
+  const shown = names.slice(0, NAMES_MAX).map(printable).join(', ') + (names.length > NAMES_MAX ? ', ...' : '');
+  return [
+    `Started a canary for release ${release} of ${prefix} on ${size} instances (${shown}).`,
+    `Other instances stay on release ${stable}.`,
+    `  To promote:  rosterctl config promote ${shellKey(key)}`,
+    `  To abort:    rosterctl config abort ${shellKey(key)}`,
+  ];
+}
+
+function printChanges(context: Context, { changes, drift }: Plan, { keysOnly }: PrintFlags): void {
+  const width = widthOf(context);
+  for (const line of changes.flatMap((change) => changeLines(toPairChange(change), width, keysOnly)))
+    context.print(line);
+  if (drift.length === 0) return;
+  context.print(`Drift included in this release: ${drift.map(shownKey).join(', ')}`);
+}
+
+function printJson(
+  context: Context,
+  prefix: ByteString,
+  { release, names, plan }: { release: number | null; names: readonly string[]; plan: Plan | undefined },
+  { keysOnly }: PrintFlags,
+): void {
+  const toJson = (list: readonly Change[] = []) => list.map((change) => changeJson(toPairChange(change), keysOnly));
+  const lists = {
+    changes: toJson(plan?.changes),
+    ...(plan?.conflicts.length && { conflicts: toJson(plan.conflicts) }),
+  };
+  context.print(JSON.stringify({ prefix: keyJson(byteStringToText(prefix)), release, canary: names, ...lists }));
+}

@@ -1,0 +1,76 @@
+/** config publish: releases the keys below a prefix, with changes or as they are, for everyone or for a few first. */
+import type { Command } from 'commander';
+import type { ByteString } from '../../../core/util/bytes.ts';
+import { ownPrefixAt } from '../../../model/prefixes.ts';
+import { shownKey } from '../../changes/change-text.ts';
+import { CommandError, type Context, Exit } from '../../context/context.ts';
+import { takesBytes } from '../../input/raw-input.ts';
+import { unsupported } from '../../output/print.ts';
+import { type AutoPromoteFlags, addAutoPromoteFlags, autoPromote, readPromoteAfter } from './auto-promote.ts';
+import { type EditFlags, readEdits } from './edits.ts';
+import { refuseMistyped } from './mistyped.ts';
+import { type PublishFlags, publish } from './publish.ts';
+import { parsePlace } from './releases.ts';
+import { addWaitFlags, type WaitFlags, waitForRollout } from './wait.ts';
+
+type CommandFlags = EditFlags & PublishFlags & AutoPromoteFlags & WaitFlags;
+
+export function addPublishCommand(config: Command, context: Context): void {
+  const command = config.command('publish [args...]');
+  takesBytes(command, { args: [0, Number.POSITIVE_INFINITY], options: ['from'] })
+    .usage('<prefix>[@N] [NAME=VALUE]... -m <text> [options]')
+    .description('Publishes the keys under a prefix as a numbered release')
+    .option('--delete <name>', 'delete an option (repeatable)', (name, names: string[]) => [...names, name], [])
+    .option('--from <prefix>', 'copy the named options from this prefix; db/* matches everything under db/')
+    .option('--canary <selector>', 'canary instances: a count (2), percentage (10%) or label (zone=a, instance=web-2)');
+  addWaitFlags(addAutoPromoteFlags(command))
+    .option('--plan', 'preview the changes; exit with code 2 if there are any')
+    .option('--force', 'overwrite drift (changes made outside a release) when publishing <prefix>@N')
+    .option('--keys-only', 'hide values, which may contain secrets')
+    .addHelpText(
+      'after',
+      `
+A release records all values under the prefix, with an author, time and message.
+Clients can still read the keys as usual. <prefix>@N, such as /config/web/@2,
+refers to release N. See also config promote, config abort and config rollback.
+
+Examples:
+  $ rosterctl config publish /config/web/ -m "First release"
+  $ rosterctl config publish /config/web/ port=9090 db/pool=20 -m "Scale up"
+  $ rosterctl config publish /config/web/ db/pool=50 -m Sale --canary 10%
+  $ rosterctl config publish /config/web/@2 --canary 50% --promote-after 10m
+  $ rosterctl config publish /config/web/ --from /config/test/ 'db/*' -m Sale`,
+    )
+    .action((args: string[], flags: CommandFlags) => runPublish(context, args, flags));
+}
+
+async function runPublish(context: Context, args: readonly string[], flags: CommandFlags): Promise<void> {
+  const { format } = context.globals;
+  if (format !== 'simple' && format !== 'json') throw unsupported(format);
+  const [name, ...options] = args;
+  if (name === undefined) throw new CommandError('config publish requires a prefix', Exit.BAD_ARGUMENTS);
+  const place = parsePlace(name);
+  refuseOwnKeys(place.prefix);
+  const isRepeat = place.release !== undefined;
+  if (isRepeat && options.length + flags.delete.length > 0) {
+    throw new CommandError(`cannot modify ${name}; publish the changes as a new release`, Exit.BAD_ARGUMENTS);
+  }
+  const promoteAfter = readPromoteAfter(flags);
+  if (!isRepeat) await refuseMistyped(context, name);
+  const edits = isRepeat ? new Map() : await readEdits(context, place.prefix, options, flags);
+  const start = (lease: bigint) => publish(context, { place, edits, flags, lease });
+  if (promoteAfter === undefined || flags.plan === true) await start(0n);
+  else await autoPromote(context, place.prefix, promoteAfter, start);
+  await waitForRollout(context, place.prefix, flags);
+}
+
+/** Throws a CommandError for a prefix with keys that Roster's programs write. */
+function refuseOwnKeys(prefix: ByteString): void {
+  const own = ownPrefixAt(prefix);
+  if (own === undefined) return;
+  const name = prefix === '' ? 'all keys' : shownKey(prefix);
+  throw new CommandError(
+    `${name}: keys under ${own} are reserved for Roster and cannot be published`,
+    Exit.BAD_ARGUMENTS,
+  );
+}

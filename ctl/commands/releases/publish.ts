@@ -1,0 +1,259 @@
+/** Turns a request to publish into a transition of model/releases, and retries if another client was faster. */
+import { ownName } from '../../../client/etcd/author-name.ts';
+import { type CanarySelection, parseSelector, selectCanaries } from '../../../model/releases/canary.ts';
+import {
+  applyChanges,
+  type Edits,
+  EMPTY_PLAN,
+  needsRelease,
+  type Plan,
+  planEdits,
+  planPromotion,
+  planRollback,
+} from '../../../model/releases/plan.ts';
+import {
+  assertCanaryAllowed,
+  assertNoCanary,
+  commit,
+  type Draft,
+  type Publication,
+  prepareAbort,
+  prepareCanary,
+  preparePromotion,
+  prepareRelease,
+  prepareRetarget,
+  validatePublication,
+} from '../../../model/releases/publication.ts';
+import type { Configuration } from '../../../model/releases/reader.ts';
+import { type Release, type ReleaseRecord, wasEverStable } from '../../../model/releases/release.ts';
+import {
+  type CanaryState,
+  getCanaryRelease,
+  getNextRelease,
+  getStableRelease,
+  type ReleaseState,
+} from '../../../model/releases/state.ts';
+import type { Subscriber } from '../../../model/releases/subscribers.ts';
+import { shellKey, shownKey } from '../../changes/change-text.ts';
+import { plural } from '../../changes/plan.ts';
+import { warnIfDenied } from '../../changes/preview.ts';
+import { CommandError, type Context, Exit } from '../../context/context.ts';
+import { askLine } from '../../input/prompt.ts';
+import { printable } from '../../output/columns.ts';
+import { ProgressBar } from '../../output/progress-bar.ts';
+import { checkRelease, refuseMisfits } from '../schema/schema-check.ts';
+import { rethrowForUser } from './errors.ts';
+import {
+  type Outcome,
+  type PrintFlags,
+  showDriftConflicts,
+  showOutcome,
+  showPlanned,
+  toPairChange,
+} from './outcome.ts';
+import { loadConfiguration, openReader, openStore, type Place, requireRelease } from './releases.ts';
+
+export interface PublishFlags extends PrintFlags {
+  plan?: boolean;
+  force?: boolean;
+  canary?: string;
+}
+
+interface PublishRequest {
+  readonly place: Place;
+  /** Empty if `place` is a release. */
+  readonly edits: Edits;
+  readonly flags: PublishFlags;
+  /** Of the canary record; 0n for none. */
+  readonly lease: bigint;
+  /** The canary that must be in progress; null if there must be none. */
+  readonly expectedCanary?: number | null;
+}
+
+const ATTEMPTS_MAX = 10;
+
+export function getAuthor({ globals, io }: Context): string {
+  return globals.credentials.user ?? globals.author ?? ownName(io.env);
+}
+
+/** Promotes if `release` is the canary, and aborts if it is the stable release. Fails if the canary has ended. */
+export function endCanary(
+  context: Context,
+  state: CanaryState,
+  release: number,
+  flags: PublishFlags,
+): Promise<unknown> {
+  const place = { prefix: state.prefix, release };
+  return publish(context, { place, edits: new Map(), flags, lease: 0n, expectedCanary: state.canary.release });
+}
+
+/** Returns undefined if only the plan was shown. */
+export function publish(context: Context, request: PublishRequest): Promise<Outcome | undefined> {
+  return publishWithRetries(context, request).catch(rethrowForUser);
+}
+
+async function publishWithRetries(context: Context, request: PublishRequest): Promise<Outcome | undefined> {
+  const { place, edits, flags, lease } = request;
+  const { prefix } = place;
+  let first: Configuration | undefined;
+  let message: string | undefined;
+  for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
+    const now = await loadConfiguration(context, prefix);
+    const isAbort = checkCanaryStep(now, request);
+    // An abort writes no value, so neither a schema nor a damaged stable release may block it.
+    const source =
+      place.release === undefined || isAbort ? undefined : await requireRelease(context, prefix, place.release);
+    const plan = isAbort ? EMPTY_PLAN : planRequest(now, source, edits, flags);
+    first ??= now;
+    assertNotOvertaken(first, now, plan, place);
+    const isRollback = source !== undefined && wasEverStable(source.record);
+    await refuseMisfits(context, prefix, plan.changes.map(toPairChange), isRollback);
+    if (!isAbort && plan.conflicts.length === 0 && (now.kind === 'canary' || needsRelease(now, plan)))
+      await checkRelease(context, prefix, applyChanges(now, plan.changes), isRollback);
+    const submit = (text: string): Promise<Outcome | undefined> => {
+      if (now.kind === 'canary') return advanceCanary(context, now, source?.record, plan, request);
+      const draft = { changes: plan.changes, message: text, by: getAuthor(context), source };
+      return publishDraft(context, now, draft, { plan, flags, lease });
+    };
+    let outcome: Outcome | undefined;
+    if (now.kind !== 'canary' && !needsRelease(now, plan))
+      outcome = { kind: 'unchanged', release: getStableRelease(now) };
+    else if (flags.plan === true) {
+      if (plan.conflicts.length === 0) await warnIfDenied(context, submit(context.globals.message));
+      showPlanned(context, prefix, plan, flags);
+      return undefined;
+    } else if (plan.conflicts.length > 0) throw reportConflicts(context, plan, request);
+    else {
+      message ??= await askMessage(context, place);
+      outcome = await submit(message);
+    }
+    if (outcome === undefined) continue;
+    showOutcome(context, prefix, outcome, flags);
+    return outcome;
+  }
+  throw new CommandError(
+    `${shownKey(prefix)} kept changing; gave up after ${ATTEMPTS_MAX} attempts: nothing was published`,
+  );
+}
+
+function planRequest(now: Configuration, source: Release | undefined, edits: Edits, { force }: PublishFlags): Plan {
+  const planChanges = now.kind === 'canary' ? planPromotion : planRollback;
+  if (source !== undefined) return planChanges(now, source.record, { force: force === true });
+  for (const [key, value] of edits) {
+    if (value === undefined && !now.entries.has(key)) {
+      throw new CommandError(`${shownKey(key)} does not exist`, Exit.INVALID_INPUT);
+    }
+  }
+  return planEdits(now, edits);
+}
+
+/** With --plan, only validates the publication. Returns false if the configuration has changed. */
+async function send(context: Context, publication: Publication, flags: PublishFlags): Promise<boolean> {
+  const store = openStore(context);
+  if (flags.plan === true) {
+    await validatePublication(store, publication);
+    return true;
+  }
+  const bar = new ProgressBar(context.io.stderr, 'rolling back');
+  const onProgress = (written: number, total: number) => bar.show(written, total, (keys) => plural(keys, 'key'));
+  return commit(store, publication, onProgress).finally(() => bar.end());
+}
+
+/** Publishes a stable release or starts a canary. Returns undefined if the configuration has changed. */
+export async function publishDraft(
+  context: Context,
+  configuration: Configuration,
+  draft: Draft,
+  { plan, flags, lease }: { plan: Plan; flags: PublishFlags; lease: bigint },
+): Promise<Outcome | undefined> {
+  const { canary } = flags;
+  const release = getNextRelease(configuration);
+  if (canary === undefined) {
+    if (!(await send(context, prepareRelease(configuration, draft), flags))) return undefined;
+    return { kind: 'stable', release, plan, keys: configuration.entries.size, source: draft.source };
+  }
+  assertCanaryAllowed(configuration);
+  const { selection, canaries } = await resolveSelector(context, configuration, release, canary);
+  if (!(await send(context, prepareCanary(configuration, draft, selection, lease), flags))) return undefined;
+  return { kind: 'canary', release, plan, selection, canaries, stable: configuration.record.release };
+}
+
+/** Promotes or retargets the canary with `record`, or aborts it without. Undefined if the configuration has changed. */
+async function advanceCanary(
+  context: Context,
+  state: Configuration & CanaryState,
+  record: ReleaseRecord | undefined,
+  plan: Plan,
+  { flags, lease }: PublishRequest,
+): Promise<Outcome | undefined> {
+  const { release } = state.canary;
+  const stable = state.record.release;
+  if (record === undefined) {
+    const abort = prepareAbort(state, await openReader(context).readRelease(state.prefix, release));
+    return (await send(context, abort, flags)) ? { kind: 'aborted', release: stable, canary: release } : undefined;
+  }
+  if (flags.canary === undefined) {
+    if (!(await send(context, preparePromotion(state, record, plan.changes), flags))) return undefined;
+    return { kind: 'stable', release, plan, keys: 0, source: undefined };
+  }
+  const { selection, canaries } = await resolveSelector(context, state, release, flags.canary);
+  if (!(await send(context, prepareRetarget(state, record, selection, lease), flags))) return undefined;
+  return { kind: 'canary', release, plan, selection, canaries, stable };
+}
+
+async function resolveSelector(
+  context: Context,
+  state: ReleaseState,
+  release: number,
+  text: string,
+): Promise<{ selection: CanarySelection; canaries: Subscriber[] }> {
+  const selector = parseSelector(text);
+  if (selector === undefined) {
+    throw new CommandError(
+      `--canary ${text}: expected a count (2), percentage (10%) or label (zone=a, instance=NAME)`,
+      Exit.BAD_ARGUMENTS,
+    );
+  }
+  const subscribers = await openReader(context).readSubscribers(state);
+  const selection = selectCanaries(selector, state.prefix, release, subscribers);
+  const names = new Set(selection.names);
+  return { selection, canaries: subscribers.filter(({ name }) => names.has(name)) };
+}
+
+async function askMessage({ globals, io }: Context, { release }: Place): Promise<string> {
+  const { message } = globals;
+  if (message !== '' || release !== undefined) return message;
+  const answer = (await askLine(io, 'Release message: '))?.trim() ?? '';
+  if (answer !== '') return answer;
+  throw new CommandError('a release requires a message; add -m MESSAGE', Exit.BAD_ARGUMENTS);
+}
+
+/** During a canary, only its release or the stable one can be published. Returns true for the latter, an abort. */
+function checkCanaryStep(state: ReleaseState, { place, flags, expectedCanary }: PublishRequest): boolean {
+  if (expectedCanary === null) assertNoCanary(state);
+  else if (expectedCanary !== undefined && expectedCanary !== getCanaryRelease(state)) {
+    throw new CommandError(`the canary for release ${expectedCanary} has already ended: nothing was changed`);
+  }
+  if (state.kind !== 'canary' || place.release === state.canary.release) return false;
+  const isAbort = place.release === state.record.release && flags.canary === undefined;
+  if (!isAbort) assertNoCanary(state);
+  return isAbort;
+}
+
+/** Edits can follow a concurrent release that changed other keys. A rollback cannot. */
+function assertNotOvertaken(first: Configuration, now: Configuration, { changes }: Plan, place: Place): void {
+  const release = getStableRelease(now);
+  if (release === getStableRelease(first)) return;
+  const isUntouched = changes.every(({ key, before }) => first.entries.get(key)?.modRevision === before?.modRevision);
+  if (place.release === undefined && isUntouched) return;
+  throw new CommandError(
+    `${printable(now.stable?.by ?? 'another client')} published release ${release} concurrently: nothing was changed`,
+  );
+}
+
+function reportConflicts(context: Context, plan: Plan, { place, flags }: PublishRequest): CommandError {
+  showDriftConflicts(context, place.prefix, plan, flags);
+  const failure = new CommandError(`found ${plural(plan.conflicts.length, 'conflict')}: nothing was changed`);
+  failure.hint = `use --force to overwrite the drift, or publish the current values to keep it: rosterctl config publish ${shellKey(place.prefix)} -m MESSAGE`;
+  return failure;
+}

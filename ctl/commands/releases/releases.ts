@@ -1,0 +1,100 @@
+/** Connects rosterctl to model/releases, and resolves names such as `/config/web/@3`. */
+import type { KeyValue } from '../../../client/index.ts';
+import { ClientStore } from '../../../client/kv/model-store.ts';
+import { type ByteString, fromByteString } from '../../../core/util/bytes.ts';
+import { defaults } from '../../../core/wire/binary.ts';
+import { KeyValue as KeyValueType } from '../../../core/wire/messages.ts';
+import { textToByteString } from '../../../lib/text/byte-text.ts';
+import { type Configuration, ReleaseReader } from '../../../model/releases/reader.ts';
+import { type Release, type ReleaseRecord, wasEverStable } from '../../../model/releases/release.ts';
+import { getCanaryRelease, getStableRelease } from '../../../model/releases/state.ts';
+import { decodeValues } from '../../../model/releases/values.ts';
+import type { Store } from '../../../model/store.ts';
+import { shellKey, shownKey } from '../../changes/change-text.ts';
+import { CommandError, type Context, Exit } from '../../context/context.ts';
+import { folderOf } from '../../reading/children.ts';
+import { warnOfInvalidRecord } from '../../reading/read-records.ts';
+import { rethrowForUser } from './errors.ts';
+import { refuseMistypedRelease } from './mistyped.ts';
+
+export const openStore = ({ client, call }: Context): Store => new ClientStore(client, call);
+
+export const openReader = (context: Context, store: Store = openStore(context)): ReleaseReader =>
+  new ReleaseReader(store, (key) => warnOfInvalidRecord(context, key));
+
+export interface Place {
+  /** With a trailing slash. */
+  readonly prefix: ByteString;
+  /** Undefined for the current keys. */
+  readonly release: number | undefined;
+}
+
+/** Adds a missing trailing slash. */
+export function parsePlace(text: string): Place {
+  const [, prefix, release] = /^(.*\/)@([1-9]\d{0,8})$/s.exec(text) ?? [];
+  if (prefix !== undefined) return { prefix: textToByteString(prefix), release: Number(release) };
+  return { prefix: folderOf({ prefix: text, separator: '/' }), release: undefined };
+}
+
+export interface Released extends Release {
+  readonly prefix: ByteString;
+}
+
+/** Undefined if `text` names no release: a prefix without releases may have a directory called `@3`. */
+export async function releaseAt(context: Context, text: string): Promise<Released | undefined> {
+  await refuseMistypedRelease(context, text);
+  const { prefix, release } = parsePlace(text);
+  if (release === undefined || !(await hasReleases(context, prefix))) return undefined;
+  return { prefix, ...(await requireRelease(context, prefix, release)) };
+}
+
+export async function hasReleases(context: Context, prefix: ByteString): Promise<boolean> {
+  return (await openReader(context).readStatus(prefix)).kind !== 'unreleased';
+}
+
+/** Warns if the records are damaged. */
+export async function loadConfiguration(context: Context, prefix: ByteString): Promise<Configuration> {
+  const configuration = await openReader(context).readConfiguration(prefix).catch(rethrowForUser);
+  if (configuration.isDamaged) {
+    const name = shownKey(prefix);
+    context.warnOnce(`Warning: the release records of ${name} are damaged, so the reported state may be incorrect`);
+    context.warnOnce(
+      configuration.kind === 'canary'
+        ? `hint: abort the canary first: rosterctl config abort ${shellKey(prefix)}`
+        : `hint: publish a new release to repair them: rosterctl config publish ${shellKey(prefix)} -m MESSAGE`,
+    );
+  }
+  return configuration;
+}
+
+/** Rejects with a CommandError if the release is missing or damaged. */
+export async function requireRelease(context: Context, prefix: ByteString, number: number): Promise<Release> {
+  const reader = openReader(context);
+  const record = await reader.readRelease(prefix, number);
+  if (record !== undefined) return { number, record };
+  const name = shownKey(prefix);
+  const state = await reader.readState(prefix);
+  if (number === getCanaryRelease(state) || number === getStableRelease(state)) {
+    throw new CommandError(`release ${number} of ${name} is missing or damaged`, Exit.INVALID_INPUT);
+  }
+  const kept = (await reader.readHistory(prefix)).map((release) => release.number);
+  if (kept.length === 0) throw new CommandError(`${name} has no releases yet`, Exit.INVALID_INPUT);
+  const range =
+    kept.length === 1 ? `only release ${kept[0]} is available` : `releases ${kept.at(-1)} to ${kept[0]} are available`;
+  throw new CommandError(`${name} has no release ${number}: ${range}`, Exit.INVALID_INPUT);
+}
+
+/** The values of a release as if they were in the store, sorted by key. */
+export function pairsOf(release: ReleaseRecord, prefix: ByteString): KeyValue[] {
+  return Array.from(decodeValues(release, prefix), ([key, value]) => toPair(key, value));
+}
+
+export function toPair(key: ByteString, value: ByteString): KeyValue {
+  return { ...defaults(KeyValueType), key, value: fromByteString(value) };
+}
+
+/** Labels a release that republishes release `number`. Only a return to a formerly stable release is a rollback. */
+export function describeSource(number: number, record: ReleaseRecord | undefined): string {
+  const wasStable = record !== undefined && wasEverStable(record);
+  return wasStable ? `(rollback to release ${number})` : `(copy of release ${number})`;
+}

@@ -1,0 +1,159 @@
+/** config status: which release each program runs, and why some do not run what they should. */
+import type { Command } from 'commander';
+import { ProgressReader } from '../../../client/rollout/progress-reader.ts';
+import { type ByteString, utf8ToByteString } from '../../../core/util/bytes.ts';
+import { byteStringToText } from '../../../lib/text/byte-text.ts';
+import { findDrift } from '../../../model/releases/plan.ts';
+import { CONFIGURATIONS_PREFIX } from '../../../model/releases/prefixes.ts';
+import type { Configuration } from '../../../model/releases/reader.ts';
+import { getCanaryRelease, getStableRelease } from '../../../model/releases/state.ts';
+import { isInSync, type Subscriber } from '../../../model/releases/subscribers.ts';
+import { type GroupProgress, isRollingOut, listUncoordinated } from '../../../model/rollouts/progress.ts';
+import { readIfPermitted } from '../../../model/store.ts';
+import { shownKey } from '../../changes/change-text.ts';
+import { CommandError, type Context, Exit } from '../../context/context.ts';
+import { takesBytes } from '../../input/raw-input.ts';
+import { printable } from '../../output/columns.ts';
+import { unsupported } from '../../output/print.ts';
+import { keyJson } from '../../output/text.ts';
+import { warnOfScope } from '../../reading/own-permissions.ts';
+import { describeGroup, toGroupJson } from '../rollouts/wording.ts';
+import { listNames } from '../services/wording.ts';
+import { ListingCache } from './listing-cache.ts';
+import { refuseMistyped } from './mistyped.ts';
+import { loadConfiguration, openReader, parsePlace } from './releases.ts';
+
+/** Exit code if a program does not run what it should. */
+const DIFFERS = 2;
+
+export function addStatusCommand(config: Command, context: Context): void {
+  takesBytes(config.command('status [args...]'))
+    .usage('[<prefix>] [options]')
+    .description("Shows each instance's release and any rollout; exits with code 2 if any instance is out of sync")
+    .option('--all', 'list all instances, including those that are in sync')
+    .action((args: string[], { all = false }: { all?: boolean }) => status(context, args, all));
+}
+
+async function status(context: Context, args: readonly string[], all: boolean): Promise<void> {
+  const { format } = context.globals;
+  if (format !== 'simple' && format !== 'json') throw unsupported(format);
+  if (args.length > 1) throw new CommandError('config status accepts at most one prefix', Exit.BAD_ARGUMENTS);
+  const [name] = args;
+  const isOverview = name === undefined;
+  if (!isOverview) await refuseMistyped(context, name);
+  const store = new ListingCache(context);
+  const reader = openReader(context, store);
+  const prefixes = isOverview ? await reader.listConfigurations() : [parsePlace(name).prefix];
+  if (store.narrowed.has(CONFIGURATIONS_PREFIX)) warnOfScope(context, 'configurations');
+  const rows: object[] = [];
+  let findSubscribers: Awaited<ReturnType<typeof reader.readReports>> | undefined;
+  const progress = new ProgressReader(context.client, context.call, store);
+  const allGroups = (await readIfPermitted(store, progress.read(isOverview ? '' : prefixes[0]!))) ?? [];
+  const isUnder = (prefix: ByteString, group: GroupProgress): boolean =>
+    utf8ToByteString(group.prefix).startsWith(prefix);
+  if (allGroups.some((group) => group.halts.length > 0 || isRollingOut(group))) context.exitCode = DIFFERS;
+  for (const prefix of prefixes) {
+    const groups = isOverview ? allGroups.filter((group) => isUnder(prefix, group)) : allGroups;
+    const configuration = await (isOverview ? loadOrWarn : loadConfiguration)(context, prefix);
+    if (configuration === undefined || configuration.isDamaged) context.exitCode = DIFFERS;
+    if (configuration === undefined) continue;
+    if (configuration.kind === 'unreleased' && groups.flatMap(describeGroup).length > 0) {
+      if (format === 'json') rows.push(formatJson(configuration, [], groups));
+      else for (const line of groups.flatMap(describeGroup)) context.print(line);
+      continue;
+    }
+    if (configuration.kind === 'unreleased')
+      throw explainUnreleased(prefix, (await readIfPermitted(store, reader.listConfigurations())) ?? []);
+    findSubscribers ??= await reader.readReports(isOverview ? '' : prefix);
+    const subscribers = findSubscribers(configuration);
+    if (!subscribers.every(isInSync)) context.exitCode = DIFFERS;
+    if (format === 'json') rows.push(formatJson(configuration, subscribers, groups));
+    else {
+      if (isOverview) context.print(shownKey(prefix));
+      const lines = [...formatLines(configuration, subscribers, all), ...groups.flatMap(describeGroup)];
+      for (const line of lines) context.print(isOverview ? `  ${line}` : line);
+    }
+    const uncoordinated = listUncoordinated(subscribers, allGroups).map(({ name }) => name);
+    if (uncoordinated.length > 0)
+      context.warn(
+        `Warning: these instances of ${printable(shownKey(prefix))} restart without taking turns:\n  ${listNames(uncoordinated)}`,
+      );
+  }
+  // A rollout needs no release.
+  for (const group of isOverview ? allGroups : []) {
+    const lines = describeGroup(group);
+    if (lines.length === 0 || prefixes.some((prefix) => isUnder(prefix, group))) continue;
+    const prefix = utf8ToByteString(group.prefix);
+    if (format === 'json')
+      rows.push({ prefix: formatKey(prefix), release: 0, programs: [], changed: [], rollouts: [toGroupJson(group)] });
+    else for (const line of [shownKey(prefix), ...lines.map((each) => `  ${each}`)]) context.print(line);
+  }
+  if (format === 'json') context.print(JSON.stringify(isOverview ? rows : rows[0]));
+  else if (prefixes.length === 0)
+    context.print('No releases yet. To create one: rosterctl config publish PREFIX -m MESSAGE');
+}
+
+/** One unreadable configuration must not hide the others. */
+async function loadOrWarn(context: Context, prefix: ByteString): Promise<Configuration | undefined> {
+  try {
+    return await loadConfiguration(context, prefix);
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+    context.warn(`Warning: skipped ${shownKey(prefix)}: ${error.message}`);
+    return undefined;
+  }
+}
+
+function explainUnreleased(prefix: ByteString, released: readonly ByteString[]): CommandError {
+  const failure = new CommandError(`${shownKey(prefix)} has no releases yet`, Exit.INVALID_INPUT);
+  if (released.length > 0) failure.hint = `prefixes with releases: ${released.slice(0, 5).map(shownKey).join(', ')}`;
+  return failure;
+}
+
+function formatLines(configuration: Configuration, subscribers: readonly Subscriber[], all: boolean): string[] {
+  const canary = getCanaryRelease(configuration);
+  const lines = [getStableRelease(configuration), ...(canary === undefined ? [] : [canary])].flatMap((release) => {
+    const due = subscribers.filter((subscriber) => subscriber.due === release);
+    const running = due.filter(({ runs }) => runs === release);
+    const count =
+      due.length === 0 ? 'no instances report this release' : `running on ${running.length} of ${due.length} instances`;
+    return [
+      `Release ${release}${release === canary ? ' (canary)' : ''}: ${count}.`,
+      ...due.filter((subscriber) => !isInSync(subscriber)).map(formatOutOfSync),
+      ...(all ? due.filter(isInSync).map(({ name }) => `  ${name}`) : []),
+    ];
+  });
+  const drift = findDrift(configuration);
+  if (drift.length > 0) lines.push(`Drift (changed outside a release): ${drift.map(shownKey).join(', ')}`);
+  return lines.map(printable);
+}
+
+function formatOutOfSync({ name, runs, due, rejection }: Subscriber): string {
+  const start = `  ${name} ${runs === 0 ? 'has no release loaded' : `is running release ${runs}`}`;
+  if (rejection === undefined) return start;
+  if (runs === due) return `${start} but rejected the current values: ${rejection.why}`;
+  return `${start} because it rejected release ${rejection.release}: ${rejection.why}`;
+}
+
+const formatKey = (key: ByteString): ReturnType<typeof keyJson> => keyJson(byteStringToText(key));
+
+function formatJson(
+  configuration: Configuration,
+  subscribers: readonly Subscriber[],
+  groups: readonly GroupProgress[],
+): object {
+  return {
+    prefix: formatKey(configuration.prefix),
+    release: getStableRelease(configuration),
+    canary: getCanaryRelease(configuration),
+    programs: subscribers.map(({ name, labels, runs, due, rejection }) => ({
+      name,
+      labels,
+      runs,
+      due,
+      refuses: rejection,
+    })),
+    changed: findDrift(configuration).map(formatKey),
+    ...(groups.length > 0 && { rollouts: groups.map(toGroupJson) }),
+  };
+}

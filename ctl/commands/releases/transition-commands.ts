@@ -1,0 +1,129 @@
+/** config promote, config abort and config rollback. Each does only what its name says, whatever the state. */
+import type { Command } from 'commander';
+import { assertNoCanary } from '../../../model/releases/publication.ts';
+import type { Configuration } from '../../../model/releases/reader.ts';
+import { wasEverStable } from '../../../model/releases/release.ts';
+import type { CanaryState, ReleasedState } from '../../../model/releases/state.ts';
+import { type CanaryFailure, canaryFailure } from '../../../model/releases/subscribers.ts';
+import { readIfPermitted } from '../../../model/store.ts';
+import { shellKey, shownKey } from '../../changes/change-text.ts';
+import { plural } from '../../changes/plan.ts';
+import { CommandError, type Context, Exit } from '../../context/context.ts';
+import { integer } from '../../input/numbers.ts';
+import { takesBytes } from '../../input/raw-input.ts';
+import { printable } from '../../output/columns.ts';
+import { unsupported } from '../../output/print.ts';
+import { rethrowForUser } from './errors.ts';
+import { refuseMistyped } from './mistyped.ts';
+import { endCanary, type PublishFlags, publish } from './publish.ts';
+import { loadConfiguration, openReader, openStore, parsePlace, requireRelease } from './releases.ts';
+import { addWaitFlags, type WaitFlags, waitForRollout } from './wait.ts';
+
+type RollbackFlags = PublishFlags & { to?: number };
+
+export function addTransitionCommands(config: Command, context: Context): void {
+  const add = <Flags>(
+    name: string,
+    description: string,
+    run: (state: Configuration & ReleasedState, flags: Flags) => Promise<unknown>,
+  ): Command => {
+    const command = takesBytes(config.command(`${name} [args...]`))
+      .usage(name === 'rollback' ? '<prefix> [options]' : '<prefix>[@N] [options]')
+      .description(description);
+    return addWaitFlags(command).action(async (args: string[], flags: Flags & WaitFlags) => {
+      const state = await load(context, name, args);
+      await run(state, flags);
+      await waitForRollout(context, state.prefix, flags);
+    });
+  };
+  const addWriting = (command: Command): Command =>
+    command
+      .option('--plan', 'preview the changes; exit with code 2 if there are any')
+      .option('--force', 'overwrite all drift (changes made outside a release)')
+      .option('--keys-only', 'hide values, which may contain secrets');
+  addWriting(
+    add(
+      'promote',
+      'Rolls out the canary release to all instances; with @N, only if it is release N',
+      (state, flags: PublishFlags) => promote(context, state, flags),
+    ),
+  );
+  add(
+    'abort',
+    'Returns the canary instances to the stable release; with @N, only if the canary is release N',
+    (state) => endCanary(context, requireCanary(state), state.record.release, {}),
+  );
+  const rollback = add(
+    'rollback',
+    'Restores the values of an earlier release, as a new release',
+    (state, flags: RollbackFlags) => rollBack(context, state, flags).catch(rethrowForUser),
+  );
+  addWriting(rollback.option('--to <n>', 'release number (default: the previous stable release)', integer('to')));
+}
+
+async function load(
+  context: Context,
+  command: string,
+  args: readonly string[],
+): Promise<Configuration & ReleasedState> {
+  const { format } = context.globals;
+  if (format !== 'simple' && format !== 'json') throw unsupported(format);
+  const [name] = args;
+  if (name === undefined || args.length > 1)
+    throw new CommandError(`config ${command} requires one prefix`, Exit.BAD_ARGUMENTS);
+  const { prefix, release } = parsePlace(name);
+  if (release !== undefined && command === 'rollback') {
+    const failure = new CommandError(`config rollback requires a prefix without @${release}`, Exit.BAD_ARGUMENTS);
+    failure.hint = `use --to ${release}`;
+    throw failure;
+  }
+  await refuseMistyped(context, name);
+  const configuration = await loadConfiguration(context, prefix);
+  if (configuration.kind === 'unreleased')
+    throw new CommandError(`${shownKey(prefix)} has no releases yet`, Exit.INVALID_INPUT);
+  const canary = release === undefined ? undefined : requireCanary(configuration).canary.release;
+  if (canary !== release)
+    throw new CommandError(`the canary of ${shownKey(prefix)} is release ${canary}, not ${release}`);
+  return configuration;
+}
+
+function requireCanary(state: ReleasedState): CanaryState {
+  if (state.kind === 'canary') return state;
+  throw new CommandError(
+    `${shownKey(state.prefix)} has no canary in progress; release ${state.record.release} is stable`,
+  );
+}
+
+/** The operator decides, but should know what the canaries report. */
+async function promote(context: Context, configuration: ReleasedState, flags: PublishFlags): Promise<void> {
+  const state = requireCanary(configuration);
+  const subscribers = await readIfPermitted(openStore(context), openReader(context).readSubscribers(state));
+  const failure = canaryFailure(state, subscribers ?? []);
+  if (failure !== undefined) context.warn(`Warning: ${describeFailure(failure)}`);
+  await endCanary(context, state, state.canary.release, flags);
+}
+
+function describeFailure(failure: CanaryFailure): string {
+  if (failure.kind === 'rejected') return printable(`${failure.name} rejected this release: ${failure.why}`);
+  if (failure.kind === 'no-instances') return 'no instance reports that it has run this release';
+  return `${plural(failure.names.length, 'canary instance')} did not apply this release`;
+}
+
+async function rollBack(context: Context, state: ReleasedState, flags: RollbackFlags): Promise<void> {
+  assertNoCanary(state);
+  const { prefix, record } = state;
+  const name = shownKey(prefix);
+  if (flags.to === undefined && record.previous === 0) {
+    const failure = new CommandError(`${name} has no release before release ${record.release}`, Exit.INVALID_INPUT);
+    failure.hint = `to undo changes made outside a release, add --to ${record.release} --force`;
+    throw failure;
+  }
+  const target = await requireRelease(context, prefix, flags.to ?? record.previous);
+  if (!wasEverStable(target.record)) {
+    const failure = new CommandError(`release ${target.number} of ${name} is an aborted canary`, Exit.INVALID_INPUT);
+    failure.hint = `to publish it anyway, run rosterctl config publish ${shellKey(`${prefix}@${target.number}`)}`;
+    throw failure;
+  }
+  const place = { prefix, release: target.number };
+  await publish(context, { place, edits: new Map(), flags, lease: 0n, expectedCanary: null });
+}

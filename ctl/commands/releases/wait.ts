@@ -1,0 +1,186 @@
+/** `--wait`: polls the instances' reports until a change has reached all of them, or cannot. */
+import type { Command } from 'commander';
+import { ProgressReader } from '../../../client/rollout/progress-reader.ts';
+import { isTransient } from '../../../core/errors.ts';
+import type { ByteString } from '../../../core/util/bytes.ts';
+import { sleep } from '../../../lib/host/wait.ts';
+import { byteStringToText } from '../../../lib/text/byte-text.ts';
+import { findDrift } from '../../../model/releases/plan.ts';
+import { getCanaryRelease, getStableRelease, type ReleaseState } from '../../../model/releases/state.ts';
+import { Attendance } from '../../../model/rollouts/attendance.ts';
+import { REPORT_DELAY_MS, type Tally, tallyRollout } from '../../../model/rollouts/completion.ts';
+import type { GroupProgress } from '../../../model/rollouts/progress.ts';
+import { shownKey } from '../../changes/change-text.ts';
+import { plural } from '../../changes/plan.ts';
+import { CommandError, type Context, Exit } from '../../context/context.ts';
+import { printable } from '../../output/columns.ts';
+import { ProgressBar } from '../../output/progress-bar.ts';
+import { keyJson } from '../../output/text.ts';
+import { suggestUndo } from '../rollouts/undo.ts';
+import { describeHalt, formatCount, suggestResume } from '../rollouts/wording.ts';
+import { timeoutOption } from '../services/wait-until.ts';
+import { listNames } from '../services/wording.ts';
+import { openReader } from './releases.ts';
+
+const POLL_MIN_MS = 500;
+const POLL_MAX_MS = 10_000;
+const DEFAULT_TIMEOUT_MS = 3_600_000;
+
+export interface WaitFlags {
+  wait?: boolean;
+  timeout?: number;
+  plan?: boolean;
+  /** Set if the change is a canary, so that only its instances are awaited. */
+  canary?: string;
+}
+
+interface Result extends Tally {
+  readonly state: ReleaseState;
+  readonly groups: readonly GroupProgress[];
+  readonly lost: readonly string[];
+}
+
+export function addWaitFlags(command: Command): Command {
+  return command
+    .option('--wait', 'wait until every instance runs the new values; exit with code 1 if the rollout fails')
+    .addOption(timeoutOption('with --wait: how long to wait (default: 1h)'))
+    .hook('preAction', () => {
+      const { wait, timeout } = command.opts<WaitFlags>();
+      if (timeout !== undefined && !wait) throw new CommandError('--timeout requires --wait', Exit.BAD_ARGUMENTS);
+    });
+}
+
+/** Does nothing without `--wait`. Must be called right after the change. */
+export async function waitForRollout(context: Context, prefix: ByteString, flags: WaitFlags): Promise<void> {
+  if (!flags.wait || flags.plan) return;
+  const startMs = performance.now();
+  const bar = new ProgressBar(context.io.stderr, 'updated');
+  const result = await poll(context, prefix, flags, bar).finally(() => bar.end());
+  const elapsedMs = performance.now() - startMs;
+  const failure = explainFailure(prefix, result);
+  if (result.lost.length > 0)
+    context.warn(
+      `Warning: these instances stopped reporting, and may run the previous values:\n  ${printable(listNames(result.lost))}`,
+    );
+  if (context.globals.format === 'json') context.print(JSON.stringify(toJson(prefix, result, elapsedMs)));
+  else if (failure === undefined) for (const line of describeSuccess(result, elapsedMs)) context.print(line);
+  if (failure !== undefined) throw new CommandError(failure);
+}
+
+/** Resolves with a pending result if time runs out. */
+async function poll(context: Context, prefix: ByteString, flags: WaitFlags, bar: ProgressBar): Promise<Result> {
+  const { client, call } = context;
+  const reader = openReader(context);
+  const progress = new ProgressReader(client, call);
+  const startMs = performance.now();
+  const endMs = startMs + (flags.timeout ?? DEFAULT_TIMEOUT_MS);
+  const first = await reader.readConfiguration(prefix);
+  const canary = flags.canary === undefined ? undefined : getCanaryRelease(first);
+  const hasDrift = first.kind === 'unreleased' || findDrift(first).length > 0;
+  const attendance = new Attendance();
+  const observe = async (): Promise<Result> => {
+    const state = await reader.readState(prefix);
+    if (getStableRelease(state) !== getStableRelease(first) || getCanaryRelease(state) !== getCanaryRelease(first))
+      throw new CommandError(
+        `another client changed the release of ${shownKey(prefix)} before the rollout was complete`,
+      );
+    const subscribers = await reader.readSubscribers(state);
+    const groups = await progress.read(prefix);
+    const stamps = await progress.readStamps(groups);
+    const elapsedMs = performance.now() - startMs;
+    const tally = tallyRollout({ groups, subscribers, stamps, canary, hasDrift, revision: first.revision, elapsedMs });
+    const exited = attendance.observe(tally, subscribers, elapsedMs);
+    // Instances that take no turns start to report with the first release.
+    const isEarly = (getStableRelease(state) === 1 && elapsedMs < REPORT_DELAY_MS) || !attendance.areStable(elapsedMs);
+    const isDoubtful = !attendance.isLasting(tally, elapsedMs) && groups.length > 0;
+    let { completion } = tally;
+    if (exited !== undefined)
+      completion = { kind: 'rejected', instance: exited, why: 'it has exited or become unreachable' };
+    else if (completion.kind === 'complete' ? isEarly : completion.kind === 'rejected' && isDoubtful)
+      completion = { kind: 'pending' };
+    return { ...tally, completion, state, groups, lost: [...attendance.lost] };
+  };
+  let last: Result | undefined;
+  for (;;) {
+    const pollStartMs = performance.now();
+    const result = await observe().catch((error: unknown) => {
+      if (!isTransient(error) || performance.now() >= endMs) throw error;
+      context.warnOnce('Warning: the cluster is unreachable; still waiting');
+    });
+    const nowMs = performance.now();
+    if (result && (result.completion.kind !== 'pending' || nowMs >= endMs)) return result;
+    if (result) showProgress(context, bar, result, last);
+    last = result ?? last;
+    await sleep(Math.min(Math.max(POLL_MIN_MS, 4 * (nowMs - pollStartMs)), POLL_MAX_MS, endMs - nowMs), call.signal);
+    call.signal.throwIfAborted();
+  }
+}
+
+function showProgress(context: Context, bar: ProgressBar, result: Result, last: Result | undefined): void {
+  const { updated: done, total } = result;
+  if (total === 0) return;
+  bar.show(done, total, String);
+  const isNews = last === undefined || done !== last.updated || total !== last.total;
+  // A pipeline's log has no progress bar.
+  if (isNews && !('isTTY' in context.io.stderr && context.io.stderr.isTTY))
+    context.warn(`Waiting: ${formatCount(done, total)} updated.`);
+}
+
+function describeSuccess({ groups, total, unpaced }: Result, elapsedMs: number): string[] {
+  const names = groups.filter(({ members }) => members.length > 0).map(({ group }) => group);
+  const seconds = Math.round(elapsedMs / 1_000);
+  const time = seconds < 60 ? `${seconds}s` : `${Math.floor(seconds / 60)}m ${seconds % 60}s`;
+  const subject = names.length === 0 ? 'Rolled out' : `Rolled out to ${printable(listNames(names))}`;
+  return [
+    `${subject}: ${formatCount(total, total)} updated (${time}).`,
+    ...(unpaced === 0 ? [] : [`Not coordinated: ${plural(unpaced, 'instance')}, which applied the change at once.`]),
+  ];
+}
+
+function explainFailure(prefix: ByteString, result: Result): string | undefined {
+  const { completion, state, total, pending } = result;
+  const count = formatCount(result.updated, total);
+  const names = printable(listNames(pending));
+  const steps = suggestUndo(state, completion.kind === 'halted' ? completion.halt.record : undefined);
+  const undo = steps.map((step, index) => `\n  ${(index === 0 ? 'To undo:' : '').padEnd(14)}${step}`).join('');
+  switch (completion.kind) {
+    case 'complete':
+      return undefined;
+    case 'halted':
+      return `the rollout halted after ${count}: ${describeHalt(completion.halt)}.${undo}\n  To continue:  ${suggestResume(completion.group)}`;
+    case 'rejected':
+      return `${printable(completion.instance)} rejected the change:\n  ${printable(completion.why)}${undo}`;
+    case 'unhealthy':
+      return `${count} updated; still unhealthy: ${names}${undo}`;
+    case 'unconfirmable':
+      return `${count} updated; cannot confirm ${names}\n  These instances report only releases, so publish the change as a release.`;
+    case 'no-instances':
+      return `no instance reports on ${shownKey(prefix)}\n  The change is stored, but not confirmed.`;
+    case 'pending':
+      if (total > 0 && pending.length === 0) return `timed out with ${count} updated, but not yet stable`;
+      return `timed out with ${count} updated; the rollout continues${pending.length > 0 ? `\n  Waiting for ${names}.` : ''}`;
+  }
+}
+
+function toJson(prefix: ByteString, result: Result, elapsedMs: number): object {
+  const { completion, state, total, pending, unpaced } = result;
+  const { instance, reason } =
+    completion.kind === 'halted'
+      ? completion.halt
+      : completion.kind === 'rejected'
+        ? { ...completion, reason: completion.why }
+        : { instance: undefined, reason: undefined };
+  return {
+    prefix: keyJson(byteStringToText(prefix)),
+    release: getCanaryRelease(state) ?? getStableRelease(state),
+    rollout: completion.kind === 'pending' ? 'timeout' : completion.kind,
+    updated: result.updated,
+    total,
+    pending,
+    lost: result.lost,
+    uncoordinated: unpaced,
+    instance,
+    reason,
+    seconds: Math.round(elapsedMs / 1_000),
+  };
+}

@@ -1,0 +1,55 @@
+/** How rosterctl describes rollouts. */
+import { utf8ToByteString } from '../../../core/util/bytes.ts';
+import { countUpdated, type GroupProgress, isRollingOut, type ReportedHalt } from '../../../model/rollouts/progress.ts';
+import type { Member, MemberState } from '../../../model/rollouts/records.ts';
+import { shellKey } from '../../changes/change-text.ts';
+import { plural } from '../../changes/plan.ts';
+import { printable } from '../../output/columns.ts';
+
+const MEMBERS_MAX = 10;
+
+export const describeHalt = ({ instance, reason }: ReportedHalt): string => printable(`${instance} ${reason}`);
+
+export const describeMember = ({ instance, state, reason }: Member): string =>
+  printable(`${instance} is ${state}${reason ? `: it ${reason}` : ''}`);
+
+export const formatCount = (updated: number, total: number): string => `${updated} of ${plural(total, 'instance')}`;
+
+export const suggestResume = ({ prefix }: GroupProgress): string =>
+  `rosterctl config resume ${shellKey(utf8ToByteString(prefix))}`;
+
+/** Returns no lines for an idle, healthy group. */
+export function describeGroup(group: GroupProgress): string[] {
+  const { members, halts } = group;
+  const name = printable(group.group);
+  const count = formatCount(countUpdated(group), members.length);
+  const listed = (states: readonly MemberState[]): string[] => {
+    const found = members.filter(({ state }) => states.includes(state));
+    const lines = found.map((member) => `  ${describeMember(member)}`);
+    return found.length > MEMBERS_MAX
+      ? [...lines.slice(0, MEMBERS_MAX), `  and ${found.length - MEMBERS_MAX} more`]
+      : lines;
+  };
+  if (halts.length > 0)
+    return [
+      `Rollout of ${name}: halted after ${count}.`,
+      ...halts.map((halt) => `  ${describeHalt(halt)}.`),
+      ...listed(['restarting', 'unhealthy']),
+      `  To continue:  ${suggestResume(group)}`,
+    ];
+  if (isRollingOut(group)) return [`Rollout of ${name}: ${count} updated.`, ...listed(['restarting', 'unhealthy'])];
+  const unhealthy = listed(['unhealthy']);
+  return unhealthy.length === 0 ? [] : [`Group ${name}: ${count} healthy.`, ...unhealthy];
+}
+
+export function toGroupJson(group: GroupProgress): object {
+  const { prefix, members, halts } = group;
+  return {
+    group: group.group,
+    prefix,
+    state: halts.length > 0 ? 'halted' : isRollingOut(group) ? 'in-progress' : 'idle',
+    updated: countUpdated(group),
+    instances: members.map(({ instance: name, state, reason }) => ({ name, state, reason })),
+    halts: halts.map(({ instance, reason }) => ({ instance, reason })),
+  };
+}

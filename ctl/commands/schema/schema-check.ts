@@ -1,0 +1,146 @@
+/** Checks values against the schemas of a store before they are written, also where the store cannot. */
+import { createContext, Script } from 'node:vm';
+import type { KeyValue } from '../../../client/index.ts';
+import { isDenial } from '../../../client/kv/denial.ts';
+import { ClientStore } from '../../../client/kv/model-store.ts';
+import { type ByteString, fromByteString, toByteString } from '../../../core/util/bytes.ts';
+import { CHECK_MS_MAX, readingMs, refusalText, TOO_SLOW } from '../../../lib/formats/schema/refusal.ts';
+import { Schema, SchemaError } from '../../../lib/formats/schema/schema.ts';
+import { byteStringToText } from '../../../lib/text/byte-text.ts';
+import type { Values } from '../../../model/releases/values.ts';
+import { findReleaseMisfit, LAYERS_KEYWORD, listSchemaPrefixes } from '../../../model/schemas/release-check.ts';
+import { formatSchemaKey, groupBySchema, KEY_SYNTAX, sliceSchemaName } from '../../../model/schemas/schema.ts';
+import { shellKey, shownKey } from '../../changes/change-text.ts';
+import type { Change } from '../../changes/changes.ts';
+import { plural } from '../../changes/plan.ts';
+import { CommandError, type Context } from '../../context/context.ts';
+import { schemaHint } from '../../context/hints.ts';
+import { printable } from '../../output/columns.ts';
+
+/** Limit on the values that do not fit and are named. */
+const NAMED_MAX = 20;
+
+export type Pair = Pick<KeyValue, 'key' | 'value'>;
+
+/** The stored schema of exactly this prefix. */
+export async function storedSchema({ client, call }: Context, prefix: ByteString): Promise<Uint8Array | undefined> {
+  return (await client.range({ key: formatSchemaKey(prefix) }, call)).kvs[0]?.value;
+}
+
+/** The values that do not fit. Only the first are named. */
+export class Misfits {
+  count = 0;
+  readonly #lines: string[] = [];
+  readonly #limit = new TimeLimit();
+
+  async check(prefix: ByteString, schema: Schema, pairs: readonly Pair[]): Promise<void> {
+    // Most commands meet no schema.
+    const { brokenRule } = await import('../../../lib/formats/schema/check.ts');
+    for (const { key, value } of pairs) {
+      const rule = this.#limit.run(
+        () => brokenRule(schema, sliceSchemaName(key, prefix), toByteString(value)),
+        value.length,
+      );
+      if (rule === undefined) continue;
+      // Each further value could take as long.
+      if (rule === TOO_SLOW) throw new CommandError(refusalText(key, rule, prefix));
+      if (++this.count <= NAMED_MAX) this.#lines.push(refusalText(key, rule));
+    }
+  }
+
+  show({ io }: Context): void {
+    const more = this.count > NAMED_MAX ? [`and ${this.count - NAMED_MAX} more`] : [];
+    for (const line of [...this.#lines, ...more]) io.stderr.write(`! ${line}\n`);
+  }
+
+  /** Such as `2 values do not match`. */
+  get summary(): string {
+    return `${plural(this.count, 'value')} ${this.count === 1 ? 'does' : 'do'} not match`;
+  }
+}
+
+/** Only a script can have a time limit; it also ends the functions that the script calls. */
+class TimeLimit {
+  readonly #script = new Script('check()');
+  readonly #globals = createContext({});
+
+  run(check: () => string | undefined, bytes: number): string | undefined {
+    this.#globals.check = check;
+    try {
+      return this.#script.runInContext(this.#globals, { timeout: CHECK_MS_MAX + readingMs(bytes) }) as
+        | string
+        | undefined;
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === 'ERR_SCRIPT_EXECUTION_TIMEOUT') return TOO_SLOW;
+      throw error;
+    }
+  }
+}
+
+/** Throws a CommandError if a new value under `under` is invalid. Schemas that the user may not read are left to the store. */
+export async function refuseMisfits(
+  context: Context,
+  under: ByteString,
+  changes: readonly Change[],
+  isRollback = false,
+): Promise<void> {
+  const pairs = changes.flatMap(({ after }) => after ?? []);
+  if (pairs.length === 0) return;
+  for (const [prefix, group] of groupBySchema(
+    pairs,
+    await listSchemaPrefixes(new ClientStore(context.client, context.call), under),
+  )) {
+    const stored = await storedSchema(context, prefix);
+    if (stored === undefined) continue;
+    const misfits = new Misfits();
+    await misfits.check(prefix, parsed(prefix, stored), group);
+    if (misfits.count === 0) continue;
+    misfits.show(context);
+    const name = shownKey(prefix);
+    const failure = new CommandError(`${misfits.summary} the schema for ${name}; nothing was changed`);
+    failure.hint = isRollback
+      ? `to roll back anyway, save the schema (rosterctl config schema ${shellKey(prefix)} > schema.json), remove it (rosterctl config schema ${shellKey(prefix)} --delete), and try again`
+      : schemaHint(byteStringToText(prefix));
+    throw failure;
+  }
+}
+
+/** Checks the rules that span keys. A rollback only gets a warning, because it must not wait for a newer schema. */
+export async function checkRelease(
+  context: Context,
+  prefix: ByteString,
+  values: Values,
+  isRollback = false,
+): Promise<void> {
+  const bytes = [...values].reduce((sum, [key, value]) => sum + key.length + value.length, 0);
+  const misfit = await findReleaseMisfit(
+    new ClientStore(context.client, context.call),
+    prefix,
+    values,
+    async (subject) => {
+      const { brokenFolderRule } = await import('../../../lib/formats/schema/check.ts');
+      const schema = parsed(subject.prefix, fromByteString(subject.text));
+      return new TimeLimit().run(() => brokenFolderRule(schema, subject.names, subject.folder), bytes);
+    },
+  ).catch((error: unknown) => {
+    if (!isRollback || !(isDenial(error) || error instanceof CommandError)) throw error;
+    context.warnOnce(`Warning: cannot validate the release: ${error.message}`);
+  });
+  if (misfit === undefined) return;
+  const message = `the release does not match the schema for ${shownKey(misfit.prefix)}: ${printable(misfit.rule)}`;
+  if (isRollback) return context.warnOnce(`Warning: ${message}`);
+  const failure = new CommandError(`${message}; nothing was changed`);
+  failure.hint = `correct the values; if another layer provides them, list its prefix in the schema under "${LAYERS_KEYWORD}"`;
+  throw failure;
+}
+
+function parsed(prefix: ByteString, stored: Uint8Array): Schema {
+  try {
+    return Schema.parse(Buffer.from(stored).toString(), KEY_SYNTAX);
+  } catch (error) {
+    if (!(error instanceof SchemaError)) throw error;
+    const failure = new CommandError(`the schema for ${shownKey(prefix)} is invalid: ${error.message}`);
+    failure.hint = schemaHint(byteStringToText(prefix));
+    throw failure;
+  }
+}

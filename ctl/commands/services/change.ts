@@ -1,0 +1,224 @@
+/** Drains, resumes or reweights instances, and waits until the change has taken effect. */
+
+import type { InstanceStatus } from '../../../model/fleet/instance-status.ts';
+import { groupBy } from '../../../model/grouping.ts';
+import { isUsable } from '../../../model/services/catalog.ts';
+import { formatAddressKey } from '../../../model/services/hold-marker.ts';
+import {
+  formatEndpoint,
+  type Instance,
+  type InstanceName,
+  readWeightAttribute,
+} from '../../../model/services/instance.ts';
+import { CommandError, type Context } from '../../context/context.ts';
+import { printable, printText } from '../../output/columns.ts';
+import type { Scope, View } from './read-fleet.ts';
+import { checkRemaining, type RemainingFlags } from './remaining.ts';
+import {
+  describeApplied,
+  filesJson,
+  instanceRecords,
+  judgeFiles,
+  listRenderedFiles,
+  type RenderedFile,
+} from './rendered-files.ts';
+import { WAIT_TIMEOUT_MS, waitUntil } from './wait-until.ts';
+import { listNames } from './wording.ts';
+import { type Edit, type Written, writeOverrides } from './write-overrides.ts';
+
+/** With more services, one watch on all of them is cheaper. */
+const WATCHED_SERVICES_MAX = 32;
+
+export interface ChangeFlags extends RemainingFlags {
+  /** Also wait for the renderers. */
+  readonly wait?: boolean;
+  readonly timeout?: number;
+}
+
+export interface Change {
+  readonly edit: Edit;
+  readonly stopsTraffic?: boolean;
+  /** Whether a record of the instance shows that its agent has applied the override. */
+  readonly isApplied: (instance: Instance, layout: string) => boolean;
+  /** Whether the change concerns an instance, which it may leave as it was. */
+  readonly affects: (written: Written) => boolean;
+  /** Whether the instance stays out of use for an earlier reason, which the output names. */
+  readonly isKept?: (written: Written) => boolean;
+  readonly describe: (ids: string) => string;
+  /** Added to the error if no agent applies the change. */
+  readonly advice?: string;
+}
+
+export const END_AGENT_MAINTENANCE = 'end it on that node, for example with "consul maint -disable [-service ID]"';
+
+const isWithdrawn = ({ state }: Instance): boolean => state === 'draining' || state === 'maintenance';
+
+export const DRAIN: Change = {
+  edit: { update: (before) => ({ ...before, isServiceDrain: true }) },
+  stopsTraffic: true,
+  // An unhealthy instance is not enough, because a template that fails open lists it.
+  isApplied: isWithdrawn,
+  affects: ({ after }) => after.state === 'draining',
+  isKept: ({ after }) => after.state === 'maintenance',
+  describe: (ids) => `Draining ${ids}.`,
+};
+
+export const MAINTENANCE: Change = {
+  edit: { update: ({ node }) => ({ isMaintenance: true, node }) },
+  stopsTraffic: true,
+  isApplied: isWithdrawn,
+  affects: () => true,
+  describe: (ids) => `Started maintenance of ${ids}.`,
+};
+
+/** Undoes one of `service drain`, `service maintenance` and `node drain`, in this order of precedence. */
+export const RESUME: Change = {
+  edit: {
+    isResume: true,
+    update: (before) => {
+      if (before.isServiceDrain) return { ...before, isServiceDrain: false };
+      return before.isMaintenance ? { node: before.node } : {};
+    },
+  },
+  isApplied: (instance) => !isWithdrawn(instance),
+  affects: ({ before, after }) => before.state !== undefined && after.state === undefined,
+  isKept: ({ after }) => after.state !== undefined,
+  describe: (ids) => `Resumed ${ids}.`,
+  advice: `; if the maintenance was started through the agent's API, ${END_AGENT_MAINTENANCE}`,
+};
+
+export const drainNode = (node: string): Change => ({ ...DRAIN, edit: { update: (before) => ({ ...before, node }) } });
+
+export const RESUME_NODE: Change = {
+  ...RESUME,
+  edit: { isResume: true, update: (before) => ({ ...before, node: undefined }) },
+};
+
+/** Undefined restores the weight of the service definition, which only the agent knows. */
+export const changeWeight = (weight: number | undefined): Change => ({
+  edit: { weight },
+  stopsTraffic: weight === 0,
+  isApplied: ({ attrs }, layout) => weight === undefined || layout !== 'json' || readWeightAttribute(attrs) === weight,
+  affects: () => true,
+  describe: (ids) =>
+    weight === undefined ? `Removed the weight override of ${ids}.` : `Set the weight of ${ids} to ${weight}.`,
+});
+
+export type Target = Pick<InstanceStatus, 'name' | 'id' | 'node'>;
+
+/** Writes the overrides of `targets`, and waits until they have taken effect. */
+export async function applyChange(
+  context: Context,
+  targets: readonly Target[],
+  change: Change,
+  flags: ChangeFlags,
+): Promise<void> {
+  const guard = change.stopsTraffic && flags.minRemaining ? () => checkRemaining(context, targets, flags) : undefined;
+  const written = await writeOverrides(context, targets, change.edit, guard);
+  const affected = written.filter(change.affects);
+  // Instances that were already in maintenance may still be in a file.
+  const { files, duplicates } = await confirm(context, flags.wait ? written : affected, change, flags).catch(
+    (error: unknown) => {
+      if (error instanceof CommandError)
+        error.hint = 'the override is saved; "rosterctl service explain" shows its effect';
+      throw error;
+    },
+  );
+  for (const [address, others] of groupBy(duplicates, formatEndpoint)) {
+    const ids = listNames([...new Set(others.map(({ id }) => id))]);
+    context.warn(`Warning: ${printable(address)} may still receive traffic: it is also registered as ${ids}`);
+  }
+  const listing = files.filter(({ unusable }) => unusable !== undefined || duplicates.length > 0);
+  for (const { path, node, unusable } of listing) {
+    if (unusable === undefined) continue;
+    const file = printable(`${path} on ${node}`);
+    context.warn(
+      `Warning: ${file} may still send traffic to ${listNames(unusable)}: its template selects drained instances`,
+    );
+  }
+  if (context.globals.format === 'json') {
+    const instances = written.map(({ name, id, after }, at) => ({
+      service: name,
+      id,
+      node: targets[at]!.node,
+      override: after,
+    }));
+    context.print(JSON.stringify({ instances, files: filesJson(files) }));
+    return;
+  }
+  const removed = files.filter((file) => !listing.includes(file));
+  const sentences = [
+    affected.length > 0 && change.describe(listNames(affected.map(({ id }) => id))),
+    ...[
+      ...groupBy(
+        written.filter((each) => change.isKept?.(each)),
+        describeKept,
+      ),
+    ].map(([state, kept]) => `Still ${state}: ${listNames(kept.map(({ id }) => id))}.`),
+    ...describeApplied('Removed from', removed),
+    ...describeApplied('Applied to', listing),
+  ];
+  printText(context, sentences.filter(Boolean).join(' ') || 'No selected instance is drained or in maintenance.');
+}
+
+function describeKept({ after, drainedNode }: Written): string {
+  if (after.state === 'maintenance') return 'in maintenance';
+  return drainedNode === undefined ? 'drained by "service drain"' : 'drained by "node drain"';
+}
+
+interface Outcome {
+  readonly files: readonly RenderedFile[];
+  /** Healthy instances of the same service at the address of one that was taken out of service. */
+  readonly duplicates: readonly Instance[];
+}
+
+async function confirm(
+  context: Context,
+  targets: readonly InstanceName[],
+  change: Change,
+  flags: ChangeFlags,
+): Promise<Outcome> {
+  if (targets.length === 0) return { files: [], duplicates: [] };
+  const byService = [...groupBy(targets, ({ name }) => name)].map(([name, all]) => ({
+    name,
+    ids: all.map(({ id }) => id),
+  }));
+  const names = byService.map(({ name }) => name);
+  const scope: Scope = {
+    prefix: flags.prefix,
+    services: names.length > WATCHED_SERVICES_MAX ? undefined : names,
+    required: flags.wait ? ['instances', 'files', 'nodes'] : ['instances'],
+  };
+  const timeoutMs = flags.timeout ?? (flags.wait ? WAIT_TIMEOUT_MS : context.globals.commandTimeoutMs);
+  let duplicates: Instance[] = [];
+  const files = await waitUntil(context, scope, timeoutMs, (view) => {
+    duplicates = byService.flatMap(({ name, ids }) => findDuplicates(view, name, new Set(ids)));
+    const unchanged = byService.flatMap(({ name, ids }) => findUnchanged(view, name, new Set(ids), change));
+    const pending =
+      unchanged.length === 0
+        ? undefined
+        : `no agent has applied the change to ${listNames(unchanged)}${change.advice ?? ''}`;
+    if (flags.wait)
+      return judgeFiles(
+        byService.flatMap(({ name, ids }) => listRenderedFiles(view, name, ids)),
+        names,
+        pending,
+      );
+    return pending === undefined ? { state: 'done', result: [] } : { state: 'pending', reason: pending };
+  });
+  return { files, duplicates };
+}
+
+function findDuplicates(view: View, service: string, ids: ReadonlySet<string>): Instance[] {
+  const instances = instanceRecords(view, service).map(({ instance }) => instance);
+  const withdrawn = instances.filter((each) => ids.has(each.id) && isWithdrawn(each));
+  const addresses = new Set(withdrawn.map(formatAddressKey));
+  return instances.filter((each) => !ids.has(each.id) && isUsable(each) && addresses.has(formatAddressKey(each)));
+}
+
+function findUnchanged(view: View, service: string, ids: ReadonlySet<string>, { isApplied }: Change): string[] {
+  const records = instanceRecords(view, service).filter(
+    ({ instance, layout }) => ids.has(instance.id) && !isApplied(instance, layout),
+  );
+  return [...new Set(records.map(({ instance }) => instance.id))];
+}

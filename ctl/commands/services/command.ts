@@ -1,0 +1,196 @@
+/** service: the subcommands and their flags. */
+
+import type { Command } from 'commander';
+import type { InstanceStatus } from '../../../model/fleet/instance-status.ts';
+import { hasOnlyZeroWeights, type ServiceStatus } from '../../../model/fleet/service-status.ts';
+import { isFormerId } from '../../../model/services/former-id.ts';
+import { OVERRIDE_WEIGHT_MAX } from '../../../model/services/override.ts';
+import { CommandError, type Context, Exit } from '../../context/context.ts';
+import {
+  applyChange,
+  type Change,
+  type ChangeFlags,
+  changeWeight,
+  DRAIN,
+  END_AGENT_MAINTENANCE,
+  MAINTENANCE,
+  RESUME,
+} from './change.ts';
+import { explainService } from './explain.ts';
+import {
+  addSubcommand,
+  addWaitFlags,
+  minRemainingOption,
+  parseCount,
+  RENDERED_HELP,
+  UNCONFIRMED_HELP,
+} from './flags.ts';
+import { forgetService } from './forget.ts';
+import type { PrefixFlags } from './read-fleet.ts';
+import { warnOfLastHealthy } from './remaining.ts';
+import { type SelectFlags, selectInstances } from './select.ts';
+import { getService, listServices, type ShowFlags } from './show.ts';
+import { type WaitFlags, waitForService } from './wait.ts';
+import { timeoutOption } from './wait-until.ts';
+import { watchService } from './watch.ts';
+import { isJson, listNames, quote } from './wording.ts';
+
+type Flags = SelectFlags & ChangeFlags;
+
+const UNKNOWN_HELP = 'Exits with code 1 if the service is unknown, and 0 whatever its health.';
+const TAG_HELP = 'include only the instances with this tag';
+const example = (line: string): string => `\n\nExample:\n  $ rosterctl service ${line}`;
+
+export function addServiceCommand(program: Command, context: Context): void {
+  const service = program.command('service').description('Lists, drains and waits for the instances of services');
+  addSubcommand(service, 'list', 'Lists services with their health', 'Exits with code 0 whatever their health.')
+    .option('--tag <tag>', TAG_HELP)
+    .action((flags: ShowFlags) => listServices(context, flags));
+  addSubcommand(
+    service,
+    'get <name>',
+    'Shows the instances of a service',
+    `SINCE is a lower bound. On etcd, it is known only for unhealthy and held\ninstances.\n${UNKNOWN_HELP}`,
+  )
+    .option('--tag <tag>', TAG_HELP)
+    .action((name: string, flags: ShowFlags) => getService(context, name, flags));
+  addSubcommand(
+    service,
+    'watch <name>',
+    'Prints each change of an instance, with the reason',
+    'Runs until it is interrupted, and then exits with code 5.',
+  ).action((name: string, flags: PrefixFlags) => watchService(context, name, flags));
+  addChangeCommands(service, context);
+  addSubcommand(
+    service,
+    'wait <name>',
+    'Waits until a service is healthy',
+    `Exits with code 1 on timeout.\n${RENDERED_HELP}${example('wait web --healthy 3 --rendered --timeout 2m')}`,
+  )
+    .option('--healthy <count>', 'minimum number of healthy instances', parseCount, 1)
+    .option('--rendered', 'also wait until every renderer has applied the current instances')
+    .addOption(timeoutOption())
+    .action((name: string, flags: WaitFlags) => waitForService(context, name, flags));
+  addSubcommand(service, 'explain <name> [id]', 'Explains why instances are or are not in use', UNKNOWN_HELP).action(
+    (name: string, id: string | undefined, flags: PrefixFlags) => explainService(context, name, id, flags),
+  );
+  service
+    .command('forget <name> [id]')
+    .description('Releases held instances in every reader')
+    .addHelpText(
+      'after',
+      `\nAffects only instances that have already expired. Exits with code 1 if the given\nID is not one of them.${example('forget web')}`,
+    )
+    .action((name: string, id: string | undefined) => forgetService(context, name, id));
+}
+
+function addChangeCommands(service: Command, context: Context): void {
+  const add = (usage: string, description: string, help: string): Command =>
+    addSubcommand(service, usage, description, `${UNCONFIRMED_HELP}${help}`)
+      .option('--node <node>', 'select the instances of this node or Kubernetes cluster')
+      .option('--all', 'select all instances');
+  const run = (change: Change) => async (name: string, ids: string[], flags: Flags) => {
+    isJson(context);
+    const { service, targets } = await selectInstances(context, name, ids, flags);
+    const { edit } = change;
+    const weight = 'weight' in edit ? edit.weight : undefined;
+    if (weight !== undefined) warnOfUnweighted(context, targets);
+    if (weight !== undefined && !flags.minRemaining && leavesOnlyZeroWeights(service, targets, weight))
+      context.warn(`Warning: all weights of ${quote(service.name)} will be 0, so it will receive no traffic`);
+    else if (change.stopsTraffic) warnOfLastHealthy(context, [service], targets, flags);
+    const all = change === RESUME ? withFormerIds(service, targets) : targets;
+    if (change === RESUME) rejectAgentState(all);
+    await applyChange(context, all, change, flags);
+  };
+  addWaitFlags(
+    add(
+      'drain <name> [id...]',
+      'Stops new traffic to instances until they are resumed',
+      `\n${RENDERED_HELP}${example('drain web --node app-2 -m "kernel upgrade" --wait')}`,
+    ),
+  )
+    .addOption(minRemainingOption())
+    .action(run(DRAIN));
+  addWaitFlags(
+    add('maintenance <name> [id...]', 'Puts instances in maintenance until they are resumed', `\n${RENDERED_HELP}`),
+  )
+    .addOption(minRemainingOption())
+    .action(run(MAINTENANCE));
+  add(
+    'resume <name> [id...]',
+    'Ends a drain or maintenance, and keeps the weight',
+    '\nUndoes only a "service drain" if the instance is also in maintenance or its node\nis drained; run it again to end those.',
+  ).action(run(RESUME));
+  add(
+    'weight <name> <weight...>',
+    'Sets the weight of instances, and keeps their state',
+    `\nThe weight "default" restores that of the service definition.${example('weight web app-1:web:8080 5')}`,
+  )
+    .usage('[options] <name> [id...] <weight>')
+    .addOption(minRemainingOption())
+    .action((name: string, words: string[], flags: Flags) =>
+      run(changeWeight(parseWeight(words.at(-1)!)))(name, words.slice(0, -1), flags),
+    );
+}
+
+function warnOfUnweighted(context: Context, targets: readonly InstanceStatus[]): void {
+  const unweighted = targets.filter((target) => target.instance !== undefined && target.weight === undefined);
+  if (unweighted.length > 0) {
+    const named = listNames(unweighted.map(({ id }) => id));
+    context.warn(`Warning: ${named}: no record in the json layout, so readers cannot see the weight`);
+  }
+}
+
+function leavesOnlyZeroWeights(
+  { instances }: ServiceStatus,
+  targets: readonly InstanceStatus[],
+  weight: number,
+): boolean {
+  const changed = new Set(targets.filter((target) => target.weight !== undefined));
+  return hasOnlyZeroWeights(instances.map((each) => (changed.has(each) ? { ...each, weight } : each)));
+}
+
+/** Adds the former IDs whose overrides withdraw the targets. Throws if that would resume another instance, too. */
+function withFormerIds({ instances }: ServiceStatus, targets: readonly InstanceStatus[]): InstanceStatus[] {
+  const others = instances.filter((each) => !targets.includes(each));
+  const had =
+    (id: string) =>
+    ({ instance }: InstanceStatus) =>
+      instance !== undefined && isFormerId(instance, id);
+  const formers = others.filter(
+    ({ id, node, keys, override }) =>
+      override.state !== undefined &&
+      targets.some((target) => had(id)(target) && (keys.length === 0 || node !== target.node)),
+  );
+  for (const former of formers) {
+    const affected = others.filter((each) =>
+      each === former ? each.keys.length > 0 : had(former.id)(each) && !each.override.state,
+    );
+    if (affected.length === 0) continue;
+    const names = listNames(affected.map(({ id }) => id));
+    const error = new CommandError(
+      `cannot resume: the override of the former ID ${quote(former.id)} also applies to ${names}`,
+    );
+    error.hint = 'resume those instances too, or first drain them under their current IDs';
+    throw error;
+  }
+  return [...targets, ...formers];
+}
+
+/** Only the agent can end a maintenance that was started through its API. */
+function rejectAgentState(targets: readonly InstanceStatus[]): void {
+  const own = targets.filter(({ state, override }) => state === 'maintenance' && override.state === undefined);
+  if (own.length === 0 || targets.some(({ override }) => override.state !== undefined)) return;
+  const error = new CommandError(
+    `cannot resume ${listNames(own.map(({ id }) => id))}: the maintenance was started through the agent's API`,
+  );
+  error.hint = END_AGENT_MAINTENANCE;
+  throw error;
+}
+
+function parseWeight(text: string): number | undefined {
+  if (text === 'default') return undefined;
+  if (/^\d+$/.test(text) && Number(text) <= OVERRIDE_WEIGHT_MAX) return Number(text);
+  const expected = `the last argument must be an integer from 0 to ${OVERRIDE_WEIGHT_MAX}, or "default"`;
+  throw new CommandError(`invalid weight ${quote(text)}: ${expected}`, Exit.BAD_ARGUMENTS);
+}

@@ -1,0 +1,90 @@
+/** service explain: why each instance is or is not in use, and whether the rendered files agree. */
+import { shell } from '../../../core/util/shell-words.ts';
+import { type InstanceStatus, STATE_LABELS } from '../../../model/fleet/instance-status.ts';
+import { summarizeService } from '../../../model/fleet/service-status.ts';
+import { PUBLISHED_PREFIX } from '../../../model/renderer-report.ts';
+import type { Context } from '../../context/context.ts';
+import { printText } from '../../output/columns.ts';
+import { addHistory } from './history.ts';
+import { findService, type PrefixFlags, readFleet, warnOfHiddenFiles, wasRead } from './read-fleet.ts';
+import { describeFile, listRenderedFiles, type RenderedFile, summarizeFiles } from './rendered-files.ts';
+import { findInstance } from './select.ts';
+import { describeLost, describeMissing, instanceJson, serviceJson, serviceScope } from './show.ts';
+import { isJson, listNames } from './wording.ts';
+
+export async function explainService(
+  context: Context,
+  name: string,
+  id: string | undefined,
+  flags: PrefixFlags,
+): Promise<void> {
+  const json = isJson(context);
+  const view = await readFleet(context, serviceScope(name, flags));
+  const service = await findService(context, view, name, flags);
+  const chosen = id === undefined ? service.instances : [findInstance(service, id)];
+  const unreachable = new Set(view.nodes.flatMap((node) => (node.state === 'unreachable' ? node.name : [])));
+  const explained = (await addHistory(context, view, chosen)).map((instance) => ({
+    instance,
+    reasons: listReasons(instance, unreachable),
+  }));
+  const files = listRenderedFiles(view, name);
+  warnOfHiddenFiles(context, view);
+  if (json) {
+    const instances = explained.map(({ instance, reasons }) => ({ ...instanceJson(instance), reasons }));
+    context.print(JSON.stringify({ ...serviceJson(service), instances, files }));
+    return;
+  }
+  const summary = summarizeService(service);
+  const lines = [
+    `${name}: ${service.healthy}/${service.total} healthy${summary === 'healthy' ? '' : `, ${summary}`}`,
+    '',
+    ...explained.flatMap(({ instance, reasons }) => [
+      describeUse(instance, files),
+      ...reasons.map((reason) => `  ${reason}`),
+    ]),
+    ...service.lost.map(describeLost),
+    ...(service.total === 0 ? [describeMissing(service)] : []),
+    '',
+    ...(files.length === 0 && wasRead(view, PUBLISHED_PREFIX)
+      ? ['No renderer reports this service. Renderers report with --publish.']
+      : files.map(describeFile)),
+  ];
+  for (const line of lines) printText(context, line);
+}
+
+function describeUse({ id, state, isInUse, heldBy }: InstanceStatus, files: readonly RenderedFile[]): string {
+  const listing = isInUse ? [] : files.filter(({ unusable }) => unusable?.includes(id));
+  if (listing.length > 0) return `${id}: in use by ${summarizeFiles(listing)} (${STATE_LABELS[state]})`;
+  const use = heldBy.length > 0 ? `in use on ${listNames(heldBy)}` : isInUse ? 'in use' : 'not in use';
+  return `${id}: ${use} (${STATE_LABELS[state]})`;
+}
+
+function listReasons(status: InstanceStatus, unreachable: ReadonlySet<string>): string[] {
+  const { name, id, node, state, detail, checks, instance, override, errors, weight } = status;
+  const hostChecks = instance?.host?.checks.filter((check) => check.status === 'critical') ?? [];
+  const reasons = [
+    checks.length === 0 && hostChecks.length === 0 && errors.length === 0 && detail,
+    ...checks.flatMap(({ check, output, since }) => [
+      `Check ${check} has been failing since ${since}:`,
+      ...output.split('\n').map((line) => `  ${line}`),
+    ]),
+    ...hostChecks.map((check) => `Node check ${check.name || check.id} is critical: ${check.output || check.notes}`),
+    state === 'failing' &&
+      status.isInUse &&
+      'Its agent keeps it in use, because too many instances are failing (--max-withdrawn).',
+    state === 'starting' && 'Its checks have not passed yet.',
+    override.state !== undefined &&
+      shell`An override sets the state ${override.state}. To undo it, run: rosterctl service resume ${[name, id]}`,
+    status.isOverridePending &&
+      'No agent has applied the override. Agents need read permission on it; client.register ignores it.',
+    (state === 'draining' || state === 'maintenance') &&
+      override.state === undefined &&
+      'Its agent or application set this state, not an override.',
+    override.weight !== undefined && `An override sets the weight ${override.weight}.`,
+    weight === 0 && 'With weight 0, load balancers that use weights send it no traffic.',
+    state === 'held' && shell`To release it, run: rosterctl service forget ${[name, id]}`,
+    node !== undefined && unreachable.has(node) && `Node ${node} has an unreachable process.`,
+    ...errors.map(({ key, reason }) => `Invalid record ${key} is ignored: ${reason}`),
+  ];
+  return reasons.flatMap((reason) => reason || []);
+}

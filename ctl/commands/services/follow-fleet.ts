@@ -1,0 +1,75 @@
+/** Keeps a view of services and nodes current. */
+import { prefixRange } from '../../../client/kv/key.ts';
+import { type Freshness, FreshnessTracker } from '../../../client/mirror/freshness.ts';
+import { mirror } from '../../../client/mirror/mirror.ts';
+import { describeFreshness } from '../../../client/mirror/report.ts';
+import { EventType, type KeyValue } from '../../../core/wire/messages.ts';
+import { aborted, sleep } from '../../../lib/host/wait.ts';
+import type { Context } from '../../context/context.ts';
+import { buildView, readPair, rootsOf, type Scope, type StoredRecord, type View } from './read-fleet.ts';
+
+/** The keys of one change arrive on separate watches. This delay lets them show as one change. */
+const SETTLE_MS = 50;
+
+/** Yields a view once all `prefixes` are listed, and after every change, until `signal` fires. Warns while it is stale. */
+export async function* followFleet(
+  context: Context,
+  scope: Scope,
+  prefixes: readonly string[],
+  signal: AbortSignal,
+): AsyncGenerator<View, void, void> {
+  const stop = new AbortController();
+  const until = AbortSignal.any([signal, stop.signal]);
+  const warn = (freshness: Freshness) =>
+    context.warn(
+      freshness.state === 'current'
+        ? 'This view is current again.'
+        : `Warning: ${describeFreshness('this view', freshness)}`,
+    );
+  const tracker = new FreshnessTracker(warn, () => context.warn('Warning: the store was restored or rebuilt'));
+  const roots = rootsOf(scope);
+  const copies = new Map<string, Map<string, StoredRecord>>();
+  let changed = new AbortController();
+  const follow = async (prefix: string): Promise<void> => {
+    let copy = new Map<string, StoredRecord>();
+    const set = (pair: KeyValue, isDeleted = false): void => {
+      const record = isDeleted ? undefined : readPair(pair, roots);
+      if (record === undefined) copy.delete(pair.key);
+      else copy.set(pair.key, record);
+    };
+    for await (const update of mirror(context.client, prefixRange(prefix), {
+      signal: until,
+      tracker,
+      source: prefix,
+    })) {
+      if (update.kind === 'progress') continue;
+      if (update.kind === 'list') {
+        copy = new Map();
+        copies.set(prefix, copy);
+        for (const pair of update.kvs) set(pair);
+      } else for (const { type, kv } of update.events) set(kv, type === EventType.values.DELETE);
+      changed.abort();
+    }
+  };
+  const following = Promise.all(prefixes.map(follow));
+  // Wakes the loop when `signal` fires or a mirror fails. The failure is thrown at the end.
+  const wake = (): void => {
+    stop.abort();
+    changed.abort();
+  };
+  void following.then(wake, wake);
+  try {
+    while (!until.aborted) {
+      await aborted(changed.signal);
+      await sleep(SETTLE_MS, until);
+      changed = new AbortController();
+      if (until.aborted || copies.size < prefixes.length) continue;
+      const records = [...copies.values()].flatMap((copy) => [...copy.values()]);
+      yield buildView({ records, prefixes }, scope);
+    }
+  } finally {
+    stop.abort();
+    tracker.close();
+    await following;
+  }
+}

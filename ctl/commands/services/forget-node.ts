@@ -1,0 +1,79 @@
+/** node forget: removes what an unreachable or stopped node has left, so that a new host can take its name. */
+import { isDenial } from '../../../client/kv/denial.ts';
+import { absent, del, unchanged } from '../../../client/kv/txn.ts';
+import { formatNodeKey } from '../../../model/fleet/node-record.ts';
+import { isRegistered } from '../../../model/fleet/node-status.ts';
+import { objectOf } from '../../../model/json.ts';
+import { DRAINS_PREFIX } from '../../../model/services/drain-record.ts';
+import { readNodeFromId } from '../../../model/services/instance.ts';
+import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
+import { CommandError, type Context } from '../../context/context.ts';
+import { printText } from '../../output/columns.ts';
+import { readRecords } from '../../reading/read-records.ts';
+import { findNode } from './nodes.ts';
+import { readFleet, type View } from './read-fleet.ts';
+import { count, isJson, quote } from './wording.ts';
+
+export async function forgetNode(context: Context, name: string): Promise<void> {
+  const json = isJson(context);
+  const view = await readFleet(context, {
+    needsAllServices: true,
+    required: ['nodes'],
+    optional: ['instances', 'failures', 'overrides', 'markers'],
+  });
+  const forgotten = await removeProcesses(context, view, name);
+  const overrides = await removeOverrides(context, view, name).catch((error: unknown) => {
+    if (!isDenial(error)) throw error;
+    context.warn(`Warning: overrides stay without readwrite permission on ${OVERRIDES_PREFIX} and ${DRAINS_PREFIX}`);
+    return 0;
+  });
+  if (forgotten + overrides === 0) {
+    findNode(view, name);
+    throw new CommandError(`node ${quote(name)} is alive; stop its agents and renderers instead`);
+  }
+  if (json) return context.print(JSON.stringify({ node: name, forgotten, overrides }));
+  const removed = [
+    ...(forgotten === 0 ? [] : [forgotten === 1 ? 'the unreachable process' : `${forgotten} unreachable processes`]),
+    ...(overrides === 0 ? [] : [count(overrides, 'override')]),
+  ];
+  printText(context, `Forgot ${removed.join(' and ')} on ${name}.`);
+}
+
+async function removeProcesses({ client, call }: Context, { records }: View, name: string): Promise<number> {
+  let removed = 0;
+  for (const part of records) {
+    if (part.kind !== 'process' || part.node !== name) continue;
+    const liveness = formatNodeKey({ node: name, process: part.process, isLiveness: true });
+    const compare = [absent(liveness), unchanged(part.pair, part.pair.mod_revision)];
+    if ((await client.txn({ compare, success: [del(part.pair)] }, call)).succeeded) removed++;
+  }
+  return removed;
+}
+
+async function removeOverrides(context: Context, { nodes, services, records }: View, name: string): Promise<number> {
+  const instances = new Map(
+    services.flatMap((each) => each.instances).map((each) => [`${each.name}/${each.id}`, each]),
+  );
+  const { processes = [] } = nodes.find((node) => node.name === name) ?? {};
+  const isRunning =
+    processes.some(({ role, state }) => role === 'agent' && state === 'alive') ||
+    [...instances.values()].some((each) => each.node === name && isRegistered(each));
+  if (isRunning) return 0;
+  // Only these records tell the node of an instance with a custom ID.
+  const drained = new Set(
+    await readRecords(context, DRAINS_PREFIX, (key, text) => (objectOf(text).node === name ? key : '')),
+  );
+  let removed = 0;
+  for (const part of records) {
+    if (part.kind !== 'override') continue;
+    const fullName = `${part.name}/${part.id}`;
+    const instance = instances.get(fullName);
+    const drain = `${DRAINS_PREFIX}${fullName}`;
+    const node = instance?.node ?? readNodeFromId(part.id);
+    const isLeftover = node === undefined ? drained.has(drain) && !(instance && isRegistered(instance)) : node === name;
+    if (!isLeftover) continue;
+    const request = { compare: [unchanged(part.pair, part.pair.mod_revision)], success: [del(part.pair), del(drain)] };
+    if ((await context.client.txn(request, context.call)).succeeded) removed++;
+  }
+  return removed;
+}

@@ -1,0 +1,42 @@
+/** node: the subcommands and their flags. */
+import type { Command } from 'commander';
+import type { Context } from '../../context/context.ts';
+import type { ChangeFlags } from './change.ts';
+import { addSubcommand, addWaitFlags, minRemainingOption, RENDERED_HELP, UNCONFIRMED_HELP } from './flags.ts';
+import { forgetNode } from './forget-node.ts';
+import { drainInstances, listNodes, resumeInstances } from './nodes.ts';
+import type { PrefixFlags } from './read-fleet.ts';
+
+export function addNodeCommand(program: Command, context: Context): void {
+  const node = program.command('node').description('Lists, drains and resumes the hosts of agents and renderers');
+  addSubcommand(
+    node,
+    'list',
+    'Lists nodes with their versions and status',
+    'A node that vanished stays listed as unreachable for three days. The status is\nunknown if the node has no record, as with agents before 0.3.0.\nExits with code 0 whatever the status.',
+  ).action((flags: PrefixFlags) => listNodes(context, flags));
+  addWaitFlags(
+    addSubcommand(
+      node,
+      'drain <name>',
+      'Drains the instances that a node has now',
+      `Instances in maintenance stay in maintenance.\n${UNCONFIRMED_HELP}\n${RENDERED_HELP}\n\nExample:\n  $ rosterctl node drain app-2 -m "kernel upgrade" --wait`,
+    ),
+  )
+    .addOption(minRemainingOption())
+    .action((name: string, flags: ChangeFlags) => drainInstances(context, name, flags));
+  addSubcommand(
+    node,
+    'resume <name>',
+    'Ends the drain of a node',
+    `A maintenance or a "service drain" of its instances stays in effect.\n${UNCONFIRMED_HELP}`,
+  ).action((name: string, flags: ChangeFlags) => resumeInstances(context, name, flags));
+  node
+    .command('forget <name>')
+    .description('Removes the records and overrides of an unreachable or stopped node')
+    .addHelpText(
+      'after',
+      '\nDrains, maintenance and weights stay while the node has a running agent or a\nregistered instance. Held instances stay; release them with\n"rosterctl service forget". Exits with code 1 if there is nothing to remove.',
+    )
+    .action((name: string) => forgetNode(context, name));
+}

@@ -1,0 +1,158 @@
+/** node list, drain and resume. */
+
+import type { NodeStatus } from '../../../model/fleet/node-status.ts';
+import { groupBy } from '../../../model/grouping.ts';
+import { objectOf } from '../../../model/json.ts';
+import { DRAINS_PREFIX } from '../../../model/services/drain-record.ts';
+import { CommandError, type Context } from '../../context/context.ts';
+import { type Column, printColumns, printText } from '../../output/columns.ts';
+import { readRecords } from '../../reading/read-records.ts';
+import { applyChange, type ChangeFlags, drainNode, RESUME_NODE, type Target } from './change.ts';
+import { type PrefixFlags, readFleet, rootsOf, type View } from './read-fleet.ts';
+import { warnOfLastHealthy } from './remaining.ts';
+import { selectOnNode } from './select.ts';
+import { describeUnreachable, measureUnreachable } from './unreachable.ts';
+import { count, isJson, listNames, notFound, quote } from './wording.ts';
+
+export async function listNodes(context: Context, { prefix }: PrefixFlags): Promise<void> {
+  const json = isJson(context);
+  const { nodes } = await readFleet(context, {
+    prefix,
+    required: ['nodes'],
+    optional: ['instances', 'failures', 'overrides', 'files'],
+  });
+  const seconds = await measureUnreachable(context, nodes);
+  const columns: Column<NodeStatus>[] = [
+    { title: 'NODE', cell: ({ name }) => name },
+    { title: 'RUNS', cell: ({ runs }) => runs.join(','), isOptional: true },
+    { title: 'VERSION', cell: ({ versions }) => versions.join(','), isOptional: true },
+    {
+      title: 'INSTANCES',
+      cell: ({ runs, instances }) => (instances > 0 || runs.includes('agent') ? instances : undefined),
+    },
+    { title: 'STATUS', cell: (node) => describeNode(node, seconds.get(node.name)) },
+  ];
+  if (json) context.print(JSON.stringify(nodes.map((node) => nodeJson(node, seconds.get(node.name)))));
+  else if (nodes.length === 0) context.print('No nodes are reported.');
+  else printColumns(context, columns, nodes);
+}
+
+function describeNode(node: NodeStatus, seconds: number | undefined): string {
+  const { state, draining, stale, holds } = node;
+  const held = holds.reduce((sum, { instances }) => sum + instances.length, 0);
+  return [
+    state === 'unreachable'
+      ? describeUnreachable(node, seconds)
+      : state === 'alive'
+        ? 'alive'
+        : 'unknown (does not report itself)',
+    ...(draining === 0 ? [] : [`${count(draining, 'instance')} draining`]),
+    ...stale.map(({ reader, cause }) => `${reader} stale (${cause})`),
+    ...(held === 0
+      ? []
+      : [`holding ${count(held, 'instance')} of ${listNames([...new Set(holds.map(({ service }) => service))])}`]),
+  ].join(', ');
+}
+
+function nodeJson(node: NodeStatus, minUnreachableSeconds: number | undefined): object {
+  const { name, state, runs, versions, instances, draining, hadInstances, stale, holds } = node;
+  const processes = node.processes.map(({ role, version, state, services, uses }) => ({
+    role,
+    version,
+    state,
+    services,
+    uses,
+  }));
+  return {
+    name,
+    state,
+    runs,
+    versions,
+    instances,
+    draining,
+    hadInstances,
+    minUnreachableSeconds,
+    stale,
+    holds,
+    processes,
+  };
+}
+
+export function findNode({ nodes }: View, name: string): NodeStatus {
+  const found = nodes.find((node) => node.name === name);
+  if (found !== undefined) return found;
+  throw notFound(
+    `node ${quote(name)} not found`,
+    name,
+    nodes.map((node) => node.name),
+    'node list',
+  );
+}
+
+async function readInstances(context: Context, name: string, { prefix }: PrefixFlags) {
+  const view = await readFleet(context, {
+    prefix,
+    needsAllServices: true,
+    required: ['instances', 'overrides'],
+    optional: ['failures', 'markers', 'nodes'],
+  });
+  return {
+    view,
+    instances: selectOnNode(
+      view.services.flatMap(({ instances }) => instances),
+      name,
+    ),
+  };
+}
+
+function printNothing(context: Context, name: string, verb: string): void {
+  if (isJson(context)) context.print(JSON.stringify({ instances: [], files: [] }));
+  else printText(context, `Node ${name} has no instances to ${verb}.`);
+}
+
+export async function drainInstances(context: Context, name: string, flags: ChangeFlags): Promise<void> {
+  isJson(context);
+  const { view, instances } = await readInstances(context, name, flags);
+  // A node that has stopped cleanly is known only from its overrides.
+  if (instances.length === 0) findNode(view, name);
+  warnOfLastHealthy(context, view.services, instances, flags);
+  if (instances.length > 0) await applyChange(context, instances, drainNode(name), flags);
+  const missed = findUnlistedServices(view, name);
+  if (missed.length > 0) {
+    const error = new CommandError(
+      `cannot drain ${listNames(missed)} on node ${quote(name)}: its agent reports instances that are not under ${listNames(rootsOf(flags))}`,
+    );
+    error.hint = "pass the agent's --prefix; an agent with another layout, such as traefik, also needs --layout json";
+    throw error;
+  }
+  if (instances.length === 0) printNothing(context, name, 'drain');
+}
+
+/** The services of which the node's running agents report more instances than the view has. */
+function findUnlistedServices({ nodes, services }: View, name: string): string[] {
+  const processes = nodes.find((node) => node.name === name)?.processes ?? [];
+  const reported = processes.flatMap(({ state, services }) => (state === 'alive' ? Object.entries(services) : []));
+  return [...groupBy(reported, ([service]) => service)].flatMap(([service, counts]) => {
+    const { instances = [] } = services.find((each) => each.name === service) ?? {};
+    // Without a document, nothing names the node of a drained instance that has a custom ID.
+    const listed = instances.filter(({ node, override }) =>
+      node === undefined ? override.state !== undefined : node === name,
+    );
+    return listed.length < counts.reduce((sum, [, number]) => sum + number, 0) ? service : [];
+  });
+}
+
+export async function resumeInstances(context: Context, name: string, flags: ChangeFlags): Promise<void> {
+  isJson(context);
+  const { view, instances } = await readInstances(context, name, flags);
+  // The records also name the instances whose node no other key tells.
+  const recorded = await readRecords(context, DRAINS_PREFIX, (key, text): Target[] => {
+    const [service = '', id = ''] = key.slice(DRAINS_PREFIX.length).split('/');
+    return objectOf(text).node === name ? [{ name: service, id, node: name }] : [];
+  });
+  const withdrawn = instances.filter(({ override }) => override.state !== undefined);
+  const targets = new Map([...recorded.flat(), ...withdrawn].map((target) => [`${target.name}/${target.id}`, target]));
+  if (targets.size > 0) return applyChange(context, [...targets.values()], RESUME_NODE, flags);
+  if (instances.length === 0) findNode(view, name);
+  printNothing(context, name, 'resume');
+}

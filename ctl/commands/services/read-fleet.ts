@@ -1,0 +1,189 @@
+/** Reads the keys that describe services and nodes, all at one revision. */
+import { isDenial } from '../../../client/kv/denial.ts';
+import { prefixRange, textOf } from '../../../client/kv/key.ts';
+import { readPages } from '../../../client/kv/pages.ts';
+import { byteStringToUtf8, utf8ToByteString } from '../../../core/util/bytes.ts';
+import type { KeyValue } from '../../../core/wire/messages.ts';
+import { buildFleet, type Fleet } from '../../../model/fleet/fleet.ts';
+import { NODES_PREFIX } from '../../../model/fleet/node-record.ts';
+import { DEFAULT_ROOTS, type FleetRecord, readFleetKey } from '../../../model/fleet/records.ts';
+import type { ServiceStatus } from '../../../model/fleet/service-status.ts';
+import { InvalidRecord } from '../../../model/invalid-record.ts';
+import { PUBLISHED_PREFIX } from '../../../model/renderer-report.ts';
+import { FAILURES_PREFIX } from '../../../model/services/failure.ts';
+import { MARKERS_PREFIX } from '../../../model/services/hold-marker.ts';
+import { normalizePrefix } from '../../../model/services/layout.ts';
+import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
+import { CommandError, type Context } from '../../context/context.ts';
+import { listReadable, warnOfScope } from '../../reading/own-permissions.ts';
+import { warnOfInvalidRecord } from '../../reading/read-records.ts';
+import { listNames, notFound, quote } from './wording.ts';
+
+export interface PrefixFlags {
+  /** The prefixes of the layouts, if they are not the default ones. */
+  readonly prefix?: readonly string[] | undefined;
+}
+
+const SOURCES = {
+  failures: { prefix: FAILURES_PREFIX, isPerService: true },
+  overrides: { prefix: OVERRIDES_PREFIX, isPerService: true },
+  markers: { prefix: MARKERS_PREFIX, isPerService: true },
+  nodes: { prefix: NODES_PREFIX, isPerService: false },
+  files: { prefix: PUBLISHED_PREFIX, isPerService: false },
+} as const;
+export type Source = keyof typeof SOURCES | 'instances';
+
+export interface Scope extends PrefixFlags {
+  /** Undefined for all services. */
+  readonly services?: readonly string[] | undefined;
+  /** Without `services`, a user who may read only some services gets those, unless this is set. */
+  readonly needsAllServices?: boolean;
+  /** A missing permission for these is an error. One readable layout is enough for `instances`. */
+  readonly required: readonly Source[];
+  /** A missing permission for these causes a warning. */
+  readonly optional?: readonly Source[];
+}
+
+export type StoredRecord = FleetRecord & { readonly pair: KeyValue };
+
+export interface View extends Fleet {
+  readonly records: readonly StoredRecord[];
+  /** The prefixes that could be read. */
+  readonly prefixes: readonly string[];
+}
+
+interface Reading extends Pick<View, 'records' | 'prefixes'> {
+  /** The prefixes of which nothing could be read. */
+  readonly denied: readonly string[];
+  /** The prefixes of which only a part could be read. */
+  readonly narrowed: readonly string[];
+  readonly revision: number;
+}
+
+/** Whether the absence of a key under `prefix` means that it does not exist. */
+export const wasRead = ({ prefixes }: Pick<View, 'prefixes'>, prefix: string): boolean =>
+  prefixes.some((each) => prefix.startsWith(each));
+
+export const rootsOf = ({ prefix }: PrefixFlags): readonly string[] =>
+  prefix === undefined ? DEFAULT_ROOTS : [...new Set(prefix.map((each) => `${normalizePrefix(each)}/`))];
+
+function prefixesOf(source: Source, scope: Scope): readonly string[] {
+  if (source !== 'instances' && !SOURCES[source].isPerService) return [SOURCES[source].prefix];
+  const roots = source === 'instances' ? rootsOf(scope) : [SOURCES[source].prefix];
+  return roots.flatMap((root) => scope.services?.map((name) => `${root}${name}/`) ?? root);
+}
+
+/** Node records are never narrowed, because they tell which renderers exist. */
+function mayNarrow(source: Source, { services, needsAllServices }: Scope): boolean {
+  return source === 'files' || (source !== 'nodes' && services === undefined && !needsAllServices);
+}
+
+export function readPair(pair: KeyValue, roots: readonly string[]): StoredRecord | undefined {
+  const record = readFleetKey(
+    { key: byteStringToUtf8(pair.key), value: textOf(pair.value), lease: String(pair.lease) },
+    roots,
+  );
+  return record && Object.assign(record, { pair });
+}
+
+/**
+ * Node records name every service, so those whose instances were not read are dropped. Renderers use
+ * the default layouts, so a service that they miss says nothing about other prefixes.
+ */
+export function buildView({ records, prefixes }: Pick<View, 'records' | 'prefixes'>, scope: Scope): View {
+  const { services, nodes } = buildFleet(records);
+  const roots = rootsOf(scope);
+  const isDefault = roots.some((root) => DEFAULT_ROOTS.includes(root));
+  const isInScope = ({ name, total }: ServiceStatus): boolean =>
+    (scope.services?.includes(name) ?? true) &&
+    roots.some((root) => wasRead({ prefixes }, `${root}${name}/`)) &&
+    (isDefault || total > 0);
+  return { records, prefixes, nodes, services: services.filter(isInScope) };
+}
+
+export async function readFleet(context: Context, scope: Scope): Promise<View> {
+  const reading = await readSources(context, scope);
+  warnOfGaps(context, reading);
+  return buildView(reading, scope);
+}
+
+/** Node records also tell which services a renderer uses, so only the commands that show files warn about those. */
+function warnOfGaps(context: Context, { denied, narrowed }: Reading): void {
+  const matters = (prefix: string): boolean => prefix !== PUBLISHED_PREFIX;
+  if (denied.some(matters)) warnOfDenial(context, denied.filter(matters));
+  if (narrowed.some(matters)) warnOfScope(context, 'services');
+}
+
+export function warnOfHiddenFiles(context: Context, view: View): void {
+  if (!wasRead(view, PUBLISHED_PREFIX)) warnOfDenial(context, [PUBLISHED_PREFIX]);
+}
+
+export function warnOfDenial(context: Context, prefixes: readonly string[]): void {
+  context.warnOnce(`Warning: the result may be incomplete without read permission on ${listNames(prefixes)}`);
+}
+
+/** Like {@link readFleet}, but leaves it to the caller to report what could not be read. */
+export async function readSources(context: Context, scope: Scope): Promise<Reading> {
+  const roots = rootsOf(scope);
+  const records: StoredRecord[] = [];
+  const prefixes: string[] = [];
+  const denied: string[] = [];
+  const narrowed: string[] = [];
+  let revision = 0;
+  const read = async (prefix: string): Promise<boolean> => {
+    try {
+      for await (const page of readPages(context.client, prefixRange(prefix), { ...context.call, revision })) {
+        ({ revision } = page);
+        for (const pair of page.kvs) {
+          const record = readPair(pair, roots);
+          if (record === undefined) continue;
+          if (isUnreadable(record)) warnOfInvalidRecord(context, pair.key);
+          records.push(record);
+        }
+      }
+      prefixes.push(prefix);
+      return true;
+    } catch (error) {
+      if (!isDenial(error)) throw error;
+      return false;
+    }
+  };
+  const readParts = async (prefix: string): Promise<boolean> => {
+    const { length: before } = prefixes;
+    for (const part of await listReadable(context, utf8ToByteString(prefix))) await read(byteStringToUtf8(part));
+    return prefixes.length > before;
+  };
+  for (const source of [...scope.required, ...(scope.optional ?? [])]) {
+    const wanted = prefixesOf(source, scope);
+    for (const prefix of wanted) {
+      if (await read(prefix)) continue;
+      if (mayNarrow(source, scope) && (await readParts(prefix))) narrowed.push(prefix);
+      else denied.push(prefix);
+    }
+    if (scope.required.includes(source) && wanted.every((prefix) => denied.includes(prefix))) {
+      throw new CommandError(`permission denied: the user needs read permission on ${listNames(wanted)}`);
+    }
+  }
+  return { records, prefixes, denied, narrowed, revision };
+}
+
+/** Invalid records of instances appear in their status instead. */
+function isUnreadable(part: FleetRecord): boolean {
+  return part.kind === 'file'
+    ? part.record === undefined
+    : part.kind === 'process' && part.record instanceof InvalidRecord;
+}
+
+/** Rejects with a suggestion if the view has no such service. */
+export async function findService(
+  context: Context,
+  view: View,
+  name: string,
+  flags: PrefixFlags,
+): Promise<ServiceStatus> {
+  const service = view.services.find((each) => each.name === name);
+  if (service !== undefined) return service;
+  const { records } = await readSources(context, { prefix: flags.prefix, required: [], optional: ['instances'] });
+  const names = new Set(records.flatMap((record) => ('name' in record ? record.name : [])));
+  throw notFound(`service ${quote(name)} not found`, name, [...names], 'service list');
+}

@@ -1,0 +1,77 @@
+/** Protects the last healthy instances of a service: a warning by default, and an error with `--min-remaining`. */
+import { prefixRange } from '../../../client/kv/key.ts';
+import { absent, unchanged, unchangedSince } from '../../../client/kv/txn.ts';
+import type { Compare } from '../../../core/wire/messages.ts';
+import { listRemaining, removesLastHealthy } from '../../../model/fleet/capacity.ts';
+import type { ServiceStatus } from '../../../model/fleet/service-status.ts';
+import { groupBy } from '../../../model/grouping.ts';
+import { DRAINS_PREFIX } from '../../../model/services/drain-record.ts';
+import { FAILURES_PREFIX } from '../../../model/services/failure.ts';
+import type { InstanceName } from '../../../model/services/instance.ts';
+import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
+import { CommandError, type Context } from '../../context/context.ts';
+import { buildView, type PrefixFlags, readSources, type Scope, wasRead } from './read-fleet.ts';
+import { count, listNames, quote } from './wording.ts';
+
+/** With more services, the conditions cover all of them, so that they fit into one transaction. */
+const SERVICES_MAX = 8;
+
+export interface RemainingFlags extends PrefixFlags {
+  readonly minRemaining?: number;
+}
+
+export function warnOfLastHealthy(
+  context: Context,
+  services: readonly ServiceStatus[],
+  targets: readonly InstanceName[],
+  { minRemaining = 0 }: RemainingFlags,
+): void {
+  if (minRemaining > 0) return;
+  const byService = groupBy(targets, ({ name }) => name);
+  for (const { name, instances } of services) {
+    if (!removesLastHealthy(instances, byService.get(name) ?? [])) continue;
+    context.warn(`Warning: no healthy instance of ${quote(name)} will remain in use; --min-remaining 1 prevents this`);
+  }
+}
+
+/**
+ * Rejects if a service of `targets` would keep too few healthy instances. Otherwise resolves with the conditions under
+ * which the count holds, starting with those that exclude a concurrent command.
+ */
+export async function checkRemaining(
+  context: Context,
+  targets: readonly InstanceName[],
+  { prefix, minRemaining = 0 }: RemainingFlags,
+): Promise<Compare[]> {
+  const byService = groupBy(targets, ({ name }) => name);
+  const names = [...byService.keys()];
+  const services = names.length > SERVICES_MAX ? undefined : names;
+  const scope: Scope = { prefix, services, needsAllServices: true, required: ['instances', 'overrides', 'failures'] };
+  const reading = await readSources(context, scope);
+  const view = buildView(reading, scope);
+  const counted = [...byService].flatMap(([name, own]) => {
+    const unread = [OVERRIDES_PREFIX, FAILURES_PREFIX]
+      .map((root) => `${root}${name}/`)
+      .filter((each) => !wasRead(view, each));
+    if (unread.length > 0)
+      throw new CommandError(`permission denied: the user needs read permission on ${listNames(unread)}`);
+    const remaining = listRemaining(view.services.find((each) => each.name === name)?.instances ?? [], own);
+    if (remaining.length >= minRemaining) return remaining.slice(0, minRemaining);
+    const left = count(remaining.length, 'healthy instance');
+    throw new CommandError(
+      `service ${quote(name)} would keep ${left}, but --min-remaining is ${minRemaining}; nothing was changed`,
+    );
+  });
+  const pairs = new Map(
+    view.records.flatMap((record) => (record.kind === 'instance' ? [[record.key, record.pair]] : [])),
+  );
+  return [
+    ...[OVERRIDES_PREFIX, DRAINS_PREFIX]
+      .flatMap((root) => services?.map((name) => `${root}${name}/`) ?? root)
+      .map((each) => unchangedSince(prefixRange(each), reading.revision)),
+    ...counted.flatMap(({ name, id, keys }) => [
+      ...keys.map((key) => unchanged(pairs.get(key)!, pairs.get(key)!.mod_revision)),
+      absent(`${FAILURES_PREFIX}${name}/${id}`),
+    ]),
+  ];
+}

@@ -1,0 +1,134 @@
+/** Whether the files that use a service have its current instances, and whether their renderers can be trusted. */
+import { shell } from '../../../core/util/shell-words.ts';
+import { EVERY_SERVICE } from '../../../model/fleet/node-record.ts';
+import type { NodeStatus } from '../../../model/fleet/node-status.ts';
+import { checkRendered, listUnusable } from '../../../model/fleet/rendered.ts';
+import { groupBy } from '../../../model/grouping.ts';
+import { InvalidRecord } from '../../../model/invalid-record.ts';
+import { isReloadConfirmed, publishedKey } from '../../../model/renderer-report.ts';
+import type { InstanceRecord } from '../../../model/services/layout.ts';
+import { type View, wasRead } from './read-fleet.ts';
+import type { Verdict } from './wait-until.ts';
+import { listNames } from './wording.ts';
+
+export interface RenderedFile {
+  readonly node: string;
+  /** Undefined if the entry is about the renderer as a whole. */
+  readonly path?: string;
+  /** A `failed` file may still succeed. Waiting does not help one that is `unconfirmed`. */
+  readonly state: 'applied' | 'pending' | 'failed' | 'unconfirmed';
+  readonly reason?: string;
+  /** Set for an `applied` file with a reload method. If false, the proxy may still use an earlier version. */
+  readonly reloadConfirmed?: boolean | undefined;
+  /** The unhealthy or drained instances that its template has selected; with `removedIds`, only those. */
+  readonly unusable?: readonly string[];
+}
+
+/** The valid records of a service in all layouts. */
+export function instanceRecords({ records }: View, service: string): InstanceRecord[] {
+  return records.flatMap((part) =>
+    part.kind !== 'instance' || part.name !== service || part.record instanceof InvalidRecord ? [] : part.record,
+  );
+}
+
+/** With `removedIds`, other held instances may stay in the files. */
+export function listRenderedFiles(view: View, service: string, removedIds?: readonly string[]): RenderedFile[] {
+  const instances = instanceRecords(view, service);
+  const reporting = new Set<string>();
+  const files = view.records.flatMap((part): RenderedFile | [] => {
+    if (part.kind !== 'file' || part.record === undefined) return [];
+    const { node, record } = part;
+    reporting.add(node);
+    const rendered = checkRendered(record, service, instances, removedIds);
+    if (rendered.state === 'unused') return [];
+    const isUnreported = rendered.state === 'failed' && record.services === undefined;
+    const unusable = listUnusable(record, service).filter((id) => removedIds?.includes(id) ?? true);
+    return {
+      node,
+      ...(unusable.length > 0 && { unusable }),
+      path: record.dest ?? record.resource,
+      ...rendered,
+      state: isUnreported ? 'unconfirmed' : rendered.state,
+      reloadConfirmed: rendered.state === 'applied' ? isReloadConfirmed(record) : undefined,
+    };
+  });
+  const using = new Set(files.map(({ node }) => node));
+  const renderers = view.nodes.flatMap((node) =>
+    checkRenderers(view, node, service, using.has(node.name), reporting.has(node.name)),
+  );
+  return [...renderers, ...files];
+}
+
+function checkRenderers(
+  view: View,
+  { name: node, processes }: NodeStatus,
+  service: string,
+  hasFile: boolean,
+  hasReports: boolean,
+): RenderedFile[] {
+  return processes.flatMap(({ uses, state, stale }): RenderedFile | [] => {
+    if (!uses.includes(service) && !uses.includes(EVERY_SERVICE)) return [];
+    if (state !== 'alive') {
+      return {
+        node,
+        state: 'unconfirmed',
+        reason: shell`unreachable; if it is gone for good, run: rosterctl node forget ${[node]}`,
+      };
+    }
+    const reports = publishedKey(node, '');
+    if (!wasRead(view, reports)) {
+      return { node, state: 'unconfirmed', reason: `unknown without read permission on ${reports}` };
+    }
+    if (!hasFile && hasReports && !uses.includes(service)) return [];
+    if (stale[0] !== undefined) return { node, state: 'unconfirmed', reason: `stale (${stale[0].cause})` };
+    return hasFile ? [] : { node, state: 'pending', reason: 'the reports of its files are missing' };
+  });
+}
+
+export function describeFile({ path = 'the renderer', node, reason, reloadConfirmed }: RenderedFile): string {
+  return `${path} on ${node}: ${reason ?? (reloadConfirmed === false ? 'written; reload sent, not confirmed' : 'up to date')}`;
+}
+
+/** `pending` is why the services themselves are not ready yet, if they are not. */
+export function judgeFiles(
+  files: readonly RenderedFile[],
+  services: readonly string[],
+  pending?: string,
+): Verdict<readonly RenderedFile[]> {
+  const find = (wanted: RenderedFile['state']) => files.find(({ state }) => state === wanted);
+  const unconfirmed = find('unconfirmed');
+  if (unconfirmed !== undefined) return { state: 'failed', reason: describeFile(unconfirmed) };
+  if (pending !== undefined) return { state: 'pending', reason: pending };
+  if (files.length === 0) {
+    return {
+      state: 'failed',
+      reason: `no renderer reports ${listNames(services)}; start the renderers with --publish`,
+    };
+  }
+  const waiting = find('failed') ?? find('pending');
+  return waiting === undefined ? { state: 'done', result: files } : { state: 'pending', reason: describeFile(waiting) };
+}
+
+/** Such as `nginx.conf on lb-1 and lb-2`. */
+export function summarizeFiles(files: readonly RenderedFile[]): string {
+  const byName = groupBy(files, ({ path = '' }) => path.slice(path.lastIndexOf('/') + 1));
+  return [...byName]
+    .map(([name, all]) => `${name} on ${listNames([...new Set(all.map(({ node }) => node))])}`)
+    .join('; ');
+}
+
+/** Up to two sentences: `lead`, such as `Applied to`, is claimed only for files that are known to be live. */
+export function describeApplied(lead: string, files: readonly RenderedFile[]): string[] {
+  const unconfirmed = files.filter(({ reloadConfirmed }) => reloadConfirmed === false);
+  const live = files.filter(({ reloadConfirmed }) => reloadConfirmed !== false);
+  return [
+    ...(live.length > 0 ? [`${lead} ${summarizeFiles(live)}.`] : []),
+    ...(unconfirmed.length > 0 ? [`Reload sent, not confirmed: ${summarizeFiles(unconfirmed)}.`] : []),
+  ];
+}
+
+/** One entry for each file, even if it uses several of the services. */
+export function filesJson(files: readonly RenderedFile[]): object[] {
+  const entries = files.map(({ node, path, reloadConfirmed }) => ({ node, path, reloadConfirmed }));
+  return [...new Map(entries.map((entry) => [`${entry.node}\n${entry.path}`, entry])).values()];
+}

@@ -1,0 +1,40 @@
+/** How long nodes have been unreachable, which only the leases of their records tell. */
+import { RosterError } from '../../../core/errors.ts';
+import { minUnreachableSeconds, NODE_RECORD_TTL_SECONDS } from '../../../model/fleet/node-record.ts';
+import type { NodeStatus } from '../../../model/fleet/node-status.ts';
+import type { Context } from '../../context/context.ts';
+import { count, formatAge } from './wording.ts';
+
+const PARALLEL_CALLS_MAX = 32;
+
+/** Returns a lower bound in seconds, by node. It is missing or 0 if the store cannot prove any. */
+export async function measureUnreachable(context: Context, nodes: readonly NodeStatus[]): Promise<Map<string, number>> {
+  const queue = nodes.flatMap(({ name, processes }) =>
+    processes.flatMap(({ state, lease }) => (state === 'unreachable' ? { name, lease: BigInt(lease) } : [])),
+  );
+  const seconds = new Map<string, number>();
+  const work = async (): Promise<void> => {
+    for (let next = queue.pop(); next !== undefined; next = queue.pop()) {
+      try {
+        const { TTL, grantedTTL } = await context.client.leaseTimeToLive(next.lease, context.call);
+        if (grantedTTL !== NODE_RECORD_TTL_SECONDS) continue;
+        seconds.set(next.name, Math.max(seconds.get(next.name) ?? 0, minUnreachableSeconds(TTL)));
+      } catch (error) {
+        if (!(error instanceof RosterError)) throw error;
+        // The list is useful without the times, and the other calls would fail too.
+        queue.length = 0;
+      }
+    }
+  };
+  await Promise.all(Array.from({ length: PARALLEL_CALLS_MAX }, work));
+  return seconds;
+}
+
+/** Such as `unreachable for at least 12m (had 15 instances)`. */
+export function describeUnreachable({ processes, hadInstances }: NodeStatus, seconds = 0): string {
+  const vanished = processes.filter(({ state }) => state === 'unreachable');
+  const subject = vanished.length === processes.length ? '' : `${vanished.length} of ${processes.length} processes `;
+  const time = seconds > 0 ? ` for at least ${formatAge(seconds)}` : '';
+  const had = hadInstances > 0 ? ` (had ${count(hadInstances, 'instance')})` : '';
+  return `${subject}unreachable${time}${had}`;
+}

@@ -1,0 +1,54 @@
+/** Waits until services and nodes meet a condition. */
+import { InvalidArgumentError, Option } from 'commander';
+import { formatDuration, parseDuration } from '../../../lib/flags/duration.ts';
+import { CommandError, type Context } from '../../context/context.ts';
+import { printable } from '../../output/columns.ts';
+import { followFleet } from './follow-fleet.ts';
+import { readFleet, type Scope, type View } from './read-fleet.ts';
+
+export const WAIT_TIMEOUT_MS = 120_000;
+const TIMEOUT_MS_MAX = 24 * 3_600_000;
+
+export type Verdict<T> =
+  | { readonly state: 'done'; readonly result: T }
+  | { readonly state: 'pending' | 'failed'; readonly reason: string };
+
+export function timeoutOption(description = `how long to wait (default: ${formatDuration(WAIT_TIMEOUT_MS)})`): Option {
+  return new Option('--timeout <duration>', description).argParser((text) => {
+    const ms = parseDuration(text);
+    if (ms === undefined || ms > TIMEOUT_MS_MAX)
+      throw new InvalidArgumentError('Expected a duration up to 24h, such as 90s.');
+    return Math.ceil(ms);
+  });
+}
+
+/**
+ * Rejects if the verdict is `failed`, or still `pending` after `timeoutMs`. The watches of a live view lag by different
+ * amounts, so only a read at one revision decides.
+ */
+export async function waitUntil<T>(
+  context: Context,
+  scope: Scope,
+  timeoutMs: number,
+  judge: (view: View) => Verdict<T>,
+): Promise<T> {
+  const timeout = new AbortController();
+  const timer = setTimeout(() => timeout.abort(), timeoutMs);
+  try {
+    const first = await readFleet(context, scope);
+    let verdict = judge(first);
+    if (verdict.state === 'pending') {
+      const signal = AbortSignal.any([context.io.signal, timeout.signal]);
+      for await (const view of followFleet(context, scope, first.prefixes, signal)) {
+        verdict = judge(view);
+        if (verdict.state !== 'pending') verdict = judge(await readFleet(context, scope));
+        if (verdict.state !== 'pending') break;
+      }
+    }
+    if (verdict.state === 'done') return verdict.result;
+    const lead = verdict.state === 'pending' ? `timed out after ${formatDuration(timeoutMs)}: ` : '';
+    throw new CommandError(lead + printable(verdict.reason));
+  } finally {
+    clearTimeout(timer);
+  }
+}

@@ -1,0 +1,38 @@
+/** service wait: blocks a deploy script until a service is healthy and, on request, rendered. */
+import { hasOnlyZeroWeights } from '../../../model/fleet/service-status.ts';
+import type { Context } from '../../context/context.ts';
+import { printText } from '../../output/columns.ts';
+import type { PrefixFlags, Scope } from './read-fleet.ts';
+import { describeApplied, filesJson, judgeFiles, listRenderedFiles } from './rendered-files.ts';
+import { WAIT_TIMEOUT_MS, waitUntil } from './wait-until.ts';
+import { checkNames, count, isJson } from './wording.ts';
+
+export interface WaitFlags extends PrefixFlags {
+  readonly healthy: number;
+  readonly rendered?: boolean;
+  readonly timeout?: number;
+}
+
+export async function waitForService(context: Context, name: string, flags: WaitFlags): Promise<void> {
+  const json = isJson(context);
+  checkNames(name);
+  const scope: Scope = {
+    prefix: flags.prefix,
+    services: [name],
+    required: flags.rendered ? ['instances', 'files', 'nodes'] : ['instances'],
+    optional: ['failures', 'overrides'],
+  };
+  let healthy = 0;
+  const describe = (): string => `${name} has ${count(healthy, 'healthy instance')}`;
+  const files = await waitUntil(context, scope, flags.timeout ?? WAIT_TIMEOUT_MS, (view) => {
+    const { instances = [] } = view.services[0] ?? {};
+    healthy = instances.filter(({ state, isOverridePending }) => state === 'up' && !isOverridePending).length;
+    let pending: string | undefined;
+    if (healthy < flags.healthy) pending = `${describe()}, expected at least ${flags.healthy}`;
+    else if (flags.healthy > 0 && hasOnlyZeroWeights(instances)) pending = `${describe()}, but all weights are 0`;
+    if (flags.rendered) return judgeFiles(listRenderedFiles(view, name), [name], pending);
+    return pending === undefined ? { state: 'done', result: [] } : { state: 'pending', reason: pending };
+  });
+  if (json) context.print(JSON.stringify({ service: name, healthy, files: filesJson(files) }));
+  else printText(context, [`${describe()}.`, ...describeApplied('Applied to', files)].join(' '));
+}

@@ -1,0 +1,60 @@
+/** service watch: prints the instances of a service, and then each change with its reason. */
+import { type InstanceStatus, STATE_LABELS } from '../../../model/fleet/instance-status.ts';
+import type { Context } from '../../context/context.ts';
+import { printText } from '../../output/columns.ts';
+import { shortTime } from '../../output/time.ts';
+import { followFleet } from './follow-fleet.ts';
+import { type PrefixFlags, readFleet, type View } from './read-fleet.ts';
+import { instanceJson, serviceScope } from './show.ts';
+import { isJson, quote } from './wording.ts';
+
+export async function watchService(context: Context, name: string, flags: PrefixFlags): Promise<void> {
+  const json = isJson(context);
+  const scope = serviceScope(name, flags);
+  const print = (fields: object, line: string): void => {
+    const time = new Date();
+    if (json) context.print(JSON.stringify({ time, service: name, ...fields }));
+    else printText(context, `${shortTime(time, time)}  ${line}`);
+  };
+  let known = new Map<string, InstanceStatus>();
+  /** The listed instances that have had a marker. If one of these expires, its marker keeps it listed. */
+  const marked = new Set<string>();
+  const printChanges = (view: View): void => {
+    const current = new Map(view.services[0]?.instances.map((instance) => [instance.id, instance]));
+    for (const [id, instance] of current) {
+      const before = known.get(id);
+      if (before === undefined || describe(before) !== describe(instance))
+        print(instanceJson(instance), describe(instance));
+    }
+    for (const [id, before] of known) {
+      if (current.has(id)) continue;
+      const wasMarked = marked.delete(id);
+      const isMarked = view.records.some((part) => part.kind === 'marker' && part.id === id);
+      const detail = isMarked ? 'expired' : explainRemoval(before, wasMarked);
+      print(
+        { ...instanceJson(before), state: 'removed', inUse: false, since: undefined, detail },
+        `${id}  removed: ${detail}`,
+      );
+    }
+    for (const part of view.records) if (part.kind === 'marker') marked.add(part.id);
+    known = current;
+  };
+  const first = await readFleet(context, scope);
+  if (!first.services[0]?.total) context.warn(`Warning: service ${quote(name)} has no instances yet`);
+  printChanges(first);
+  for await (const view of followFleet(context, scope, first.prefixes, context.io.signal)) printChanges(view);
+}
+
+function describe({ id, address, weight, tags, state, detail }: InstanceStatus): string {
+  const facts = [id, address, weight !== undefined && `weight ${weight}`, tags.join(','), STATE_LABELS[state]];
+  return facts.filter(Boolean).join('  ') + (detail === '' ? '' : `: ${detail}`);
+}
+
+function explainRemoval({ state, keys, override, lease }: InstanceStatus, wasMarked: boolean): string {
+  if (state === 'expired' || state === 'held') return 'forgotten after it expired';
+  if (keys.length === 0 && override.state !== undefined) return 'its override was deleted';
+  if (keys.length > 0 && lease === '0') return 'its key was deleted';
+  // Only healthy instances have markers, and only from agents of 0.3.0 or later.
+  if (state === 'up' && wasMarked) return 'deregistered';
+  return `deregistered or expired while ${state === 'maintenance' ? 'in ' : ''}${STATE_LABELS[state]}`;
+}

@@ -1,0 +1,50 @@
+/** Phrases and argument checks that the service and node commands share. */
+import { similarNames } from '../../../core/util/similar-names.ts';
+import { CommandError, type Context, Exit } from '../../context/context.ts';
+import { printable } from '../../output/columns.ts';
+import { unsupported } from '../../output/print.ts';
+
+/** Limit on the names in one sentence. */
+const NAMED_MAX = 5;
+
+export const quote = (text: string): string => printable(JSON.stringify(text));
+
+export const count = (number: number, noun: string): string => `${number} ${noun}${number === 1 ? '' : 's'}`;
+
+/** `a`, `a and b`, or `a, b, c, d, e and 7 more`. */
+export function listNames(names: readonly string[]): string {
+  const items = names.length > NAMED_MAX ? [...names.slice(0, NAMED_MAX), `${names.length - NAMED_MAX} more`] : names;
+  return printable(items.length < 2 ? items.join('') : `${items.slice(0, -1).join(', ')} and ${items.at(-1)}`);
+}
+
+const UNITS = [
+  ['d', 86_400],
+  ['h', 3_600],
+  ['m', 60],
+] as const;
+
+/** Rounds down to one unit, such as `12m`. */
+export function formatAge(seconds: number): string {
+  const [unit, size] = UNITS.find(([, size]) => seconds >= size) ?? ['s', 1];
+  return `${Math.floor(Math.max(seconds, 0) / size)}${unit}`;
+}
+
+/** Whether the user wants JSON. Throws for a format that these commands lack. */
+export function isJson({ globals: { format } }: Context): boolean {
+  if (format !== 'simple' && format !== 'json') throw unsupported(format);
+  return format === 'json';
+}
+
+export function checkNames(...names: readonly (string | undefined)[]): void {
+  if (names.some((name) => name === '' || name?.includes('/'))) {
+    throw new CommandError('the service name and ID must not be empty or contain slashes', Exit.BAD_ARGUMENTS);
+  }
+}
+
+/** Suggests one of `known`, or else `command`, which lists them and is already quoted. */
+export function notFound(message: string, word: string, known: readonly string[], command: string): CommandError {
+  const guess = similarNames(word, known)[0] ?? known.find((name) => name.includes(word));
+  const error = new CommandError(message);
+  error.hint = guess === undefined ? `run: rosterctl ${command}` : `did you mean ${quote(guess)}?`;
+  return error;
+}

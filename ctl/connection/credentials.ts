@@ -1,0 +1,47 @@
+/** Turns connection settings into client options, with rosterctl's exit codes and password prompt. */
+import type { Credentials } from '../../client/transport/login.ts';
+import type { TlsOptions } from '../../client/transport/tls.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
+import {
+  type ConnectionSettings,
+  chooseLogin,
+  type LoginSettings,
+  loadCredentials,
+  loadTls,
+  splitUser,
+} from '../../lib/flags/connection.ts';
+import { messageOf } from '../../lib/host/log.ts';
+import { CommandError, Exit, type Io } from '../context/context.ts';
+
+/** Asks `question` on the terminal if the user has no password. */
+export async function readCredentials(io: Io, settings: LoginSettings, question: string): Promise<Credentials> {
+  const login = asCommandError(() => chooseLogin(settings));
+  if (login.kind === 'password-missing') return readUserAndPassword(io, login.user, question);
+  return asCommandError(() => loadCredentials(login));
+}
+
+/** Splits `NAME:PASSWORD`, and asks `question` if there is no password. */
+export async function readUserAndPassword(
+  io: Io,
+  text: string,
+  question: string,
+): Promise<{ user: string; password: string }> {
+  const pair = splitUser(text);
+  if (pair !== undefined) return pair;
+  const { askSecret } = await import('../input/prompt.ts');
+  return { user: text, password: await askSecret(io, question) };
+}
+
+/** `prefix` begins the names of the flags, as in `--dest-cert`. */
+export function readTls(settings: ConnectionSettings, { prefix = '', forceTls = false } = {}): TlsOptions | undefined {
+  const labels = { ca: `--${prefix}cacert`, cert: `--${prefix}cert`, key: `--${prefix}key` };
+  return asCommandError(() => loadTls(settings, { labels, forceTls }));
+}
+
+function asCommandError<T>(read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    throw new CommandError(messageOf(error), error instanceof UsageError ? Exit.BAD_ARGUMENTS : Exit.ERROR);
+  }
+}

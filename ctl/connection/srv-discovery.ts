@@ -1,0 +1,22 @@
+/** Finds endpoints through the SRV records of a domain, like etcd's clients. */
+import { resolveSrv } from 'node:dns/promises';
+import { CommandError } from '../context/context.ts';
+
+/** The URLs of the servers, those with TLS first; only those unless `insecure`. Rejects when there are none. */
+export async function discovered(domain: string, name: string, insecure: boolean): Promise<string[]> {
+  const suffix = name === '' ? '' : `-${name}`;
+  const [secure, plain] = await Promise.all([
+    records(`_etcd-client-ssl${suffix}._tcp.${domain}`, 'https'),
+    insecure ? records(`_etcd-client${suffix}._tcp.${domain}`, 'http') : [],
+  ]);
+  const urls = [...secure, ...plain];
+  if (urls.length > 0) return urls;
+  throw new CommandError(
+    `no SRV records found for _etcd-client-ssl${suffix}._tcp or _etcd-client${suffix}._tcp in ${domain}`,
+  );
+}
+
+async function records(service: string, scheme: string): Promise<string[]> {
+  const found = await resolveSrv(service).catch(() => []);
+  return found.map(({ name, port }) => `${scheme}://${name.replace(/\.$/, '')}:${port}`);
+}

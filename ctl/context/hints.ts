@@ -1,0 +1,94 @@
+/** One-sentence hints for errors that the user can do something about. */
+
+import { type ErrorCode, GrpcStatus, type RosterError } from '../../core/errors.ts';
+import { shell } from '../../core/util/shell-words.ts';
+import { refusingPrefix } from '../../lib/formats/schema/refusal.ts';
+
+const HINTS: Partial<Record<ErrorCode, string>> = {
+  NoSpace:
+    'run rosterctl doctor to check for a full disk or an exceeded quota; if the quota is exceeded, run compaction REV, defrag and alarm disarm, or raise --quota-backend-bytes',
+  Corrupt: 'run rosterctl doctor to find the inconsistent member, then replace that member',
+  UserEmpty: 'authentication is enabled; pass --user NAME[:PASSWORD] or set ETCDCTL_USER',
+  AuthFailed: 'check the username and password',
+  PermissionDenied: 'run rosterctl user get NAME --detail to list the permissions of a user',
+  NoLeader: 'the cluster may have lost quorum; run rosterctl doctor to see which members are running',
+  LeaderChanged: 'a new leader was elected during the request; try again',
+  Timeout: 'the cluster did not reach consensus in time; run rosterctl doctor to find the cause',
+  RequestTooLarge: 'split the request, or raise --max-request-bytes on the servers',
+  TooManyOps: 'split the transaction, or raise --max-txn-ops on the servers',
+  NotLeader: 'set --endpoints to the leader; run rosterctl endpoint status --cluster to find it',
+  MemberBadURLs: 'use the format http://HOST:PORT',
+  MemberNotFound: 'run rosterctl member list to see the member IDs',
+  MemberNotEnoughStarted: 'some members were added but never started; start or remove them first',
+  Unhealthy: 'wait until rosterctl endpoint health --cluster succeeds, then try again',
+  RootRoleNotExist: 'run rosterctl user grant-role root root',
+  RootUserNotExist: 'run rosterctl user add root, then rosterctl user grant-role root root',
+};
+
+/** Hints by message text, for errors without a code of their own. The first match is used. */
+const BY_TEXT: readonly (readonly [RegExp, string])[] = [
+  [/expects TLS/, 'use an https:// endpoint; for a private CA, also pass --cacert'],
+  [/does not use TLS/, 'use an http:// endpoint'],
+  [/requires a client certificate/, 'pass --cert and --key'],
+  [/extended key usage/, 'pass a --cert that has the clientAuth extended key usage'],
+  [/rejected the client certificate: it /, 'pass a currently valid certificate with --cert and --key'],
+  [/rejected the client certificate/, "pass a --cert signed by a CA in the server's --trusted-ca-file"],
+  [/certificate does not match the host/, 'set --endpoints to a hostname or address listed in the certificate'],
+  [
+    /not trusted: .*has expired/,
+    'renew the server certificate or its CA certificate; Roster members reload changed files without a restart',
+  ],
+  [/not trusted: .*not yet valid/, 'the certificate is not valid yet; check the clocks on both hosts'],
+  [
+    /not trusted: .*(?:signature failure|authority and subject key)/,
+    'the CA in --cacert has the same name as the issuer but a different key; get the current CA certificate',
+  ],
+  [/not trusted: .*revoked/, 'the certificate has been revoked; issue a new server certificate'],
+  [/not trusted: .*purpose/, 'the server certificate must have the serverAuth extended key usage'],
+  [/not trusted: .*invalid CA/, 'the issuing certificate is not a CA certificate (it lacks CA:TRUE)'],
+  [
+    /not trusted: .*(?:key too small|md too weak)/,
+    'the certificate is too weak; reissue it with a longer key and SHA-256',
+  ],
+  [
+    /TLS handshake: .*protocol version/,
+    "the client and server have no TLS version in common; check the server's --tls-min-version",
+  ],
+  [
+    /TLS handshake: .*handshake failure/,
+    "the client and server have no cipher suite in common; check the server's --cipher-suites",
+  ],
+  [/certificate is not trusted/, 'pass --cacert with the CA that signed the server certificate'],
+  [/does not belong to the client certificate/, 'pass the --key that matches --cert'],
+  [/certificate|in PEM form|self.signed|SSL|issuer|alert|unknown ca/i, 'check --cacert, --cert and --key'],
+  [/authentication timed out/, 'increase --command-timeout; a high --bcrypt-cost on the servers slows authentication'],
+  [/no SRV|ENOTFOUND|EAI_AGAIN|Name resolution/i, 'check the hostname in --endpoints'],
+  [/connect ENOENT/, 'the socket does not exist; check that the server is running and that --endpoints is correct'],
+  [/connect EACCES/, 'you do not have permission to open the socket; run the command as its owner'],
+  [
+    /ECONNREFUSED/,
+    'nothing is listening at that address; check that the server is running and that --endpoints is correct',
+  ],
+];
+
+/** The hint for `error`; undefined if there is none. */
+export function remedy(error: RosterError): string | undefined {
+  const known = error.code === 'Other' ? undefined : HINTS[error.code];
+  if (known !== undefined) return known;
+  const { message, status } = error;
+  const schema = refusingPrefix(message);
+  if (schema !== undefined) return schemaHint(schema);
+  const told = BY_TEXT.find(([pattern]) => pattern.test(message));
+  if (told !== undefined) return told[1];
+  if (status === GrpcStatus.UNIMPLEMENTED) return 'the server version is too old to support this command';
+  if (status === GrpcStatus.UNAVAILABLE) {
+    return 'check that the server is running and reachable, and that --endpoints is correct';
+  }
+  if (status === GrpcStatus.DEADLINE_EXCEEDED) {
+    return 'run rosterctl doctor to find the cause, or increase --command-timeout';
+  }
+  return undefined;
+}
+
+export const schemaHint = (prefix: string): string =>
+  shell`run rosterctl config schema ${[prefix]} to view the schema (--delete removes it)`;

@@ -1,0 +1,15 @@
+/** Exit codes and errors of the v2 commands. As in etcdctl, errors have two spaces after the colon. */
+import { CommandError } from '../../context/context.ts';
+
+export const Exit2 = {
+  OK: 0,
+  BAD_ARGUMENTS: 1,
+  BAD_CONNECTION: 2,
+  BAD_AUTH: 3,
+  SERVER_ERROR: 4,
+  UNHEALTHY: 5,
+} as const;
+
+/** An error in etcdctl's format. */
+export const failure = (message: string, exitCode: number): CommandError => new CommandError(` ${message}`, exitCode);
+export const badArguments = (message: string): CommandError => failure(message, Exit2.BAD_ARGUMENTS);

@@ -1,0 +1,124 @@
+/** The global flags of the v2 commands, and etcdctl's variables for them. */
+
+import { type Command, Option } from 'commander';
+import { ownName } from '../../../client/etcd/author-name.ts';
+import { authorshipHeaders } from '../../../client/options/authorship.ts';
+import { parseDuration } from '../../../lib/flags/duration.ts';
+import { readTlsFiles } from '../../../lib/host/credential-files.ts';
+import type { Pem } from '../../../lib/host/pem.ts';
+import { readUserAndPassword } from '../../connection/credentials.ts';
+import { discovered } from '../../connection/srv-discovery.ts';
+import type { Context } from '../../context/context.ts';
+import { expectText } from '../../input/raw-input.ts';
+import { setStore } from './current-store.ts';
+import { badArguments } from './exit.ts';
+import { Store2 } from './store.ts';
+
+const DEFAULT_ENDPOINTS = 'http://127.0.0.1:2379,http://127.0.0.1:4001';
+
+interface Flags {
+  debug?: boolean;
+  sync: boolean;
+  output: string;
+  discoverySrv?: string;
+  insecureDiscovery?: boolean;
+  peers?: string;
+  endpoint?: string;
+  endpoints?: string;
+  certFile?: string;
+  keyFile?: string;
+  caFile?: string;
+  username?: string;
+  timeout: string;
+  totalTimeout: string;
+  author?: string;
+  message?: string;
+}
+
+/** Flag to variable. */
+const VARIABLES: Readonly<Record<string, string>> = {
+  peers: 'ETCDCTL_PEERS',
+  endpoint: 'ETCDCTL_ENDPOINT',
+  endpoints: 'ETCDCTL_ENDPOINTS',
+  certFile: 'ETCDCTL_CERT_FILE',
+  keyFile: 'ETCDCTL_KEY_FILE',
+  caFile: 'ETCDCTL_CA_FILE',
+  username: 'ETCDCTL_USERNAME',
+  discoverySrv: 'ETCDCTL_DISCOVERY_SRV',
+  author: 'ETCDCTL_AUTHOR',
+  message: 'ETCDCTL_MESSAGE',
+};
+
+export function addGlobals2(program: Command, context: Context): void {
+  program
+    .option('--debug', 'output cURL commands which can be used to reproduce the request')
+    .option('--no-sync', "don't synchronize cluster information before sending request")
+    .option('-o, --output <format>', 'output response in the given format (simple, extended or json)', 'simple')
+    .option('-D, --discovery-srv <domain>', 'domain to query for SRV records that list the endpoints')
+    .option('--insecure-discovery', 'accept SRV records for non-TLS endpoints')
+    .addOption(new Option('-C, --peers <list>', 'alias for --endpoints').hideHelp())
+    .addOption(new Option('--endpoint <list>', 'alias for --endpoints').hideHelp())
+    .option('--endpoints <list>', `comma-separated member addresses (default: ${DEFAULT_ENDPOINTS})`)
+    .option('--cert-file <file>', 'TLS client certificate file')
+    .option('--key-file <file>', 'private key file for --cert-file')
+    .option('--ca-file <file>', 'CA bundle used to verify the server certificate')
+    .option('-u, --username <name:password>', 'username; prompts if the password is omitted')
+    .option('--timeout <duration>', 'timeout for each request', '2s')
+    .option('--total-timeout <duration>', 'timeout for the whole command (except watches)', '5s')
+    .option('-m, --message <text>', 'one-line reason for the change, shown by rosterctl history')
+    .option('--author <name>', 'author recorded for unauthenticated writes (default: user@host)')
+    .addHelpText(
+      'after',
+      `\nFlags can also be set with these environment variables:\n  ${Object.values(VARIABLES).join('\n  ')}`,
+    )
+    .hook('preAction', async () => {
+      setStore(context, await storeOf(program, context));
+    });
+}
+
+async function storeOf(program: Command, context: Context): Promise<Store2> {
+  const flags = { ...program.opts<Flags>() };
+  for (const [name, variable] of Object.entries(VARIABLES)) {
+    const value = context.io.env[variable];
+    if (value && program.getOptionValueSource(name) !== 'cli') (flags as Record<string, unknown>)[name] = value;
+  }
+  for (const value of Object.values(flags)) if (typeof value === 'string') expectText(value);
+  const { output } = flags;
+  if (output !== 'simple' && output !== 'extended' && output !== 'json') {
+    throw badArguments(`unsupported output format ${JSON.stringify(output)}: use simple, extended or json`);
+  }
+  return new Store2(context, {
+    endpoints: await endpointsOf(flags),
+    sync: flags.sync,
+    debug: flags.debug === true,
+    output,
+    timeoutMs: duration(flags.timeout),
+    totalTimeoutMs: duration(flags.totalTimeout),
+    tls: tlsOf(flags),
+    authorship: authorshipHeaders({ author: flags.author ?? ownName(), reason: flags.message?.trim() }, badArguments),
+    credentials:
+      flags.username === undefined ? undefined : await readUserAndPassword(context.io, flags.username, 'Password: '),
+  });
+}
+
+function duration(text: string): number {
+  const ms = parseDuration(text);
+  if (ms !== undefined) return ms;
+  throw badArguments(`invalid duration ${JSON.stringify(text)}: use a value such as 500ms, 2s or 1m30s`);
+}
+
+function tlsOf({ caFile: ca, certFile: cert, keyFile: key }: Flags): Pem {
+  try {
+    return readTlsFiles({ ca, cert, key });
+  } catch (error) {
+    throw badArguments((error as Error).message);
+  }
+}
+
+async function endpointsOf(flags: Flags): Promise<string[]> {
+  if (flags.discoverySrv) return discovered(flags.discoverySrv, '', flags.insecureDiscovery === true);
+  const list = flags.peers || flags.endpoint || flags.endpoints || DEFAULT_ENDPOINTS;
+  return list
+    .split(',')
+    .map((endpoint) => (/^unixs?:|:\/\//.test(endpoint.trim()) ? endpoint : `http://${endpoint}`).trim());
+}

@@ -1,0 +1,246 @@
+/**
+ * An HTTP client for etcd's v2 API: chooses the member, applies time limits and credentials, and interprets the
+ * responses.
+ */
+
+import { type IncomingMessage, request as plainRequest } from 'node:http';
+import { request as secureRequest } from 'node:https';
+import { parseEndpoint } from '../../../client/transport/address.ts';
+import { GrpcStatus, otherError } from '../../../core/errors.ts';
+import { type Pem, pemOptions } from '../../../lib/host/pem.ts';
+import { objectOf, scalarText } from '../../../model/json.ts';
+import type { CommandError, Context } from '../../context/context.ts';
+import { remedy } from '../../context/hints.ts';
+import { Exit2, failure } from './exit.ts';
+
+export interface Settings2 {
+  endpoints: string[];
+  sync: boolean;
+  debug: boolean;
+  output: 'simple' | 'extended' | 'json';
+  timeoutMs: number;
+  totalTimeoutMs: number;
+  tls: Pem;
+  credentials: { user: string; password: string } | undefined;
+  /** Headers that say who writes and why. */
+  authorship: Readonly<Record<string, string>>;
+}
+
+export interface Call2 {
+  method: 'GET' | 'PUT' | 'POST' | 'DELETE';
+  path: string;
+  query?: Record<string, string>;
+  /** Sent as form data. */
+  form?: Record<string, string>;
+  /** Sent as JSON. */
+  body?: unknown;
+  /** Set for a watch, which has no time limit. */
+  patient?: boolean;
+}
+
+export interface Reply2 {
+  status: number;
+  text: string;
+  headers: IncomingMessage['headers'];
+}
+
+export interface Member2 {
+  id: string;
+  name: string;
+  peerURLs: string[];
+  clientURLs: string[];
+}
+
+export class Store2 {
+  readonly settings: Settings2;
+  readonly #context: Context;
+  readonly #deadline: number;
+  #endpoints: readonly string[];
+  #synced = false;
+
+  constructor(context: Context, settings: Settings2) {
+    this.#context = context;
+    this.settings = settings;
+    this.#endpoints = settings.endpoints;
+    this.#deadline = Date.now() + settings.totalTimeoutMs;
+  }
+
+  /**
+   * Returns the response of the first member that answers. Rejects with a CommandError that names those that did not.
+   */
+  async call(call: Call2): Promise<Reply2> {
+    if (this.settings.sync && !this.#synced) await this.#sync();
+    return this.direct(call);
+  }
+
+  /** Like `call`, without fetching the list of members first. */
+  async direct(call: Call2): Promise<Reply2> {
+    const problems: string[] = [];
+    for (const endpoint of this.#endpoints) {
+      const { reply, problem, sent } = await this.ask(endpoint, call);
+      if (reply !== undefined && reply.status < 500) return reply;
+      problems.push(
+        reply === undefined ? `${endpoint}: ${problem}` : `${endpoint}: ${reply.status} ${reply.text.trim()}`,
+      );
+      if (this.#context.io.signal.aborted) break;
+      // The request may have been carried out: repeating it would create an in-order key twice.
+      if (sent && call.method !== 'GET') throw doubtful(problems);
+    }
+    throw unavailable(problems);
+  }
+
+  /** Returns the response of one address, or why there is none. */
+  async ask(endpoint: string, call: Call2): Promise<{ reply?: Reply2; problem?: string; sent: boolean }> {
+    const socket = /^unixs?:/.test(endpoint) ? parseEndpoint(endpoint, false) : undefined;
+    if (socket === undefined && !/^https?:\/\//.test(endpoint)) {
+      return { problem: 'not an http://, https:// or unix:// URL', sent: false };
+    }
+    const base = socket === undefined ? endpoint.replace(/\/$/, '') : `${socket.secure ? 'https' : 'http'}://localhost`;
+    const url = new URL(base + call.path);
+    for (const [name, value] of Object.entries(call.query ?? {})) url.searchParams.set(name, value);
+    this.debug(() => `cURL Command: ${curl(url, call)}`);
+    try {
+      return { reply: await this.#send(url, call, socket?.path), sent: true };
+    } catch (error) {
+      const { name, message, code } = error as NodeJS.ErrnoException;
+      const refused = name === 'TimeoutError' ? undefined : await this.#tlsRefusal(endpoint, code);
+      const problem = name === 'TimeoutError' ? 'request timed out' : (refused ?? message);
+      return { problem, sent: refused === undefined && !NEVER_CONNECTED.has(code ?? '') };
+    }
+  }
+
+  /** The reason why a connection with or without TLS failed; undefined if the connection was not the problem. */
+  async #tlsRefusal(endpoint: string, code = ''): Promise<string | undefined> {
+    if (NEVER_CONNECTED.has(code) || this.#context.io.signal.aborted) return undefined;
+    const { whyNotConnected } = await import('../../../client/transport/connection-probe.ts');
+    const { tls } = this.settings;
+    const why = await whyNotConnected(parseEndpoint(endpoint, false), tls, Date.now() + PROBE_MS).catch(
+      (error: unknown) => (error as Error).message,
+    );
+    return OF_TLS.test(why) ? why : undefined;
+  }
+
+  debug(line: () => string): void {
+    if (this.settings.debug) this.#context.warn(line());
+  }
+
+  /** Sends all further requests to the addresses that the members advertise. */
+  async #sync(): Promise<void> {
+    this.#synced = true;
+    this.debug(() => `start to sync cluster using endpoints(${this.#endpoints.join(',')})`);
+    const reply = await this.direct({ method: 'GET', path: '/v2/members' });
+    // A user without permission to list the members can still use the given addresses.
+    if (reply.status === 401) return;
+    const found = [...new Set(membersOf(reply).flatMap(({ clientURLs }) => clientURLs ?? []))];
+    if (found.length > 0) this.#endpoints = found;
+    this.debug(() => `got endpoints(${found.join(',')}) after sync`);
+    this.debug(() => `Cluster-Endpoints: ${this.#endpoints.join(', ')}`);
+  }
+
+  async members(): Promise<Member2[]> {
+    return membersOf(await this.direct({ method: 'GET', path: '/v2/members' }));
+  }
+
+  async #send(url: URL, call: Call2, socketPath?: string): Promise<Reply2> {
+    const { credentials, tls, authorship } = this.settings;
+    const body = bodyOf(call);
+    const request = url.protocol === 'https:' ? secureRequest : plainRequest;
+    const signals = [this.#context.io.signal];
+    if (!call.patient) {
+      const left = Math.max(Math.min(this.settings.timeoutMs, this.#deadline - Date.now()), 1);
+      signals.push(AbortSignal.timeout(left));
+    }
+    const options = {
+      method: call.method,
+      agent: false,
+      signal: AbortSignal.any(signals),
+      headers: {
+        ...(call.method !== 'GET' && authorship),
+        ...(body && { 'content-type': body.type, 'content-length': Buffer.byteLength(body.text) }),
+        ...(credentials && { authorization: `Basic ${base64(`${credentials.user}:${credentials.password}`)}` }),
+      },
+      ...pemOptions(tls),
+      ...(socketPath !== undefined && { socketPath }),
+    };
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      request(url, options as object, resolve)
+        .once('error', reject)
+        .end(body?.text);
+    }).catch((error: unknown) => {
+      const signal = options.signal as AbortSignal;
+      throw signal.aborted ? signal.reason : error;
+    });
+    const chunks: Buffer[] = [];
+    for await (const chunk of response) chunks.push(chunk as Buffer);
+    const text = Buffer.concat(chunks).toString();
+    return { status: response.statusCode ?? 0, text, headers: response.headers };
+  }
+}
+
+const base64 = (text: string): string => Buffer.from(text).toString('base64');
+
+function bodyOf({ form, body }: Call2): { type: string; text: string } | undefined {
+  if (form !== undefined) {
+    return { type: 'application/x-www-form-urlencoded', text: new URLSearchParams(form).toString() };
+  }
+  return body === undefined ? undefined : { type: 'application/json', text: JSON.stringify(body) };
+}
+
+function curl(url: URL, call: Call2): string {
+  const body = bodyOf(call);
+  return `curl -X ${call.method} ${url}${body === undefined ? '' : ` -d ${JSON.stringify(body.text)}`}`;
+}
+
+const PROBE_MS = 1_000;
+const OF_TLS = /TLS|certificate|PEM/;
+
+/** Error codes for connections that were never established. */
+const NEVER_CONNECTED = new Set([
+  'ENOENT',
+  'EACCES',
+  'ECONNREFUSED',
+  'EHOSTUNREACH',
+  'ENETUNREACH',
+  'ENOTFOUND',
+  'EAI_AGAIN',
+]);
+
+function doubtful(problems: readonly string[]): CommandError {
+  const failed = failure(`no response received: ${problems.join('; ')}`, Exit2.BAD_CONNECTION);
+  failed.hint = 'the change may still have been applied; check before you retry';
+  return failed;
+}
+
+function unavailable(problems: readonly string[]): CommandError {
+  const text = `no cluster member is reachable: ${problems.join('; ')}`;
+  const failed = failure(text, Exit2.BAD_CONNECTION);
+  const flag: Readonly<Record<string, string>> = { cacert: 'ca-file', cert: 'cert-file', key: 'key-file' };
+  failed.hint = OF_TLS.test(text)
+    ? remedy(otherError(GrpcStatus.UNAVAILABLE, text))?.replace(
+        /--(cacert|cert|key)\b/g,
+        (_, name) => `--${flag[name]}`,
+      )
+    : 'check that the server is running with the v2 API enabled (etcd: --enable-v2) and that --endpoints is correct';
+  return failed;
+}
+
+/** Parses a JSON response. Rejects anything else with a CommandError: the server is not etcd. */
+export function json(reply: Reply2): unknown {
+  try {
+    return JSON.parse(reply.text);
+  } catch {
+    const failed = failure(`the response is not JSON (HTTP ${reply.status})`, Exit2.SERVER_ERROR);
+    failed.hint = 'check that the server has the v2 API enabled (etcd: --enable-v2)';
+    throw failed;
+  }
+}
+
+/** The error message in a response of the members and auth APIs. */
+export function messageOf(reply: Reply2): string {
+  return scalarText(objectOf(reply.text).message) || reply.text.trim() || `HTTP ${reply.status}`;
+}
+
+function membersOf(reply: Reply2): Member2[] {
+  if (reply.status !== 200) throw failure(messageOf(reply), Exit2.SERVER_ERROR);
+  return (json(reply) as { members: Member2[] }).members;
+}

@@ -1,0 +1,47 @@
+/** Explains why the hashes of members with the same data can differ, because a member that differs is to be replaced. */
+import type { HashKVResponse, StatusResponse } from '../../../core/wire/messages.ts';
+import type { Context } from '../../context/context.ts';
+
+interface Hashed {
+  endpoint: string;
+  answer: HashKVResponse;
+}
+
+/** Which of these hashes cannot be compared; undefined if they are equal, or if all can be. */
+export async function incomparable(
+  hashes: readonly Hashed[],
+  releaseOf: (endpoint: string) => Promise<string>,
+): Promise<string | undefined> {
+  const differ = (values: readonly unknown[]) => new Set(values).size > 1;
+  if (!differ(hashes.map(({ answer }) => answer.hash))) return undefined;
+  const revisions = hashes.map(({ answer }) => answer.hash_revision);
+  if (differ(revisions)) {
+    return `the hashes are for different revisions; pass --rev=${Math.min(...revisions)} to compare the same revision`;
+  }
+  if (differ(hashes.map(({ answer }) => answer.compact_revision))) {
+    return 'the members have not all compacted to the same revision yet; try again';
+  }
+  const releases = await Promise.all(hashes.map(({ endpoint }) => releaseOf(endpoint)));
+  if (!differ(releases)) return undefined;
+  const groups = [...new Set(releases)].map(
+    (release) => [release, hashes.filter((_, i) => releases[i] === release)] as const,
+  );
+  const unequal = groups.find(([, members]) => differ(members.map(({ answer }) => answer.hash)));
+  if (unequal !== undefined) {
+    return `the data differs between ${names(unequal[1])}, which run the same version; hashes are not comparable across versions`;
+  }
+  const list = groups.map(([release, members]) => `${names(members)} (${release})`).join('; ');
+  return `different versions can hash the same data differently; compare hashes only within each group: ${list}`;
+}
+
+const names = (members: readonly Hashed[]): string => members.map(({ endpoint }) => endpoint).join(', ');
+
+/** The release that decides how a member makes its hashes; `unknown` if it does not answer. */
+export async function releaseOf(context: Context, endpoint: string): Promise<string> {
+  return context.client.status(endpoint, context.call).then(releaseName, () => 'unknown');
+}
+
+/** `Roster 0.2.0`, or the version of etcd's API for other servers, Roster 0.1.0 among them. */
+function releaseName({ version, roster }: StatusResponse): string {
+  return roster === undefined ? version : `Roster ${roster.release}`;
+}

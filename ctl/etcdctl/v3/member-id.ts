@@ -1,0 +1,28 @@
+/** Resolves the argument that selects a member. */
+import { RosterError } from '../../../core/errors.ts';
+import { findMembers } from '../../../server/config/member-names.ts';
+import { CommandError, type Context, Exit } from '../../context/context.ts';
+import { parseUnsigned } from '../../input/go-text.ts';
+
+const badMemberId = (complaint: string) => `bad member ID arg (${complaint}), expecting ID in Hex`;
+
+/** Accepts a name or a hexadecimal ID. Anything else fails as in etcdctl, with the message from `describe`. */
+export async function resolveMemberId(context: Context, reference: string, describe = badMemberId): Promise<bigint> {
+  // Names such as "a" are valid IDs too, so the list is always needed. Without quorum, only a local read returns it.
+  const list = await context.client.memberList({ serializable: true, ...context.call }).catch((error: unknown) => {
+    if (error instanceof RosterError) return error;
+    throw error;
+  });
+  const members = list instanceof RosterError ? [] : list.members;
+  const [member, another] = findMembers(members, reference);
+  if (another !== undefined)
+    throw new CommandError(`several members are named ${reference}; use an ID`, Exit.BAD_ARGUMENTS);
+  const id = member?.ID ?? parseUnsigned(reference, 16);
+  if (typeof id === 'bigint') return id;
+  const error = new CommandError(describe(id.complaint), Exit.BAD_ARGUMENTS);
+  error.hint =
+    list instanceof RosterError
+      ? `cannot look up member names: ${list.message}`
+      : `the members are ${members.map(({ ID, name }) => name || ID.toString(16)).join(', ')}`;
+  throw error;
+}

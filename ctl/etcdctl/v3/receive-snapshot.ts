@@ -1,0 +1,57 @@
+/** Receives a snapshot from a member into a file, and verifies it. */
+import { createHash } from 'node:crypto';
+import { type FileHandle, open, rm } from 'node:fs/promises';
+import { RosterError } from '../../../core/errors.ts';
+import { rpcs } from '../../../core/rpc/table.ts';
+import { CommandError, type Context } from '../../context/context.ts';
+import { ProgressBar } from '../../output/progress-bar.ts';
+
+const HASH_BYTES = 32;
+const BLOCK_BYTES = 512;
+
+/**
+ * Writes the file `path`, and when it is on disk, calls `finish` to rename it. After an error there is no file. Returns
+ * the storage version of the snapshot.
+ */
+export async function receiveSnapshot(context: Context, path: string, finish: () => Promise<void>): Promise<string> {
+  const file = await open(path, 'w', 0o600).catch((error: Error) => {
+    throw new CommandError(`could not open ${path} (${error.message})`);
+  });
+  try {
+    const version = await receive(context, file);
+    await file.sync();
+    await file.close();
+    await finish();
+    return version;
+  } catch (error) {
+    await file.close().catch(() => {});
+    await rm(path, { force: true });
+    if (error instanceof RosterError || (error as NodeJS.ErrnoException).code === undefined) throw error;
+    throw new CommandError(`could not write ${path} (${(error as Error).message})`);
+  }
+}
+
+/** Writes the received data and verifies the hash at its end. Returns the storage version of the snapshot. */
+async function receive(context: Context, file: FileHandle): Promise<string> {
+  const bar = new ProgressBar(context.io.stderr, 'saving');
+  const hash = createHash('sha256');
+  let held: Buffer = Buffer.alloc(0);
+  let bytes = 0;
+  let version = '';
+  for await (const piece of context.client.answers(rpcs.snapshot, {}, context.call)) {
+    await file.write(piece.blob);
+    bytes += piece.blob.length;
+    version = piece.version || version;
+    // The last bytes are the hash, so they are kept out of the computation.
+    held = Buffer.concat([held, piece.blob]);
+    const settled = Math.max(held.length - HASH_BYTES, 0);
+    hash.update(held.subarray(0, settled));
+    held = Buffer.from(held.subarray(settled));
+    bar.show(bytes, bytes + Number(piece.remaining_bytes));
+  }
+  bar.end();
+  if (bytes % BLOCK_BYTES !== HASH_BYTES) throw new CommandError(`sha256 checksum not found [bytes: ${bytes}]`);
+  if (!hash.digest().equals(held))
+    throw new CommandError('the downloaded snapshot is corrupt: SHA-256 checksum mismatch');
+  return version;
+}

@@ -1,0 +1,239 @@
+/** auth enable, disable, status; user add, delete, get, list, passwd, grant-role, revoke-role. */
+import type { Command } from 'commander';
+import { RosterError } from '../../../core/errors.ts';
+import { rpcs } from '../../../core/rpc/table.ts';
+import { AuthStatusResponse } from '../../../core/wire/messages.ts';
+import { CommandError, type Context, Exit } from '../../context/context.ts';
+import { onByDefault } from '../../input/arguments.ts';
+import { linesOf } from '../../input/lines.ts';
+import { expectArguments } from '../../input/numbers.ts';
+import { askNewPassword } from '../../input/prompt.ts';
+import { expectText } from '../../input/raw-input.ts';
+import { change } from '../../output/confirmed-change.ts';
+import { fieldLine, headerLines } from '../../output/fields.ts';
+import { printAnswer } from '../../output/print.ts';
+import { addPresetFlags, type PresetFlags, parsePresetFlags } from './preset-flags.ts';
+import { addPresetUser } from './preset-user.ts';
+import { printRole } from './role.ts';
+
+interface AddFlags extends PresetFlags {
+  interactive: boolean;
+  newUserPassword: string;
+  password?: boolean;
+  noPassword?: boolean;
+}
+
+export function addUserCommands(program: Command, context: Context): void {
+  addAuth(program, context);
+  const user = program.command('user').description('Manages users and their roles');
+  const interactive = () =>
+    onByDefault('--interactive', 'prompt for the password; set to false to read it from standard input');
+  addPresetFlags(user.command('add [args...]'))
+    .usage('<user name or user:password> [options]')
+    .description('Adds a new user')
+    .addOption(interactive())
+    .option('--new-user-password <password>', 'supply password from the command line flag', '')
+    .option('--no-password', 'create a user without password (CN based auth only)')
+    .addHelpText(
+      'after',
+      `
+Examples:
+  $ rosterctl user add alice --interactive=false < password
+  $ rosterctl user add web-ci --preset publisher --prefix /config/web/`,
+    )
+    .action((args: string[], flags: AddFlags) => add(context, args, flags));
+  user
+    .command('delete [args...]')
+    .usage('<user name>')
+    .description('Deletes a user')
+    .action((args: string[]) => remove(context, args));
+  user
+    .command('get [args...]')
+    .usage('<user name> [options]')
+    .description('Gets detailed information of a user')
+    .option('--detail', 'show permissions of roles granted to the user')
+    .action((args: string[], flags: { detail?: boolean }) => get(context, args, flags.detail === true));
+  user
+    .command('list [args...]')
+    .usage('')
+    .description('Lists all users')
+    .action((args: string[]) => list(context, args));
+  user
+    .command('passwd [args...]')
+    .usage('<user name> [options]')
+    .description('Changes password of user')
+    .addOption(interactive())
+    .action((args: string[], flags: { interactive: boolean }) => changePassword(context, args, flags.interactive));
+  user
+    .command('grant-role [args...]')
+    .usage('<user name> <role name>')
+    .description('Grants a role to a user')
+    .action((args: string[]) => grantRole(context, args));
+  user
+    .command('revoke-role [args...]')
+    .usage('<user name> <role name>')
+    .description('Revokes a role from a user')
+    .action((args: string[]) => revokeRole(context, args));
+}
+
+function addAuth(program: Command, context: Context): void {
+  const auth = program.command('auth').description('Enables or disables authentication and shows its status');
+  auth
+    .command('enable [args...]')
+    .usage('')
+    .description('Enables authentication')
+    .action((args: string[]) => enable(context, args));
+  auth
+    .command('disable [args...]')
+    .usage('')
+    .description('Disables authentication')
+    .action(async (args: string[]) => {
+      expectArguments(args, 0, 'auth disable command does not accept any arguments');
+      await context.client.call(rpcs.authDisable, {}, context.call);
+      context.print('Authentication Disabled');
+    });
+  auth
+    .command('status [args...]')
+    .usage('')
+    .description('Returns authentication status')
+    .action((args: string[]) => status(context, args));
+}
+
+async function enable(context: Context, args: readonly string[]): Promise<void> {
+  expectArguments(args, 0, 'auth enable command does not accept any arguments');
+  const { client, call } = context;
+  try {
+    await client.call(rpcs.authEnable, {}, call);
+  } catch (error) {
+    if (!(error instanceof RosterError) || error.code !== 'RootRoleNotExist') throw error;
+    await client.call(rpcs.roleAdd, { name: 'root' }, call);
+    await client.call(rpcs.userGrantRole, { user: 'root', role: 'root' }, call);
+    await client.call(rpcs.authEnable, {}, call);
+  }
+  context.print('Authentication Enabled');
+}
+
+async function status(context: Context, args: readonly string[]): Promise<void> {
+  expectArguments(args, 0, 'auth status command does not accept any arguments');
+  const message = await context.client.call(rpcs.authStatus, {}, context.call);
+  const { header, enabled, authRevision } = message;
+  printAnswer(context, {
+    type: AuthStatusResponse,
+    message,
+    simple: () => {
+      context.print(`Authentication Status: ${enabled}`);
+      context.print(`AuthRevision: ${authRevision}`);
+    },
+    fields: () => [...headerLines(header), fieldLine('Enabled', enabled), fieldLine('AuthRevision', authRevision)],
+  });
+}
+
+async function add(context: Context, args: readonly string[], flags: AddFlags): Promise<void> {
+  expectArguments(args, 1, 'user add command requires user name as its argument');
+  const preset = parsePresetFlags(flags);
+  const { name, password } = parseNewUser(args[0]!, flags);
+  const describeUser = async () => ({
+    name,
+    password: password ?? (await passwordFor(context, name, flags.interactive)),
+    options: { no_password: flags.password === false },
+  });
+  if (preset === undefined) await change(context, rpcs.userAdd, await describeUser(), `User ${name} created`);
+  else await addPresetUser(context, name, preset, describeUser);
+}
+
+function parseNewUser(text: string, flags: AddFlags): { name: string; password?: string } {
+  if (flags.password === false) return { name: text, password: '' };
+  if (flags.newUserPassword !== '') return { name: text, password: flags.newUserPassword };
+  const colon = text.indexOf(':');
+  if (colon === -1) return { name: text };
+  if (colon === 0) throw new CommandError('empty user name is not allowed', Exit.BAD_ARGUMENTS);
+  return { name: text.slice(0, colon), password: text.slice(colon + 1) };
+}
+
+async function passwordFor(context: Context, user: string, interactive: boolean): Promise<string> {
+  if (interactive) return askNewPassword(context.io, user);
+  const lines = linesOf(context.io.stdin);
+  // Reads one word, like Go's Scanf.
+  const word = (await lines.next())?.trim().split(/\s/)[0] ?? '';
+  lines.close();
+  return expectText(word);
+}
+
+async function remove(context: Context, args: readonly string[]): Promise<void> {
+  expectArguments(args, 1, 'user delete command requires user name as its argument');
+  await change(context, rpcs.userDelete, { name: args[0]! }, `User ${args[0]} deleted`);
+}
+
+async function get(context: Context, args: readonly string[], detail: boolean): Promise<void> {
+  expectArguments(args, 1, 'user get command requires user name as its argument');
+  const name = args[0]!;
+  const message = await context.client.call(rpcs.userGet, { name }, context.call);
+  if (!detail) {
+    printAnswer(context, {
+      type: rpcs.userGet.response,
+      message,
+      simple: () => {
+        context.print(`User: ${name}`);
+        context.print(`Roles:${message.roles.map((role) => ` ${role}`).join('')}`);
+      },
+    });
+    return;
+  }
+  context.print(`User: ${name}`);
+  for (const role of message.roles) {
+    context.print('');
+    printRole(context, role, await context.client.call(rpcs.roleGet, { role }, context.call));
+  }
+}
+
+async function list(context: Context, args: readonly string[]): Promise<void> {
+  expectArguments(args, 0, 'user list command requires no arguments');
+  const message = await context.client.call(rpcs.userList, {}, context.call);
+  printAnswer(context, {
+    type: rpcs.userList.response,
+    message,
+    simple: () => {
+      for (const user of message.users) context.print(user);
+    },
+  });
+}
+
+async function changePassword(context: Context, args: readonly string[], interactive: boolean): Promise<void> {
+  expectArguments(args, 1, 'user passwd command requires user name as its argument');
+  const name = args[0]!;
+  const password = await passwordFor(context, name, interactive);
+  const verify = () => verifyPassword(context, name, password);
+  await change(context, rpcs.userChangePassword, { name, password }, 'Password updated', verify);
+}
+
+/** Like etcd, the cluster accepts and ignores a password for a user that was added without one. Only a login shows it. */
+async function verifyPassword(context: Context, name: string, password: string): Promise<void> {
+  // The command's own login may have ended with the change.
+  const client = context.clientOf({ credentials: {} });
+  try {
+    await client.call(rpcs.authenticate, { name, password }, context.call);
+  } catch (error) {
+    if (!(error instanceof RosterError)) throw error;
+    if (error.code !== 'AuthFailed' && !error.message.includes('no password user')) {
+      context.warn(`Warning: cannot test the password, which a --no-password user ignores: ${error.message}`);
+      return;
+    }
+    const failure = new CommandError(`the password of user ${JSON.stringify(name)} has no effect`);
+    failure.hint = 'a user that was added with --no-password cannot get one; delete the user and add it again';
+    throw failure;
+  } finally {
+    client.close();
+  }
+}
+
+async function grantRole(context: Context, args: readonly string[]): Promise<void> {
+  expectArguments(args, 2, 'user grant command requires user name and role name as its argument');
+  const [user, role] = args as [string, string];
+  await change(context, rpcs.userGrantRole, { user, role }, `Role ${role} is granted to user ${user}`);
+}
+
+async function revokeRole(context: Context, args: readonly string[]): Promise<void> {
+  expectArguments(args, 2, 'user revoke-role requires user name and role name as its argument');
+  const [name, role] = args as [string, string];
+  await change(context, rpcs.userRevokeRole, { name, role }, `Role ${role} is revoked from user ${name}`);
+}

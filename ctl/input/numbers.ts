@@ -1,0 +1,29 @@
+/** Parses numbers and ids on the command line, with etcdctl's error messages. */
+import { CommandError, Exit } from '../context/context.ts';
+import { parseInteger } from './go-text.ts';
+
+/** A parser for an integer flag. Revisions never exceed 2^53, so a number is enough. */
+export function integer(flag: string): (text: string) => number {
+  return (text) => {
+    const value = parseInteger(text);
+    if (typeof value === 'bigint') return clamped(value);
+    throw new CommandError(`invalid argument "${text}" for "--${flag}" flag: ${value.complaint}`);
+  };
+}
+
+export function clamped(value: bigint): number {
+  const max = BigInt(Number.MAX_SAFE_INTEGER);
+  return Number(value > max ? max : value < -max ? -max : value);
+}
+
+/** Parses a hexadecimal lease id. `what` is its name in etcdctl's error message. */
+export function parseLeaseId(text: string, what: string): bigint {
+  const id = parseInteger(text, 16);
+  if (typeof id === 'bigint') return id;
+  throw new CommandError(`bad ${what} (${id.complaint}), expecting ID in Hex`, Exit.BAD_ARGUMENTS);
+}
+
+/** Fails unless there are exactly `count` arguments. */
+export function expectArguments(args: readonly string[], count: number, complaint: string): void {
+  if (args.length !== count) throw new CommandError(complaint, Exit.BAD_ARGUMENTS);
+}

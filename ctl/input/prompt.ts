@@ -1,0 +1,49 @@
+/** Asks questions on the terminal, with hidden input for passwords. Fails without a terminal instead of waiting. */
+import { createInterface } from 'node:readline';
+import { readHiddenLine } from '../../lib/host/hidden-input.ts';
+import { REPLACEMENT } from '../../lib/host/raw-process.ts';
+import { CommandError, Exit, type Io } from '../context/context.ts';
+
+/** Reads a hidden line. Rejects with a CommandError if there is no terminal. */
+export async function askSecret(io: Io, question: string): Promise<string> {
+  if ((io.stdin as { isTTY?: boolean }).isTTY !== true) {
+    const why = 'failed to ask password: standard input is not a terminal (pass user:password or --interactive=false)';
+    throw new CommandError(why, Exit.BAD_ARGUMENTS);
+  }
+  const line = await readHiddenLine(io, question);
+  if (line === undefined) throw new CommandError('no password was entered', Exit.INTERRUPTED);
+  if (line.includes(REPLACEMENT)) throw new CommandError('the password is not valid UTF-8', Exit.BAD_ARGUMENTS);
+  return line;
+}
+
+/** Asks twice for a new password. */
+export async function askNewPassword(io: Io, user: string): Promise<string> {
+  const first = await askSecret(io, `Password of ${user}: `);
+  if (first === '') throw new CommandError('empty password', Exit.BAD_ARGUMENTS);
+  const second = await askSecret(io, `Type password of ${user} again for confirmation: `);
+  if (first !== second) throw new CommandError('given passwords are different', Exit.BAD_ARGUMENTS);
+  return first;
+}
+
+/** Returns whether the user types y or yes; undefined if there is no terminal. */
+export async function confirm(io: Io, question: string): Promise<boolean | undefined> {
+  const line = await askLine(io, question);
+  return line === undefined ? undefined : /^\s*y(?:es)?\s*$/i.test(line);
+}
+
+/** Reads a line; '' if the user gives none, and undefined if there is no terminal. */
+export function askLine(io: Io, question: string): Promise<string | undefined> {
+  if ((io.stdin as { isTTY?: boolean }).isTTY !== true) return Promise.resolve(undefined);
+  const reader = createInterface({ input: io.stdin, output: io.stderr, terminal: true });
+  return new Promise((resolve) => {
+    reader.once('close', () => resolve(''));
+    reader.once('SIGINT', () => {
+      io.stderr.write('\n');
+      reader.close();
+    });
+    reader.question(question, (line) => {
+      resolve(line);
+      reader.close();
+    });
+  });
+}

@@ -1,0 +1,79 @@
+/**
+ * The command line and the variables of rosterctl without loss. Keys and values are bytes, so a string may hold bytes
+ * that are not UTF-8, each as a lone surrogate (lib/text/byte-text.ts). Commands name the arguments that they turn into
+ * bytes again; everything else must be text.
+ */
+import type { Command } from 'commander';
+import { argumentBytes, REPLACEMENT, variableBytes } from '../../lib/host/raw-process.ts';
+import { bytesToText } from '../../lib/text/byte-text.ts';
+import { CommandError, Exit, type Io } from '../context/context.ts';
+import { goQuote } from './go-text.ts';
+
+export interface Input {
+  args: readonly string[];
+  env: Io['env'];
+}
+
+/** Throws a CommandError if a replaced byte cannot be told from a typed U+FFFD. */
+export function exactInput(args: readonly string[], env: Io['env'], platform = process.platform): Input {
+  // There, command lines are UTF-16, and no byte is replaced.
+  if (platform === 'win32') return { args, env };
+  const damaged = args.find((arg) => arg.includes(REPLACEMENT));
+  const exact = damaged === undefined ? args : (argumentBytes(args)?.map(bytesToText) ?? refused(damaged));
+  const variables = Object.entries(env).filter(([, value]) => value?.includes(REPLACEMENT));
+  if (variables.length === 0) return { args: exact, env };
+  const texts = variables.map(([name, value]) => {
+    const bytes = variableBytes(name, value!);
+    // The others only concern the commands that rosterctl starts.
+    if (bytes === undefined) return [name, name.startsWith('ETCDCTL_') ? refused(value!) : value];
+    return [name, bytesToText(bytes)];
+  });
+  return { args: exact, env: { ...env, ...Object.fromEntries(texts) } };
+}
+
+function refused(text: string): never {
+  const failure = new CommandError(
+    `${goQuote(text)} may have contained non-UTF-8 bytes, which this platform does not preserve`,
+    Exit.BAD_ARGUMENTS,
+  );
+  failure.hint = String.raw`pass the key and value to rosterctl txn on standard input instead: put "k\xff" "\ufffd"`;
+  throw failure;
+}
+
+/** The arguments (first and end index) and the options of a command that are keys or values. */
+export interface BytePlaces {
+  args?: readonly [first: number, end: number];
+  options?: readonly string[];
+}
+
+/** Limit on the characters of an argument in a message. */
+const SHOWN_MAX = 60;
+
+const places = new WeakMap<Command, BytePlaces>();
+
+/** Allows bytes that are not UTF-8 in these places; by default in all arguments. */
+export function takesBytes(command: Command, where: BytePlaces = { args: [0, Number.POSITIVE_INFINITY] }): Command {
+  places.set(command, where);
+  return command;
+}
+
+/** Throws a CommandError if the command was given bytes where it needs text. */
+export function expectTexts(command: Command): void {
+  const { args: [first, end] = [0, 0], options = [] } = places.get(command) ?? {};
+  command.args.forEach((arg, i) => {
+    if (i < first || i >= end) expectText(arg);
+  });
+  for (const [name, value] of Object.entries(command.opts<Record<string, unknown>>())) {
+    if (typeof value === 'string' && !options.includes(name)) expectText(value);
+  }
+}
+
+/** Returns `text`. Throws a CommandError if it has bytes that are not UTF-8. */
+export function expectText(text: string): string {
+  if (!/\p{Surrogate}/u.test(text)) return text;
+  const shown = goQuote(text.length > SHOWN_MAX ? `${text.slice(0, SHOWN_MAX)}...` : text);
+  throw new CommandError(
+    `${shown} is not valid UTF-8: only v3 API keys and values can contain arbitrary bytes`,
+    Exit.BAD_ARGUMENTS,
+  );
+}

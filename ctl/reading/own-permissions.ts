@@ -1,0 +1,42 @@
+/** What the current user may read, so that a command can list that part of a prefix instead of failing. */
+import { X509Certificate } from 'node:crypto';
+import { ignoreDenial } from '../../client/kv/denial.ts';
+import { readJwtUser } from '../../client/transport/jwt.ts';
+import { rpcs } from '../../core/rpc/table.ts';
+import { type ByteString, prefixEnd } from '../../core/util/bytes.ts';
+import { PermissionType } from '../../core/wire/messages.ts';
+import type { Context, Globals } from '../context/context.ts';
+
+const granted = new WeakMap<Context, Promise<ByteString[]>>();
+
+/** The granted prefixes under `prefix`, sorted and without overlaps. Empty if the user's name is unknown. */
+export async function listReadable(context: Context, prefix: ByteString): Promise<ByteString[]> {
+  if (!granted.has(context)) granted.set(context, readGrantedPrefixes(context));
+  const under = (await granted.get(context)!).filter((each) => each.startsWith(prefix));
+  return under.filter((each) => !under.some((outer) => outer !== each && each.startsWith(outer)));
+}
+
+export function warnOfScope(context: Context, subject: string): void {
+  context.warnOnce(`Warning: the result covers only the ${subject} that the user may read`);
+}
+
+/** Like etcd, the store lets every user read their own roles. */
+async function readGrantedPrefixes({ client, call, globals }: Context): Promise<ByteString[]> {
+  const name = findUserName(globals);
+  const user = name === undefined ? undefined : await client.call(rpcs.userGet, { name }, call).catch(ignoreDenial);
+  const roles = await Promise.all((user?.roles ?? []).map((role) => client.call(rpcs.roleGet, { role }, call)));
+  const prefixes = roles
+    .flatMap(({ perm }) => perm)
+    .filter(({ permType, key, range_end }) => permType !== PermissionType.values.WRITE && range_end === prefixEnd(key))
+    .map(({ key }) => key);
+  return [...new Set(prefixes)].sort();
+}
+
+/** No RPC returns the caller's name. A simple token does not contain it. */
+function findUserName({ credentials: { user, token }, tls }: Globals): string | undefined {
+  if (user !== undefined) return user;
+  if (token !== undefined) return readJwtUser(token);
+  if (tls?.cert === undefined) return undefined;
+  const name: unknown = new X509Certificate(tls.cert).toLegacyObject().subject?.CN;
+  return typeof name === 'string' ? name : undefined;
+}

@@ -1,0 +1,27 @@
+/** Reads the records that agents, renderers and applications keep under a prefix. Anybody may have written them. */
+import { prefixRange } from '../../client/kv/key.ts';
+import { readPages } from '../../client/kv/pages.ts';
+import { type ByteString, byteStringToUtf8 } from '../../core/util/bytes.ts';
+import { shownKey } from '../changes/change-text.ts';
+import type { Context } from '../context/context.ts';
+
+/** `read` returns undefined for an invalid record, which is skipped with a warning. */
+export async function readRecords<T>(
+  context: Context,
+  prefix: string,
+  read: (key: string, text: string) => T | undefined,
+): Promise<T[]> {
+  const records: T[] = [];
+  for await (const { kvs } of readPages(context.client, prefixRange(prefix), context.call)) {
+    for (const { key, value } of kvs) {
+      const record = read(byteStringToUtf8(key), Buffer.from(value).toString());
+      if (record === undefined) warnOfInvalidRecord(context, key);
+      else records.push(record);
+    }
+  }
+  return records;
+}
+
+export function warnOfInvalidRecord(context: Context, key: ByteString): void {
+  context.warnOnce(`Warning: skipped invalid record ${shownKey(key)}`);
+}

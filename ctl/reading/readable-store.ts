@@ -1,0 +1,29 @@
+import { isDenial } from '../../client/kv/denial.ts';
+import { ClientStore } from '../../client/kv/model-store.ts';
+import type { ByteString } from '../../core/util/bytes.ts';
+import type { Entry, ListOptions } from '../../model/store.ts';
+import type { Context } from '../context/context.ts';
+import { listReadable } from './own-permissions.ts';
+
+/** Lists the readable part of a prefix, and fails only if there is none. */
+export class ReadableStore extends ClientStore {
+  /** The prefixes of which only a part was listed. */
+  readonly narrowed = new Set<ByteString>();
+  readonly #context: Context;
+
+  constructor(context: Context) {
+    super(context.client, context.call);
+    this.#context = context;
+  }
+
+  override async *list(prefix: ByteString, options?: ListOptions): AsyncGenerator<Entry[], void> {
+    try {
+      yield* super.list(prefix, options);
+    } catch (error) {
+      const parts = isDenial(error) ? await listReadable(this.#context, prefix) : [];
+      if (parts.length === 0) throw error;
+      this.narrowed.add(prefix);
+      for (const part of parts) yield* super.list(part, options);
+    }
+  }
+}

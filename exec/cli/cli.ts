@@ -1,0 +1,92 @@
+/** The command line of `roster exec`, which configures a command without loading the agent. */
+import { hostname } from 'node:os';
+import { Command } from 'commander';
+import { addStoreFlags, openStore, type StoreFlags, storeSettings } from '../../client/flags/store-flags.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
+import {
+  addLogFlags,
+  type CliContext,
+  type LogFlags,
+  makeLog,
+  quiet,
+  reportUsageError,
+} from '../../lib/cli/context.ts';
+import { wholeNumber } from '../../lib/cli/values.ts';
+import type { SignalScope } from '../../lib/process/signal-routing.ts';
+import { watchLocalHealth } from '../health.ts';
+import { Supervisor } from '../supervisor.ts';
+import { addCheckFlags, type CheckFlags, readChecks } from './check-flags.ts';
+import { addConfigFlags, type ConfigFlags, killAfterOption, openUpdater, signalScopeOption } from './config-flags.ts';
+
+const HELP = `
+Forwards signals to the command and exits with its status, or with 125 if the
+configuration cannot be loaded. After a change, instances restart in turn. If
+the command fails with the new values, it returns to the previous ones and the
+rollout halts. Without --port or a check, it is healthy while it runs.
+
+To also register the command as a service, use roster registrator exec --config.
+
+Example:
+  $ roster exec --config /config/shared/ /config/web/ -- python3 app.py`;
+
+type Flags = ConfigFlags &
+  CheckFlags &
+  StoreFlags &
+  LogFlags & { port?: number; killAfter?: number; signalScope: SignalScope };
+
+/** Resolves with the exit status. */
+export async function runExecCli(argv: readonly string[], context: CliContext = {}): Promise<number> {
+  const command = new Command('roster exec')
+    .description('run a command with its configuration as environment variables')
+    .usage('--config PREFIX... [options] -- COMMAND...')
+    .argument('[command...]', 'the command and its arguments, after --')
+    .passThroughOptions()
+    .addHelpText('after', HELP);
+  quiet(command, context);
+  addConfigFlags(command, { instance: 'the hostname', group: 'the last prefix' });
+  addCheckFlags(command).option(
+    '--port <port>',
+    'the command is healthy only once it listens on this TCP port',
+    wholeNumber(1, 65_535),
+  );
+  addLogFlags(addStoreFlags(command, { redis: false }))
+    .addOption(killAfterOption())
+    .addOption(signalScopeOption());
+  try {
+    command.parse(argv, { from: 'user' });
+    return await run(command, context);
+  } catch (error) {
+    return reportUsageError(error, context);
+  }
+}
+
+async function run(self: Command, context: CliContext): Promise<number> {
+  const [file, ...args] = self.args;
+  const flags = self.opts<Flags>();
+  if (flags.config === undefined) throw new UsageError('--config is required');
+  if (!file) throw new UsageError('missing command: put it after --, as in roster exec --config /config/web/ -- env');
+  const checks = readChecks(flags, self);
+  if (flags.port === undefined && (flags.checkGrpc || flags.checkHttp?.startsWith('/')))
+    throw new UsageError('--check-grpc, and --check-http with a path, require --port');
+  const { env = process.env, signals = process, stdio, descriptors, onReady: onConfigured } = context;
+  const log = makeLog(context, flags);
+  const client = openStore(storeSettings(flags, env, log), 'exec');
+  try {
+    const updater = await openUpdater(client, flags, { inherited: env, fixed: {}, defaultInstance: hostname(), log });
+    const command = [file, ...args] as const;
+    return await new Supervisor({
+      command,
+      updater,
+      watchHealth: watchLocalHealth(flags.port, checks, log),
+      killAfterMs: flags.killAfter,
+      signalScope: flags.signalScope,
+      log,
+      signals,
+      stdio,
+      descriptors,
+      onConfigured,
+    }).run();
+  } finally {
+    client.close();
+  }
+}

@@ -1,0 +1,190 @@
+/** Flags for the configuration of a wrapped command, which `roster exec` and `roster registrator exec` share. */
+import { constants } from 'node:os';
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { keyPart } from '../../client/flags/key-part.ts';
+import { asUsageError } from '../../client/flags/store-flags.ts';
+import type { KeyCalls } from '../../client/kv/key-calls.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
+import { attribute, duration, each } from '../../lib/cli/values.ts';
+import { formatDuration } from '../../lib/flags/duration.ts';
+import type { Logger } from '../../lib/host/log.ts';
+import { STOP_TIMEOUT_MS } from '../../lib/process/program.ts';
+import { SIGNAL_SCOPES } from '../../lib/process/signal-routing.ts';
+import {
+  DEFAULT_POLICY,
+  isUnlimited,
+  PARALLELISM_SYNTAX,
+  type Parallelism,
+  parseParallelism,
+  type RolloutPolicy,
+} from '../../model/rollouts/policy.ts';
+import type { ChangeAction, CommandConfigSettings } from '../config/command-config.ts';
+import type { EnvironmentRules } from '../config/environment.ts';
+import { Updater } from '../config/updater.ts';
+
+const GROUP = 'Configuration:';
+const ROLLOUT_GROUP = 'Rolling restarts:';
+
+export interface ConfigFlags extends EnvironmentRules {
+  config?: string[];
+  secretKeyFile?: string;
+  snapshot?: string;
+  onChange: ChangeAction;
+  instance?: string;
+  label?: Record<string, string>;
+  allowEmpty?: boolean;
+  maxParallel?: Parallelism;
+  minHealthy?: number;
+  healthyDeadline?: number;
+  rolloutGroup?: string;
+}
+
+/** `defaults` describes the default instance name and rollout group. */
+export function addConfigFlags(command: Command, defaults: { instance: string; group: string }): Command {
+  return command
+    .optionsGroup(GROUP)
+    .option(
+      '--config <prefix...>',
+      'pass the keys under these prefixes as environment variables (db/host becomes DB_HOST); later prefixes take precedence',
+      each(parsePrefix),
+    )
+    .option('--secret-key-file <file>', 'key file for decrypting secrets')
+    .option(
+      '--snapshot <file>',
+      'save the configuration here, and start from it if the cluster is unavailable; secrets stay encrypted',
+    )
+    .option(
+      '--on-change <action>',
+      'restart, ignore (also opts out of canaries), or a signal such as SIGHUP; a signal cannot change an environment, ' +
+        'so new values apply only if the command exits, which restarts it',
+      parseAction,
+      'restart',
+    )
+    .option('--instance <name>', `instance name for canaries and rollouts (default: ${defaults.instance})`, keyPart)
+    .option('--label <key=value>', 'label for selecting canaries; repeatable', attribute)
+    .option('--env-prefix <text>', 'prefix for variable names, such as APP_', parseName)
+    .option(
+      '--allow-env <name>',
+      'let a key set this protected variable, such as PATH or LD_PRELOAD; repeatable',
+      each(parseName),
+    )
+    .option('--keep-case', 'do not convert variable names to uppercase')
+    .option('--allow-empty', 'accept a configuration without keys')
+    .option('--allow-encrypted', 'pass encrypted values to a command that decrypts them itself')
+    .option('--keep-credentials', 'let the command inherit the ETCDCTL_* credentials')
+    .optionsGroup(ROLLOUT_GROUP)
+    .option(
+      '--max-parallel <count>',
+      'how many instances restart at a time after the first has succeeded, as a number or a percentage; 100% restarts ' +
+        'all at once (default: 25%, or 100% for a signal)',
+      readParallelism,
+    )
+    .option(
+      '--min-healthy <time>',
+      `how long a restarted instance must be healthy before the next one restarts (default: ${formatDuration(DEFAULT_POLICY.minHealthyMs)})`,
+      duration,
+    )
+    .option(
+      '--healthy-deadline <time>',
+      `halt the rollout if a restarted instance is not healthy within this time (default: ${formatDuration(DEFAULT_POLICY.healthyDeadlineMs)})`,
+      duration,
+    )
+    .option(
+      '--rollout-group <name>',
+      `the instances that must not restart together (default: ${defaults.group})`,
+      keyPart,
+    )
+    .hook('preAction', requireConfig);
+}
+
+export function killAfterOption(): Option {
+  return new Option(
+    '--kill-after <time>',
+    `kill the command if it is still running this long after the stop signal (default: never, or ${STOP_TIMEOUT_MS / 1_000}s for a restart)`,
+  ).argParser(duration);
+}
+
+export function signalScopeOption(): Option {
+  return new Option(
+    '--signal-scope <scope>',
+    "who receives signals other than stop signals: the program behind any shells, the command's own process, or its whole process group",
+  )
+    .choices(SIGNAL_SCOPES)
+    .default('program');
+}
+
+interface Wrapper extends Pick<CommandConfigSettings, 'inherited' | 'fixed'> {
+  readonly defaultInstance: string;
+  readonly service?: string;
+  readonly log: Logger;
+}
+
+/** Undefined without `--config`. `client` is undefined for a Redis registry. */
+export async function openUpdater(
+  client: KeyCalls | undefined,
+  flags: ConfigFlags,
+  { defaultInstance, service, log, ...variables }: Wrapper,
+): Promise<Updater | undefined> {
+  const { config: prefixes, instance = defaultInstance, label: labels = {}, snapshot, secretKeyFile } = flags;
+  if (prefixes === undefined) return undefined;
+  if (client === undefined) throw new UsageError('--config requires a Roster or etcd cluster');
+  // Loaded on demand, so that the agent starts without it.
+  const { CommandConfig } = await import('../config/command-config.ts');
+  const options = {
+    ...(flags.onChange !== 'ignore' && { instance, labels, ...(service !== undefined && { service }) }),
+    ...(snapshot !== undefined && { snapshot }),
+    ...(secretKeyFile !== undefined && { secretKeyFile }),
+  };
+  const policy = readPolicy(flags);
+  const settings = { ...flags, ...variables, prefixes, isPaced: policy !== undefined };
+  const config = asUsageError(() => new CommandConfig(client, settings, options));
+  if (policy === undefined) return new Updater(config, log);
+  const { PacedUpdater } = await import('../config/paced-updater.ts');
+  return new PacedUpdater(client, config, { instance, group: flags.rolloutGroup ?? service, policy, log });
+}
+
+/** Undefined if changes apply at once. */
+function readPolicy({ onChange, maxParallel, minHealthy, healthyDeadline }: ConfigFlags): RolloutPolicy | undefined {
+  if (onChange === 'ignore' || (maxParallel === undefined ? onChange !== 'restart' : isUnlimited(maxParallel)))
+    return undefined;
+  if (healthyDeadline === 0) throw new UsageError('--healthy-deadline must be greater than 0');
+  return {
+    maxParallel: maxParallel ?? DEFAULT_POLICY.maxParallel,
+    minHealthyMs: minHealthy ?? DEFAULT_POLICY.minHealthyMs,
+    healthyDeadlineMs: healthyDeadline ?? DEFAULT_POLICY.healthyDeadlineMs,
+  };
+}
+
+function readParallelism(text: string): Parallelism {
+  const parallelism = parseParallelism(text);
+  if (parallelism === undefined) throw new InvalidArgumentError(`Expected ${PARALLELISM_SYNTAX}.`);
+  return parallelism;
+}
+
+function requireConfig(command: Command): void {
+  if (command.getOptionValue('config') !== undefined) return;
+  const given = command.options.find(
+    (option) =>
+      [GROUP, ROLLOUT_GROUP].includes(option.helpGroupHeading ?? '') &&
+      command.getOptionValueSource(option.attributeName()) === 'cli',
+  );
+  if (given !== undefined) throw new UsageError(`${given.long} requires --config`);
+}
+
+/** An unset shell variable must not select the whole store. */
+function parsePrefix(text: string): string {
+  if (text === '' || text === '/') throw new InvalidArgumentError('Expected a prefix such as /config/web/.');
+  return text;
+}
+
+function parseName(text: string): string {
+  if (/^[A-Za-z_]\w*$/.test(text)) return text;
+  throw new InvalidArgumentError('Expected letters, digits and underscores, with no leading digit.');
+}
+
+function parseAction(text: string): ChangeAction {
+  if (text === 'restart' || text === 'ignore') return text;
+  const signal = text.toUpperCase().replace(/^(?:SIG)?/, 'SIG');
+  if (Object.hasOwn(constants.signals, signal)) return signal as NodeJS.Signals;
+  throw new InvalidArgumentError('Expected restart, ignore, or a signal such as SIGHUP.');
+}

@@ -1,0 +1,186 @@
+/** Connects a wrapped command to its group's rollout, so that it gets a new environment only in its turn. */
+import { createHash } from 'node:crypto';
+import { folderOf } from '../../client/config/config.ts';
+import type { EtcdClient } from '../../client/kv/api.ts';
+import type { Snapshot } from '../../client/live/snapshot-file.ts';
+import type { BaselineValues } from '../../client/rollout/baseline.ts';
+import type { Offer } from '../../client/rollout/offer.ts';
+import { type Fallback, Rollout, type RolloutOptions } from '../../client/rollout/rollout.ts';
+import { byteStringToUtf8 } from '../../core/util/bytes.ts';
+import type { Environment } from '../../lib/flags/environment.ts';
+import { messageOf } from '../../lib/host/log.ts';
+import { isOption } from '../../model/config/layers.ts';
+import { isCanaryTrack, matchesStamps } from '../../model/rollouts/change.ts';
+import type { CommandConfig } from './command-config.ts';
+import { type UpdateAction, Updater } from './updater.ts';
+
+export interface PacingOptions extends Pick<RolloutOptions, 'instance' | 'policy' | 'log'> {
+  /** Default: the last prefix. */
+  readonly group: string | undefined;
+}
+
+interface Configuration {
+  readonly environment: Environment;
+  /** By prefix. Empty if they are unknown. */
+  readonly releases: Readonly<Record<string, number>>;
+  /** Undefined if the snapshot must not keep these values. */
+  readonly keys: Snapshot | undefined;
+}
+
+export class PacedUpdater extends Updater {
+  readonly #prefixes: readonly string[];
+  readonly #rollout: Rollout<Configuration>;
+  #onRestart = (): void => {};
+  #saved: Snapshot | undefined;
+  #rejected: object | undefined;
+
+  constructor(client: EtcdClient, config: CommandConfig, { group, ...options }: PacingOptions) {
+    super(config, options.log);
+    const prefixes = config.settings.prefixes.map(folderOf);
+    this.#prefixes = prefixes;
+    this.#rollout = new Rollout(client, {
+      ...options,
+      prefixes,
+      group: group ?? prefixes.at(-1)!,
+      onRestart: () => this.#onRestart(),
+      onChange: () => this.#noteProgress(),
+    });
+  }
+
+  override get environment(): Environment {
+    return this.#rollout.target.environment;
+  }
+
+  override get dueAction(): UpdateAction | undefined {
+    const { startedMs, target, wanted } = this.#rollout.state;
+    if (startedMs !== undefined) return undefined;
+    // A signal cannot take a failed command back to its previous environment.
+    return target.id === wanted.id ? (this.config.settings.onChange as UpdateAction) : 'restart';
+  }
+
+  override async start(onChange: () => void): Promise<void> {
+    const { config } = this;
+    await this.load();
+    config.onEvaluation = () => {
+      if (config.evaluation?.isCurrent) this.#rollout.offer(this.#describeNewest());
+      this.report();
+    };
+    await this.#rollout.start(this.#describeNewest(), { loadFallback: (baseline) => this.#loadFallback(baseline) });
+    this.#onRestart = onChange;
+    await this.#save();
+  }
+
+  override noteStarted(): void {
+    super.noteStarted();
+    this.#rollout.noteStarted();
+  }
+
+  override noteSignaled(): void {
+    this.#rollout.noteStarted();
+    this.#rollout.noteHealth(this.isHealthy);
+  }
+
+  override noteHealth(isHealthy: boolean): void {
+    super.noteHealth(isHealthy);
+    this.#rollout.noteHealth(isHealthy);
+  }
+
+  override async recover(status: number, isFirst: boolean): Promise<boolean> {
+    // A server may answer the change signal with a clean exit.
+    if (!this.runs(this.environment)) return status !== 0 || this.config.settings.onChange !== 'restart';
+    if (await this.#rollout.noteExit({ reason: `exited with status ${status}`, isClean: status === 0 })) return true;
+    if (!this.runs(this.config.value) || !(await super.recover(status, isFirst))) return false;
+    this.#rollout.force(this.#describeNewest());
+    return true;
+  }
+
+  override stop(): void {
+    super.stop();
+    void this.#rollout.close();
+  }
+
+  override async close(): Promise<void> {
+    await Promise.all([super.close(), this.#rollout.close()]);
+  }
+
+  protected override report(): void {
+    if (this.applied === undefined) return;
+    const { config } = this;
+    const { target, failure, phase } = this.#rollout.state;
+    const isServing = this.isServing(target.payload.environment);
+    if (failure === undefined && (!isServing || this.runs(config.value))) {
+      if (isServing) config.evaluation?.report();
+      // An instance that stays unhealthy keeps the new values, so it no longer runs its previous release either.
+      else if (phase.kind === 'curing')
+        for (const prefix of this.#prefixes) config.reportOutcome(prefix, { runs: 0, rejection: undefined });
+      return;
+    }
+    for (const prefix of this.#prefixes) {
+      const release = failure?.values.payload.releases[prefix];
+      const isRejected = failure !== undefined && release !== undefined && this.#isChanged(prefix);
+      const rejection = isRejected ? { release, why: `the command ${failure.reason}` } : undefined;
+      config.reportOutcome(prefix, { runs: target.payload.releases[prefix], rejection });
+    }
+    // This adds why the newest keys are invalid.
+    if (config.evaluation?.isCurrent === false) config.evaluation.report();
+  }
+
+  /** Whether the failed values differ from the previous ones under `prefix`. */
+  #isChanged(prefix: string): boolean {
+    const { values, previous } = this.#rollout.state.failure!;
+    const [before, after] = [previous.change?.stamps[prefix], values.change?.stamps ?? {}];
+    const isSameRelease = values.payload.releases[prefix] === previous.payload.releases[prefix];
+    return !isSameRelease || before === undefined || !matchesStamps({ [prefix]: before }, after);
+  }
+
+  #noteProgress(): void {
+    const { phase, health, failure, wanted } = this.#rollout.state;
+    this.report();
+    if (health.kind === 'healthy' && phase.kind !== 'restarting' && phase.kind !== 'curing') void this.#save();
+    if (failure === undefined || failure.values === this.#rejected || failure.values.id !== wanted.id) return;
+    this.#rejected = failure.values;
+    // As without a rollout, an instance never runs a canary again that it has failed with.
+    if (isCanaryTrack(failure.values.change?.track ?? '') && failure.values.id !== this.#rollout.state.target.id)
+      void this.config.rejectCanaries(new Error(`the command ${failure.reason}`));
+  }
+
+  async #save(): Promise<void> {
+    const { keys } = this.#rollout.target;
+    if (keys === undefined || keys === this.#saved) return;
+    this.#saved = keys;
+    await this.config.saveSnapshot(keys).catch((error: unknown) => {
+      this.log.warn({ reason: messageOf(error) }, 'cannot save the snapshot');
+    });
+  }
+
+  #describeNewest(): Offer<Configuration> {
+    const { value: environment, evaluation } = this.config;
+    if (!evaluation?.isCurrent) return toOffer({ environment, releases: {}, keys: undefined });
+    const { keys, canaries, releases } = evaluation;
+    const offer = toOffer({ environment, releases, keys: canaries.length === 0 ? keys : undefined });
+    return { ...offer, origin: { revision: keys.revision, canaries, releases } };
+  }
+
+  async #loadFallback(baseline: BaselineValues | undefined): Promise<Fallback<Configuration> | undefined> {
+    const interpret = async (keys: Snapshot | undefined, releases = {}): Promise<Offer<Configuration> | undefined> => {
+      const environment = keys && (await this.config.toEnvironment(keys).catch(() => undefined));
+      return environment && toOffer({ environment, releases, keys });
+    };
+    const loaded = baseline && (await interpret(this.#toSnapshot(baseline), baseline.change.releases));
+    return loaded ? { ...loaded, isBaseline: true } : interpret(await this.config.readSnapshot());
+  }
+
+  #toSnapshot({ change, values }: BaselineValues): Snapshot {
+    const pairs = Array.from(values, ([key, value]) => [byteStringToUtf8(key), byteStringToUtf8(value)] as const);
+    const layers = this.#prefixes.map((prefix) => {
+      const own = pairs.filter(([key]) => key.startsWith(prefix) && isOption(key, prefix, this.#prefixes));
+      return { prefix, values: Object.fromEntries(own.map(([key, value]) => [key.slice(prefix.length), value])) };
+    });
+    return { revision: change.revision, layers };
+  }
+}
+
+function toOffer(payload: Configuration): Offer<Configuration> {
+  const variables = Object.entries(payload.environment).sort(([a], [b]) => (a < b ? -1 : 1));
+  return { id: createHash('sha256').update(JSON.stringify(variables)).digest('hex'), payload, origin: undefined };
+}

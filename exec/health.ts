@@ -1,0 +1,85 @@
+/** The health of a wrapped command: its checks pass, or without checks it is listening. */
+import { networkInterfaces } from 'node:os';
+import type { Check } from '../health-checks/check.ts';
+import type { CheckDefinition } from '../health-checks/definition.ts';
+import type { Logger } from '../lib/host/log.ts';
+import { aborted, sleep } from '../lib/host/wait.ts';
+
+export const PROBE_INTERVAL_MS = 50;
+const PROBE_TIMEOUT_MS = 1_000;
+
+/** Reports the health of one run of the command, until `signal` fires. */
+export type HealthWatch = (signal: AbortSignal, report: (isHealthy: boolean) => void) => Promise<void>;
+
+/** Returns the checks with a listener that reports whether all of them pass. */
+export function observeChecks(checks: readonly Check[], report: (isHealthy: boolean) => void): Check[] {
+  const passing = new Set<Check>();
+  return checks.map((check) => ({
+    ...check,
+    onHealth(health) {
+      if (health === 'up') passing.add(check);
+      else passing.delete(check);
+      report(passing.size === checks.length);
+    },
+  }));
+}
+
+/** Resolves with the first of `hosts` that accepts a connection. */
+export async function findListening(hosts: readonly string[], port: number): Promise<string | undefined> {
+  // Loaded on demand, so that a command without a port starts sooner.
+  const [{ anyAddress }, { tcpProbe }] = await Promise.all([
+    import('../health-checks/forbidden.ts'),
+    import('../health-checks/probes.ts'),
+  ]);
+  const probes = hosts.map((host) => tcpProbe({ host, port, tls: false, skipVerify: false }, anyAddress));
+  const results = await Promise.allSettled(probes.map((probe) => probe.run(PROBE_TIMEOUT_MS)));
+  return hosts.find((_, index) => results[index]!.status === 'fulfilled');
+}
+
+/** For a command that no agent checks. Returns undefined if there is nothing to check. */
+export function watchLocalHealth(
+  port: number | undefined,
+  definitions: readonly CheckDefinition[],
+  log: Logger,
+): HealthWatch | undefined {
+  if (port === undefined && definitions.length === 0) return undefined;
+  return async (signal, report) => {
+    let ip = port === undefined ? '' : undefined;
+    while (ip === undefined && !signal.aborted) {
+      ip = await findListening(listLocalAddresses(), port!);
+      if (ip === undefined) await sleep(PROBE_INTERVAL_MS, signal);
+    }
+    if (ip === undefined) return;
+    if (definitions.length === 0) report(true);
+    else await runChecks(definitions, { ip, port: port ?? 0 }, { signal, report, log });
+  };
+}
+
+function listLocalAddresses(): string[] {
+  const assigned = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
+  return [...new Set(['127.0.0.1', ...assigned.filter(({ scopeid }) => !scopeid).map(({ address }) => address)])];
+}
+
+async function runChecks(
+  definitions: readonly CheckDefinition[],
+  address: { ip: string; port: number },
+  { signal, report, log }: { signal: AbortSignal; report(isHealthy: boolean): void; log: Logger },
+): Promise<void> {
+  const [{ makeCheck }, { guardedResolver }, { Heartbeats }, { RunningCheck }] = await Promise.all([
+    import('../health-checks/definition.ts'),
+    import('../health-checks/forbidden.ts'),
+    import('../health-checks/heartbeats.ts'),
+    import('../health-checks/running-check.ts'),
+  ]);
+  const context = { resolve: guardedResolver(), heartbeats: new Heartbeats() };
+  const checks = definitions.map((definition) => makeCheck(definition, { name: '', id: '', ...address }, context));
+  const running = observeChecks(checks, report).map((check) => {
+    const run = new RunningCheck(check, () => {
+      if (run.health === 'failing') log.warn({ check: check.probe.text, reason: run.reason }, 'health check failed');
+      check.onHealth?.(run.health);
+    });
+    return run;
+  });
+  await aborted(signal);
+  for (const run of running) run.close();
+}

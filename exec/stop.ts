@@ -1,0 +1,79 @@
+/**
+ * Stops a wrapped command: drains the service, waits, and then signals the command. Each additional stop signal skips a
+ * step.
+ */
+
+import type { Logger } from '../lib/host/log.ts';
+import { StopRequests } from '../lib/host/stop-requests.ts';
+import { sleep } from '../lib/host/wait.ts';
+import { type Program, STOP_TIMEOUT_MS } from '../lib/process/program.ts';
+
+export interface StopParts {
+  program: Program;
+  /** Publishes that the service is draining, and resolves with the milliseconds to wait. Undefined without a service. */
+  drain: (() => Promise<number>) | undefined;
+  /** Milliseconds between the stop signal and SIGKILL; undefined: no SIGKILL. */
+  killAfterMs: number | undefined;
+  log: Logger;
+  onBegin(): void;
+}
+
+export class Stop {
+  readonly #parts: StopParts;
+  readonly #hurry = new AbortController();
+  readonly #requests = new StopRequests();
+  #begun = false;
+  #isRequested = false;
+  #delivered = false;
+
+  constructor(parts: StopParts) {
+    this.#parts = parts;
+  }
+
+  get begun(): boolean {
+    return this.#begun;
+  }
+
+  /** Called when the command has ended. */
+  close(): void {
+    this.#hurry.abort();
+  }
+
+  restart(): Promise<void> {
+    return this.#begin('SIGTERM', this.#parts.killAfterMs ?? STOP_TIMEOUT_MS);
+  }
+
+  /** The first signal starts the drain or joins that of a restart, the second ends it early, the third kills the command. */
+  async signal(name: NodeJS.Signals): Promise<void> {
+    const { program, log, killAfterMs } = this.#parts;
+    if (!this.#requests.isNew(name)) return;
+    if (!this.#isRequested) {
+      this.#isRequested = true;
+      await this.#begin(name, killAfterMs);
+    } else if (!this.#delivered) {
+      this.#hurry.abort();
+      this.#deliver(name, killAfterMs);
+    } else {
+      log.warn({ signal: name }, 'received another stop signal while the command is still running; killing it');
+      program.kill();
+    }
+  }
+
+  async #begin(name: NodeJS.Signals, killAfterMs: number | undefined): Promise<void> {
+    const { log, drain } = this.#parts;
+    if (this.#begun) return;
+    this.#begun = true;
+    this.#parts.onBegin();
+    if (drain !== undefined) {
+      const drainMs = await drain();
+      log.info({ signal: name, drainMs }, 'draining the service before stopping');
+      await sleep(drainMs, this.#hurry.signal);
+    }
+    if (!this.#hurry.signal.aborted) this.#deliver(name, killAfterMs);
+  }
+
+  #deliver(name: NodeJS.Signals, killAfterMs: number | undefined): void {
+    this.#delivered = true;
+    this.#parts.program.stop(name, killAfterMs);
+  }
+}

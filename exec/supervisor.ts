@@ -1,0 +1,206 @@
+/**
+ * Runs a wrapped command and forwards signals to it. Its updater decides when the command is restarted with another
+ * environment; any other exit is left to the service manager. It can be process 1 of a container.
+ */
+import type { Environment } from '../lib/flags/environment.ts';
+import { type Logger, messageOf } from '../lib/host/log.ts';
+import { exitCodeOf, type Signals } from '../lib/host/stop-requests.ts';
+import { inheritDescriptors, withListenPid } from '../lib/process/descriptors.ts';
+import { collectOrphans } from '../lib/process/orphans.ts';
+import type { Exit } from '../lib/process/process-group.ts';
+import { Program, STOP_TIMEOUT_MS } from '../lib/process/program.ts';
+import type { SignalScope } from '../lib/process/signal-routing.ts';
+import { isInteractive, SharedTerminal, takesOverTerminal } from '../lib/process/terminal.ts';
+import type { Updater } from './config/updater.ts';
+import type { HealthWatch } from './health.ts';
+import { SignalRelay } from './signal-relay.ts';
+import { Stop } from './stop.ts';
+
+/** As in env(1) and timeout(1): the wrapper failed, and the command never ran. */
+const EXIT_WRAPPER_FAILED = 125;
+
+/** The service that a command is registered as. */
+export interface Registration {
+  /** Resolves with the milliseconds that clients need to notice. */
+  drain(): Promise<number>;
+  close(): Promise<unknown>;
+}
+
+export interface SupervisorOptions {
+  readonly command: readonly [string, ...string[]];
+  /** The environment if there is no `updater`. */
+  readonly env?: Environment;
+  /** Started and closed by the supervisor. */
+  readonly updater?: Updater | undefined;
+  /** Without it, a command is healthy while it runs. */
+  readonly watchHealth?: HealthWatch | undefined;
+  readonly registration?: Registration;
+  readonly killAfterMs?: number | undefined;
+  readonly signalScope?: SignalScope | undefined;
+  readonly log: Logger;
+  readonly signals: Signals;
+  readonly stdio?: 'inherit' | 'ignore' | undefined;
+  /** Inherited file descriptors that the command also gets. */
+  readonly descriptors?: readonly number[] | undefined;
+  /** Called before the first start of the command. */
+  readonly onConfigured?: (() => void) | undefined;
+}
+
+export class Supervisor {
+  readonly #options: SupervisorOptions;
+  readonly #scope: SignalScope;
+  #terminal: SharedTerminal | undefined;
+  #program: Program | undefined;
+  /** Defined while the command runs. */
+  #stop: Stop | undefined;
+  #stopSignal: NodeJS.Signals | undefined;
+  /** When the command last received Ctrl-C from the terminal. Its exit is then no crash. */
+  #interruptedMs: number | undefined;
+  #deferredRestart: NodeJS.Timeout | undefined;
+  #isRestarting = false;
+
+  constructor(options: SupervisorOptions) {
+    this.#options = options;
+    this.#scope = options.signalScope ?? 'program';
+  }
+
+  /** Resolves with the command's last exit status, or 128 + n if signal n ended it. */
+  async run(): Promise<number> {
+    const { updater, registration, log, onConfigured } = this.#options;
+    const relay = this.#relaySignals();
+    const stopReaping = await collectOrphans(log, { adopt: this.#terminal !== undefined });
+    try {
+      const isConfigured = updater === undefined || (await this.#load(updater));
+      if (this.#stopSignal !== undefined) return exitCodeOf(this.#stopSignal);
+      if (!isConfigured) return EXIT_WRAPPER_FAILED;
+      onConfigured?.();
+      for (let isFirst = true; ; isFirst = false) {
+        const { status, isRestart } = await this.#runOnce();
+        await relay.settled;
+        if (updater === undefined || this.#stopSignal !== undefined) return status;
+        if (this.#interruptedMs !== undefined && !isRestart) return status;
+        const drained = registration?.drain();
+        if (!isRestart && !(await updater.recover(status, isFirst))) return status;
+        await Promise.all([drained, this.#program?.gone]);
+        await relay.settled;
+        if (this.#stopSignal !== undefined) return status;
+      }
+    } finally {
+      await Promise.all([updater?.close(), registration?.close(), this.#program?.gone]);
+      relay.close();
+      this.#terminal?.close();
+      stopReaping();
+    }
+  }
+
+  async #load(updater: Updater): Promise<boolean> {
+    try {
+      await updater.start(() => this.#applyChange(updater));
+      return true;
+    } catch (error) {
+      if (this.#stopSignal === undefined)
+        this.#options.log.error({ reason: messageOf(error) }, 'cannot load the configuration');
+      return false;
+    }
+  }
+
+  async #runOnce(): Promise<{ status: number; isRestart: boolean }> {
+    const { updater, registration, killAfterMs, log } = this.#options;
+    const program = this.#start();
+    updater?.noteStarted();
+    const serving = new AbortController();
+    const drain = registration && (() => registration.drain());
+    const stop = new Stop({ program, drain, killAfterMs, log, onBegin: () => serving.abort() });
+    this.#program = program;
+    this.#stop = stop;
+    this.#interruptedMs = undefined;
+    this.#isRestarting = false;
+    const watched = this.#watchHealth(serving.signal);
+    const status = this.#toStatus(await program.ended);
+    this.#stop = undefined;
+    stop.close();
+    serving.abort();
+    await watched;
+    return { status, isRestart: stop.begun };
+  }
+
+  #start(): Program {
+    const { command, updater, stdio, descriptors = [], log } = this.#options;
+    const env = updater?.environment ?? this.#options.env ?? {};
+    const terminal = this.#terminal;
+    return new Program(withListenPid(command, env), {
+      env,
+      stdio: stdio === 'ignore' ? stdio : inheritDescriptors(descriptors),
+      findMembers: terminal && (() => terminal.findMembers()),
+      traps: 'interrupt',
+      fallbackScope: 'group',
+      log,
+    });
+  }
+
+  /** As in a shell: 127 if the command does not exist, and 126 if it cannot be started for another reason. */
+  #toStatus(exit: Exit): number {
+    if (exit.kind !== 'not started') return exit.kind === 'exited' ? exit.status : exitCodeOf(exit.signal);
+    const { command, log } = this.#options;
+    log.error({ command: command[0], reason: exit.error.message }, 'cannot start the command');
+    return exit.error.code === 'ENOENT' ? 127 : 126;
+  }
+
+  async #watchHealth(signal: AbortSignal): Promise<void> {
+    const { updater, watchHealth } = this.#options;
+    const report = (isHealthy: boolean): void => {
+      if (!signal.aborted) updater?.noteHealth(isHealthy);
+    };
+    if (watchHealth !== undefined) await watchHealth(signal, report);
+    else if (this.#program?.pid !== undefined) report(true);
+  }
+
+  #applyChange(updater: Updater): void {
+    const action = updater.dueAction;
+    if (this.#stop === undefined || this.#stop.begun || action === undefined) return;
+    const { revision } = updater;
+    // After Ctrl-C, a server may be shutting down and must not come back. An interactive program keeps running.
+    const waitMs = (this.#interruptedMs ?? Number.NEGATIVE_INFINITY) + STOP_TIMEOUT_MS - performance.now();
+    if (action === 'restart' && waitMs > 0) {
+      this.#options.log.info({ revision, waitMs: Math.round(waitMs) }, 'delaying the restart after Ctrl-C');
+      clearTimeout(this.#deferredRestart);
+      this.#deferredRestart = setTimeout(() => this.#applyChange(updater), waitMs).unref();
+      return;
+    }
+    this.#options.log.info({ revision, action }, 'the configuration has changed');
+    this.#isRestarting = action === 'restart';
+    if (action === 'restart') void this.#stop.restart();
+    else {
+      this.#program?.signal(action, this.#scope);
+      updater.noteSignaled();
+    }
+  }
+
+  #requestStop(name: NodeJS.Signals, wasSentToGroup: boolean): void {
+    // Scripts often run `kill 0` when they are stopped, which reaches the wrapper if the group is shared.
+    if (wasSentToGroup && name === 'SIGTERM' && this.#isRestarting) return;
+    if (wasSentToGroup && name === 'SIGINT' && this.#stop?.begun === false) {
+      this.#interruptedMs = performance.now();
+      return;
+    }
+    this.#stopSignal = name;
+    this.#options.updater?.stop();
+    void this.#stop?.signal(name);
+  }
+
+  #relaySignals(): SignalRelay {
+    const { command, signals, registration, stdio } = this.#options;
+    const interactive = signals === process && stdio !== 'ignore' && isInteractive();
+    // Ctrl-C must not reach a service before it has been drained.
+    const isDetached = registration !== undefined || this.#scope === 'group' || takesOverTerminal(command[0]);
+    if (interactive && !isDetached) this.#terminal = new SharedTerminal();
+    return new SignalRelay({
+      signals,
+      scope: this.#scope,
+      isInteractive: interactive,
+      terminal: this.#terminal,
+      program: () => this.#program,
+      onStop: (name, wasSentToGroup) => this.#requestStop(name, wasSentToGroup),
+    });
+  }
+}

@@ -1,0 +1,117 @@
+/** Creates runnable checks from their definitions in files and container settings. */
+import { formatEndpoint } from '../model/services/instance.ts';
+import { CHECK_DEFAULTS, type Check, type Probe } from './check.ts';
+import type { Resolver } from './forbidden.ts';
+import type { Heartbeats } from './heartbeats.ts';
+import { commandProbe, grpcProbe, httpProbe, tcpProbe } from './probes.ts';
+import { STATUSES_DEFAULT, type StatusRanges } from './statuses.ts';
+
+/**
+ * A check as written. Exactly one of `http`, `tcp`, `grpc`, `command` and `ttl` is set and selects the probe. Durations are in milliseconds.
+ */
+export interface CheckDefinition {
+  /** Judge the result as Consul does: with warnings, and following redirects. */
+  readonly consul?: boolean | undefined;
+  /** A path on the registered address, or a whole URL. */
+  readonly http?: string | undefined;
+  /** `true` for the registered address, or another `host:port`. */
+  readonly tcp?: true | string | undefined;
+  /** The gRPC health protocol: `true` for the whole server, or the name of a service. */
+  readonly grpc?: true | string | undefined;
+  /** A command on this host. */
+  readonly command?: readonly [string, ...string[]] | undefined;
+  /** Limit on the time between two heartbeats of the service. */
+  readonly ttl?: number | undefined;
+  /** Use TLS; an http path then means https. */
+  readonly tls?: boolean | undefined;
+  readonly tls_skip_verify?: boolean | undefined;
+  /** The name in the certificate, and the one that the server is asked for (SNI); default: the host of the check. */
+  readonly tls_server_name?: string | undefined;
+  /** The statuses with which an HTTP check passes. */
+  readonly accept_status?: StatusRanges | undefined;
+  /** With `consul`: do not follow redirects. */
+  readonly disable_redirects?: boolean | undefined;
+  readonly method?: string | undefined;
+  readonly headers?: Readonly<Record<string, string>> | undefined;
+  readonly body?: string | undefined;
+  readonly interval?: number | undefined;
+  readonly timeout?: number | undefined;
+  readonly rise?: number | undefined;
+  readonly fall?: number | undefined;
+  readonly grace?: number | undefined;
+  readonly initial?: 'up' | 'starting' | undefined;
+}
+
+/** What Consul accepts, and how many redirects it follows (those of Go's HTTP client). */
+const CONSUL_STATUSES: StatusRanges = [[200, 299]];
+const CONSUL_REDIRECTS_MAX = 10;
+
+/** Dependencies that all probes share. */
+export interface CheckContext {
+  readonly resolve: Resolver;
+  readonly heartbeats: Heartbeats;
+}
+
+/** The service to check, with its registered address. */
+export interface CheckedPlace {
+  readonly name: string;
+  readonly id: string;
+  readonly ip: string;
+  readonly port: number;
+}
+
+export function makeCheck(definition: CheckDefinition, place: CheckedPlace, context: CheckContext): Check {
+  const { consul = false, command, timeout } = definition;
+  const consulTimeout = command === undefined ? 10_000 : 30_000;
+  const times = { ...definition, timeout: timeout ?? (consul ? consulTimeout : undefined) };
+  return timedCheck(probeOf(definition, place, context), times);
+}
+
+/** Combines a probe with the times and counts of a definition. */
+export function timedCheck(
+  probe: Probe,
+  times: Pick<CheckDefinition, 'interval' | 'timeout' | 'rise' | 'fall' | 'grace' | 'initial'>,
+): Check {
+  return {
+    probe,
+    intervalMs: times.interval ?? CHECK_DEFAULTS.intervalMs,
+    timeoutMs: times.timeout ?? CHECK_DEFAULTS.timeoutMs,
+    rise: times.rise ?? CHECK_DEFAULTS.rise,
+    fall: times.fall ?? CHECK_DEFAULTS.fall,
+    graceMs: times.grace ?? CHECK_DEFAULTS.graceMs,
+    initiallyUp: times.initial === undefined ? CHECK_DEFAULTS.initiallyUp : times.initial === 'up',
+  };
+}
+
+function probeOf(definition: CheckDefinition, place: CheckedPlace, context: CheckContext): Probe {
+  const { http, tcp, grpc, command, ttl, method = 'GET', headers = {}, tls = false, consul = false } = definition;
+  const choice = { skipVerify: definition.tls_skip_verify ?? false, serverName: definition.tls_server_name };
+  if (http !== undefined) {
+    const url = http.startsWith('/') ? `${tls ? 'https' : 'http'}://${formatEndpoint(place)}${http}` : http;
+    const { accept_status: chosen, disable_redirects: stays = false } = definition;
+    // Consul has no choice of statuses.
+    const warns = consul && chosen === undefined;
+    const accepts = chosen ?? (warns ? CONSUL_STATUSES : STATUSES_DEFAULT);
+    const redirectsMax = warns && !stays ? CONSUL_REDIRECTS_MAX : 0;
+    return httpProbe(
+      { url, method, headers, body: definition.body, ...choice, accepts, warns, redirectsMax },
+      context.resolve,
+    );
+  }
+  if (command !== undefined) return commandProbe(command, consul);
+  if (ttl !== undefined) {
+    return context.heartbeats.probe(`${place.name}/${place.id}`, ttl, definition.initial === 'up');
+  }
+  if (grpc !== undefined) {
+    const service = grpc === true ? '' : grpc;
+    return grpcProbe({ host: place.ip, port: place.port, tls, ...choice, service }, context.resolve);
+  }
+  const [host, port] = typeof tcp === 'string' ? splitPlace(tcp) : [place.ip, place.port];
+  return tcpProbe({ host, port, tls, ...choice }, context.resolve);
+}
+
+/** Splits `host:port`; an IPv6 address is in brackets. */
+function splitPlace(text: string): [string, number] {
+  const colon = text.lastIndexOf(':');
+  return [text.slice(0, colon).replace(/^\[(.*)\]$/, '$1'), Number(text.slice(colon + 1))];
+}

@@ -1,0 +1,240 @@
+/** Probes that test a service by a TCP connection, an HTTP request, the gRPC health protocol or a command. */
+import { request as httpRequest, type IncomingMessage } from 'node:http';
+import { request as httpsRequest } from 'node:https';
+import { connect, isIP, isIPv6, type LookupFunction } from 'node:net';
+import { connect as tlsConnect } from 'node:tls';
+import { Channel } from '../client/transport/grpc/channel.ts';
+import { messageOf } from '../lib/host/log.ts';
+import { runCommand } from '../lib/process/command.ts';
+import { CheckWarning, type Probe } from './check.ts';
+import type { Resolver } from './forbidden.ts';
+import { STATUSES_DEFAULT, type StatusRanges, statusesText } from './statuses.ts';
+
+export interface TlsChoice {
+  /** Accept any certificate. */
+  readonly skipVerify: boolean;
+  /** The name in the certificate; default: the host. */
+  readonly serverName?: string | undefined;
+}
+
+export interface HttpTarget extends TlsChoice {
+  readonly url: string;
+  readonly method: string;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body?: string | undefined;
+  readonly accepts: StatusRanges;
+  /** 429 is only a warning. */
+  readonly warns?: boolean;
+  /** Redirects that are followed; default: none. */
+  readonly redirectsMax?: number;
+}
+
+export interface PortTarget extends TlsChoice {
+  readonly host: string;
+  readonly port: number;
+  readonly tls: boolean;
+}
+
+/** Limit on the output of a failed command that is shown as the reason, in characters. */
+const OUTPUT_CHARS_MAX = 200;
+const TOO_MANY_REQUESTS = 429;
+const GRPC_HEALTH = '/grpc.health.v1.Health/Check';
+/** `status: SERVING` in a HealthCheckResponse. */
+const SERVING = Buffer.from([0x08, 0x01]);
+
+/** Describes the choices that differ from the default. */
+function choiceText({ skipVerify, serverName }: TlsChoice): string {
+  return `${serverName === undefined ? '' : ` as ${serverName}`}${skipVerify ? ' (certificate not verified)' : ''}`;
+}
+
+/** Makes Node.js try these addresses in turn (RFC 8305) instead of resolving the name again. */
+function dialOptions(addresses: readonly string[]): { autoSelectFamily: true; lookup: LookupFunction } {
+  const all = addresses.map((address) => ({ address, family: isIP(address) }));
+  return { autoSelectFamily: true, lookup: (_host, _options, give) => process.nextTick(give, null, all) };
+}
+
+/** If all addresses fail, the error has no message of its own. */
+function explain(error: Error): Error {
+  return error instanceof AggregateError ? new Error(error.errors.map(messageOf).join('; '), { cause: error }) : error;
+}
+
+/** Passes if a connection can be made; with `tls`, the handshake must succeed, too. */
+export function tcpProbe(target: PortTarget, resolve: Resolver): Probe {
+  const { host, port, tls, skipVerify, serverName = isIP(host) === 0 ? host : undefined } = target;
+  return {
+    text: `${tls ? 'tls' : 'tcp'} ${host}:${port}${choiceText(target)}`,
+    async run(timeoutMs) {
+      const dial = dialOptions(await resolve(host));
+      await new Promise<void>((done, fail) => {
+        const servername = serverName === undefined ? {} : { servername: serverName };
+        const socket = tls
+          ? tlsConnect({ host, port, ...dial, rejectUnauthorized: !skipVerify, ...servername })
+          : connect({ host, port, ...dial });
+        socket.setTimeout(timeoutMs, () => socket.destroy(new Error(`connection timed out after ${timeoutMs} ms`)));
+        socket.once(tls ? 'secureConnect' : 'connect', () => {
+          // Close with FIN and read the server's greeting, because many servers log a reset as an error.
+          socket.end();
+          socket.resume();
+          done();
+        });
+        socket.on('error', (error) => fail(explain(error)));
+      });
+    },
+  };
+}
+
+/**
+ * Passes if the status is accepted. Follows redirects if the target allows some; each address is resolved anew, so that
+ * a redirect leads to no address that checks may not reach.
+ */
+export function httpProbe(target: HttpTarget, resolve: Resolver): Probe {
+  const { url, method, accepts, warns = false, redirectsMax = 0 } = target;
+  const statuses = accepts === STATUSES_DEFAULT ? '' : ` for status ${statusesText(accepts)}`;
+  return {
+    text: `${method} ${url}${choiceText(target)}${statuses}`,
+    title: `${method} ${withoutSecrets(url)}`,
+    details: warns ? [target.headers, redirectsMax, target.body] : target.headers,
+    async run(timeoutMs) {
+      const signal = AbortSignal.timeout(timeoutMs);
+      let step: HttpStep = { url, method, headers: target.headers, body: target.body };
+      for (let redirects = 0; ; redirects++) {
+        const { status, location } = await send(step, target, resolve, signal).catch((error) => {
+          throw signal.aborted ? new Error(`no response within ${timeoutMs} ms`) : error;
+        });
+        const next = redirectsMax === 0 ? undefined : redirected(step, status, location);
+        if (next === undefined) {
+          if (accepts.some(([first, last]) => status >= first && status <= last)) return;
+          throw warns && status === TOO_MANY_REQUESTS
+            ? new CheckWarning(`status ${status}`)
+            : new Error(`status ${status}`);
+        }
+        if (redirects === redirectsMax) throw new Error(`more than ${redirectsMax} redirects`);
+        step = next;
+      }
+    },
+  };
+}
+
+/** A login and a query can be secret. */
+function withoutSecrets(text: string): string {
+  if (!URL.canParse(text)) return 'an invalid URL';
+  const { protocol, host, pathname } = new URL(text);
+  return `${protocol}//${host}${pathname}`;
+}
+
+interface HttpStep {
+  readonly url: string;
+  readonly method: string;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body: string | undefined;
+}
+
+/** Returns the request that a redirect asks for, or undefined if the response is none. */
+function redirected(step: HttpStep, status: number, location: string | undefined): HttpStep | undefined {
+  if (![301, 302, 303, 307, 308].includes(status) || location === undefined) return undefined;
+  if (!URL.canParse(location, step.url)) throw new Error(`HTTP ${status} redirect to an invalid URL`);
+  const url = new URL(location, step.url);
+  if (url.protocol !== 'http:' && url.protocol !== 'https:')
+    throw new Error(`HTTP ${status} redirect to the unsupported scheme ${url.protocol}`);
+  const method = status >= 307 || step.method === 'HEAD' ? step.method : 'GET';
+  // Headers may be secrets of the first server.
+  const headers = url.host === new URL(step.url).host ? step.headers : {};
+  return { url: url.href, method, headers, body: status >= 307 ? step.body : undefined };
+}
+
+/** Sends one request, and resolves with the status of the response and where it leads. */
+async function send(
+  { url, method, headers, body }: HttpStep,
+  { skipVerify, serverName }: TlsChoice,
+  resolve: Resolver,
+  signal: AbortSignal,
+): Promise<{ status: number; location: string | undefined }> {
+  const host = new URL(url).hostname.replace(/^\[(.*)\]$/, '$1');
+  const dial = dialOptions(await resolve(host));
+  const options = {
+    method,
+    headers: {
+      'user-agent': 'roster-check',
+      connection: 'close',
+      ...(body && { 'content-length': Buffer.byteLength(body) }),
+      ...headers,
+    },
+    signal,
+    agent: false,
+    ...dial,
+  } as const;
+  return new Promise((done, fail) => {
+    const request = url.startsWith('https:')
+      ? httpsRequest(url, { ...options, rejectUnauthorized: !skipVerify, servername: serverName } as object)
+      : httpRequest(url, options as object);
+    request.on('error', (error) => fail(explain(error)));
+    request.once('response', (response: IncomingMessage) => {
+      response.destroy();
+      done({ status: response.statusCode ?? 0, location: response.headers.location });
+    });
+    request.end(body);
+  });
+}
+
+/** Passes if the gRPC health protocol reports SERVING, for the whole server or for one of its services. */
+export function grpcProbe(target: PortTarget & { readonly service: string }, resolve: Resolver): Probe {
+  const { host, port, tls, skipVerify, service, serverName = isIP(host) === 0 ? host : undefined } = target;
+  const name = Buffer.from(service);
+  const request = name.length === 0 ? name : Buffer.concat([Buffer.from([0x0a, name.length]), name]);
+  const open = (address: string): Channel =>
+    new Channel({
+      address: { host: address, port },
+      authority: serverName ?? `${isIPv6(address) ? `[${address}]` : address}:${port}`,
+      tls: tls ? () => ({ rejectUnauthorized: !skipVerify, ...(serverName && { servername: serverName }) }) : undefined,
+      direct: true,
+    });
+  return {
+    text: `grpc ${host}:${port}/${service}${tls ? ' tls' : ''}${choiceText(target)}`,
+    async run(timeoutMs) {
+      const addresses = await resolve(host);
+      const deadline = Date.now() + timeoutMs;
+      const reasons: string[] = [];
+      const errors: unknown[] = [];
+      for (const [at, address] of addresses.entries()) {
+        const channel = open(address);
+        const shareMs = (deadline - Date.now()) / (addresses.length - at);
+        try {
+          if (await channel.connect(Date.now() + shareMs)) {
+            const answer = await channel.unary({ path: GRPC_HEALTH, metadata: {}, deadline }, request);
+            if (!answer.equals(SERVING)) throw new Error('the gRPC health status is not SERVING');
+            return;
+          }
+          reasons.push(channel.reason || `connection timed out after ${timeoutMs} ms`);
+          errors.push(channel.connectError);
+        } finally {
+          channel.close();
+        }
+      }
+      throw new AggregateError(errors, reasons.join('; '));
+    },
+  };
+}
+
+/**
+ * Passes if the command exits with status 0; with `warns`, status 1 is only a warning. It runs on this host, so
+ * container settings cannot define one.
+ */
+export function commandProbe(command: readonly [string, ...string[]], warns = false): Probe {
+  return {
+    text: `command ${JSON.stringify(command)}`,
+    title: `command ${command[0]}`,
+    ...(warns && { details: 'status 1 warns' }),
+    async run(timeoutMs, signal) {
+      // Checks repeat, so background processes that hold the output open would otherwise pile up.
+      const options = { killGraceMs: 0, waitForOutput: true };
+      const { ok, exit, outcome, output } = await runCommand(command, timeoutMs, signal, options);
+      if (ok) return;
+      if (exit === undefined)
+        throw new Error(signal?.aborted ? outcome : `the command timed out after ${timeoutMs} ms`);
+      if (exit.kind === 'not started') throw exit.error;
+      const status = exit.kind === 'exited' ? exit.status : exit.signal;
+      const reason = [`status ${status}`, output.slice(0, OUTPUT_CHARS_MAX).trim()].filter(Boolean).join(': ');
+      throw warns && status === 1 ? new CheckWarning(reason) : new Error(reason);
+    },
+  };
+}

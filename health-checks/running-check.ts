@@ -1,0 +1,178 @@
+/** Runs one check until it is closed: the first probe at once, and never two at the same time. */
+import { findLocalError } from '../lib/host/local-errors.ts';
+import {
+  type Check,
+  type CheckFailure,
+  type CheckState,
+  CheckWarning,
+  type Health,
+  ReportedFailure,
+  Verdict,
+} from './check.ts';
+
+/** Random share by which each pause is shortened or extended, so that the checks of a host do not run in step. */
+const JITTER = 0.1;
+/** Limit on the interval until the first success, in milliseconds, so that a new service is registered soon. */
+const START_INTERVAL_MS = 1_000;
+
+export interface RunningCheckOptions {
+  /** The state of this check in the previous agent process. */
+  readonly saved?: CheckState | undefined;
+  /** Called after every heartbeat, which changes the state even if the health stays the same. */
+  readonly onNews?: (() => void) | undefined;
+  /** Called after every probe that could not run. */
+  readonly onLocalError?: ((code: string) => void) | undefined;
+}
+
+export class RunningCheck {
+  readonly #check: Check;
+  readonly #onChange: () => void;
+  readonly #onLocalError: RunningCheckOptions['onLocalError'];
+  readonly #verdict: Verdict;
+  readonly #startedMs = performance.now();
+  #decide: () => void = () => {};
+  #probes = 0;
+  #hasPassed = false;
+  #reason = '';
+  #localError: string | undefined;
+  #failure: CheckFailure | undefined;
+  #timer: NodeJS.Timeout | undefined;
+  #running = false;
+  /** There was news since the current probe began, so its result may be outdated. */
+  #again = false;
+  /** The current probe began before {@link recheck}, so its result does not count. */
+  #isOutdated = false;
+  /** No probe has passed since {@link recheck}. */
+  #isRechecking = false;
+  readonly #closing = new AbortController();
+  /** The probes after which {@link decided} resolves. */
+  #probesNeeded: number;
+  readonly #forget: (() => void) | undefined;
+  /** Resolves after as many probes as a healthy service needs to be `up`, or when the check is closed. */
+  readonly decided = new Promise<void>((resolve) => {
+    this.#decide = resolve;
+  });
+
+  /** `onChange` is called after every change of `health`. */
+  constructor(check: Check, onChange: () => void, { saved, onNews, onLocalError }: RunningCheckOptions = {}) {
+    this.#check = check;
+    this.#onChange = onChange;
+    this.#onLocalError = onLocalError;
+    this.#verdict = new Verdict(check);
+    this.#probesNeeded = check.rise;
+    const inherited = check.probe.inheritedHealth?.();
+    if (saved !== undefined) this.#restore(saved);
+    else if (inherited !== undefined) this.#verdict.restore(inherited === 'up' ? 'up' : 'starting');
+    void this.#probe();
+    this.#forget = check.probe.onNews?.(() => {
+      onNews?.();
+      this.#probeSoon();
+    });
+  }
+
+  get health(): Health {
+    return this.#verdict.health;
+  }
+
+  /** Whether the check is only presumed to be `up`, until its first result. */
+  get isUnconfirmed(): boolean {
+    return this.#verdict.isUnconfirmed;
+  }
+
+  /** Why the last probe failed; empty if it passed. */
+  get reason(): string {
+    return this.#reason;
+  }
+
+  /** Undefined while the check does not fail. Later output of the same failure changes nothing. */
+  get failure(): CheckFailure | undefined {
+    return this.#failure;
+  }
+
+  /** Set while the agent lacks the resources for a probe, such as `EMFILE`. The previous result then stays. */
+  get localError(): string | undefined {
+    return this.#localError;
+  }
+
+  save(): CheckState {
+    // Otherwise an agent in a crash loop would renew a restored `up` forever.
+    const isPresumed = this.isUnconfirmed || (this.health === 'up' && this.#hasPassed && this.#probes === 0);
+    return { ...this.#check.probe.save?.(), health: isPresumed ? 'unconfirmed' : this.health, failure: this.#failure };
+  }
+
+  /** Probes at once. Until that result, an `up` is unconfirmed. */
+  recheck(): void {
+    if (this.health === 'up' && this.#hasPassed) this.#verdict.restore('unconfirmed');
+    this.#isOutdated = this.#running;
+    this.#isRechecking = true;
+    this.#probeSoon();
+  }
+
+  close(): void {
+    this.#closing.abort();
+    this.#forget?.();
+    clearTimeout(this.#timer);
+    this.#decide();
+  }
+
+  #restore(saved: CheckState): void {
+    this.#check.probe.restore?.(saved);
+    this.#verdict.restore(saved.health);
+    this.#failure = saved.failure;
+    this.#hasPassed = this.health === 'up';
+    if (this.health !== 'starting') this.#probesNeeded = 1;
+  }
+
+  #probeSoon(): void {
+    clearTimeout(this.#timer);
+    if (this.#running) this.#again = true;
+    else void this.#probe();
+  }
+
+  async #probe(): Promise<void> {
+    const { probe, timeoutMs, intervalMs } = this.#check;
+    const startedMs = performance.now();
+    this.#running = true;
+    this.#again = false;
+    this.#isOutdated = false;
+    let reason = '';
+    let localError: string | undefined;
+    let isReported = false;
+    try {
+      await probe.run(timeoutMs, this.#closing.signal);
+    } catch (error) {
+      localError = findLocalError(error);
+      isReported = error instanceof ReportedFailure;
+      if (!(error instanceof CheckWarning))
+        reason = error instanceof Error ? error.message || error.name : String(error);
+    }
+    if (reason === '') this.#hasPassed = true;
+    this.#running = false;
+    if (this.#closing.signal.aborted) return;
+    if (this.#isOutdated) return this.#probeSoon();
+    this.#localError = localError;
+    if (localError === undefined) this.#count(reason, isReported);
+    else this.#onLocalError?.(localError);
+    if (this.#again) {
+      void this.#probe();
+      return;
+    }
+    const pauseMs = this.#hasPassed && !this.#isRechecking ? intervalMs : Math.min(intervalMs, START_INTERVAL_MS);
+    const jitter = 1 - JITTER + 2 * JITTER * Math.random();
+    this.#timer = setTimeout(() => void this.#probe(), Math.max(0, pauseMs * jitter - (performance.now() - startedMs)));
+  }
+
+  /** `reason` is empty if the probe has passed. */
+  #count(reason: string, isReported: boolean): void {
+    const { probe, graceMs } = this.#check;
+    if (reason === '') this.#isRechecking = false;
+    this.#reason = reason;
+    const counts = this.#hasPassed || performance.now() - this.#startedMs >= graceMs;
+    if (counts && this.#verdict.count(reason === '', isReported)) {
+      const check = probe.title ?? probe.text;
+      this.#failure = reason === '' ? undefined : { check, sinceMs: Date.now(), output: reason };
+      this.#onChange();
+    }
+    if (++this.#probes >= this.#probesNeeded) this.#decide();
+  }
+}

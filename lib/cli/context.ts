@@ -1,0 +1,61 @@
+/** Shared by the agent's commands and `roster exec`: the environment that callers and tests can replace, and usage errors. */
+import { type Command, CommanderError, Option } from 'commander';
+import { LOG_FORMATS, LOG_LEVELS, type LogFormat, type LogLevel } from '../../core/util/log-options.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
+import type { Environment } from '../flags/environment.ts';
+import { type Logger, silentLogger } from '../host/log.ts';
+
+/** The environment of a command. Every part is optional. */
+export interface CliContext {
+  env?: Environment;
+  /** Source of signals; default: `process`. */
+  signals?: Pick<NodeJS.EventEmitter, 'on' | 'off'>;
+  /** Opens the log with the level and format of the flags. If absent, nothing is logged. */
+  openLog?: (options: { level: LogLevel; format: LogFormat }) => Logger;
+  /** Replaces `openLog`. */
+  log?: Logger;
+  write?: (text: string) => void;
+  writeError?: (text: string) => void;
+  /** Standard streams of a wrapped command; default: `inherit`. */
+  stdio?: 'inherit' | 'ignore';
+  /** Inherited file descriptors that a wrapped command also gets. */
+  descriptors?: readonly number[];
+  /** Called when startup is complete: the services are registered, or the command is configured. */
+  onReady?: () => void;
+}
+
+export interface LogFlags {
+  logLevel: LogLevel | 'silent';
+  logFormat: LogFormat;
+}
+
+export function makeLog(context: CliContext, { logLevel: level, logFormat: format }: LogFlags): Logger {
+  if (context.log !== undefined) return context.log;
+  return level === 'silent' ? silentLogger : (context.openLog?.({ level, format }) ?? silentLogger);
+}
+
+export function addLogFlags(command: Command): Command {
+  return command
+    .optionsGroup('Operation:')
+    .addOption(
+      new Option('--log-level <level>', 'minimum log level').choices([...LOG_LEVELS, 'silent']).default('info'),
+    )
+    .addOption(
+      new Option('--log-format <format>', 'log format; console is human-readable').choices(LOG_FORMATS).default('json'),
+    );
+}
+
+export function quiet(command: Command, context: CliContext): void {
+  command.exitOverride().configureOutput({
+    ...(context.write === undefined ? {} : { writeOut: context.write }),
+    ...(context.writeError === undefined ? {} : { writeErr: context.writeError }),
+  });
+}
+
+/** Returns the exit status. Rethrows other errors. */
+export function reportUsageError(error: unknown, context: CliContext): number {
+  if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : 2;
+  if (!(error instanceof UsageError)) throw error;
+  (context.writeError ?? ((text) => process.stderr.write(text)))(`error: ${error.message}\n`);
+  return 2;
+}

@@ -1,0 +1,229 @@
+/**
+ * `roster registrator exec`: runs one command as a service. The service is registered when the command listens, drained
+ * before a stop signal is passed on, and removed when the command ends.
+ */
+
+import { basename } from 'node:path';
+import type { KeyCalls } from '../../client/kv/key-calls.ts';
+import type { NodeReporter } from '../../client/presence/node-reporter.ts';
+import type { Updater } from '../../exec/config/updater.ts';
+import { findListening, type HealthWatch, observeChecks, PROBE_INTERVAL_MS } from '../../exec/health.ts';
+import { type Registration, Supervisor } from '../../exec/supervisor.ts';
+import { type CheckDefinition, makeCheck } from '../../health-checks/definition.ts';
+import type { Logger } from '../../lib/host/log.ts';
+import { sleep } from '../../lib/host/wait.ts';
+import type { SignalScope } from '../../lib/process/signal-routing.ts';
+import { formatDefaultId } from '../../model/services/instance.ts';
+import type { SourceContext } from '../definitions/source-context.ts';
+import type { Service, ServiceChange } from '../service/service.ts';
+import type { Sink } from '../service/sink.ts';
+import type { Source } from '../sources/source.ts';
+import { type AgentOptions, type AgentStore, ownAddress, startAgent } from './agent.ts';
+import { OverrideWatch } from './overrides.ts';
+
+/** Limit on the wait for the store before a stop signal is passed on, in milliseconds. */
+export const FAREWELL_MS = 2_000;
+
+export interface ExecOptions
+  extends Pick<AgentOptions, 'hostname' | 'layouts' | 'ttlSeconds' | 'onChange' | 'address' | 'allowLoopback'> {
+  command: readonly [string, ...string[]];
+  /** TCP port that the command listens on. The command also gets it as the variable PORT. */
+  port: number;
+  /** Default: the command's file name. */
+  name?: string;
+  id?: string;
+  tags?: readonly string[];
+  attrs?: Readonly<Record<string, string>>;
+  /** Health checks, which start when the command listens. */
+  checks?: readonly CheckDefinition[];
+  /** Milliseconds between the start of the drain and the stop signal to the command. */
+  drainMs?: number;
+  /** Milliseconds between the stop signal and SIGKILL; undefined: no SIGKILL. */
+  killAfterMs?: number;
+  signalScope?: SignalScope;
+}
+
+export type ExecParts = AgentStore & {
+  log: Logger;
+  /** The store from which overrides are applied. */
+  overrides?: KeyCalls | undefined;
+  reporter?: NodeReporter | undefined;
+  updater?: Updater | undefined;
+  /** Source of signals, usually `process`. */
+  signals: Pick<NodeJS.EventEmitter, 'on' | 'off'>;
+  /** Standard streams of the command; default: `inherit`. */
+  stdio?: 'inherit' | 'ignore';
+  /** Inherited file descriptors that the command also gets. */
+  descriptors?: readonly number[] | undefined;
+  /** Called when the command listens and its service is registered as `up`. */
+  onReady?: () => void;
+};
+
+/** Runs the command until it ends. Resolves with its exit status, or 128 + n if signal n ended it. */
+export async function runExec(options: ExecOptions, parts: ExecParts): Promise<number> {
+  const { command, port, killAfterMs, signalScope } = options;
+  const { log, updater, signals, stdio, descriptors } = parts;
+  const service = commandService(options);
+  if (service === undefined)
+    log.error({}, 'service not registered: this host has no externally reachable address; set --ip');
+  const source = new CommandSource(service, options.checks ?? [], () => ownAddress(options));
+  const markerWriter = `${options.hostname}/${service?.name}/${service?.id}`;
+  let onUp = (): void => {};
+  // `agent.ready` waits only for the first result of a check, which may be a failure.
+  const up =
+    service !== undefined && options.checks?.length ? new Promise<void>((resolve) => (onUp = resolve)) : undefined;
+  const onChange = (change: ServiceChange): void => {
+    options.onChange?.(change);
+    if (change.kind !== 'down' && change.service.state === 'up') onUp();
+  };
+  const agent = await startAgent(
+    {
+      ...options,
+      markerWriter,
+      onChange,
+      sources: [source],
+      sweepUnleased: false,
+      coalesceMs: 0,
+      callTimeoutMs: FAREWELL_MS,
+    },
+    parts,
+  );
+  const overrides = parts.overrides && new OverrideWatch(parts.overrides, agent, log);
+  parts.reporter?.addSources({ readers: () => ({ overrides: overrides?.freshness }) });
+  void Promise.all([agent.ready, up]).then(() => parts.onReady?.());
+  const watchHealth: HealthWatch = async (signal, report) => {
+    const listening = await untilListening(options, log, signal);
+    if (listening !== undefined && !signal.aborted) source.register(listening, report);
+  };
+  const registration: Registration = {
+    async drain() {
+      // A service that is not registered has no clients that need time to notice.
+      if (!source.drain()) return 0;
+      if (!(await agent.flush(FAREWELL_MS))) {
+        log.warn({}, `no response from the cluster within ${FAREWELL_MS} ms; stopping the command anyway`);
+      }
+      return options.drainMs ?? 0;
+    },
+    close: () => Promise.all([agent.close(), overrides?.close()]),
+  };
+  const env = { ...process.env, PORT: String(port) };
+  return new Supervisor({
+    command,
+    env,
+    updater,
+    watchHealth,
+    registration,
+    killAfterMs,
+    signalScope,
+    log,
+    signals,
+    stdio,
+    descriptors,
+  }).run();
+}
+
+export function identifyService(options: ExecOptions): Pick<Service, 'id' | 'name'> {
+  const name = options.name ?? basename(options.command[0]);
+  return { id: options.id ?? formatDefaultId(options.hostname, name, options.port, 'tcp'), name };
+}
+
+function commandService(options: ExecOptions): Service | undefined {
+  const ip = ownAddress(options);
+  if (ip === undefined) return undefined;
+  return {
+    ...identifyService(options),
+    ip,
+    port: options.port,
+    protocol: 'tcp',
+    state: 'up',
+    tags: options.tags ?? [],
+    attrs: options.attrs ?? {},
+    origin: `exec:${options.command[0]}`,
+  };
+}
+
+/** The source for the one service of a wrapped command. */
+class CommandSource implements Source {
+  readonly name = 'exec';
+  readonly #checks: readonly CheckDefinition[];
+  readonly #findAddress: () => string | undefined;
+  #service: Service | undefined;
+  /** The address that the checks use, and their listener. Undefined while the service is not up. */
+  #checked: { readonly ip: string; report(isHealthy: boolean): void } | undefined;
+  #sink: Sink | undefined;
+  #context: SourceContext | undefined;
+
+  constructor(service: Service | undefined, checks: readonly CheckDefinition[], findAddress: () => string | undefined) {
+    this.#findAddress = findAddress;
+    this.#service = service;
+    this.#checks = checks;
+  }
+
+  start(sink: Sink, context: SourceContext): void {
+    this.#sink = sink;
+    this.#context = context;
+  }
+
+  /** Called when the command listens on `ip`. The checks use that address: the registered one may be unreachable from here. */
+  register(ip: string, report: (isHealthy: boolean) => void): void {
+    const [service, context] = [this.#service, this.#context];
+    if (service !== undefined && context !== undefined && this.#checks.length > 0) {
+      const checks = this.#checks.map((check) => makeCheck(check, { ...service, ip }, context.checks));
+      this.#service = { ...service, checks: observeChecks(checks, report) };
+    } else report(true);
+    this.#checked = service && { ip, report };
+    this.#set('up');
+    this.#sink?.ready();
+  }
+
+  readdress(): void {
+    const [service, checked, ip] = [this.#service, this.#checked, this.#findAddress()];
+    if (service === undefined || ip === undefined || ip === service.ip) return;
+    this.#service = { ...service, ip };
+    if (checked !== undefined) this.register(checked.ip === service.ip ? ip : checked.ip, checked.report);
+  }
+
+  /** Returns false if the service was not up. */
+  drain(): boolean {
+    if (this.#checked === undefined) return false;
+    this.#checked = undefined;
+    // A restarted command must pass its checks anew.
+    this.#service &&= { ...this.#service, checks: [] };
+    this.#set('draining');
+    return true;
+  }
+
+  #set(state: 'up' | 'draining'): void {
+    if (this.#service !== undefined) this.#sink?.set(this.#service.origin, [{ ...this.#service, state }]);
+  }
+
+  async close(): Promise<void> {}
+}
+
+/**
+ * Resolves with the address on which the command accepts connections, or with undefined when aborted. The command must listen on the
+ * host's address. If an IP address is configured, loopback is enough, because this host may be unable to
+ * reach the configured address.
+ */
+async function untilListening(options: ExecOptions, log: Logger, signal: AbortSignal): Promise<string | undefined> {
+  const { port } = options;
+  const chosen = options.address?.find((rule) => rule.kind === 'ip')?.ip;
+  let warned = false;
+  while (!signal.aborted) {
+    // The address rules may choose a certain interface, and the command may listen only on that one.
+    const host = ownAddress(options) ?? '127.0.0.1';
+    const places = chosen === undefined ? [host, '127.0.0.1'] : [chosen, '127.0.0.1', '::1'];
+    const open = await findListening(places, port);
+    if (open !== undefined && (chosen !== undefined || open === host)) return open;
+    if (open !== undefined && !warned) {
+      warned = true;
+      log.warn(
+        { port, host },
+        'service not registered: the command is listening only on loopback; set --ip 127.0.0.1 to register that ' +
+          'address',
+      );
+    }
+    await sleep(PROBE_INTERVAL_MS, signal);
+  }
+  return undefined;
+}

@@ -1,0 +1,37 @@
+/** Finds the override of a service, also under its former IDs. */
+import { groupBy } from '../../../model/grouping.ts';
+import { isFormerId, stripPort } from '../../../model/services/former-id.ts';
+import type { Override } from '../../../model/services/override.ts';
+import type { Service } from '../../service/service.ts';
+
+export class OverrideIndex {
+  readonly #overrides: ReadonlyMap<string, Override>;
+  readonly #isDefined: (path: string) => boolean;
+  #withoutPort: ReadonlyMap<string, readonly string[]> | undefined;
+
+  /** Both take `<name>/<id>`. The override of a service that `isDefined` applies to no other. */
+  constructor(overrides: ReadonlyMap<string, Override>, isDefined: (path: string) => boolean) {
+    this.#overrides = new Map(overrides);
+    this.#isDefined = isDefined;
+  }
+
+  /** The current ID takes precedence. */
+  find(service: Service): Override {
+    if (this.#overrides.size === 0) return {};
+    const { name, id, consul } = service;
+    const current = this.#overrides.get(`${name}/${id}`) ?? {};
+    if (consul === undefined) return current;
+    this.#withoutPort ??= groupBy(this.#overrides.keys(), stripPort);
+    const paths = [...(this.#withoutPort.get(stripPort(`${name}/${id}`)) ?? []), `${name}/${consul.formerId ?? id}`];
+    return paths
+      .filter(
+        (path) =>
+          this.#overrides.has(path) && isFormerId(service, path.slice(name.length + 1)) && !this.#isDefined(path),
+      )
+      .map((path) => this.#overrides.get(path)!)
+      .reduce(
+        (found, former) => ({ state: found.state ?? former.state, weight: found.weight ?? former.weight }),
+        current,
+      );
+  }
+}

@@ -1,0 +1,133 @@
+/** Ends a node drain for an instance that has moved to another node under the same ID, such as a StatefulSet pod. */
+import { once } from 'node:events';
+import { isDenial } from '../../client/kv/denial.ts';
+import { textOf } from '../../client/kv/key.ts';
+import type { KeyCalls } from '../../client/kv/key-calls.ts';
+import { del, get, pairAt, put, unchanged } from '../../client/kv/txn.ts';
+import { RosterError } from '../../core/errors.ts';
+import type { RequestOp } from '../../core/wire/messages.ts';
+import type { Logger } from '../../lib/host/log.ts';
+import { Backoff, sleep } from '../../lib/host/wait.ts';
+import { InvalidRecord } from '../../model/invalid-record.ts';
+import { objectOf } from '../../model/json.ts';
+import {
+  DRAINS_PREFIX,
+  hasLeftNode,
+  readWithdrawal,
+  toOverrideState,
+  writeWithdrawal,
+} from '../../model/services/drain-record.ts';
+import { OVERRIDES_PREFIX, readOverride, writeOverride } from '../../model/services/override.ts';
+import type { Service } from '../service/service.ts';
+
+const RETRY_MS = { first: 100, longest: 30_000 };
+/** Changes come in bursts, and the agent has yet to write them. */
+const BATCH_MS = 100;
+
+export interface NodeDrainParts {
+  readonly client: KeyCalls;
+  /** The root of the `json` layout, whose records name the node. */
+  readonly root: string;
+  /** The agent's instances whose state an override sets, by `<name>/<id>`. */
+  readonly listWithdrawn: () => ReadonlyMap<string, Service>;
+  readonly log: Logger;
+}
+
+export class NodeDrains {
+  readonly #parts: NodeDrainParts;
+  readonly #stop = new AbortController();
+  /** The node on which each withdrawn instance was last checked, so that an unchanged one costs no reads. */
+  readonly #checked = new Map<string, string | undefined>();
+  readonly #running: Promise<void>;
+  #changed = new AbortController();
+  #wasDenied = false;
+
+  constructor(parts: NodeDrainParts) {
+    this.#parts = parts;
+    this.#running = this.#run();
+  }
+
+  /** Call it after each change of the instances or their overrides. */
+  trigger(): void {
+    this.#changed.abort();
+  }
+
+  async close(): Promise<void> {
+    this.#stop.abort();
+    this.trigger();
+    await this.#running;
+  }
+
+  async #run(): Promise<void> {
+    const { signal } = this.#stop;
+    let backoff: Backoff | undefined;
+    while (!signal.aborted) {
+      this.#changed = new AbortController();
+      const changed = this.#changed.signal;
+      if (await this.#checkAll()) {
+        backoff = undefined;
+        if (!changed.aborted) await once(changed, 'abort');
+      } else {
+        backoff ??= new Backoff(RETRY_MS.first, RETRY_MS.longest);
+        await sleep(backoff.next(), changed);
+      }
+      await sleep(BATCH_MS, signal);
+    }
+  }
+
+  /** Returns false if an instance must be checked again. */
+  async #checkAll(): Promise<boolean> {
+    const withdrawn = this.#parts.listWithdrawn();
+    for (const path of this.#checked.keys()) if (!withdrawn.has(path)) this.#checked.delete(path);
+    let isDone = true;
+    for (const [path, service] of withdrawn) {
+      if (this.#checked.has(path) && this.#checked.get(path) === service.node) continue;
+      try {
+        if (await this.#check(path, service)) this.#checked.set(path, service.node);
+        else isDone = false;
+      } catch (error) {
+        if (!(error instanceof RosterError)) throw error;
+        if (!isDenial(error)) return false;
+        this.#checked.set(path, service.node);
+        this.#noteDenial();
+      }
+    }
+    return isDone;
+  }
+
+  async #check(path: string, service: Service): Promise<boolean> {
+    const { client, root, log } = this.#parts;
+    const options = { signal: this.#stop.signal };
+    const keys = [OVERRIDES_PREFIX + path, DRAINS_PREFIX + path, root + path] as const;
+    const read = await client.txn({ success: keys.map((key) => get(key)) }, options);
+    const pairs = keys.map((_, at) => pairAt(read, at));
+    const [override, drain, registered] = pairs;
+    // An older record belongs to an override that has been deleted since.
+    if (override === undefined || drain === undefined || drain.mod_revision < override.create_revision) return true;
+    const before = readOverride(textOf(override.value));
+    if (before instanceof InvalidRecord) return true;
+    const { node, ...others } = readWithdrawal(before.state, textOf(drain.value));
+    if (node === undefined || !hasLeftNode(service, node)) return true;
+    // A standby can be behind, and another agent may still register this ID on the drained node.
+    if (registered === undefined || objectOf(textOf(registered.value)).node !== service.node) return false;
+    const success = [
+      replace(keys[0], writeOverride({ ...before, state: toOverrideState(others) }), override.lease),
+      replace(keys[1], writeWithdrawal(others), 0n),
+    ];
+    const compare = keys.map((key, at) => unchanged(key, pairs[at]!.mod_revision));
+    const { succeeded } = await client.txn({ compare, success }, options);
+    if (succeeded) log.info({ service: path, from: node, to: service.node }, 'the instance has left a drained node');
+    return succeeded;
+  }
+
+  #noteDenial(): void {
+    if (this.#wasDenied) return;
+    this.#wasDenied = true;
+    const reason = `the user needs readwrite permission on ${OVERRIDES_PREFIX} and ${DRAINS_PREFIX}`;
+    this.#parts.log.info({ reason }, 'instances that move off a drained node will stay drained');
+  }
+}
+
+function replace(key: string, value: string | undefined, lease: bigint): RequestOp {
+  return value === undefined ? del(key) : put(key, Buffer.from(value), lease);
+}

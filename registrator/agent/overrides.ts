@@ -1,0 +1,211 @@
+/**
+ * Overrides: keys below `/_roster/overrides/` with which an operator drains a service, takes it out of use or changes its
+ * weight, wherever its agent runs. Each agent follows those of its own instances, so a drain wakes only one agent.
+ */
+
+import { isDeepStrictEqual } from 'node:util';
+import type { CallOptions } from '../../client/kv/api.ts';
+import { DENIED_RETRY_MS, ignoreDenial, isDenial } from '../../client/kv/denial.ts';
+import { type KeyRange, keyBytes, prefixRange, textOf } from '../../client/kv/key.ts';
+import type { KeyCalls } from '../../client/kv/key-calls.ts';
+import { get } from '../../client/kv/txn.ts';
+import type { Freshness, FreshnessTracker } from '../../client/mirror/freshness.ts';
+import { type RangeList, readConfirmed, toLists, waitForChange } from '../../client/mirror/mirror.ts';
+import { trackFreshness } from '../../client/mirror/report.ts';
+import { RosterError } from '../../core/errors.ts';
+import { byteStringToUtf8 } from '../../core/util/bytes.ts';
+import type { Logger } from '../../lib/host/log.ts';
+import { InvalidRecord } from '../../model/invalid-record.ts';
+import { objectOf } from '../../model/json.ts';
+import { stripPort } from '../../model/services/former-id.ts';
+import { OVERRIDES_PREFIX, type Override, readOverride } from '../../model/services/override.ts';
+import type { Service } from '../service/service.ts';
+import type { RemoteInput } from '../write/reconcile.ts';
+import type { RunningAgent } from './agent.ts';
+
+/** All ranges are read in one transaction. An agent that needs more follows whole services, and then all overrides. */
+export const OVERRIDE_RANGES_MAX = 100;
+
+/** Paths below the prefix, and whether each also stands for the paths that start with it. */
+type Scope = ReadonlyMap<string, boolean>;
+type Lists = readonly (RangeList & KeyRange)[];
+type OverriddenAgent = Pick<RunningAgent, 'permittedServices' | 'override' | 'followOverrides'>;
+
+/** A key that does not exist, so that an agent without instances still notices an outage. */
+const IDLE_SCOPE: Scope = new Map([['', false]]);
+
+function findScope(services: ReadonlyMap<string, Service>): Scope {
+  const paths = new Map<string, boolean>();
+  for (const [path, { name, consul }] of services) {
+    if (paths.size > OVERRIDE_RANGES_MAX) break;
+    // A Consul service keeps the overrides of its former IDs.
+    const stem = consul === undefined ? path : stripPort(path);
+    paths.set(stem, stem.endsWith(':'));
+    if (consul?.formerId !== undefined) paths.set(`${name}/${consul.formerId}`, consul.formerId.endsWith(':'));
+  }
+  if (paths.size <= OVERRIDE_RANGES_MAX) return paths;
+  const names = new Set(Array.from(services.values(), ({ name }) => name));
+  return new Map(names.size > OVERRIDE_RANGES_MAX ? [['', true]] : [...names].map((name) => [`${name}/`, true]));
+}
+
+async function readScope(client: KeyCalls, scope: Scope, options: CallOptions): Promise<Lists> {
+  const ranges = [...scope].map(([path, isPrefix]) =>
+    isPrefix ? prefixRange(OVERRIDES_PREFIX + path) : { key: keyBytes(OVERRIDES_PREFIX + path), range_end: '' },
+  );
+  return toLists(ranges, await client.txn({ success: ranges.map((range) => get(range)) }, options));
+}
+
+function toValues(lists: Lists): Map<string, string> {
+  const kvs = lists.flatMap((list) => list.kvs);
+  return new Map(kvs.map(({ key, value }) => [byteStringToUtf8(key).slice(OVERRIDES_PREFIX.length), textOf(value)]));
+}
+
+/** Does not warn again about the values in `known`. */
+function parse(values: ReadonlyMap<string, string>, log: Logger, known?: typeof values): Map<string, Override> {
+  const overrides = new Map<string, Override>();
+  for (const [service, text] of values) {
+    const found = readOverride(text);
+    if (!(found instanceof InvalidRecord)) overrides.set(service, found);
+    else if (known?.get(service) !== text) log.warn({ service, reason: found.reason }, 'invalid override ignored');
+  }
+  return overrides;
+}
+
+/** Returns the current overrides of the services; none if the store cannot be read. */
+export async function readOverrides(
+  client: KeyCalls,
+  services: ReadonlyMap<string, Service>,
+  log: Logger,
+): Promise<ReadonlyMap<string, Override>> {
+  try {
+    return parse(toValues(await readScope(client, findScope(services), {})), log);
+  } catch (error) {
+    if (!(error instanceof RosterError)) throw error;
+    return new Map();
+  }
+}
+
+/** Applies the overrides to an agent as they change. Create it right after the agent, before its first write. */
+export class OverrideWatch implements RemoteInput {
+  readonly #client: KeyCalls;
+  readonly #agent: OverriddenAgent;
+  readonly #log: Logger;
+  readonly #tracker: FreshnessTracker;
+  readonly #running: Promise<void>;
+  /** Ends the current watches. */
+  #round = new AbortController();
+  /** Read by {@link refresh}, for the next round to watch. */
+  #unwatched: Lists | undefined;
+  /** What the latest read has covered, even if it was denied. */
+  #scope = IDLE_SCOPE;
+  #isScopeDenied = false;
+  #values: ReadonlyMap<string, string> = new Map();
+  /** Reads do not overlap, so an older result never replaces a newer one. */
+  #reading: Promise<unknown> = Promise.resolve();
+  #isDenied = false;
+  #isClosed = false;
+
+  constructor(client: KeyCalls, agent: OverriddenAgent, log: Logger) {
+    this.#client = client;
+    this.#agent = agent;
+    this.#log = log;
+    this.#tracker = trackFreshness('overrides', log);
+    agent.followOverrides(this);
+    this.#running = this.#run();
+  }
+
+  /** Undefined if the agent has never had the permission to read the overrides. */
+  get freshness(): Freshness | undefined {
+    return this.#isDenied ? undefined : this.#tracker.freshness;
+  }
+
+  /** The agent's instances whose state an override sets, by `<name>/<id>`. */
+  listWithdrawn(): Map<string, Service> {
+    if (this.#values.size === 0) return new Map();
+    const services = this.#agent.permittedServices();
+    return new Map(
+      [...this.#values].flatMap(([path, text]) => {
+        const service = services.get(path);
+        return service === undefined || objectOf(text).state === undefined ? [] : [[path, service] as const];
+      }),
+    );
+  }
+
+  isComplete(): boolean {
+    return this.#isClosed || this.#covers(findScope(this.#agent.permittedServices()));
+  }
+
+  async refresh(options: CallOptions): Promise<void> {
+    if (this.#isClosed) return;
+    await this.#read(options, (lists) => {
+      this.#unwatched = lists;
+      this.#round.abort();
+    }).catch(ignoreDenial);
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#round.abort();
+    this.#tracker.close();
+    await this.#running;
+  }
+
+  #covers(scope: Scope): boolean {
+    // A part of a denied scope may be readable.
+    if (this.#isScopeDenied && scope.size > 0 && scope.size < this.#scope.size) return false;
+    return [...scope].every(([path, isPrefix]) => this.#scope.get(path) === isPrefix);
+  }
+
+  async #run(): Promise<void> {
+    let hasLogged = false;
+    const onConfirmed = (): void => {
+      this.#isDenied = false;
+    };
+    // An agent's user does not need this permission unless operators use overrides.
+    const onDenied = (error: RosterError): number => {
+      if (!hasLogged && this.#scope !== IDLE_SCOPE) {
+        hasLogged = true;
+        this.#log.info({ reason: error.message }, 'cannot read operator overrides');
+      }
+      this.#isDenied = true;
+      return DENIED_RETRY_MS;
+    };
+    while (!this.#isClosed) {
+      this.#round = new AbortController();
+      const { signal } = this.#round;
+      const options = { signal, tracker: this.#tracker, onConfirmed, onDenied };
+      const unwatched = this.#unwatched;
+      this.#unwatched = undefined;
+      const lists = await readConfirmed(options, async () => unwatched ?? this.#read({ signal }));
+      if (lists !== undefined) await waitForChange(this.#client, lists, { ...options, endsOnReconnect: true });
+    }
+  }
+
+  #read(options: CallOptions, onWidened?: (lists?: Lists) => void): Promise<Lists> {
+    const reading = this.#reading.then(async () => {
+      const services = this.#agent.permittedServices();
+      // A user with permission for single services would be denied the idle scope.
+      const scope = services.size === 0 ? this.#scope : findScope(services);
+      const cover = (lists?: Lists): void => {
+        if (!this.#covers(scope)) onWidened?.(lists);
+        this.#scope = scope;
+        this.#isScopeDenied = lists === undefined;
+      };
+      const lists = await readScope(this.#client, scope, options).catch((error: unknown) => {
+        if (isDenial(error)) cover();
+        throw error;
+      });
+      cover(lists);
+      this.#apply(toValues(lists));
+      return lists;
+    });
+    this.#reading = reading.catch(() => {});
+    return reading;
+  }
+
+  #apply(values: ReadonlyMap<string, string>): void {
+    if (isDeepStrictEqual(values, this.#values)) return;
+    this.#agent.override(parse(values, this.#log, this.#values));
+    this.#values = values;
+  }
+}

@@ -1,0 +1,137 @@
+/** Makes the records that tell people why services fail and which keys they read (`model/`). */
+import type { Logger } from '../../lib/host/log.ts';
+import {
+  FAILED_CHECKS_MAX,
+  FAILURES_MAX,
+  FAILURES_PREFIX,
+  type FailedCheck,
+  type FailureRecord,
+} from '../../model/services/failure.ts';
+import { formatEndpoint } from '../../model/services/instance.ts';
+import { READS_MAX, READS_PREFIX, type ReadsRecord } from '../../model/services/reads.ts';
+import { safeText } from '../service/safe-text.ts';
+import { fullName, type Service } from '../service/service.ts';
+import type { RecordSource } from '../write/records.ts';
+
+export class Reports implements RecordSource {
+  readonly #agent: string;
+  readonly #services: () => Iterable<Service>;
+  readonly #log: Logger;
+  /** The records of services that fail, or that have not passed since this agent was started, by key. */
+  #failures: ReadonlyMap<string, string> = new Map();
+  #isFull = false;
+
+  /** `agent` is its node id. */
+  constructor(agent: string, services: () => Iterable<Service>, log: Logger) {
+    this.#agent = agent;
+    this.#services = services;
+    this.#log = log;
+  }
+
+  restorable(): string[] {
+    return [...this.#services()].map((service) => `${FAILURES_PREFIX}${fullName(service)}`);
+  }
+
+  restore(found: ReadonlyMap<string, string>): void {
+    this.#failures = found;
+  }
+
+  wanted(): Map<string, { readonly value: string }> {
+    const services = [...this.#services()];
+    const before = this.#failures;
+    const failures = new Map<string, string>();
+    const wanted = new Map<string, { readonly value: string }>();
+    let failing = 0;
+    for (const service of services) {
+      if (service.failures === undefined && service.state !== 'starting') continue;
+      const key = `${FAILURES_PREFIX}${fullName(service)}`;
+      const earlier = before.get(key);
+      if ((service.failures ?? []).length > 0) {
+        if (++failing > FAILURES_MAX) continue;
+        const value = JSON.stringify(continued(earlier, failureRecord(service, this.#agent)));
+        failures.set(key, value);
+        wanted.set(key, { value });
+      } else if (service.state === 'starting' && earlier !== undefined) failures.set(key, earlier);
+    }
+    this.#failures = failures;
+    this.#tellLimit(failing);
+    for (const [key, value] of readsRecords(this.#agent, services)) wanted.set(key, { value });
+    return wanted;
+  }
+
+  #tellLimit(failing: number): void {
+    const isFull = failing > FAILURES_MAX;
+    if (isFull && !this.#isFull) {
+      this.#log.warn(
+        { failing },
+        `too many unhealthy instances; publishing check output for only the first ${FAILURES_MAX}`,
+      );
+    }
+    this.#isFull = isFull;
+  }
+}
+
+function failureRecord(service: Service, agent: string): FailureRecord {
+  const failures = (service.failures ?? []).toSorted((a, b) => a.sinceMs - b.sinceMs);
+  const { zone } = service.attrs;
+  return {
+    since: isoTime(failures[0]!.sinceMs),
+    address: formatEndpoint(service),
+    agent: service.node ?? agent,
+    host: service.node ?? agent,
+    zone: zone === undefined ? undefined : safeText(zone),
+    held: service.held,
+    checks: failures.slice(0, FAILED_CHECKS_MAX).map(({ check, sinceMs, output }) => ({
+      check: safeText(check),
+      since: isoTime(sinceMs),
+      output: safeText(output),
+    })),
+  };
+}
+
+/**
+ * Returns the record with what `before` says of checks that still fail: other output and a restart of the agent change
+ * neither the beginning nor the cause.
+ */
+function continued(before: string | undefined, record: FailureRecord): FailureRecord {
+  const known = before === undefined ? [] : checksOf(before);
+  const checks = record.checks.map((now) => {
+    const at = known.findIndex(({ check }) => check === now.check);
+    return at === -1 ? now : known.splice(at, 1)[0]!;
+  });
+  const [since] = checks.map((check) => check.since).sort();
+  return { ...record, since: since!, checks };
+}
+
+/** Returns no checks if the text has another form, because other programs may write to such a key. */
+function checksOf(text: string): FailedCheck[] {
+  try {
+    const { checks } = JSON.parse(text) as FailureRecord;
+    return checks.map(({ check, since, output }) => ({
+      check: safeText(check),
+      since: new Date(since).toISOString(),
+      output: safeText(output),
+    }));
+  } catch {
+    return [];
+  }
+}
+
+/** One record for all instances of a service, because they usually read the same keys. */
+function readsRecords(agent: string, services: readonly Service[]): [string, string][] {
+  const reads = new Map<string, Set<string>>();
+  for (const { name, reads: keys = [] } of services) {
+    if (keys.length === 0) continue;
+    const all = reads.get(name) ?? new Set<string>();
+    reads.set(name, all);
+    for (const key of keys) all.add(key);
+  }
+  return [...reads].map(([name, keys]) => {
+    const record: ReadsRecord = { host: agent, keys: [...keys].sort().slice(0, READS_MAX) };
+    return [`${READS_PREFIX}${name}/${agent}`, JSON.stringify(record)];
+  });
+}
+
+function isoTime(ms: number): string {
+  return new Date(ms).toISOString();
+}

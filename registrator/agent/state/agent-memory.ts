@@ -1,0 +1,100 @@
+/** Carries check state and maintenance from one agent process to the next: decides what still applies and when to save. */
+
+import type { CheckState } from '../../../health-checks/check.ts';
+import { monotonicMs } from '../../../lib/host/boot.ts';
+import { ScheduledTask } from '../../../lib/host/scheduled-task.ts';
+import type { CheckMemory } from '../../health/monitor.ts';
+import type { WithdrawalGuard } from '../../health/withdrawal-guard.ts';
+import type { DesiredState } from '../desired/desired.ts';
+import { type AgentState, EMPTY_STATE, type StateFile } from './state-file.ts';
+
+/** Changes within this time share one write. */
+const CHANGE_DELAY_MS = 50;
+/** Limits the writes that heartbeats cause. A crash loses only the heartbeats of this period. */
+const HEARTBEAT_DELAY_MS = 1_000;
+const RETRY_DELAY_MS = 10_000;
+
+type States = () => Iterable<readonly [string, CheckState]>;
+
+export interface Remembered {
+  readonly state: Pick<DesiredState, 'maintenance' | 'restoreMaintenance'>;
+  readonly guard?: WithdrawalGuard | undefined;
+}
+
+export class AgentMemory implements CheckMemory {
+  readonly #file: Pick<StateFile, 'load' | 'save'>;
+  readonly #parts: Remembered;
+  readonly #tracked: States[] = [];
+  /** Saved checks that no source has reported yet. */
+  readonly #unclaimed: Map<string, CheckState>;
+  /** After this time, the registrations of the previous process may have expired, and its services may be long dead. */
+  readonly #trustedUntilMs: number;
+  readonly #saves = new ScheduledTask(() => this.#save());
+
+  /** Loads the file and restores the state of `parts`. `ttlMs` is the TTL of the agent's registrations. */
+  constructor(file: Pick<StateFile, 'load' | 'save'>, ttlMs: number, parts: Remembered) {
+    const { maintenance, checks, guard, savedAtMs } = file.load();
+    this.#file = file;
+    this.#parts = parts;
+    this.#unclaimed = new Map(Object.entries(checks));
+    this.#trustedUntilMs = savedAtMs + ttlMs;
+    parts.state.restoreMaintenance(Object.entries(maintenance));
+    parts.guard?.restore(guard, () => this.#isTrusted);
+  }
+
+  get #isTrusted(): boolean {
+    return monotonicMs() <= this.#trustedUntilMs;
+  }
+
+  track(states: States): void {
+    this.#tracked.push(states);
+  }
+
+  take(id: string): CheckState | undefined {
+    const saved = this.#unclaimed.get(id);
+    this.#unclaimed.delete(id);
+    return saved === undefined || this.#isTrusted ? saved : distrust(saved);
+  }
+
+  /** Called when every source has reported. A check that appears later belongs to a new instance. */
+  dropUnclaimed(): void {
+    this.#unclaimed.clear();
+    this.noteChange();
+  }
+
+  noteChange(): void {
+    this.#saves.runIn(CHANGE_DELAY_MS);
+  }
+
+  noteHeartbeat(): void {
+    this.#saves.runIn(HEARTBEAT_DELAY_MS);
+  }
+
+  /** Saves for the last time. Only the maintenance is saved unless the services stay registered. */
+  async close(staysRegistered: boolean): Promise<void> {
+    if (this.#saves.isClosed) return;
+    const state = this.#collect();
+    const last = staysRegistered ? state : { ...EMPTY_STATE, maintenance: state.maintenance };
+    await this.#saves.close();
+    // The time of this write tells the next process that the checks are current.
+    await this.#file.save(last, Object.keys(last.checks).length > 0);
+  }
+
+  async #save(): Promise<void> {
+    if (!(await this.#file.save(this.#collect()))) this.#saves.runIn(RETRY_DELAY_MS);
+  }
+
+  #collect(): AgentState {
+    const { state, guard } = this.#parts;
+    const unclaimed = [...this.#unclaimed].map(([id, saved]) => [id, distrust(saved)] as const);
+    return {
+      maintenance: Object.fromEntries(state.maintenance),
+      checks: Object.fromEntries([...unclaimed, ...this.#tracked.flatMap((states) => [...states()])]),
+      guard: guard?.save() ?? {},
+    };
+  }
+}
+
+function distrust(saved: CheckState): CheckState {
+  return saved.health === 'up' ? { ...saved, health: 'unconfirmed' } : saved;
+}

@@ -1,0 +1,37 @@
+/** Records which machine a state directory belongs to, so that a cloned disk does not pass on the node's identity. */
+import { createHmac } from 'node:crypto';
+import { join } from 'node:path';
+import { readFileOrEmpty } from '../../../lib/host/read-file.ts';
+import { replaceFileSync } from '../../../lib/host/replace-file.ts';
+import { isString, objectOf } from '../../../model/json.ts';
+
+const FILE = 'node-origin';
+
+export interface Machine {
+  readonly host: string;
+  readonly machineId: string | undefined;
+}
+
+/** machine-id(5) asks applications to store only a keyed hash. */
+const hash = (machineId: string): string => createHmac('sha256', machineId).update('roster').digest('hex');
+
+/**
+ * `copied` requires both another machine ID and another host name: hosts are renamed, and some get a new machine ID at
+ * every boot. With only another machine ID, the answer is `unsure`, because a clone may get its name later.
+ */
+export function compareOrigin(stateDir: string, { host, machineId }: Machine): 'own' | 'unsure' | 'copied' {
+  const origin = objectOf(readFileOrEmpty(join(stateDir, FILE)));
+  if (machineId === undefined || !isString(origin.machine) || origin.machine === hash(machineId)) return 'own';
+  return origin.host === host ? 'unsure' : 'copied';
+}
+
+export function saveOrigin(stateDir: string, { host, machineId }: Machine): void {
+  if (machineId === undefined) return;
+  const path = join(stateDir, FILE);
+  const text = JSON.stringify({ host, machine: hash(machineId) });
+  try {
+    if (text !== readFileOrEmpty(path)) replaceFileSync(path, text);
+  } catch {
+    // The agent must start on a full or read-only disk. `rosterctl failing` still reports clones.
+  }
+}

@@ -1,0 +1,66 @@
+/** The catalog as Consul presents it: instances paired with their nodes, `serfHealth`, and the service `consul`. */
+import type { CheckResult } from '../../model/services/check-result.ts';
+import { consulIdOf, consulStatusOf } from '../../model/services/consul-view.ts';
+import type { Listed } from './catalog.ts';
+import type { CatalogNode } from './node.ts';
+
+export const SERVER_SERVICE = 'consul';
+/** Consul's RPC port. Clients only display it. */
+export const SERVER_PORT = 8300;
+
+export interface Entry {
+  readonly node: CatalogNode;
+  readonly instance: Listed;
+}
+
+const SERF = { id: 'serfHealth', name: 'Serf Health Status', notes: '', type: '' };
+const SERF_PASSING: CheckResult = { ...SERF, status: 'passing', output: 'Agent alive and reachable' };
+const SERF_HELD: CheckResult = { ...SERF, status: 'passing', output: 'Agent unreachable; its instances are held' };
+const SERF_CRITICAL: CheckResult = { ...SERF, status: 'critical', output: 'Agent not live or unreachable' };
+
+/** Clients drop every instance of a node whose `serfHealth` is critical, so it passes during a hold. */
+export function listSerfChecks({ isExternal, isAlive, isHeld }: CatalogNode, instance?: Listed): CheckResult[] {
+  if (isExternal) return [];
+  if (isAlive) return [SERF_PASSING];
+  return [isHeld || instance?.held ? SERF_HELD : SERF_CRITICAL];
+}
+
+export function isPassing({ node, instance }: Entry): boolean {
+  return consulStatusOf(instance) === 'passing' && !listSerfChecks(node, instance).includes(SERF_CRITICAL);
+}
+
+/** Returns the node's instance of {@link SERVER_SERVICE}, if it has one. */
+export function listServerInstances({ isServer, name, address, checks, created }: CatalogNode): Listed[] {
+  if (!isServer) return [];
+  const instance: Listed = {
+    name: SERVER_SERVICE,
+    id: SERVER_SERVICE,
+    node: name,
+    ip: address,
+    port: SERVER_PORT,
+    protocol: 'tcp',
+    state: checks.some(({ status }) => status === 'critical') ? 'failing' : 'up',
+    weight: 1,
+    tags: [],
+    attrs: {},
+    addresses: {},
+    host: { state: 'up', checks },
+    consul: { id: SERVER_SERVICE, meta: {}, warningWeight: 1, checks: [] },
+    created,
+    modified: created,
+  };
+  return [instance];
+}
+
+/** Consul's order, which ignores case. */
+export function sortBy<T>(items: readonly T[], keyOf: (item: T) => string): readonly T[] {
+  if (items.length < 2) return items;
+  const compare = (a: string, b: string): number => (a < b ? -1 : Number(a > b));
+  return items
+    .map((item) => ({ item, key: keyOf(item).toLowerCase() }))
+    .sort((a, b) => compare(a.key, b.key) || compare(keyOf(a.item), keyOf(b.item)))
+    .map(({ item }) => item);
+}
+
+export const sortEntries = (entries: readonly Entry[]): readonly Entry[] =>
+  sortBy(entries, ({ node, instance }) => `${node.name}\0${consulIdOf(instance)}\0${instance.name}`);

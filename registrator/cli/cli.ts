@@ -1,0 +1,111 @@
+/**
+ * The command line of `roster registrator`: its commands, their flags and the exit status. The commands are implemented
+ * in command/.
+ */
+
+import { Command } from 'commander';
+import { addStoreFlags } from '../../client/flags/store-flags.ts';
+import { similarNames } from '../../core/util/similar-names.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
+import { quiet, reportUsageError } from '../../lib/cli/context.ts';
+import type { AgentCliContext } from './context.ts';
+import { parseRegistryUri, withOwnFlags } from './flags/registry-uri.ts';
+import { addServiceFlags } from './flags/service-flags.ts';
+import { type AgentFlags, addAgentFlags, filesFormatOption, runAgent } from './run-agent.ts';
+import { addExecFlags, type ExecFlags, runWrapped } from './run-exec.ts';
+import { runExplain } from './run-explain.ts';
+import { runValidate } from './run-validate.ts';
+
+const COMMANDS: readonly string[] = ['exec', 'explain', 'validate', 'help'];
+
+/**
+ * Runs `roster registrator` with the arguments that follow these words. Resolves with the exit status: 2 for a usage
+ * error, otherwise that of the command. `exec` has the status of the wrapped command.
+ */
+export async function runRegistrator(argv: readonly string[], context: AgentCliContext = {}): Promise<number> {
+  let status = 0;
+  try {
+    const words = withOwnFlags(argv);
+    refuseUnknownCommand(words[0] ?? '');
+    const command = registratorCommand(context, (code) => {
+      status = code;
+    });
+    await command.parseAsync(words, { from: 'user' });
+    return status;
+  } catch (error) {
+    return reportUsageError(error, context);
+  }
+}
+
+/** The agent itself takes only a URI, so any other first word that is not a flag must be a command. */
+function refuseUnknownCommand(word: string): void {
+  if (word === '' || word.startsWith('-') || word.includes('://') || COMMANDS.includes(word)) return;
+  const [guess] = similarNames(word, COMMANDS);
+  const help =
+    guess === undefined ? `expected ${COMMANDS.join(', ')}, or no command to run the agent` : `did you mean ${guess}?`;
+  throw new UsageError(`unknown command ${JSON.stringify(word)}: ${help}`);
+}
+
+const GLIDERLABS_HELP = `
+gliderlabs/registrator options are also accepted. -ttl-refresh, -retry-attempts
+and -retry-interval have no effect because the agent always renews and retries.`;
+
+/** Returns the command to mount under `roster`. Calls `done` with the exit status when it has run. */
+export function registratorCommand(context: AgentCliContext, done: (status: number) => void): Command {
+  const env = context.env ?? process.env;
+  const command = new Command('roster registrator')
+    .description('register services from Docker containers, Kubernetes, service files or a wrapped command')
+    .addHelpText('after', GLIDERLABS_HELP)
+    .enablePositionalOptions();
+  quiet(command, context);
+  command.argument('[registry]', 'registry URI, such as redis://HOST:PORT; shorthand for --endpoints and --prefix');
+  addAgentFlags(addServiceFlags(addStoreFlags(command))).action(async (uri: string | undefined, flags: AgentFlags) => {
+    if (uri !== undefined && flags.endpoints !== undefined)
+      throw new UsageError('the registry is specified twice; use either --endpoints or the URI');
+    done(await runAgent({ ...flags, ...(uri === undefined ? {} : parseRegistryUri(uri)) }, env, context));
+  });
+  const exec = new Command('exec')
+    .description('run a command as a service: register it once it is listening and drain it before it stops')
+    .passThroughOptions()
+    .argument('<command...>', 'the command and its arguments, after --');
+  quiet(exec, context);
+  addExecFlags(addServiceFlags(addStoreFlags(exec))).action(
+    async (words: [string, ...string[]], flags: ExecFlags, self: Command) => {
+      done(await runWrapped(words, fromParent(self, flags), self, env, context));
+    },
+  );
+  const explain = new Command('explain')
+    .description(
+      'show why a container or Kubernetes Service is or is not registered, and which setting determined each value',
+    )
+    .argument('<container>', 'container name or ID, or NAMESPACE/SERVICE with --kubernetes');
+  quiet(explain, context);
+  addAgentFlags(addServiceFlags(addStoreFlags(explain))).action(
+    async (id: string, flags: AgentFlags, self: Command) => {
+      done(await runExplain(id, fromParent(self, flags), env, context));
+    },
+  );
+  const validate = new Command('validate')
+    .description('list the service definitions and Consul settings that will not work')
+    .argument('<path>', 'directory or file, such as /etc/consul.d')
+    .addOption(filesFormatOption())
+    .action(async (path: string, flags: Pick<AgentFlags, 'filesFormat'>, self: Command) => {
+      done(await runValidate(path, fromParent(self, flags).filesFormat, context));
+    });
+  quiet(validate, context);
+
+  return command.addCommand(exec).addCommand(explain).addCommand(validate);
+}
+
+/** Flags given before the name of a command also apply, unless they are given again after it. */
+function fromParent<Flags extends object>(self: Command, flags: Flags): Flags {
+  const parent = self.parent;
+  const merged: Record<string, unknown> = Object.fromEntries(Object.entries(flags));
+  for (const option of self.options) {
+    const name = option.attributeName();
+    if (parent?.getOptionValueSource(name) === 'cli' && self.getOptionValueSource(name) !== 'cli') {
+      merged[name] = parent.getOptionValue(name);
+    }
+  }
+  return merged as Flags;
+}

@@ -1,0 +1,74 @@
+/**
+ * The node id is the first part of every default service id. It is the host name at first; a state directory keeps it
+ * when the host gets another name, for example when the agent's container is created again. A copy of the directory on
+ * another machine starts over with that machine's name.
+ */
+import { mkdirSync, readFileSync, rmSync } from 'node:fs';
+import { hostname } from 'node:os';
+import { join } from 'node:path';
+import { UsageError } from '../../../core/util/usage-error.ts';
+import { type Logger, messageOf, silentLogger } from '../../../lib/host/log.ts';
+import { readMachineId } from '../../../lib/host/machine-id.ts';
+import { replaceFileSync } from '../../../lib/host/replace-file.ts';
+import { HANDOVER_FILE } from '../../agent/state/lease-handover.ts';
+import { compareOrigin, type Machine, saveOrigin } from '../../agent/state/origin.ts';
+import { ADDRESS_FILE } from '../../agent/state/saved-address.ts';
+import { hostPart } from './values.ts';
+
+const FILE = 'node-id';
+
+/**
+ * Returns `chosen`, or else the stored id, or else the host name, and stores it if there is a state directory.
+ * @throws UsageError if the directory cannot be used or the stored id is invalid
+ */
+export function nodeId(
+  chosen: string | undefined,
+  stateDir: string | undefined,
+  host = hostname(),
+  {
+    machineId = readMachineId(),
+    log = silentLogger,
+  }: { machineId?: Machine['machineId']; log?: Logger | undefined } = {},
+): string {
+  if (stateDir === undefined) return chosen ?? host;
+  const path = join(stateDir, FILE);
+  const stored = readStored(path);
+  const origin = compareOrigin(stateDir, { host, machineId });
+  const id = chosen ?? (origin === 'copied' ? undefined : stored) ?? host;
+  if (id !== stored) {
+    try {
+      mkdirSync(stateDir, { recursive: true });
+      // The leases and the address are those of the previous node, whose agent may still use them.
+      for (const file of origin === 'copied' ? [HANDOVER_FILE, ADDRESS_FILE] : [])
+        rmSync(join(stateDir, file), { force: true });
+      replaceFileSync(path, `${id}\n`);
+    } catch (error) {
+      throw new UsageError(`--state-dir: cannot save the node ID: ${messageOf(error)}`);
+    }
+    if (origin === 'copied' && chosen === undefined) {
+      log.warn(
+        { previous: stored, nodeId: id },
+        'the state directory comes from another machine; using a new node ID; set --hostname to keep the previous ID',
+      );
+    }
+  }
+  if (origin !== 'unsure' || id !== stored) saveOrigin(stateDir, { host, machineId });
+  return id;
+}
+
+function readStored(path: string): string | undefined {
+  let text: string;
+  try {
+    text = readFileSync(path, 'utf8').trim();
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
+    throw new UsageError(`--state-dir: cannot read the node ID: ${messageOf(error)}`);
+  }
+  // Versions before 0.4.0 could leave an empty file.
+  if (text === '') return undefined;
+  try {
+    return hostPart(text);
+  } catch {
+    throw new UsageError(`${path} does not contain a valid node ID; fix or remove the file`);
+  }
+}

@@ -1,0 +1,69 @@
+/**
+ * Accepts command lines of gliderlabs/registrator: options with one dash, and the registry as a URI behind them, such as
+ * `-ip 10.0.0.7 etcd://10.0.0.5:2379/services`.
+ */
+import { UsageError } from '../../../core/util/usage-error.ts';
+
+export interface RegistryUri {
+  readonly endpoints?: string[];
+  readonly prefix?: string;
+  readonly layout?: string[];
+}
+
+/** Registrator's options by name: the flag of this agent, and whether a value follows. */
+const OPTIONS: Readonly<Record<string, { readonly flag?: string; readonly value: boolean; readonly before?: string }>> =
+  {
+    ip: { flag: '--ip', value: true },
+    internal: { flag: '--internal', value: false },
+    explicit: { flag: '--explicit', value: false },
+    useIpFromLabel: { flag: '--address', value: true, before: 'label:' },
+    ttl: { flag: '--ttl', value: true },
+    tags: { flag: '--tags', value: true },
+    resync: { flag: '--resync', value: true },
+    deregister: { flag: '--deregister', value: true },
+    cleanup: { flag: '--cleanup', value: false },
+    // These are not needed here: the agent always renews its keys and retries.
+    'ttl-refresh': { value: true },
+    'retry-attempts': { value: true },
+    'retry-interval': { value: true },
+  };
+
+/** Replaces registrator's options with the flags of this agent, up to a wrapped command. */
+export function withOwnFlags(argv: readonly string[]): string[] {
+  const words: string[] = [];
+  for (let at = 0; at < argv.length; at++) {
+    const word = argv[at]!;
+    if (word === '--' || word === 'exec') return [...words, ...argv.slice(at)];
+    const [, name = '', given] = /^--?([a-zA-Z-]+)(?:=(.*))?$/s.exec(word) ?? [];
+    const option = Object.hasOwn(OPTIONS, name) ? OPTIONS[name] : undefined;
+    // A flag that both agents have needs no change.
+    if (option === undefined || (option.value && word.startsWith(`--${option.flag?.slice(2)}`))) {
+      // Programs in Go accept one dash for every flag.
+      words.push(/^-[a-zA-Z]{2}/.test(word) ? `-${word}` : word);
+      continue;
+    }
+    const value = option.value ? (given ?? argv[++at]) : undefined;
+    // For registrator, 0 switches a period off; here, its default applies.
+    if (option.flag === undefined || value === '0' || given === 'false') continue;
+    words.push(option.flag, ...(value === undefined ? [] : [`${option.before ?? ''}${value}`]));
+  }
+  return words;
+}
+
+/** @throws UsageError that lists the supported registries */
+export function parseRegistryUri(text: string): RegistryUri {
+  const scheme = /^([a-z0-9-]+):\/\//.exec(text)?.[1];
+  const url = URL.canParse(text) ? new URL(text) : undefined;
+  const endpoints = [url?.host || '127.0.0.1:2379'];
+  if (scheme === 'redis' || scheme === 'rediss') return { endpoints: [text] };
+  if (scheme === 'etcd') return { endpoints, prefix: url?.pathname || '/' };
+  const domain = url?.pathname.replaceAll('/', '') ?? '';
+  if (scheme === 'skydns2' && domain !== '') return { endpoints, layout: [`skydns:${domain}`] };
+  const advice = scheme?.startsWith('consul')
+    ? '; to replace Consul, use --endpoints HOST:PORT --layout json, which stores tags, attributes and health status'
+    : '';
+  throw new UsageError(
+    `unsupported registry ${JSON.stringify(text)}: expected etcd://HOST:PORT/PREFIX, skydns2://HOST:PORT/DOMAIN or ` +
+      `redis://HOST:PORT${advice}`,
+  );
+}

@@ -1,0 +1,35 @@
+/** The certificates of the API and of the xDS server. */
+
+import { UsageError } from '../../../core/util/usage-error.ts';
+import { messageOf } from '../../../lib/host/log.ts';
+import { readTls, type TlsFiles } from '../../../lib/http/certificate.ts';
+
+export interface TlsFlags {
+  apiCertFile?: string;
+  apiKeyFile?: string;
+  apiTrustedCaFile?: string;
+  xdsCertFile?: string;
+  xdsKeyFile?: string;
+  xdsTrustedCaFile?: string;
+}
+
+/**
+ * Returns the files of a server, or undefined if it has no TLS.
+ * @throws UsageError if the files cannot be used
+ */
+export function tlsOf(server: 'api' | 'xds', flags: TlsFlags): TlsFiles | undefined {
+  const cert = flags[`${server}CertFile`];
+  const key = flags[`${server}KeyFile`];
+  const clientCa = flags[`${server}TrustedCaFile`];
+  if (cert === undefined && key === undefined && clientCa === undefined) return undefined;
+  if (cert === undefined || key === undefined) {
+    throw new UsageError(`--${server}-cert-file and --${server}-key-file must be set together`);
+  }
+  const files: TlsFiles = { cert, key, clientCa };
+  try {
+    readTls(files);
+  } catch (error) {
+    throw new UsageError(`--${server}-cert-file: ${messageOf(error)}`);
+  }
+  return files;
+}

@@ -1,0 +1,108 @@
+/** Flags for the names, addresses and keys of services, which the agent and `exec` share. */
+
+import type { Command } from 'commander';
+import { UsageError } from '../../../core/util/usage-error.ts';
+import { addLogFlags, type LogFlags } from '../../../lib/cli/context.ts';
+import { each, readWith, wholeNumber } from '../../../lib/cli/values.ts';
+import type { Logger } from '../../../lib/host/log.ts';
+import { DEFAULT_PREFIXES } from '../../../model/services/layout.ts';
+import { type AddressRule, parseAddressRules } from '../../address/rules.ts';
+import type { AgentOptions } from '../../agent/agent.ts';
+import { splitList } from '../../definitions/labels/settings.ts';
+import type { Layout } from '../../layouts/layout.ts';
+import { defaultLayouts, LAYOUT_NAMES, parseLayout } from '../../layouts/layouts.ts';
+import { nodeId } from './node-id.ts';
+import { hostPart, ipAddress } from './values.ts';
+
+export interface ServiceFlags extends LogFlags {
+  hostname?: string;
+  stateDir?: string;
+  ip?: string;
+  address?: AddressRule[];
+  allowLoopback?: boolean;
+  tags?: string[];
+  prefix?: string;
+  layout?: string[];
+  ttl: number;
+}
+
+export function addServiceFlags(command: Command): Command {
+  command
+    .optionsGroup('Services:')
+    .option(
+      '--hostname <name>',
+      'node ID, used as the first part of default service IDs (default: the hostname)',
+      hostPart,
+    )
+    .option(
+      '--state-dir <dir>',
+      'directory in which to persist the node ID, API registrations, health state and catalog',
+    )
+    .option(
+      '--ip <address>',
+      'IP address to register (default: the address of the interface with the default route)',
+      ipAddress,
+    )
+    .option(
+      '--address <rules>',
+      'comma-separated address rules (the first match wins): host, container, interface:NAME, network:NAME, ' +
+        'cidr:RANGE, label:NAME or an IP address',
+      readWith(parseAddressRules),
+    )
+    .option('--allow-loopback', 'also register loopback addresses, which only this host can reach')
+    .option('--tags <list>', 'comma-separated tags to add to every service', splitList)
+    .optionsGroup('Keys:')
+    .option(
+      '--prefix <prefix>',
+      `key prefix for the address layout, <prefix>/<name>/<id> = ip:port (default: ${DEFAULT_PREFIXES.address})`,
+    )
+    .option(
+      '--layout <layout[:place]>',
+      `key and value format: ${LAYOUT_NAMES.join(', ')}; repeatable (default: address and json, or only address with --prefix)`,
+      each(checkedLayout),
+    )
+    .option(
+      '--ttl <seconds>',
+      'how long registrations remain if the agent stops renewing them',
+      wholeNumber(1, 86_400),
+      15,
+    );
+  return addLogFlags(command);
+}
+
+function checkedLayout(text: string): string {
+  parseLayout(text);
+  return text;
+}
+
+/** @throws UsageError if two layouts would write below the same prefix */
+export function serviceOptions(flags: ServiceFlags, internal = false, log?: Logger) {
+  const options = {
+    hostname: nodeId(flags.hostname, flags.stateDir, undefined, { log }),
+    layouts: layoutsOf(flags),
+    address: addressRules(flags, internal),
+    allowLoopback: flags.allowLoopback ?? false,
+    tags: flags.tags ?? [],
+    ttlSeconds: flags.ttl,
+  } satisfies AgentOptions;
+  return options;
+}
+
+/** `--ip` and `--internal` are short for address rules. Rules in `--address` have priority. */
+function addressRules({ address = [], ip }: ServiceFlags, internal: boolean): AddressRule[] {
+  const host: AddressRule = ip === undefined ? { kind: 'host' } : { kind: 'ip', ip };
+  if (address.length > 0 && ip === undefined && !internal) return address;
+  return [...address, ...(internal ? [{ kind: 'container' } as const] : []), host];
+}
+
+function layoutsOf(flags: ServiceFlags): Layout[] {
+  if (flags.layout === undefined && flags.prefix === undefined) return defaultLayouts();
+  const { layout = ['address'], prefix = DEFAULT_PREFIXES.address } = flags;
+  const layouts = layout.map((text) => parseLayout(text === 'address' ? `address:${prefix || '/'}` : text));
+  const roots = layouts.map(({ root }) => root);
+  const twice = roots.find((root, at) => roots.indexOf(root) !== at);
+  if (twice === undefined) return layouts;
+  throw new UsageError(
+    `two layouts use the same prefix ${twice}; give one of them a different prefix, such as --layout json:/catalog`,
+  );
+}

@@ -1,0 +1,54 @@
+/** Parsers for the values of flags. Their errors say what was expected. */
+
+import { InvalidArgumentError } from 'commander';
+import { parseDuration } from '../../../lib/flags/duration.ts';
+import { parseTcpAddress, type TcpAddress } from '../../../lib/http/address.ts';
+import { SYSTEM_PREFIX } from '../../../model/prefixes.ts';
+import { isInstanceAddress } from '../../../model/services/ip-address.ts';
+import { normalizePrefix } from '../../../model/services/layout.ts';
+import type { StopPolicy } from '../../agent/agent.ts';
+
+/** Parses `release`, `keep`, or `drain:` with a time in seconds or like `5s`. */
+export function stopPolicy(text: string): StopPolicy {
+  if (text === 'release' || text === 'keep') return { kind: text };
+  const time = /^drain:(.+)$/.exec(text)?.[1] ?? '';
+  const ms = parseDuration(time, 's');
+  if (ms !== undefined && ms <= 3_600_000) return { kind: 'drain', ms };
+  throw new InvalidArgumentError('Expected release, keep or drain:DURATION (up to one hour), such as "drain:5s".');
+}
+
+export function hostPart(text: string): string {
+  if (!/^[^\s/:]+$/.test(text)) throw new InvalidArgumentError('Expected a name without "/", ":" or spaces.');
+  return text;
+}
+
+export function ipAddress(text: string): string {
+  if (!isInstanceAddress(text)) throw new InvalidArgumentError('Expected an IPv4 or IPv6 address without a zone.');
+  return text;
+}
+
+/** Parses the address of a listener, `host:port` or only a port; the default host is 127.0.0.1. */
+export function listenAddress(text: string): TcpAddress {
+  const address = parseTcpAddress(text);
+  if (address === undefined) throw new InvalidArgumentError('Expected host:port or a port.');
+  return address;
+}
+
+/** Parses the name of a host, or a domain with a leading dot. */
+export function hostOrDomain(text: string): string {
+  domainName(text.replace(/^\./, ''));
+  return text;
+}
+
+/** Parses the prefix of keys that belong to users. */
+export function keyPrefix(text: string): string {
+  const prefix = normalizePrefix(text);
+  if (prefix !== '' && !`${prefix}/`.startsWith(SYSTEM_PREFIX)) return prefix;
+  throw new InvalidArgumentError('Expected a prefix such as /config; "/" and prefixes under /_roster are not allowed.');
+}
+
+export function domainName(text: string): string {
+  if (!/^(?:[a-z0-9_](?:[a-z0-9_-]{0,61}[a-z0-9])?\.?)+$/i.test(text))
+    throw new InvalidArgumentError('Expected a domain such as "roster" or "services.example.org".');
+  return text;
+}

@@ -1,0 +1,52 @@
+/** The entry point of this directory, which is loaded only with `--kubernetes`. */
+import type { Freshness } from '../../../client/mirror/freshness.ts';
+import type { Logger } from '../../../lib/host/log.ts';
+import { type Evidence, explainService } from '../../explain/kubernetes.ts';
+import { Replica, type ReplicaParts } from '../../replication/replica.ts';
+import type { KubernetesStatus } from '../../replication/status.ts';
+import { ApiClient } from '../../sources/kubernetes/api/client.ts';
+import { Credentials } from '../../sources/kubernetes/api/credentials.ts';
+import type { AccessOptions } from '../../sources/kubernetes/api/kubeconfig.ts';
+import type { InstanceOptions } from '../../sources/kubernetes/instances.ts';
+import { KubernetesSource } from '../../sources/kubernetes/source.ts';
+
+export type ClusterOptions = AccessOptions & InstanceOptions & Pick<ReplicaParts, 'ttlSeconds' | 'callTimeoutMs'>;
+
+export class KubernetesCluster implements KubernetesStatus {
+  readonly source: KubernetesSource;
+  readonly #options: ClusterOptions;
+  readonly #log: Logger;
+  readonly #api: ApiClient;
+  #replica: Replica | undefined;
+
+  /** @throws UsageError if there is no usable kubeconfig */
+  constructor(options: ClusterOptions, log: Logger) {
+    this.#options = options;
+    this.#log = log;
+    this.#api = new ApiClient(new Credentials(options));
+    this.source = new KubernetesSource(this.#api, options, log);
+    this.source.isLeader = () => this.isLeader;
+  }
+
+  get freshness(): Freshness {
+    return this.source.freshness;
+  }
+
+  get isLeader(): boolean {
+    return this.#replica?.isLeader ?? false;
+  }
+
+  /** The agent closes the replica and the source. */
+  join(parts: Pick<ReplicaParts, 'client' | 'createReconciler' | 'reporter'>): Replica {
+    this.#replica = new Replica({ ...this.#options, ...parts, source: this.source, log: this.#log });
+    return this.#replica;
+  }
+
+  explain(service: string, evidence: Evidence, signal: AbortSignal): ReturnType<typeof explainService> {
+    return explainService(this.#api, service, { ...this.#options, ...evidence }, signal);
+  }
+
+  close(): void {
+    this.#api.close();
+  }
+}

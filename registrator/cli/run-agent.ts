@@ -1,0 +1,357 @@
+/**
+ * `roster registrator`: registers the services of this host until it is stopped, or only once with `--once` or
+ * `--dry-run`.
+ */
+
+import { type Command, Option } from 'commander';
+import { type StoreFlags, shuffleEndpoints, storeSettings } from '../../client/flags/store-flags.ts';
+import { NodeReporter } from '../../client/presence/node-reporter.ts';
+import { RosterError } from '../../core/errors.ts';
+import { UsageError } from '../../core/util/usage-error.ts';
+import { makeLog } from '../../lib/cli/context.ts';
+import { each, percentage, wholeNumber } from '../../lib/cli/values.ts';
+import type { Environment } from '../../lib/flags/environment.ts';
+import { EngineError } from '../../lib/host/docker/engine.ts';
+import { type LocatedEngine, locateEngine } from '../../lib/host/docker/locate.ts';
+import type { Logger } from '../../lib/host/log.ts';
+import { aborted } from '../../lib/host/wait.ts';
+import { formatKubernetesWriter } from '../../model/fleet/kubernetes-record.ts';
+import { parseTaggedRules } from '../address/tagged.ts';
+import { type AgentOptions, gatherServices, type StopPolicy, startAgent } from '../agent/agent.ts';
+import { NodeDrains } from '../agent/node-drains.ts';
+import { OverrideWatch, readOverrides } from '../agent/overrides.ts';
+import { SUFFIX_POLICIES, type SuffixPolicy } from '../definitions/labels/naming.ts';
+import { entriesOf, faultReporter } from '../layouts/entries.ts';
+import type { Layout } from '../layouts/layout.ts';
+import type { Service } from '../service/service.ts';
+import { type ContainerFilter, parseFilter } from '../sources/docker/filter.ts';
+import { DIALECTS, type Dialect } from '../sources/files/dialect.ts';
+import { withPermittedLayouts } from '../write/permissions/permitted-layouts.ts';
+import { refusalText } from '../write/refusal.ts';
+import type { AgentCliContext } from './context.ts';
+import { previewWrites } from './dry-run.ts';
+import { type ApiFlags, addApiFlags, sourcesOfApi } from './flags/api-flags.ts';
+import { addKubernetesFlags, findClusterName, type KubernetesFlags, openKubernetes } from './flags/kubernetes-flags.ts';
+import { type ServiceFlags, serviceOptions } from './flags/service-flags.ts';
+import { hostOrDomain, listenAddress, stopPolicy } from './flags/values.ts';
+import type { KubernetesCluster } from './kubernetes/cluster.ts';
+import { CountingLog, folderFault, withheld } from './once.ts';
+import { type OpenedRegistry, openRegistry } from './startup/open-registry.ts';
+import { openServers } from './startup/open-servers.ts';
+import { RESTART_SIGNAL, StopSignals, untilSignal } from './startup/stop-signals.ts';
+
+export interface AgentFlags extends ServiceFlags, StoreFlags, ApiFlags, KubernetesFlags {
+  docker: string | boolean;
+  files?: string;
+  filesFormat?: Dialect;
+  internal?: boolean;
+  explicit?: boolean;
+  include?: ContainerFilter[];
+  exclude?: ContainerFilter[];
+  portSuffix: SuffixPolicy;
+  allAddresses?: boolean;
+  taggedAddress?: ReturnType<typeof parseTaggedRules>[];
+  deregister: 'always' | 'on-success';
+  maxWithdrawn: number;
+  swarm?: boolean;
+  onStop: StopPolicy;
+  resync: number;
+  allowLinkLocalChecks?: boolean;
+  overrides: boolean;
+  listen?: { host: string; port: number };
+  allowHost?: string[];
+  cleanup?: boolean;
+  once?: boolean;
+  dryRun?: boolean;
+}
+
+export function filesFormatOption(): Option {
+  return new Option(
+    '--files-format <format>',
+    'format of JSON files that are valid in both (default: consul in a directory named consul.d, otherwise native)',
+  ).choices(DIALECTS);
+}
+
+export function addAgentFlags(command: Command): Command {
+  return addKubernetesFlags(addApiFlags(command))
+    .optionsGroup('Sources:')
+    .option(
+      '--docker <address>',
+      'Docker daemon address (default: $DOCKER_HOST, or the first Docker or Podman socket found)',
+    )
+    .option('--no-docker', 'do not register containers')
+    .option('--swarm', 'also register the published ports of Swarm services; requires a manager node')
+    .option('--files <dir>', 'directory of service definitions (*.toml, *.yaml, *.yml, *.json, *.hcl)')
+    .addOption(filesFormatOption())
+    .option('--explicit', 'register only containers that set SERVICE_NAME')
+    .option(
+      '--include <filter>',
+      'register only containers that match a filter such as name:web-*, image:acme/*, network:edge or ' +
+        'label:public; repeatable',
+      each(parseFilter),
+    )
+    .option('--exclude <filter>', 'do not register matching containers; overrides --include', each(parseFilter))
+    .optionsGroup('Services:')
+    .option('--internal', "register the container's own address and port; shorthand for --address container")
+    .option('--all-addresses', 'register all addresses of a port, not just the preferred address')
+    .option(
+      '--tagged-address <tag=rules>',
+      'additional address for each container in the json and template layouts, such as lan=host; repeatable',
+      each(parseTaggedRules),
+    )
+    .addOption(
+      new Option(
+        '--port-suffix <when>',
+        'when to append -<port> to service names; auto appends it only if a container has multiple ports',
+      )
+        .choices(SUFFIX_POLICIES)
+        .default('auto'),
+    )
+    .option('--allow-link-local-checks', 'allow health checks against link-local and cloud metadata addresses')
+    .optionsGroup('Deregistration:')
+    .addOption(
+      new Option(
+        '--deregister <when>',
+        'when to deregister a container that exits: always (immediately) or on-success (a crashed container stays ' +
+          'registered until the TTL expires)',
+      )
+        .choices(['always', 'on-success'])
+        .default('always'),
+    )
+    .option(
+      '--max-withdrawn <percent>',
+      "keep unhealthy instances registered if more than this percentage of a service's instances fail at once",
+      percentage,
+      100,
+    )
+    .addOption(
+      new Option(
+        '--on-stop <policy>',
+        'shutdown behavior: release (deregister services immediately), keep (leave them registered until the TTL ' +
+          'expires) or drain:DURATION (drain them, then deregister)',
+      )
+        .argParser(stopPolicy)
+        .default({ kind: 'release' }, 'release'),
+    )
+    .option('--cleanup', "at startup, search the whole store for this host's stale gliderlabs/registrator keys")
+    .optionsGroup('Operation:')
+    .option(
+      '--listen <address>',
+      'serve /health, /ready, /metrics and /services on this port or host:port',
+      listenAddress,
+    )
+    .option(
+      '--allow-host <name>',
+      'additional allowed Host header for --listen and --api, or .DOMAIN for all subdomains; repeatable',
+      each(hostOrDomain),
+    )
+    .option('--no-overrides', 'ignore operator overrides in the store')
+    .option(
+      '--once',
+      'register services once and exit (with code 1 if any registration fails); registrations expire after --ttl',
+    )
+    .option('--dry-run', 'print pending changes without applying them, then exit')
+    .option('--resync <seconds>', 'interval between full resyncs with Docker', wholeNumber(1, 86_400), 45);
+}
+
+/** @throws UsageError if the flags cannot be used */
+export function agentOptions(
+  flags: AgentFlags,
+  env: Environment,
+  context: AgentCliContext,
+  log?: Logger,
+): AgentOptions {
+  const cluster = findClusterName(flags);
+  const options: AgentOptions = {
+    ...serviceOptions(flags, flags.internal, log),
+    ...(cluster && { hostname: cluster, markerWriter: formatKubernetesWriter(cluster) }),
+    nodeMeta: flags.nodeMeta ?? {},
+    isConsulServer: flags.consulServer ?? false,
+    allAddresses: flags.allAddresses ?? false,
+    taggedAddresses: Object.fromEntries(flags.taggedAddress ?? []),
+    explicit: flags.explicit ?? false,
+    filesFormat: flags.filesFormat,
+    suffix: flags.portSuffix,
+    include: flags.include ?? [],
+    exclude: flags.exclude ?? [],
+    deregister: flags.deregister,
+    withdrawPercentMax: flags.maxWithdrawn,
+    swarm: flags.swarm ?? false,
+    scansAll: flags.cleanup,
+    resyncMs: flags.resync * 1_000,
+    allowLinkLocalChecks: flags.allowLinkLocalChecks ?? false,
+  };
+  if (flags.files !== undefined) options.files = flags.files;
+  if (context.onChange !== undefined) options.onChange = context.onChange;
+  if (flags.docker !== false && cluster === undefined) {
+    const { docker, tls } = engineOf(flags, env);
+    options.docker = docker;
+    if (tls !== undefined) options.dockerTls = tls;
+  }
+  return options;
+}
+
+function engineOf({ docker }: AgentFlags, env: Environment): LocatedEngine {
+  try {
+    return locateEngine(env, typeof docker === 'string' ? docker : undefined);
+  } catch (error) {
+    throw error instanceof EngineError ? new UsageError(error.message) : error;
+  }
+}
+
+export async function runAgent(flags: AgentFlags, env: Environment, context: AgentCliContext): Promise<number> {
+  const log = new CountingLog(makeLog(context, flags));
+  const options = agentOptions(flags, env, context, log);
+  const fault = folderFault(options.files);
+  // A running agent waits for the folder.
+  if (fault !== undefined && (flags.once || flags.dryRun)) return failed(fault, context);
+  const settings = storeSettings(flags, env, log);
+  const kubernetes = flags.kubernetes ? await openKubernetes(flags, options, env, log) : undefined;
+  if (kubernetes) {
+    options.sources = [kubernetes.source];
+    // An EndpointSlice is a batch already.
+    options.coalesceMs = 0;
+  }
+  const store = await openRegistry({ ...settings, endpoints: shuffleEndpoints(settings.endpoints) });
+  try {
+    if (kubernetes && !store.client) throw new UsageError('--kubernetes requires an etcd v3 store, not Redis');
+    if (flags.dryRun) {
+      const run = (signal: AbortSignal) => preview(flags, options, store, log, context, signal);
+      return await untilSignal(context.signals ?? process, run);
+    }
+    return await follow(flags, options, { store, kubernetes }, log, context);
+  } finally {
+    kubernetes?.close();
+    store.close();
+  }
+}
+
+async function preview(
+  flags: AgentFlags,
+  options: AgentOptions,
+  { registry, client }: OpenedRegistry,
+  log: Logger,
+  context: AgentCliContext,
+  signal: AbortSignal,
+): Promise<number> {
+  const { layouts = [], hostname, docker, scansAll } = options;
+  const gathered = gatherServices(options, log, () => {});
+  let services: readonly Service[];
+  try {
+    await Promise.race([gathered.ready, aborted(signal)]);
+    signal.throwIfAborted();
+    if (flags.overrides && client !== undefined)
+      gathered.state.override(await readOverrides(client, gathered.state.services(), log));
+    services = [...gathered.state.services().values()];
+  } finally {
+    await gathered.close();
+  }
+  const onFault = faultReporter(log);
+  const compare = (permitted: readonly Layout[]): Promise<string[]> => {
+    const settings = { layouts: permitted, hostname, sweepUnleased: docker !== undefined, scansAll };
+    return previewWrites(entriesOf(services, permitted, onFault), settings, registry, log);
+  };
+  let lines: readonly string[];
+  try {
+    lines = await withPermittedLayouts(layouts, compare);
+  } catch (error) {
+    if (!(error instanceof RosterError)) throw error;
+    return failed(refusalText(error), context);
+  }
+  const print = context.write ?? ((text: string) => void process.stdout.write(text));
+  print(lines.length === 0 ? 'no changes\n' : `${lines.join('\n')}\n`);
+  return 0;
+}
+
+function failed(reason: string, context: AgentCliContext): number {
+  (context.writeError ?? ((text) => process.stderr.write(text)))(`error: ${reason}\n`);
+  return 1;
+}
+
+/** `signal` is undefined if `--once` has finished. */
+function chooseStopPolicy(signal: NodeJS.Signals | undefined, { onStop, kubernetes }: AgentFlags): StopPolicy {
+  if (signal === undefined) return { kind: 'keep' };
+  if (signal === RESTART_SIGNAL) return { kind: 'restart' };
+  return kubernetes ? { kind: 'keep' } : onStop;
+}
+
+async function follow(
+  flags: AgentFlags,
+  options: AgentOptions,
+  { store, kubernetes }: { store: OpenedRegistry; kubernetes: KubernetesCluster | undefined },
+  log: CountingLog,
+  context: AgentCliContext,
+): Promise<number> {
+  const signals = context.signals ?? process;
+  const stop = new StopSignals(signals, [RESTART_SIGNAL]);
+  const api = sourcesOfApi(flags);
+  const client = flags.overrides ? store.client : undefined;
+  const { registry } = store;
+  const records = store.client !== undefined;
+  const markers = store.client;
+  // The state file belongs to the host's long-running agent, which may share the directory.
+  const stateDir = flags.once || kubernetes ? undefined : flags.stateDir;
+  const identity = kubernetes ? 'kubernetes' : (stateDir ?? '');
+  const { hostname: node, ttlSeconds } = options;
+  const reporter = flags.once
+    ? undefined
+    : markers && new NodeReporter(markers, { node, role: 'agent', identity, ttlSeconds, log });
+  let drains: NodeDrains | undefined;
+  const agent = await startAgent(
+    { ...options, api, stateDir, isTransient: flags.once === true },
+    {
+      registry,
+      records,
+      markers,
+      reporter,
+      log,
+      onDesiredChange: () => drains?.trigger(),
+      replicate:
+        kubernetes &&
+        markers &&
+        ((createReconciler) => kubernetes.join({ client: markers, createReconciler, reporter })),
+    },
+  );
+  const overrides = client && new OverrideWatch(client, agent, log);
+  const root = options.layouts?.find(({ kind }) => kind === 'json')?.root;
+  if (client && overrides && root !== undefined && !flags.once) {
+    drains = new NodeDrains({ client, root, listWithdrawn: () => overrides.listWithdrawn(), log });
+  }
+  const parts = { agent, api, store: store.client, connect: store.connect, overrides, reporter, kubernetes, log };
+  const closeServers = await openServers(flags, options, parts).catch(async (error) => {
+    await Promise.all([overrides?.close(), drains?.close()]);
+    await agent.close({ kind: 'keep' });
+    throw error;
+  });
+  const { docker, files } = options;
+  log.info({ layouts: options.layouts?.map(({ root }) => root), docker, files }, 'agent started');
+  void agent.ready.then(context.onReady);
+  const onHangup = (): void => {
+    void agent.reload();
+    log.info(
+      {},
+      'SIGHUP: reloading service files; to change other settings, stop the agent with SIGUSR2 and start it again',
+    );
+  };
+  // Service managers send SIGHUP to reload the settings. In a terminal it means that the terminal is gone.
+  if (!process.stderr.isTTY) signals.on('SIGHUP', onHangup);
+  const ended = flags.once ? await Promise.race([stop.first, agent.ready.then(() => undefined)]) : await stop.first;
+  const policy = chooseStopPolicy(ended, flags);
+  const found = [...agent.services().values()];
+  const left = withheld(found, options.layouts ?? []);
+  // Address rules that apply to no container at all are probably misspelled.
+  const misplaced = log.unplaced > 0 && !found.some(({ origin }) => origin.startsWith('docker:'));
+  log.info({ signal: ended, policy }, 'stopping');
+  await Promise.all([overrides?.close(), drains?.close()]);
+  await agent.close(policy, stop.second);
+  await closeServers();
+  signals.off('SIGHUP', onHangup);
+  stop.forget();
+  if (policy.kind === 'restart') context.onHandedOver?.();
+  if (!flags.once || ended !== undefined || (log.errors === 0 && left.length === 0 && !misplaced)) return 0;
+  log.error(
+    { errors: log.errors, ...(left.length === 0 ? {} : { services: left }) },
+    'some services were not registered; see the preceding log entries for details',
+  );
+  return 1;
+}

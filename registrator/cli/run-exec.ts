@@ -1,0 +1,114 @@
+/** `roster registrator exec -- COMMAND`: runs the command as a service with the given flags. */
+import type { Command } from 'commander';
+import { keyPart } from '../../client/flags/key-part.ts';
+import { type StoreFlags, storeSettings } from '../../client/flags/store-flags.ts';
+import { NodeReporter } from '../../client/presence/node-reporter.ts';
+import { addCheckFlags, type CheckFlags, readChecks } from '../../exec/cli/check-flags.ts';
+import {
+  addConfigFlags,
+  type ConfigFlags,
+  killAfterOption,
+  openUpdater,
+  signalScopeOption,
+} from '../../exec/cli/config-flags.ts';
+import { makeLog } from '../../lib/cli/context.ts';
+import { attribute, duration, wholeNumber } from '../../lib/cli/values.ts';
+import type { Environment } from '../../lib/flags/environment.ts';
+import { freePort } from '../../lib/host/free-port.ts';
+import type { SignalScope } from '../../lib/process/signal-routing.ts';
+import { type ExecOptions, identifyService, runExec } from '../agent/command-agent.ts';
+import type { AgentCliContext } from './context.ts';
+import { type ServiceFlags, serviceOptions } from './flags/service-flags.ts';
+import { openRegistry } from './startup/open-registry.ts';
+
+export interface ExecFlags extends ServiceFlags, StoreFlags, ConfigFlags, CheckFlags {
+  name?: string;
+  id?: string;
+  port?: number;
+  attr: Record<string, string>;
+  drain: number;
+  overrides: boolean;
+  killAfter?: number;
+  signalScope: SignalScope;
+}
+
+export function addExecFlags(command: Command): Command {
+  addConfigFlags(command, { instance: 'the service ID', group: 'the service name' })
+    .optionsGroup('Command:')
+    .option('--name <name>', "service name (default: the command's file name)", keyPart)
+    .option('--id <id>', 'service ID (default: <hostname>:<name>:<port>)', keyPart)
+    .option(
+      '--port <port>',
+      'TCP port the command listens on (default: $PORT); 0 picks a free port and passes it to the command as $PORT',
+      wholeNumber(0, 65_535),
+    )
+    .option('--attr <key=value>', 'service attribute; repeatable', attribute, {})
+    .option(
+      '--drain <time>',
+      'how long to drain the service before sending the stop signal, in milliseconds or as a duration such as 5s',
+      duration,
+      0,
+    )
+    .addOption(killAfterOption())
+    .addOption(signalScopeOption())
+    .option('--no-overrides', 'ignore operator overrides in the store');
+  return addCheckFlags(command);
+}
+
+export async function runWrapped(
+  words: [string, ...string[]],
+  flags: ExecFlags,
+  self: Command,
+  env: Environment,
+  context: AgentCliContext,
+): Promise<number> {
+  const wanted = flags.port ?? portFromEnv(env.PORT);
+  if (wanted === undefined)
+    self.error(
+      'error: no port specified: set --port or the PORT environment variable to a number from 1 to 65535, or to 0 ' +
+        'to pick a free port',
+    );
+  const options: ExecOptions = {
+    ...serviceOptions(flags),
+    command: words,
+    port: wanted === 0 ? await freePort() : wanted,
+    attrs: flags.attr,
+    drainMs: flags.drain,
+    signalScope: flags.signalScope,
+    checks: readChecks(flags, self),
+  };
+  if (flags.name !== undefined) options.name = flags.name;
+  if (flags.id !== undefined) options.id = flags.id;
+  if (flags.killAfter !== undefined) options.killAfterMs = flags.killAfter;
+  if (context.onChange !== undefined) options.onChange = context.onChange;
+  const log = makeLog(context, flags);
+  const store = await openRegistry(storeSettings(flags, env, log));
+  const { client } = store;
+  // With --port 0, the port is no part of the identity, because it changes with each start.
+  const identity = `exec:${flags.name ?? words[0]}:${flags.id ?? wanted}`;
+  const { hostname: node, ttlSeconds } = options;
+  try {
+    const { id: defaultInstance, name: service } = identifyService(options);
+    const fixed = { PORT: String(options.port) };
+    return await runExec(options, {
+      updater: await openUpdater(client, flags, { inherited: env, fixed, defaultInstance, service, log }),
+      registry: store.registry,
+      records: client !== undefined,
+      markers: client,
+      overrides: flags.overrides ? client : undefined,
+      reporter: client && new NodeReporter(client, { node, role: 'agent', identity, ttlSeconds, log }),
+      log,
+      signals: context.signals ?? process,
+      descriptors: context.descriptors,
+      ...(context.stdio === undefined ? {} : { stdio: context.stdio }),
+      ...(context.onReady === undefined ? {} : { onReady: context.onReady }),
+    });
+  } finally {
+    store.close();
+  }
+}
+
+function portFromEnv(text: string | undefined): number | undefined {
+  const port = Number(text || 'none');
+  return Number.isInteger(port) && port >= 0 && port <= 65_535 ? port : undefined;
+}

@@ -1,0 +1,88 @@
+/** `roster registrator validate PATH`: lists what the agent would reject or not apply, without a cluster. */
+import { readdir, stat } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { UsageError } from '../../core/util/usage-error.ts';
+import type { CliContext } from '../../lib/cli/context.ts';
+import { messageOf } from '../../lib/host/log.ts';
+import { ANY_HOST, type ConsulFile, type FileProblem, mergeFiles } from '../definitions/consul/config-file.ts';
+import { listOmissions } from '../definitions/consul/schema.ts';
+import { safeText } from '../service/safe-text.ts';
+import { HOST_CHECKS_MAX } from '../sources/api/host-checks.ts';
+import { type Dialect, defaultDialect } from '../sources/files/dialect.ts';
+import { EMPTY_FILE, isDefinitionFile, isEmpty, parseDefinitions } from '../sources/files/format.ts';
+import { FILES_MAX, readDefinitionText, resolveDefinitions } from '../sources/files/read.ts';
+
+interface Findings {
+  readonly errors: FileProblem[];
+  readonly warnings: FileProblem[];
+  readonly services: number;
+}
+
+/** Resolves with 1 if a definition would not be registered. */
+export async function runValidate(path: string, dialect: Dialect | undefined, context: CliContext): Promise<number> {
+  const files = await listFiles(path);
+  const { errors, warnings, services } = await validate(files, dialect ?? defaultDialect(dirname(files[0]!)));
+  const lines = files.flatMap((file) => {
+    const describe = (level: string, problems: readonly FileProblem[]): string[] =>
+      problems
+        .filter((problem) => problem.file === file)
+        .map(({ reason }) => `  ${level}: ${safeText(reason).replaceAll('\n', '\n    ')}`);
+    const found = [...describe('error', errors), ...describe('warning', warnings)];
+    return found.length === 0 ? [] : [safeText(file), ...found];
+  });
+  const counts = { file: files.length, 'valid service': services, error: errors.length, warning: warnings.length };
+  const summary = Object.entries(counts).map(([noun, count]) => `${count} ${noun}${count === 1 ? '' : 's'}`);
+  (context.write ?? ((text) => process.stdout.write(text)))(`${[...lines, summary.join(', ')].join('\n')}\n`);
+  return errors.length === 0 ? 0 : 1;
+}
+
+async function listFiles(path: string): Promise<string[]> {
+  let files = [path];
+  try {
+    if ((await stat(path)).isDirectory()) {
+      const entries = (await readdir(path, { withFileTypes: true })).filter((entry) => !entry.isDirectory());
+      files = entries.filter(({ name }) => !name.startsWith('.')).map(({ name }) => join(path, name));
+    }
+  } catch (error) {
+    throw new UsageError(`cannot read ${path}: ${messageOf(error)}`);
+  }
+  if (!files.some(isDefinitionFile)) throw new UsageError(`${path} has no HCL, JSON, TOML or YAML definitions`);
+  return files.filter(isDefinitionFile).sort();
+}
+
+async function validate(files: readonly string[], dialect: Dialect): Promise<Findings> {
+  const errors = files.slice(FILES_MAX).map((file) => ({ file, reason: `only the first ${FILES_MAX} files are read` }));
+  const warnings: FileProblem[] = [];
+  const consulFiles = new Map<string, ConsulFile>();
+  let services = 0;
+  for (const file of files.slice(0, FILES_MAX)) {
+    try {
+      const text = await readDefinitionText(file);
+      if (isEmpty(text)) warnings.push({ file, reason: EMPTY_FILE });
+      const found = parseDefinitions(file, text, dialect);
+      services += resolveDefinitions(found.services, file, ANY_HOST).length;
+      errors.push(...found.faults.map((reason) => ({ file, reason })));
+      warnings.push(...found.warnings.map((reason) => ({ file, reason })));
+      if (found.consul !== undefined) consulFiles.set(file, found.consul);
+      else if (found.isAmbiguous) {
+        warnings.push({ file, reason: 'read as a native definition; for a Consul file, use --files-format consul' });
+      }
+    } catch (error) {
+      errors.push({ file, reason: messageOf(error) });
+    }
+  }
+  const merged = mergeFiles(consulFiles);
+  for (const [id, { definition, file }] of merged.services) {
+    warnings.push(
+      ...listOmissions(definition).map((text) => ({ file, reason: `service ${JSON.stringify(id)}: ${text}` })),
+    );
+  }
+  for (const { file, check } of [...merged.nodeChecks.values()].slice(HOST_CHECKS_MAX)) {
+    errors.push({ file, reason: `check ${JSON.stringify(check.id)}: a node is limited to ${HOST_CHECKS_MAX} checks` });
+  }
+  return {
+    errors: [...errors, ...merged.errors],
+    warnings: [...warnings, ...merged.warnings],
+    services: services + merged.services.size,
+  };
+}

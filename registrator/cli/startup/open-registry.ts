@@ -1,0 +1,83 @@
+/** Opens the registry that `--endpoints` names: an etcd v3 store, or a Redis server given as `redis://host:port`. */
+import { isIP } from 'node:net';
+import type { RedisOptions } from 'ioredis';
+import type { Client } from '../../../client/etcd/client.ts';
+import { openStore, type StoreSettings, storeForOthers } from '../../../client/flags/store-flags.ts';
+import { type Credentials, currentPassword } from '../../../client/transport/login.ts';
+import { UsageError } from '../../../core/util/usage-error.ts';
+import { pemOptions } from '../../../lib/host/pem.ts';
+import { EtcdRegistry } from '../../write/registries/etcd-registry.ts';
+import { RedisRegistry } from '../../write/registries/redis-registry.ts';
+import type { Registry } from '../../write/registries/registry.ts';
+
+const RETRY_MS_MAX = 2_000;
+/** Limit on the wait for a server that does not close its side. */
+const DISCONNECT_MS = 500;
+
+export interface OpenedRegistry {
+  readonly registry: Registry;
+  /** For parts of the agent that follow keys of other hosts; undefined for Redis. */
+  readonly client: Client | undefined;
+  /** Connects to the same store with a caller's credentials. */
+  readonly connect: (credentials: Credentials) => Client;
+  close(): void;
+}
+
+/** Rejects with a UsageError if a flag or variable cannot be used. */
+export async function openRegistry(settings: StoreSettings): Promise<OpenedRegistry> {
+  const [url, ...others] = settings.endpoints;
+  const connect = storeForOthers(settings);
+  if (!settings.endpoints.some((endpoint) => /^rediss?:/i.test(endpoint))) {
+    const client = openStore(settings);
+    return { registry: new EtcdRegistry(client), client, connect, close: () => client.close() };
+  }
+  if (others.length > 0)
+    throw new UsageError('--endpoints: a Redis registry must be a single server, such as redis://10.0.0.5:6379');
+  const options = redisOptions(url!, settings);
+  const { Redis } = await import('ioredis');
+  const redis = new Redis(options);
+  // Picks up renewed certificates and passwords.
+  redis.on('reconnecting', () => Object.assign(redis.options, redisOptions(url!, settings)));
+  return { registry: new RedisRegistry(redis), client: undefined, connect, close: () => redis.disconnect() };
+}
+
+/**
+ * Reads `redis://[user:password@]host[:port][/database]`; `rediss` means TLS.
+ * @throws UsageError
+ */
+export function redisOptions(
+  text: string,
+  { user, password, tls }: Pick<StoreSettings, 'user' | 'password' | 'tls'>,
+): RedisOptions {
+  const url = URL.canParse(text) ? new URL(text) : undefined;
+  if (url === undefined || url.hostname === '' || !/^(?:\/\d*)?$/.test(url.pathname)) {
+    // The text may contain a password.
+    throw new UsageError(
+      '--endpoints: expected redis://host:port or redis://host:port/DATABASE, where DATABASE is a number',
+    );
+  }
+  const host = url.hostname.replace(/^\[(.*)\]$/, '$1');
+  const username = decodeURIComponent(url.username) || user;
+  const secret = decodeURIComponent(url.password) || currentPassword(password);
+  return {
+    host,
+    port: Number(url.port || 6379),
+    db: Number(url.pathname.slice(1)),
+    ...(username === undefined ? {} : { username }),
+    ...(secret === undefined ? {} : { password: secret }),
+    ...(url.protocol === 'rediss:' && {
+      // TLS has no server names that are addresses. Node then compares the address with the certificate.
+      tls: {
+        ...pemOptions(tls),
+        rejectUnauthorized: !tls?.insecureSkipVerify,
+        ...(isIP(host) === 0 && { servername: host }),
+      },
+    }),
+    // Commands fail with the connection, and the agent repeats them.
+    maxRetriesPerRequest: 0,
+    // After a failover, the address may lead to the new primary, while this connection stays with the old one.
+    reconnectOnError: ({ message }) => message.includes('READONLY'),
+    disconnectTimeout: DISCONNECT_MS,
+    retryStrategy: (attempts) => Math.min(50 * 2 ** Math.min(attempts, 10), RETRY_MS_MAX),
+  };
+}

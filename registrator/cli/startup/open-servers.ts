@@ -1,0 +1,240 @@
+/** Opens the agent's servers: endpoints for operators, the API, and DNS. */
+
+import { join } from 'node:path';
+import { Hono } from 'hono';
+import { catalogFile } from '../../../client/catalog/catalog-storage.ts';
+import { probeAnyAddress } from '../../../client/catalog/prober.ts';
+import { mergeHolds } from '../../../client/catalog/report.ts';
+import type { Client } from '../../../client/etcd/client.ts';
+import type { Readers } from '../../../client/mirror/report.ts';
+import type { NodeReporter } from '../../../client/presence/node-reporter.ts';
+import type { Credentials } from '../../../client/transport/login.ts';
+import { UsageError } from '../../../core/util/usage-error.ts';
+import { type Logger, messageOf } from '../../../lib/host/log.ts';
+import type { ListenAddress, TcpAddress } from '../../../lib/http/address.ts';
+import { type AgentOptions, ownAddress, type RunningAgent } from '../../agent/agent.ts';
+import type { OverrideWatch } from '../../agent/overrides.ts';
+import { Catalog, type CatalogStore } from '../../catalog/catalog.ts';
+import { DEFAULT_DATACENTER } from '../../catalog/node.ts';
+import { NodeDirectory } from '../../catalog/nodes.ts';
+import { OnDemandCatalog } from '../../catalog/on-demand.ts';
+import type { ServiceLookup } from '../../catalog/service-lookup.ts';
+import type { KubernetesStatus } from '../../replication/status.ts';
+import { serveApi } from '../../serve/api-server.ts';
+import { Callers } from '../../serve/consul/access/callers.ts';
+import { localChecks } from '../../serve/consul/agent/local-checks.ts';
+import { memberLister } from '../../serve/consul/catalog/access.ts';
+import { catalogRoutes } from '../../serve/consul/catalog/routes.ts';
+import { externalRoutes } from '../../serve/consul/external/routes.ts';
+import { guardRoutes } from '../../serve/consul/guard.ts';
+import { type OpenedKv, openKv } from '../../serve/consul/kv/open.ts';
+import { leaderCheck } from '../../serve/consul/protocol/quorum.ts';
+import { Waits } from '../../serve/consul/protocol/waits.ts';
+import { QueryCounts } from '../../serve/dns/query-counts.ts';
+import { serveDns } from '../../serve/dns/server.ts';
+import { Zone } from '../../serve/dns/zone.ts';
+import { serveApp } from '../../serve/http/listen.ts';
+import { endpoints } from '../../serve/monitoring/routes.ts';
+import { prometheusTargets } from '../../serve/prometheus/targets.ts';
+import { serveXds } from '../../serve/xds/server.ts';
+import { Usage } from '../../serve/xds/usage.ts';
+import type { ApiSources } from '../../sources/api/sources.ts';
+import { CATALOG_FILE } from '../../sources/api/state-directory.ts';
+import { type TlsFlags, tlsOf } from '../flags/server-tls.ts';
+
+export interface ServerFlags extends TlsFlags {
+  listen?: TcpAddress;
+  api?: ListenAddress[];
+  apiRequireToken?: boolean;
+  allowHost?: string[];
+  hostname?: string;
+  dnsListen?: TcpAddress;
+  dnsDomain: string;
+  datacenter?: string;
+  xdsListen?: TcpAddress;
+  stateDir?: string;
+  catalog?: 'full' | 'on-demand';
+  maxHold?: number;
+  holdProbes?: boolean;
+  consulKv?: string;
+  consulKvWrites?: boolean;
+}
+
+export interface ServerParts {
+  agent: RunningAgent;
+  /** Undefined without `--api`. */
+  api: ApiSources | undefined;
+  /** Undefined if the registry is Redis. */
+  store: Client | undefined;
+  /** Connects to the store as somebody else. */
+  connect: (credentials: Credentials) => Client;
+  overrides?: OverrideWatch | undefined;
+  kubernetes?: KubernetesStatus | undefined;
+  /** Reports stale readers and holds. */
+  reporter?: NodeReporter | undefined;
+  log: Logger;
+}
+
+interface OpenServer {
+  readonly port: number;
+  close(): Promise<void>;
+}
+
+/** Resolves with a function that closes all servers. Rejects with a UsageError if an address cannot be used. */
+export async function openServers(
+  flags: ServerFlags,
+  options: AgentOptions,
+  parts: ServerParts,
+): Promise<() => Promise<void>> {
+  const { listen, api = [], allowHost = [], hostname, dnsListen, dnsDomain, xdsListen } = flags;
+  const { datacenter = DEFAULT_DATACENTER } = flags;
+  const { agent, api: sources, store, kubernetes, log } = parts;
+  const tls = tlsOf('api', flags);
+  const xdsTls = tlsOf('xds', flags);
+  const waits = new Waits();
+  const { layouts = [] } = options;
+  checkFlags(flags, parts);
+  const callers = new Callers(store, { connect: parts.connect, requireToken: flags.apiRequireToken ?? false });
+  const kv = makeKv(flags, options, parts, waits, callers);
+  const open: OpenServer[] = [];
+  const { catalog, onDemand } = makeCatalogs(flags, options, store, log);
+  const nodes = catalog && new NodeDirectory(catalog, { client: store, local: agent.node, log });
+  const close = async (): Promise<void> => {
+    await Promise.all([
+      ...open.map((server) => server.close()),
+      catalog?.close(),
+      onDemand?.close(),
+      nodes?.close(),
+      kv?.close(),
+    ]);
+    callers.close();
+  };
+  const add = async (flag: string, opening: Promise<OpenServer>): Promise<void> => {
+    try {
+      const server = await opening;
+      open.push(server);
+      log.info({ flag, port: server.port }, 'listening');
+    } catch (error) {
+      await close();
+      throw new UsageError(`${flag}: ${messageOf(error)}; choose a different address or port`);
+    }
+  };
+  const readers = (): Readers => ({
+    overrides: parts.overrides?.freshness,
+    catalog: catalog?.freshness,
+    services: onDemand?.freshness,
+    kubernetes: kubernetes?.freshness,
+    ...kv?.readers(),
+  });
+  // Each catalog holds only the instances that it has seen.
+  const holds = () => mergeHolds([catalog, onDemand].flatMap((each) => each?.holds ?? []));
+  parts.reporter?.addSources({ readers, holds });
+  if (parts.reporter !== undefined) agent.node.reportTo(parts.reporter);
+  const queries = dnsListen === undefined ? undefined : new QueryCounts();
+  const xds = xdsListen === undefined ? undefined : new Usage();
+  const observed = { queries, xds, kubernetes, readers, holds, catalogWarning: () => onDemand?.warning };
+  const targets = catalog === undefined ? new Hono() : prometheusTargets(catalog);
+  const allowedHosts = hostname === undefined ? allowHost : [hostname, ...allowHost];
+  const guard = guardRoutes({ agent, sources, callers, layouts, catalogRoot: catalog?.root });
+  if (listen !== undefined || sources !== undefined) callers.start();
+  if (listen !== undefined) {
+    const app = new Hono().route('/', guard).route('/', endpoints(agent, observed)).route('/', targets);
+    await add('--listen', serveApp(app, listen, { allowedHosts }));
+  }
+  if (sources !== undefined) {
+    const found = new Hono().route('/', targets);
+    const discovery = catalog && nodes && { catalog, nodes, waits, callers };
+    const listMembers = discovery && memberLister(discovery);
+    if (discovery !== undefined) found.route('/', catalogRoutes(discovery));
+    if (discovery !== undefined && store !== undefined) {
+      found.route('/', externalRoutes({ ...discovery, client: store, layouts, log }));
+    }
+    if (kv !== undefined) found.route('/', kv.routes);
+    const hasLeader = leaderCheck(agent, store, layouts);
+    const settings = {
+      allowedHosts,
+      tls,
+      log,
+      waits,
+      guard,
+      observed,
+      hasLeader,
+      listMembers,
+      datacenter,
+      dnsAddress: dnsListen,
+    };
+    for (const address of api) await add('--api', serveApi(agent, sources, address, found, settings));
+  }
+  const copied = async (flag: string): Promise<ServiceLookup> => {
+    if (onDemand !== undefined) return onDemand;
+    if (catalog !== undefined) {
+      catalog.start();
+      return catalog;
+    }
+    await close();
+    const lacking = store === undefined ? 'an etcd v3 store, not Redis' : 'the json or address layout';
+    throw new UsageError(`${flag} requires ${lacking}`);
+  };
+  if (dnsListen !== undefined) {
+    const services = await copied('--dns-listen');
+    if (onDemand === undefined) nodes?.start();
+    const zone = new Zone({
+      domain: dnsDomain,
+      catalog: services,
+      nodes,
+      datacenter,
+      ownAddress: () => ownAddress(options),
+    });
+    await add('--dns-listen', serveDns(zone, dnsListen, queries));
+  }
+  if (xdsListen !== undefined) {
+    const services = await copied('--xds-listen');
+    await add('--xds-listen', serveXds(xdsListen, { catalog: services, log, tls: xdsTls, usage: xds }));
+  }
+  return close;
+}
+
+/** @throws UsageError */
+function checkFlags(
+  { api, listen, apiRequireToken, consulKv, consulKvWrites }: ServerFlags,
+  { store }: ServerParts,
+): void {
+  if (consulKv !== undefined) {
+    if (api === undefined) throw new UsageError('--consul-kv requires --api ADDRESS to serve the KV store');
+    if (store === undefined) throw new UsageError('--consul-kv requires an etcd v3 store, not Redis');
+  }
+  if (!apiRequireToken) return;
+  if (api === undefined && listen === undefined) throw new UsageError('--api-require-token requires --api or --listen');
+  if (store === undefined) throw new UsageError('--api-require-token requires an etcd v3 store, not Redis');
+  if (consulKvWrites) {
+    throw new UsageError('--consul-kv-writes allows writes without a token; remove it to use --api-require-token');
+  }
+}
+
+function makeKv(
+  { consulKv: prefix, consulKvWrites: anyoneWrites = false }: ServerFlags,
+  { hostname: node }: AgentOptions,
+  { store, api, log }: ServerParts,
+  waits: Waits,
+  callers: Callers,
+): OpenedKv | undefined {
+  if (prefix === undefined || store === undefined) return undefined;
+  return openKv(store, { prefix, node, anyoneWrites, callers, log, waits, ...(api && { checks: localChecks(api) }) });
+}
+
+/** A catalog merges the first `json` layout and the first `address` layout. */
+function makeCatalogs(
+  { catalog: scope, stateDir, maxHold: maxMs, holdProbes = true }: ServerFlags,
+  { layouts = [], allowLinkLocalChecks }: AgentOptions,
+  store: CatalogStore | undefined,
+  log: Logger,
+): { catalog?: Catalog; onDemand?: OnDemandCatalog } {
+  const roots = ['json', 'address'].flatMap((kind) => layouts.find((layout) => layout.kind === kind) ?? []);
+  if (roots.length === 0 || store === undefined) return {};
+  const probe = holdProbes && (allowLinkLocalChecks ? probeAnyAddress : undefined);
+  const storage = stateDir === undefined ? undefined : catalogFile(join(stateDir, CATALOG_FILE));
+  const catalog = new Catalog(store, roots, log, { hold: { maxMs, probe, storage } });
+  if (scope !== 'on-demand') return { catalog };
+  const directory = stateDir === undefined ? undefined : join(stateDir, 'catalog.d');
+  return { catalog, onDemand: new OnDemandCatalog(store, roots, log, { hold: { maxMs, probe }, directory }) };
+}

@@ -1,0 +1,111 @@
+/** Converts a Consul check definition to one that the agent can run. */
+import { isIPv6 } from 'node:net';
+import { CHECK_INTERVAL_MIN_MS } from '../../../health-checks/check.ts';
+import type { CheckDefinition } from '../../../health-checks/definition.ts';
+import { parseDuration } from '../../../lib/flags/duration.ts';
+import { Refusal } from '../../request-error.ts';
+import type { RegisteredCheck } from '../native/registration.ts';
+import type { ConsulCheck } from './schema.ts';
+
+const INTERVAL_DEFAULT_MS = 10_000;
+/** Consul raises shorter values to these. */
+const CONSUL_INTERVAL_MIN_MS = 1_000;
+const DEREGISTER_AFTER_MIN_MS = 60_000;
+/** With jitter, still within the range of a timer. */
+const TIMER_DAYS_MAX = 21;
+
+/** `own` is the service's address as registered. @throws Refusal */
+export function toRegisteredCheck(given: ConsulCheck, own: { address: string; port: number }): RegisteredCheck {
+  const { id, status, header } = given;
+  const { place, ...probe } = readProbe(given, own);
+  const intervalMs = readDuration(given, 'interval', TIMER_DAYS_MAX) ?? INTERVAL_DEFAULT_MS;
+  const deregisterAfterMs = readDuration(given, 'deregistercriticalserviceafter');
+  // Consul applies no thresholds to heartbeats.
+  const thresholds: Partial<ConsulCheck> = probe.ttl === undefined ? given : {};
+  return {
+    id,
+    name: given.name || undefined,
+    notes: given.notes || undefined,
+    place,
+    status: status || undefined,
+    warnAfter: thresholds.failuresbeforewarning || undefined,
+    outputCharsMax: given.outputmaxsize || undefined,
+    deregisterAfterMs: deregisterAfterMs && Math.max(deregisterAfterMs, DEREGISTER_AFTER_MIN_MS),
+    definition: {
+      ...probe,
+      consul: true,
+      method: given.method || undefined,
+      headers: Object.fromEntries(Object.entries(header ?? {}).map(([name, values]) => [name, values.join(', ')])),
+      body: given.body || undefined,
+      disable_redirects: given.disableredirects || undefined,
+      tls_skip_verify: given.tlsskipverify || undefined,
+      tls_server_name: given.tlsservername || undefined,
+      interval: intervalMs < CHECK_INTERVAL_MIN_MS ? CONSUL_INTERVAL_MIN_MS : intervalMs,
+      timeout: readDuration(given, 'timeout', TIMER_DAYS_MAX),
+      rise: thresholds.successbeforepassing || 1,
+      fall: thresholds.failuresbeforecritical || 1,
+      grace: 0,
+      initial: status === 'passing' || status === 'warning' ? 'up' : 'starting',
+    },
+  };
+}
+
+function readProbe(
+  given: ConsulCheck,
+  { address, port }: { address: string; port: number },
+): CheckDefinition & Pick<RegisteredCheck, 'place'> {
+  const { http, tcp, grpc } = given;
+  const [ttl, command] = [readDuration(given, 'ttl'), readCommand(given)];
+  if ([http, tcp, grpc, ttl, command].filter(Boolean).length !== 1) {
+    throw invalid(given, 'expected exactly one of "http", "tcp", "grpc", "args" and "ttl"');
+  }
+  if (tcp) return { tcp: true, tls: given.tcpusetls || undefined, place: readPlace(given, 'tcp', tcp) };
+  if (grpc) {
+    const [target = '', ...name] = grpc.split('/');
+    return {
+      grpc: name.join('/') || true,
+      tls: given.grpcusetls || undefined,
+      place: readPlace(given, 'grpc', target),
+    };
+  }
+  if (!http) return { ttl, command };
+  if (http.startsWith('/') && port > 0) return { http };
+  // gliderlabs/registrator writes an IPv6 address without brackets, and Go reads an empty host as the local one.
+  const bracketed = isIPv6(address) ? http.replace(`//${address}:${port}`, `//[${address}]:${port}`) : http;
+  const url = bracketed.replace(/^(https?:\/\/):/i, '$1localhost:');
+  if (!/^https?:\/\//i.test(url) || !URL.canParse(url)) throw invalid(given, 'http: expected an http(s) URL');
+  return { http: new URL(url).href };
+}
+
+function readCommand({ args, scriptargs, script }: ConsulCheck): CheckDefinition['command'] {
+  const [file, ...rest] = args?.length ? args : (scriptargs ?? []);
+  // gliderlabs/registrator sends a whole command line as one argument.
+  const line = script || (rest.length === 0 && file?.includes(' ') ? file : undefined);
+  if (line !== undefined) return ['/bin/sh', '-c', line];
+  return file === undefined ? undefined : [file, ...rest];
+}
+
+function readPlace(given: ConsulCheck, field: string, target: string): RegisteredCheck['place'] {
+  const [, host, digits] = /^\[?([^/]*?)\]?:(\d+)$/.exec(target) ?? [];
+  if (host === undefined || Number(digits) > 65_535) throw invalid(given, `${field}: expected "host:port"`);
+  return { ip: host || 'localhost', port: Number(digits) };
+}
+
+/** Returns undefined for zero, which means that the field is not set. */
+function readDuration(
+  given: ConsulCheck,
+  field: 'ttl' | 'interval' | 'timeout' | 'deregistercriticalserviceafter',
+  daysMax = Number.POSITIVE_INFINITY,
+): number | undefined {
+  const text = given[field] || '0';
+  const ms = parseDuration(text, 'ms');
+  if (ms === undefined) {
+    throw invalid(given, `${field}: invalid duration ${JSON.stringify(text)}; expected a value such as "10s"`);
+  }
+  if (ms > daysMax * 86_400_000) throw invalid(given, `${field}: the limit is ${daysMax} days`);
+  return Math.ceil(ms) || undefined;
+}
+
+function invalid({ id }: ConsulCheck, reason: string): Refusal {
+  return new Refusal(400, `Invalid check ${JSON.stringify(id)}: ${reason}`);
+}

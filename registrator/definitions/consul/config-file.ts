@@ -1,0 +1,148 @@
+/** Finds the services and checks in Consul configuration files. */
+import { isObject, isString } from '../../../model/json.ts';
+import { Refusal } from '../../request-error.ts';
+import { CHECKS_MAX } from '../native/registration.ts';
+import { toRegisteredCheck } from './check.ts';
+import { type Defined, toRegistration } from './form.ts';
+import {
+  type ConsulCheck,
+  type ConsulService,
+  DECODE_FAILED,
+  plainFields,
+  readConsulCheck,
+  readConsulService,
+  withChecks,
+} from './schema.ts';
+
+export interface ConsulFile {
+  readonly services: readonly ConsulService[];
+  /** Those at the top level. */
+  readonly checks: readonly ConsulCheck[];
+  /** The IDs of services with an invalid top-level check. They must not appear healthy without it. */
+  readonly unchecked: readonly string[];
+  /** The other top-level fields, which configure the Consul agent. */
+  readonly settings: Readonly<Record<string, unknown>>;
+}
+
+export interface FileProblem {
+  readonly file: string;
+  readonly reason: string;
+}
+
+/** The definitions of a whole directory, by ID. */
+export interface MergedFiles {
+  readonly services: ReadonlyMap<string, Defined & { readonly file: string }>;
+  readonly nodeChecks: ReadonlyMap<string, { readonly check: ConsulCheck; readonly file: string }>;
+  /** The services that are left out of `services`. Their earlier registrations stay. */
+  readonly rejected: ReadonlySet<string>;
+  readonly errors: readonly FileProblem[];
+  readonly warnings: readonly FileProblem[];
+}
+
+/** A definition is valid or not on any host. */
+export const ANY_HOST = { hostname: 'host', tags: [], ownAddress: () => '127.0.0.1' };
+
+/** Accepts what `consul agent` reads, and also the body of an API request or a list of those. */
+export function splitDocument(data: unknown): {
+  services: unknown[];
+  checks: unknown[];
+  settings: ConsulFile['settings'];
+} {
+  if (!isObject(data)) return { services: [data].flat(), checks: [], settings: {} };
+  const entries = Object.entries(data);
+  const valuesOf = (name: RegExp): unknown[] =>
+    entries.flatMap(([key, value]) => (name.test(key) ? (value ?? []) : []));
+  const services = valuesOf(/^services?$/i);
+  if (services.length === 0 && valuesOf(/^name$/i).length > 0) return splitDocument([data]);
+  const settings = Object.fromEntries(entries.filter(([key]) => !/^(?:service|check)s?$/i.test(key)));
+  return { services, checks: valuesOf(/^checks?$/i), settings };
+}
+
+/** An invalid definition does not affect the others. */
+export function readConsulFile(data: unknown): { consul: ConsulFile; faults: string[] } {
+  const document = splitDocument(data);
+  const faults: string[] = [];
+  const readEach = <T>(kind: string, items: readonly unknown[], read: (item: unknown) => T): T[] =>
+    items.flatMap((item, at) => {
+      try {
+        return [read(item)];
+      } catch (error) {
+        if (!(error instanceof Refusal)) throw error;
+        faults.push(`${kind}[${at}]: ${error.message.replace(DECODE_FAILED, '')}`);
+        return [];
+      }
+    });
+  const services = readEach('service', document.services, (item) => {
+    const definition = readConsulService(item);
+    toRegistration({ definition }, ANY_HOST, false);
+    return definition;
+  });
+  const invalid = new Set(document.checks);
+  const checks = readEach('check', document.checks, (item) => {
+    const check = readConsulCheck(item);
+    toRegisteredCheck(check, { address: '', port: 0 });
+    invalid.delete(item);
+    return check;
+  });
+  const unchecked = [...invalid]
+    .map(plainFields)
+    .filter(isObject)
+    .map(({ serviceid }) => serviceid)
+    .filter(isString);
+  return { consul: { services, checks, unchecked, settings: document.settings }, faults };
+}
+
+/** As in Consul, a check may belong to a service in another file, and the last definition of an ID wins. */
+export function mergeFiles(files: ReadonlyMap<string, ConsulFile>): MergedFiles {
+  const services = new Map<string, Defined & { file: string }>();
+  const nodeChecks = new Map<string, { check: ConsulCheck; file: string }>();
+  const errors: FileProblem[] = [];
+  const warnings: FileProblem[] = [];
+  const sorted = [...files].sort(([a], [b]) => (a < b ? -1 : 1));
+  const define = <T extends { file: string }>(all: Map<string, T>, kind: string, id: string, item: T): void => {
+    const earlier = all.get(id);
+    const reason = `${kind} ${JSON.stringify(id)} is replaced by a later definition of this ID in ${item.file}`;
+    if (earlier !== undefined) warnings.push({ file: earlier.file, reason });
+    all.set(id, item);
+  };
+  for (const [file, content] of sorted) {
+    for (const service of content.services) {
+      define(services, 'service', service.id, { file, definition: withChecks(service, service.checks.map(asNested)) });
+    }
+  }
+  for (const [file, { checks }] of sorted) {
+    for (const check of checks) {
+      const owner = services.get(check.serviceid ?? '');
+      if (!check.serviceid) define(nodeChecks, 'check', check.id, { check, file });
+      else if (owner)
+        services.set(check.serviceid, { ...owner, definition: withChecks(owner.definition, [asNested(check)]) });
+      else
+        errors.push({
+          file,
+          reason: `check ${JSON.stringify(check.id)}: no file has a valid definition of its service ${JSON.stringify(check.serviceid)}`,
+        });
+    }
+  }
+  const unchecked = new Set(sorted.flatMap(([, content]) => content.unchecked));
+  const rejected = new Set<string>();
+  const checkIds = new Set(nodeChecks.keys());
+  for (const [id, { definition, file }] of services) {
+    const reason = unchecked.has(id) ? 'one of its top-level checks is invalid' : findConflict(definition, checkIds);
+    if (reason === undefined) for (const check of definition.checks) checkIds.add(check.id);
+    else {
+      errors.push({ file, reason: `service ${JSON.stringify(id)}: ${reason}` });
+      rejected.add(id);
+      services.delete(id);
+    }
+  }
+  return { services, nodeChecks, rejected, errors, warnings };
+}
+
+/** In a registration, `serviceid` marks the checks that were added through the API. */
+const asNested = (check: ConsulCheck): ConsulCheck => ({ ...check, serviceid: undefined });
+
+function findConflict({ checks }: ConsulService, checkIds: ReadonlySet<string>): string | undefined {
+  if (checks.length > CHECKS_MAX) return `a service is limited to ${CHECKS_MAX} checks`;
+  const taken = checks.find(({ id }) => checkIds.has(id));
+  return taken && `the check ID ${JSON.stringify(taken.id)} is already in use; check IDs must be unique on a node`;
+}

@@ -1,0 +1,102 @@
+/** Converts a Consul service definition to a registration. */
+import { type ConsulDetails, isHostname } from '../../../model/services/consul-details.ts';
+import { isInstanceAddress } from '../../../model/services/ip-address.ts';
+import { nameFault } from '../../../model/services/name-rules.ts';
+import { isWildcard } from '../../address/host.ts';
+import { withPort } from '../../address/tagged.ts';
+import { Refusal } from '../../request-error.ts';
+import { NO_PORT } from '../native/definition.ts';
+import {
+  definedService,
+  type FormContext,
+  type Registration,
+  type RegistrationForm,
+  type RegistrationRequest,
+} from '../native/registration.ts';
+import { toRegisteredCheck } from './check.ts';
+import { type ConsulService, listOmissions, readConsulService } from './schema.ts';
+import { readRegistratorId, toStoreId } from './store-id.ts';
+
+export const FILE_FORM = 'consul-file';
+
+/** A definition, and its file unless it came through the API. */
+export interface Defined {
+  readonly definition: ConsulService;
+  readonly file?: string | undefined;
+}
+
+export function toRequest({ definition, file }: Defined): RegistrationRequest {
+  return file === undefined ? { form: 'consul', body: definition } : { form: FILE_FORM, body: { definition, file } };
+}
+
+/** The inverse of {@link toRequest}. @throws Refusal */
+export function fromRequest({ form, body }: RegistrationRequest): Defined {
+  if (form !== FILE_FORM) return { definition: readConsulService(body) };
+  const { definition, file } = Object(body) as Record<string, unknown>;
+  return { definition: readConsulService(definition), file: String(file) };
+}
+
+export const consulForm: RegistrationForm = (body, context, canKeep) =>
+  toRegistration({ definition: readConsulService(body) }, context, canKeep);
+
+export const consulFileForm: RegistrationForm = (body, context, canKeep) =>
+  toRegistration(fromRequest({ form: FILE_FORM, body }), context, canKeep);
+
+/** @throws Refusal */
+export function toRegistration({ definition, file }: Defined, context: FormContext, canKeep: boolean): Registration {
+  const { id: alias, name, weights } = definition;
+  const own = { address: (definition.address ?? '').replace(/^\[(.*)\]$/, '$1'), port: definition.port ?? 0 };
+  const hostname = readHostname(own.address);
+  const id = toStoreId(context.hostname, alias, own.port);
+  const { protocol = 'tcp' } = readRegistratorId(alias) ?? {};
+  const meta = definition.meta ?? {};
+  const fields = {
+    name,
+    id,
+    // A host name gets its address when it is resolved.
+    ip: hostname === undefined ? own.address : (context.ownAddress() ?? '127.0.0.1'),
+    port: own.port || NO_PORT,
+    protocol,
+    tags: (definition.tags ?? []).filter((tag) => protocol === 'tcp' || tag !== protocol),
+    // The attribute `weight` decides about traffic, which metadata never does in Consul.
+    attrs: Object.fromEntries(Object.entries(meta).filter(([key]) => key.toLowerCase() !== 'weight')),
+    weight: weights?.passing || undefined,
+    addresses: formatTaggedAddresses(definition),
+  };
+  const { service } = definedService(fields, file === undefined ? 'consul' : `file:${file}`, context);
+  const hadOwnKey = file !== undefined || readRegistratorId(alias) !== undefined;
+  const consul: ConsulDetails = {
+    id: alias,
+    formerId: hadOwnKey && alias !== id && nameFault(alias) === undefined ? alias : undefined,
+    hostname,
+    meta,
+    warningWeight: weights?.warning ?? 1,
+    enableTagOverride: definition.enabletagoverride || undefined,
+    checks: [],
+  };
+  const checks = definition.checks.map((check) => ({
+    ...toRegisteredCheck(check, own),
+    isFromFile: file !== undefined && !check.serviceid,
+  }));
+  // Like Consul, keep whatever came through the API.
+  const keep = canKeep && (file === undefined || checks.some(({ isFromFile }) => !isFromFile));
+  return { service: { ...service, consul }, checks, keep, omissions: listOmissions(definition) };
+}
+
+/** Returns undefined for an IP address or none. */
+function readHostname(address: string): string | undefined {
+  if (address === '' || (isInstanceAddress(address) && !isWildcard(address))) return undefined;
+  if (isHostname(address)) return address;
+  throw new Refusal(
+    400,
+    `Invalid service address ${JSON.stringify(address)}: expected a host name, or an IP address without a zone (%) ` +
+      'that other hosts can connect to',
+  );
+}
+
+function formatTaggedAddresses({ taggedaddresses, port }: ConsulService): Record<string, string> | undefined {
+  if (!taggedaddresses) return undefined;
+  return Object.fromEntries(
+    Object.entries(taggedaddresses).map(([tag, each]) => [tag, withPort(each.address, each.port ?? port ?? 0)]),
+  );
+}

@@ -1,0 +1,190 @@
+/**
+ * The one parser for Consul's service and check definitions, from files and from the API. Like Consul, it accepts field
+ * names in any case, with and without underscores. Its output is valid input, and is what the state directory holds.
+ */
+import { z } from 'zod';
+import { isObject } from '../../../model/json.ts';
+import { CHECK_STATUSES } from '../../../model/services/check-result.ts';
+import { CONSUL_WEIGHT_MAX } from '../../../model/services/consul-details.ts';
+import { Refusal } from '../../request-error.ts';
+
+const NO_MESH = 'Roster does not provide a service mesh';
+const OTHER_CHECK = 'use an HTTP, TCP, gRPC, script or TTL check';
+
+/** Go clients send every unset field with its zero value. */
+export function isEmpty(value: unknown): boolean {
+  return typeof value === 'object' && value !== null ? Object.values(value).every(isEmpty) : !value;
+}
+
+/** Returns the object with field names in lowercase and without underscores. */
+export function plainFields(data: unknown): unknown {
+  if (!isObject(data)) return data;
+  return Object.fromEntries(
+    Object.entries(data).map(([name, value]) => [name.toLowerCase().replaceAll('_', ''), value]),
+  );
+}
+
+/** A repeated HCL block is a list of objects. */
+const mergeBlocks = (value: unknown): unknown =>
+  Array.isArray(value) && value.every(isObject) ? Object.fromEntries(value.flatMap(Object.entries)) : value;
+
+const fields = <Shape extends z.ZodRawShape>(shape: Shape) =>
+  z.preprocess((value) => plainFields(mergeBlocks(value)), z.strictObject(shape));
+const map = <T extends z.ZodType>(value: T) => z.preprocess(mergeBlocks, z.record(z.string(), value)).nullish();
+const list = <T extends z.ZodType>(item: T) => z.preprocess((value) => [value].flat(), z.array(item));
+const scalar = z.union([z.string(), z.number(), z.boolean()], { error: 'expected a string' }).transform(String);
+const text = z.string().nullish();
+const flag = z.union([z.boolean(), z.stringbool()], { error: 'expected true or false' }).nullish();
+const integer = (max: number) =>
+  z
+    .preprocess(
+      (value) => (typeof value === 'string' && /^\d+$/.test(value) ? Number(value) : value),
+      z
+        .int({ error: `expected an integer from 0 to ${max}` })
+        .min(0)
+        .max(max),
+    )
+    .nullish();
+/** A number is in nanoseconds, as Go encodes a duration. */
+const duration = z
+  .union([z.string(), z.number().transform((ns) => `${ns}ns`)], { error: 'expected a duration such as "10s"' })
+  .nullish();
+const unsupported = (reason: string) =>
+  z
+    .unknown()
+    .refine(isEmpty, { error: `is not supported: ${reason}` })
+    .transform(() => undefined)
+    .optional();
+const tenancy = z.enum(['', 'default'], { error: 'is not supported: only "default" exists' }).nullish();
+/** Has an effect only together with a field that is not supported. */
+const inert = z.unknown().optional();
+
+const check = fields({
+  id: text,
+  checkid: text,
+  name: text,
+  notes: text,
+  serviceid: text,
+  status: z
+    .enum([...CHECK_STATUSES, ''], { error: "Status for checks must be 'passing', 'warning' or 'critical'" })
+    .nullish(),
+  args: z.array(scalar).nullish(),
+  scriptargs: z.array(scalar).nullish(),
+  script: text,
+  http: text,
+  method: text,
+  header: map(list(z.string())),
+  body: text,
+  disableredirects: flag,
+  tcp: text,
+  tcpusetls: flag,
+  grpc: text,
+  grpcusetls: flag,
+  tlsservername: text,
+  tlsskipverify: flag,
+  ttl: duration,
+  interval: duration,
+  timeout: duration,
+  deregistercriticalserviceafter: duration,
+  successbeforepassing: integer(100),
+  failuresbeforewarning: integer(100),
+  failuresbeforecritical: integer(100),
+  outputmaxsize: integer(2 ** 31),
+  token: text,
+  namespace: tenancy,
+  partition: tenancy,
+  dockercontainerid: unsupported(`${OTHER_CHECK} instead of a Docker check`),
+  udp: unsupported(OTHER_CHECK),
+  h2ping: unsupported(OTHER_CHECK),
+  osservice: unsupported(OTHER_CHECK),
+  aliasnode: unsupported(`${OTHER_CHECK} instead of an alias check`),
+  aliasservice: unsupported(`${OTHER_CHECK} instead of an alias check`),
+  shell: inert,
+  h2pingusetls: inert,
+  exposedport: inert,
+});
+
+const service = fields({
+  id: text,
+  name: z.string({ error: 'Missing service name' }).min(1, { error: 'Missing service name' }),
+  tags: z.array(scalar).nullish(),
+  address: text,
+  port: integer(65_535),
+  taggedaddresses: map(
+    z.preprocess(
+      (value) => (typeof value === 'string' ? { address: value } : value),
+      fields({ address: z.string().min(1), port: integer(65_535) }),
+    ),
+  ),
+  meta: map(scalar),
+  weights: fields({ passing: integer(CONSUL_WEIGHT_MAX), warning: integer(CONSUL_WEIGHT_MAX) }).nullish(),
+  enabletagoverride: flag,
+  check: list(check).nullish(),
+  checks: list(check).nullish(),
+  token: text,
+  connect: z.unknown().optional(),
+  namespace: tenancy,
+  partition: tenancy,
+  kind: unsupported(NO_MESH),
+  proxy: unsupported(NO_MESH),
+  socketpath: unsupported('services require an address and a port'),
+  ports: unsupported('register one service for each port'),
+  locality: inert,
+});
+
+/** `serviceid` is set only if the check was defined apart from its service. */
+export type ConsulCheck = Omit<z.output<typeof check>, 'id'> & { readonly id: string };
+
+export type ConsulService = Omit<z.output<typeof service>, 'id' | 'check' | 'checks'> & {
+  /** Unique on this agent only. */
+  readonly id: string;
+  readonly checks: readonly ConsulCheck[];
+};
+
+/** Fills in the IDs as Consul does. @throws Refusal */
+export function readConsulService(data: unknown): ConsulService {
+  const { check: first, checks: others, ...rest } = read(service, data);
+  const id = rest.id || rest.name;
+  const given = [...(first ?? []), ...(others ?? [])].filter((each) => !isEmpty(each));
+  const checks = given.map((each, at) => ({
+    ...each,
+    id: each.checkid || each.id || `service:${id}${given.length > 1 ? `:${at + 1}` : ''}`,
+  }));
+  return withChecks({ ...rest, id, checks: [] }, checks);
+}
+
+/** Reads a check that is defined apart from a service. @throws Refusal */
+export function readConsulCheck(data: unknown): ConsulCheck {
+  const given = read(check, data);
+  const id = given.checkid || given.id || given.name;
+  if (!id) throw new Refusal(400, 'Missing check name');
+  return { ...given, id };
+}
+
+/** Adds checks, which replace earlier ones with the same ID. */
+export function withChecks(definition: ConsulService, added: readonly ConsulCheck[]): ConsulService {
+  const byId = new Map([...definition.checks, ...added].map((each) => [each.id, each]));
+  return { ...definition, checks: [...byId.values()] };
+}
+
+/** The parts of a definition that are rejected while the service itself is registered. */
+export function listOmissions({ connect, token, checks, enabletagoverride }: ConsulService): string[] {
+  const { sidecarservice, native } = Object(plainFields(mergeBlocks(connect))) as Record<string, unknown>;
+  return [
+    (sidecarservice || native) && `connect: ${NO_MESH}, so there is no sidecar and no mutual TLS`,
+    enabletagoverride &&
+      'enable_tag_override: the catalog API cannot change the tags; register the service again instead',
+    (token || checks.some((each) => each.token)) && 'token: the agent registers services with its own credentials',
+  ].filter((reason) => typeof reason === 'string');
+}
+
+export const DECODE_FAILED = 'Request decode failed: ';
+
+function read<T>(schema: z.ZodType<T>, data: unknown): T {
+  if (!isObject(data)) throw new Refusal(400, `${DECODE_FAILED}expected an object`);
+  const result = schema.safeParse(data);
+  if (result.success) return result.data;
+  const { path, message } = result.error.issues[0]!;
+  const field = path.join('.').replace(/^check\.0/, 'check');
+  throw new Refusal(400, `${DECODE_FAILED}${[field, message].filter(Boolean).join(': ')}`);
+}

@@ -1,0 +1,96 @@
+/**
+ * Reads the SERVICE_CHECK_* settings of a container. Registrator passes them to Consul; here the agent runs the checks
+ * itself. They connect only to the registered address, and scripts run only in the container.
+ */
+
+import type { Check, Probe } from '../../../health-checks/check.ts';
+import {
+  type CheckContext,
+  type CheckDefinition,
+  type CheckedPlace,
+  makeCheck,
+  timedCheck,
+} from '../../../health-checks/definition.ts';
+import { parseStatuses, type StatusRanges } from '../../../health-checks/statuses.ts';
+import { parseDuration } from '../../../lib/flags/duration.ts';
+import { SettingError } from './naming.ts';
+import { isOn, type Settings } from './settings.ts';
+
+/** The defaults of Consul. */
+const DEFAULTS = { interval: 10_000, timeout: 5_000, fall: 1 } as const;
+const INTERVAL_MIN_MS = 100;
+
+/** Returns a probe that runs a shell script in the container. */
+export type ScriptProbe = (script: string, variables: Readonly<Record<string, string>>) => Probe;
+
+/**
+ * Returns all checks that the settings define.
+ * @throws SettingError that names the invalid setting
+ */
+export function settingChecks(
+  settings: Settings,
+  place: CheckedPlace,
+  context: CheckContext,
+  script: ScriptProbe,
+): Check[] {
+  const text = (key: string): string | undefined => settings.get(`check_${key}`)?.value || undefined;
+  const switched = (key: string): boolean => isOn(text(key));
+  const times = {
+    interval: duration(settings, 'interval', INTERVAL_MIN_MS) ?? DEFAULTS.interval,
+    timeout: duration(settings, 'timeout', 10) ?? DEFAULTS.timeout,
+    grace: duration(settings, 'grace', 0),
+    rise: count(settings, 'rise'),
+    fall: count(settings, 'fall') ?? DEFAULTS.fall,
+    initial: text('initial_status') === 'passing' ? 'up' : undefined,
+    tls_skip_verify: switched('tls_skip_verify'),
+    tls_server_name: text('tls_server_name'),
+    accept_status: statuses(settings),
+  } as const;
+  const definitions: CheckDefinition[] = [];
+  for (const scheme of ['http', 'https'] as const) {
+    const path = text(scheme);
+    if (path === undefined) continue;
+    const http = path.startsWith('/') ? path : `/${path}`;
+    definitions.push({ ...times, http, tls: scheme === 'https', method: text(`${scheme}_method`) ?? 'GET' });
+  }
+  if (switched('tcp')) definitions.push({ ...times, tcp: true });
+  if (switched('grpc')) definitions.push({ ...times, grpc: true, tls: switched('grpc_use_tls') });
+  const ttl = duration(settings, 'ttl', 1_000);
+  // The probe only reads memory, so a short interval costs nothing.
+  if (ttl !== undefined) definitions.push({ ...times, ttl, interval: INTERVAL_MIN_MS });
+  const checks = definitions.map((definition) => makeCheck(definition, place, context));
+  const command = text('script') ?? text('cmd');
+  if (command !== undefined) {
+    const variables = { SERVICE_IP: place.ip, SERVICE_PORT: String(place.port) };
+    checks.push(timedCheck(script(command, variables), times));
+  }
+  return checks;
+}
+
+function duration(settings: Settings, key: string, minMs: number): number | undefined {
+  const setting = settings.get(`check_${key}`);
+  if (setting === undefined || setting.value === '') return undefined;
+  const ms = parseDuration(setting.value, 'ms');
+  if (ms !== undefined && ms >= minMs && ms <= 86_400_000) return ms;
+  throw new SettingError(
+    `${setting.source}: expected a duration between ${minMs} milliseconds and one day, such as "10s", not ` +
+      `"${setting.value}"`,
+  );
+}
+
+function statuses(settings: Settings): StatusRanges | undefined {
+  const setting = settings.get('check_accept_status');
+  if (setting === undefined || setting.value === '') return undefined;
+  const ranges = parseStatuses(setting.value);
+  if (ranges !== undefined) return ranges;
+  throw new SettingError(
+    `${setting.source}: expected HTTP status codes, such as "200-299,404", not "${setting.value}"`,
+  );
+}
+
+function count(settings: Settings, key: string): number | undefined {
+  const setting = settings.get(`check_${key}`);
+  if (setting === undefined || setting.value === '') return undefined;
+  if (/^[1-9]\d?$/.test(setting.value)) return Number(setting.value);
+  throw new SettingError(`${setting.source}: expected an integer from 1 to 99, not "${setting.value}"`);
+}

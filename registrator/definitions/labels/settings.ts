@@ -1,0 +1,105 @@
+/**
+ * Reads the settings of a container for one of its ports: gliderlabs/registrator's SERVICE_* variables and labels, and
+ * Roster's own `roster.*` labels.
+ */
+import { parseBoolean } from '../../../lib/flags/boolean.ts';
+import { PROTOCOLS, type Protocol } from '../../../model/services/instance.ts';
+import { trimmed } from '../../../model/services/name-rules.ts';
+
+export interface Setting {
+  readonly value: string;
+  /** The variable or label that contains the setting, for messages. */
+  readonly source: string;
+  /** Whether the setting names this port, alone or in a range. */
+  readonly ofPort: boolean;
+}
+
+/** Settings by key: lower case, without prefix and port (`name`, `tags`, `check_http`). */
+export type Settings = ReadonlyMap<string, Setting>;
+
+interface ParsedName {
+  readonly key: string;
+  readonly first: number;
+  readonly last: number;
+  readonly protocol: string | undefined;
+}
+
+const PREFIX = /^service_/i;
+export const LABEL_PREFIX = 'roster.';
+const PORTS_KEY = new RegExp(`^(\\d+)(?:-(\\d+))?_(?:(${PROTOCOLS.join('|')})_)?(.+)$`);
+
+/**
+ * Returns the settings for `port`/`protocol`. The more specific one has priority: first those with a protocol, then
+ * those for a single port, then those for a range, then those for all ports. At the same level a label overrides a
+ * variable, and `roster.*` overrides `SERVICE_*`.
+ */
+export function portSettings(
+  env: readonly string[],
+  labels: Readonly<Record<string, string>>,
+  port: number,
+  protocol: Protocol,
+  labelKind: 'label' | 'annotation' = 'label',
+): Settings {
+  const settings = new Map<string, Setting & { rank: number }>();
+  const offer = (name: string, value: string, what: string): void => {
+    const parsed = parseName(name);
+    if (parsed === undefined || port < parsed.first || port > parsed.last) return;
+    if (parsed.protocol !== undefined && parsed.protocol !== protocol) return;
+    const ofPort = parsed.last !== Number.POSITIVE_INFINITY;
+    const rank = ofPort ? (parsed.protocol === undefined ? 0 : 4) + (parsed.first === parsed.last ? 2 : 1) : 0;
+    if (rank < (settings.get(parsed.key)?.rank ?? 0)) return;
+    settings.set(parsed.key, { value: trimmed(value), source: `${what} ${name}`, ofPort, rank });
+  };
+  for (const pair of env) {
+    const at = pair.indexOf('=');
+    if (at > 0) offer(pair.slice(0, at), pair.slice(at + 1), 'environment variable');
+  }
+  const isOwn = (name: string): number => Number(name.startsWith(LABEL_PREFIX));
+  for (const [name, value] of Object.entries(labels).sort(([a], [b]) => isOwn(a) - isOwn(b)))
+    offer(name, value, labelKind);
+  return settings;
+}
+
+/** Returns the ports that settings name, such as `443/tcp` for `SERVICE_443_NAME`. */
+export function namedPorts(env: readonly string[], labels: Readonly<Record<string, string>>): string[] {
+  const names = [...env.map((pair) => pair.split('=', 1)[0]!), ...Object.keys(labels)];
+  return names.flatMap((name) => {
+    const parsed = parseName(name);
+    if (parsed === undefined || parsed.first !== parsed.last) return [];
+    return [`${parsed.first}/${parsed.protocol ?? 'tcp'}`];
+  });
+}
+
+/**
+ * Parses `SERVICE_[<port>[-<port>]_[<protocol>_]]<KEY>` in any case, and labels that start with `roster.` and use dots.
+ */
+function parseName(name: string): ParsedName | undefined {
+  let text: string;
+  if (name.startsWith(LABEL_PREFIX)) {
+    const words = name.slice(LABEL_PREFIX.length).split('.');
+    text = words.map((word) => (/^\d+-\d+$/.test(word) ? word : word.replaceAll('-', '_'))).join('_');
+  } else if (PREFIX.test(name)) text = name.replace(PREFIX, '');
+  else return undefined;
+  text = text.toLowerCase();
+  if (text === '') return undefined;
+  const match = PORTS_KEY.exec(text);
+  if (match === null) return { key: text, first: 0, last: Number.POSITIVE_INFINITY, protocol: undefined };
+  const first = Number(match[1]);
+  return { key: match[4]!, first, last: Number(match[2] ?? first), protocol: match[3] };
+}
+
+/**
+ * Returns whether a switch is on. An empty text, `false`, `0`, `no`, `off`, `f` and `n` in any case are off; everything
+ * else is on. Registrator differs: any text in SERVICE_IGNORE, even `false`, ignores the port.
+ */
+export function isOn(text: string | undefined): boolean {
+  return text !== undefined && text.trim() !== '' && parseBoolean(text) !== false;
+}
+
+/** Splits a comma-separated list; `\,` is a comma inside an item. Items are trimmed, and empty ones dropped. */
+export function splitList(text: string): string[] {
+  return text
+    .split(/(?<!\\),/)
+    .map((item) => item.replaceAll('\\,', ',').trim())
+    .filter((item) => item !== '');
+}

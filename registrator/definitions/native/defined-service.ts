@@ -1,0 +1,36 @@
+import { formatDefaultId } from '../../../model/services/instance.ts';
+import type { Service } from '../../service/service.ts';
+import type { SourceContext } from '../source-context.ts';
+import { DefinitionError, type ServiceDefinition } from './definition.ts';
+
+/**
+ * Returns the service that a definition describes, without its checks. `place` is the name of the definition in errors,
+ * such as `service[0]`.
+ */
+export function serviceOf(
+  definition: ServiceDefinition,
+  place: string,
+  origin: string,
+  { hostname, tags: common, ownAddress }: Pick<SourceContext, 'hostname' | 'tags' | 'ownAddress'>,
+): Service {
+  const { name, port, protocol = 'tcp', attrs = {}, tags = [], ip = ownAddress(), addresses, reads } = definition;
+  if (ip === undefined) {
+    throw new DefinitionError(`${place}.ip: this host has no externally reachable address; set this field or --ip`);
+  }
+  return {
+    name,
+    id: definition.id ?? formatDefaultId(hostname, name, port, protocol),
+    ip,
+    port,
+    protocol,
+    state: 'up',
+    origin,
+    tags: [...tags, ...common, ...(protocol === 'tcp' ? [] : [protocol])],
+    attrs: {
+      ...Object.fromEntries(Object.entries(attrs).map(([key, value]) => [key.toLowerCase(), value])),
+      ...(definition.weight === undefined ? {} : { weight: String(definition.weight) }),
+    },
+    ...(addresses === undefined ? {} : { addresses }),
+    ...(reads === undefined ? {} : { reads }),
+  };
+}

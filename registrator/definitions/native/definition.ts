@@ -1,0 +1,260 @@
+/**
+ * Validates one service of a native definition. Field names of Consul's service definitions are accepted, too. Every
+ * error names the field; unknown fields are errors, because a misspelled `check` must not go unnoticed.
+ */
+
+import { isIP } from 'node:net';
+import { z } from 'zod';
+import { CHECK_INTERVAL_MIN_MS } from '../../../health-checks/check.ts';
+import { parseStatuses } from '../../../health-checks/statuses.ts';
+import { parseDuration } from '../../../lib/flags/duration.ts';
+import { PROTOCOLS } from '../../../model/services/instance.ts';
+import { isInstanceAddress } from '../../../model/services/ip-address.ts';
+import { nameFault, trimmed } from '../../../model/services/name-rules.ts';
+import { OVERRIDE_WEIGHT_MAX } from '../../../model/services/override.ts';
+import { READS_MAX, readKeyFault } from '../../../model/services/reads.ts';
+import { withPort } from '../../address/tagged.ts';
+import { splitList } from '../labels/settings.ts';
+
+/** Consul's field names, with Roster's names for them. */
+const FIELD_ALIASES: Readonly<Record<string, string>> = {
+  address: 'ip',
+  meta: 'attrs',
+  checks: 'check',
+  args: 'command',
+  tagged_addresses: 'addresses',
+  header: 'headers',
+  status: 'initial',
+  success_before_passing: 'rise',
+  failures_before_critical: 'fall',
+  grpc_use_tls: 'tls',
+  tcp_use_tls: 'tls',
+};
+/** Consul's fields that only describe something. */
+const FIELDS_IGNORED = new Set(['check_id', 'notes', 'service_id']);
+/** Consul's fields that native definitions accept for compatibility, with a warning. */
+const FIELDS_INEFFECTIVE = new Set([
+  'enable_tag_override',
+  'kind',
+  'token',
+  'weights',
+  'failures_before_warning',
+  'deregister_critical_service_after',
+]);
+
+/** Numbers and switches from YAML are read as text, because YAML's own conversion would change `1.10` and `no`. */
+const fromText = (value: unknown): unknown => {
+  if (typeof value !== 'string') return value;
+  if (/^\d+$/.test(value)) return Number(value);
+  return value === 'true' ? true : value === 'false' ? false : value;
+};
+
+const HOUR_MS = 3_600_000;
+/** Limit on the time between two heartbeats: jobs that run once a month can send one each time. */
+const TTL_MAX_DAYS = 35;
+
+const duration = (minMs: number, maxMs = HOUR_MS, max = 'one hour') =>
+  z
+    .union([z.number(), z.string()], { error: 'expected a duration such as "500ms", "2s" or "1m30s"' })
+    .transform((value) => parseDuration(value, 'ms') ?? Number.NaN)
+    .refine((ms) => ms >= minMs && ms <= maxMs, {
+      error:
+        `expected a duration between ${minMs} milliseconds and ${max}, such as "500ms", "2s" or "1m"; a number ` +
+        'without a unit means milliseconds',
+    });
+
+const keyPart = z
+  .string()
+  .transform(trimmed)
+  .superRefine((text, context) => {
+    const fault = nameFault(text);
+    if (fault !== undefined) context.addIssue({ code: 'custom', message: `"${text}" is not allowed: ${fault}` });
+  });
+const address = z
+  .string()
+  .refine((text) => isIP(text) !== 0, { error: 'expected an IPv4 or IPv6 address, not a hostname', abort: true })
+  .refine(isInstanceAddress, {
+    error: 'expected an address without a zone (%), because other hosts cannot use zoned addresses',
+  });
+/** The port of a service that has none, so that a missing one is still a mistake. */
+export const NO_PORT = 'none';
+const PORT_EXPECTED = 'expected a single port from 1 to 65535 (the port that clients connect to)';
+const WEIGHT_EXPECTED = `expected an integer from 0 to ${OVERRIDE_WEIGHT_MAX}`;
+const port = z.preprocess(fromText, z.int({ error: PORT_EXPECTED }).min(1).max(65_535));
+const text = z.string({ error: 'expected a string; put the value in quotes' });
+const attribute = z.union([z.string(), z.number(), z.boolean()]).transform(String);
+const times = z.preprocess(fromText, z.int().min(1).max(100));
+const flag = z.preprocess(fromText, z.boolean());
+const place = z.string().regex(/^(?:\[[^\]]+\]|[^:]+):\d+$/);
+const command = z
+  .array(text)
+  .min(1)
+  .transform((words) => words as [string, ...string[]]);
+
+const readKeys = z
+  .union([z.string().transform(splitList), z.array(text)], { error: 'expected a list of keys' })
+  .superRefine((keys, context) => {
+    const fault =
+      keys.length > READS_MAX ? `too many keys; the limit is ${READS_MAX}` : keys.map(readKeyFault).find(Boolean);
+    if (fault !== undefined) context.addIssue({ code: 'custom', message: fault });
+  });
+
+const PROBES = ['http', 'tcp', 'grpc', 'command', 'ttl'] as const;
+
+const check = z
+  .strictObject({
+    /** A path on the registered address, or a whole URL (http or https). */
+    http: z.string().regex(/^(?:\/|https?:\/\/)/, { error: 'expected a path ("/health") or an http(s) URL' }),
+    /** `true` for the registered address, or another `host:port`. */
+    tcp: z.preprocess(fromText, z.union([z.literal(true), place], { error: 'expected true or "host:port"' })),
+    /** The gRPC health protocol: `true` for the whole server, or the name of a service. */
+    grpc: z.preprocess(fromText, z.union([z.literal(true), z.string()])),
+    /** A command on this host, with its arguments. */
+    command,
+    /** Limit on the time between two heartbeats of the service. */
+    ttl: duration(1_000, TTL_MAX_DAYS * 24 * HOUR_MS, `${TTL_MAX_DAYS} days`),
+    tls: flag,
+    tls_skip_verify: flag,
+    tls_server_name: text,
+    /** Statuses with which an HTTP check passes, like "200-299,404". */
+    accept_status: z
+      .union([z.number(), z.string()])
+      .transform((value) => parseStatuses(String(value)))
+      .refine((ranges) => ranges !== undefined, { error: 'expected HTTP status codes, such as "200-299,404"' }),
+    /** Consul's rules: warnings pass, and redirects are followed. */
+    consul: z.boolean(),
+    disable_redirects: flag,
+    method: z.string(),
+    headers: z.record(z.string(), z.union([z.string(), z.array(z.string()).transform((values) => values.join(', '))])),
+    interval: duration(CHECK_INTERVAL_MIN_MS),
+    timeout: duration(10),
+    rise: times,
+    fall: times,
+    grace: duration(0),
+    initial: z.enum(['up', 'starting', 'passing', 'critical', 'warning']).transform((word) => {
+      // A service stays in use while a check only warns.
+      return word === 'starting' || word === 'critical' ? ('starting' as const) : ('up' as const);
+    }),
+    /** Fields of Consul's checks that have no effect here. */
+    id: z.string(),
+    name: z.string(),
+  })
+  .partial()
+  .refine((value) => PROBES.filter((kind) => value[kind] !== undefined).length === 1, {
+    error: `expected exactly one of ${PROBES.map((kind) => `"${kind}"`).join(', ')}`,
+  });
+
+const taggedAddress = z.preprocess(
+  (value) =>
+    typeof value === 'object' && value !== null
+      ? Object.fromEntries(Object.entries(value).map(([name, item]) => [name.toLowerCase(), item]))
+      : value,
+  z.object({ address: z.string().min(1), port: port.optional() }),
+);
+
+const fields = z.strictObject({
+  name: keyPart,
+  id: keyPart.optional(),
+  ip: z.preprocess((value) => (value === '' ? undefined : value), address.optional()),
+  /** Becomes 0 for a service without a port. */
+  port: z.union([z.literal(NO_PORT).transform(() => 0), port], { error: PORT_EXPECTED }),
+  protocol: z
+    .string()
+    .toLowerCase()
+    .pipe(z.enum(PROTOCOLS, { error: `expected one of ${PROTOCOLS.join(', ')}` }))
+    .optional(),
+  tags: z.union([z.string().transform(splitList), z.array(text)], { error: 'expected a list of strings' }).optional(),
+  attrs: z.record(z.string(), attribute).optional(),
+  /** Replaces the attribute `weight`. */
+  weight: z.preprocess(fromText, z.int({ error: WEIGHT_EXPECTED }).min(0).max(OVERRIDE_WEIGHT_MAX)).optional(),
+  /** The keys that the service reads; with a slash at the end, all keys below. */
+  reads: readKeys.optional(),
+  /** Further addresses by tag: `ip`, `ip:port`, or Consul's object with `address` and `port`. */
+  addresses: z.record(z.string(), z.union([z.string().min(1), taggedAddress])).optional(),
+  check: z.union([check.transform((one) => [one]), z.array(check)]).optional(),
+});
+
+const service = fields
+  .refine(({ port, check }) => port > 0 || ![check ?? []].flat().some(needsPort), {
+    path: ['check'],
+    error: 'the service has no port, so the check requires a full URL or "host:port"',
+  })
+  .transform(({ addresses, ...rest }) => ({
+    ...rest,
+    addresses: addresses && completeAddresses(addresses, rest.port),
+  }));
+
+function needsPort({ http, tcp }: z.output<typeof check>): boolean {
+  return http?.startsWith('/') === true || tcp === true;
+}
+
+/** Returns `ip:port` by tag. An address has the port of the service by default. */
+function completeAddresses(
+  addresses: NonNullable<z.output<typeof fields>['addresses']>,
+  port: number,
+): Record<string, string> {
+  const complete = Object.entries(addresses).map(([tag, given]): [string, string] => {
+    const [address, own = port] = typeof given === 'string' ? [given] : [given.address, given.port];
+    return [tag.toLowerCase(), withPort(address, own)];
+  });
+  return Object.fromEntries(complete);
+}
+
+/** A valid service of a definition file. Durations are in milliseconds. */
+export type ServiceDefinition = z.output<typeof service>;
+
+/** An invalid definition. The message has one line for each mistake, which names the field. */
+export class DefinitionError extends Error {
+  override name = 'DefinitionError';
+}
+
+/**
+ * Validates one service. Errors refer to it as `path`.
+ * @throws DefinitionError
+ */
+export function readService(data: unknown, path: string, warnings: string[] = []): ServiceDefinition {
+  const result = service.safeParse(withOwnNames(data, path, warnings));
+  if (result.success) return result.data;
+  throw new DefinitionError(result.error.issues.flatMap((issue) => issueLines(issue, path)).join('\n'));
+}
+
+/** Returns the object with Roster's field names. Accepts any case and Consul's names, also in checks. */
+function withOwnNames(data: unknown, path: string, warnings: string[]): unknown {
+  if (Array.isArray(data)) return data.map((item, at) => withOwnNames(item, `${path}[${at}]`, warnings));
+  if (typeof data !== 'object' || data === null) return data;
+  const fields: Record<string, unknown> = {};
+  let consul = false;
+  for (const [written, value] of Object.entries(data)) {
+    const words = written.replace(/([a-z])([A-Z])/g, '$1_$2').replace(/([A-Z])([A-Z][a-z])/g, '$1_$2');
+    const snake = words.toLowerCase();
+    if (FIELDS_INEFFECTIVE.has(snake) && value)
+      warnings.push(`${path}.${written}: has no effect in a native definition`);
+    if (FIELDS_IGNORED.has(snake) || FIELDS_INEFFECTIVE.has(snake)) continue;
+    const name = FIELD_ALIASES[snake] ?? snake;
+    // Roster's own checks have `command`, and a path.
+    consul ||= snake === 'args' || (snake === 'http' && /^https?:/.test(String(value)));
+    if (name in fields)
+      throw new DefinitionError(`${path}: "${written}" and another field both set "${name}"; remove one of them`);
+    fields[name] = name === 'check' ? withOwnNames(value, `${path}.check`, warnings) : value;
+  }
+  return consul ? { consul, ...fields } : fields;
+}
+
+function issueLines(issue: z.core.$ZodIssue, path: string): string[] {
+  const place = issue.path.reduce<string>(
+    (before, part) => (typeof part === 'number' ? `${before}[${part}]` : `${before}.${String(part)}`),
+    path,
+  );
+  // A union reports the errors of every alternative. The ones with the longest path belong to the best match.
+  if (issue.code === 'invalid_union' && issue.errors.length > 0) {
+    const deepest = issue.errors.toSorted((a, b) => depth(b) - depth(a))[0]!;
+    if (depth(deepest) > 0 || issue.message === 'Invalid input') {
+      return deepest.flatMap((inner) => issueLines({ ...inner, path: [...issue.path, ...inner.path] }, path));
+    }
+  }
+  return [`${place}: ${issue.message}`];
+}
+
+function depth(issues: readonly z.core.$ZodIssue[]): number {
+  return Math.max(0, ...issues.map((issue) => issue.path.length));
+}

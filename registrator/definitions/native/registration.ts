@@ -1,0 +1,112 @@
+/** What callers of the API register: one service, with the fields and rules of the service files. */
+
+import { z } from 'zod';
+import type { CheckDefinition } from '../../../health-checks/definition.ts';
+import { parseDuration } from '../../../lib/flags/duration.ts';
+import { isObject } from '../../../model/json.ts';
+import type { CheckStatus } from '../../../model/services/check-result.ts';
+import { Refusal } from '../../request-error.ts';
+import { fullName, type Service } from '../../service/service.ts';
+import type { SourceContext } from '../source-context.ts';
+import { serviceOf } from './defined-service.ts';
+import { DefinitionError, readService } from './definition.ts';
+
+/** Limit on the checks of one service. */
+export const CHECKS_MAX = 20;
+
+export interface RegisteredCheck {
+  /** Unique on this agent. */
+  readonly id: string;
+  readonly name?: string | undefined;
+  readonly notes?: string | undefined;
+  readonly definition: CheckDefinition;
+  /** The address to check, if it is not the address of the service. */
+  readonly place?: Pick<Service, 'ip' | 'port'> | undefined;
+  /** The status until the first result; default: what `initial` says. */
+  readonly status?: CheckStatus | undefined;
+  /** The service is deregistered when this check has been critical for so long. */
+  readonly deregisterAfterMs?: number | undefined;
+  /** The check warns after this many consecutive failures. */
+  readonly warnAfter?: number | undefined;
+  readonly outputCharsMax?: number | undefined;
+  /** A file may define commands without `--api-commands`. */
+  readonly isFromFile?: boolean;
+}
+
+export interface Registration {
+  readonly service: Service;
+  readonly checks: readonly RegisteredCheck[];
+  /** Register the service again when the agent restarts. */
+  readonly keep: boolean;
+  /** The parts of the request that are not applied, with the reasons. */
+  readonly omissions?: readonly string[];
+}
+
+export interface RegistrationRequest {
+  /** The name of the {@link RegistrationForm} that reads `body`. */
+  readonly form: string;
+  readonly body: unknown;
+}
+
+/** Reads the body of a request. Throws a {@link Refusal} that names what is wrong with it. */
+export type RegistrationForm = (body: unknown, context: FormContext, canKeep: boolean) => Registration;
+
+/** What a service gets if its registration leaves it out. */
+export type FormContext = Pick<SourceContext, 'hostname' | 'tags' | 'ownAddress'>;
+
+const options = z.object({
+  keep: z.boolean({ error: 'keep: expected true or false' }).default(false),
+  deregister_after: z
+    .string({ error: 'deregister_after: expected a duration string such as "5m"' })
+    .transform((value) => parseDuration(value, 'ms') ?? Number.NaN)
+    .refine((ms) => ms >= 1_000 && ms <= 86_400_000, {
+      error: 'deregister_after: expected a duration between one second and one day, such as "5m"',
+    })
+    .optional(),
+});
+
+/** Reads a service as in a service file, which may also have the fields `keep` and `deregister_after`. */
+export const ownForm: RegistrationForm = (body, context, canKeep) => {
+  const data = unwrapped(body);
+  const read = options.safeParse(data);
+  if (!read.success) throw new Refusal(400, read.error.issues.map(({ message }) => message).join('\n'));
+  const { keep, deregister_after: deregisterAfterMs } = read.data;
+  const { keep: _keep, deregister_after: _after, ...fields } = data;
+  if (keep && !canKeep) {
+    throw new Refusal(
+      400,
+      'keep: this agent cannot persist registrations without a state directory; start it with --state-dir',
+    );
+  }
+  const { service, checks } = definedService(fields, 'api', context);
+  if (deregisterAfterMs !== undefined && checks.length === 0) {
+    throw new Refusal(400, 'deregister_after: requires a health check; add "check" to the service');
+  }
+  return { service, checks: checks.map((check) => ({ ...check, deregisterAfterMs })), keep };
+};
+
+/** Validates a service like one of a service file, and fills in what it leaves out. */
+export function definedService(
+  fields: unknown,
+  origin: string,
+  context: FormContext,
+): { service: Service; checks: RegisteredCheck[] } {
+  try {
+    const definition = readService(fields, 'service');
+    const service = serviceOf(definition, 'service', origin, context);
+    const checks = (definition.check ?? []).map((check, i) => ({
+      id: `${fullName(service)}/${i + 1}`,
+      definition: check,
+    }));
+    return { service, checks };
+  } catch (error) {
+    throw error instanceof DefinitionError ? new Refusal(400, error.message) : error;
+  }
+}
+
+/** Accepts `{"service": {...}}` as well, which is the content of a service file. */
+function unwrapped(body: unknown): Record<string, unknown> {
+  const inner = isObject(body) && Object.keys(body).length === 1 && isObject(body.service) ? body.service : body;
+  if (isObject(inner)) return inner;
+  throw new Refusal(400, 'expected one service as a JSON object, such as {"name": "shop", "port": 8080}');
+}

@@ -1,0 +1,63 @@
+/** `explain`: shows why a container is or is not registered, and which setting determined each value. */
+import { formatEndpoint, type ServiceState } from '../../model/services/instance.ts';
+import type { Layout } from '../layouts/layout.ts';
+import { LayoutError } from '../layouts/template-layout.ts';
+import type { Service } from '../service/service.ts';
+import type { ContainerAccount, PortAccount } from '../sources/docker/services.ts';
+import { type LiveStates, liveText } from './live-states.ts';
+
+export interface Explained {
+  readonly name: string;
+  readonly node: string;
+  /** Undefined if the container is not running. */
+  readonly state: ServiceState | undefined;
+  readonly account: ContainerAccount;
+  /** What the running agent says, if it was asked. */
+  readonly live?: LiveStates | undefined;
+}
+
+/** Settings whose source is shown, if they are set, before the attributes. */
+const SHOWN = ['id', 'tags'] as const;
+
+export function explainContainer({ name, node, state, account, live }: Explained, layouts: readonly Layout[]): string {
+  if (state === undefined) return `${name} is not registered: it is not running\n`;
+  if (account.reason !== undefined) return `${name} is not registered: ${account.reason}\n`;
+  if (account.ports.length === 0) return `${name} is not registered: it does not publish or expose any ports\n`;
+  const lines = account.ports.flatMap((port) => portLines(port, { name, node, live }, layouts));
+  return `${name} (${state})\n${lines.map((line) => `  ${line}\n`).join('')}`;
+}
+
+function portLines(
+  port: PortAccount,
+  { name: container, node, live }: Pick<Explained, 'name' | 'node' | 'live'>,
+  layouts: readonly Layout[],
+): string[] {
+  if (port.reason !== undefined) return [`${port.port} is not registered: ${port.reason}`];
+  return port.services.flatMap((service) => [
+    `${port.port} is registered as ${service.name} at ${formatEndpoint(service)}`,
+    ...originLines(port, service, container).map((line) => `  ${line}`),
+    ...(live === undefined ? [] : [`  ${liveText(live, service)}`]),
+    ...layouts.map((layout) => `  ${keyLine(layout, { ...service, node })}`),
+  ]);
+}
+
+function keyLine(layout: Layout, service: Service): string {
+  try {
+    const pair = layout.pair(service);
+    if (pair !== undefined) return `${pair.key} = ${pair.value}`;
+    return `no key is written under ${layout.root} while the instance state is ${service.state}`;
+  } catch (error) {
+    if (error instanceof LayoutError) return `no key is written under ${layout.root}: ${error.message}`;
+    throw error;
+  }
+}
+
+function originLines({ settings, rule }: PortAccount, service: Service, container: string): string[] {
+  const defaultName = service.name.startsWith(container) ? 'the container' : 'the image';
+  const name = settings.get('name')?.value ? settings.get('name')!.source : defaultName;
+  const address = settings.get('address')?.value ? settings.get('address')!.source : "the agent's flags";
+  const set = SHOWN.filter((key) => settings.get(key)?.value).map((key) => `${key} from ${settings.get(key)!.source}`);
+  const attributes = Object.keys(service.attrs).map((key) => `${key} from ${settings.get(key)!.source}`);
+  const checks = (service.checks ?? []).map(({ probe }) => `health check: ${probe.text}`);
+  return [`name from ${name}`, `address selected by rule ${rule} from ${address}`, ...set, ...attributes, ...checks];
+}

@@ -1,0 +1,33 @@
+/** Asks the running agent for the states of its services, which depend on checks and on the other instances. */
+import type { Service } from '../service/service.ts';
+
+const TIMEOUT_MS = 2_000;
+
+/** The states by `<name>/<id>`. */
+export type LiveStates = ReadonlyMap<string, Pick<Service, 'state' | 'held' | 'delayedUntil'>>;
+
+/** Resolves with undefined if no agent answers at the address of `--listen`. */
+export async function liveStates({ host, port }: { host: string; port: number }): Promise<LiveStates | undefined> {
+  try {
+    const place = host.includes(':') ? `[${host}]` : host;
+    const answer = await fetch(`http://${place}:${port}/services`, { signal: AbortSignal.timeout(TIMEOUT_MS) });
+    const services = (await answer.json()) as Service[];
+    return new Map(services.map((service) => [`${service.name}/${service.id}`, service]));
+  } catch {
+    return undefined;
+  }
+}
+
+/** Describes the state of a service for people. */
+export function liveText(states: LiveStates, service: Pick<Service, 'name' | 'id'>): string {
+  const live = states.get(`${service.name}/${service.id}`);
+  if (live === undefined) return 'the running agent has no record of this instance';
+  if (!live.held && live.delayedUntil !== undefined) {
+    return `the running agent is delaying the readmission of this flapping instance until ${live.delayedUntil}`;
+  }
+  if (!live.held) return `the running agent reports this instance as ${live.state}`;
+  return (
+    'the running agent is keeping this unhealthy instance registered because too many instances are failing at ' +
+    'once (--max-withdrawn)'
+  );
+}

@@ -1,0 +1,67 @@
+/** Combines the keys of all services in all layouts. */
+import type { Logger } from '../../lib/host/log.ts';
+import type { Service } from '../service/service.ts';
+import type { Layout } from './layout.ts';
+import { LayoutError } from './template-layout.ts';
+
+export interface Entry {
+  readonly key: string;
+  readonly value: string;
+  readonly service: Service;
+  readonly layout: Layout;
+  /** Whether a change of this key is reported as a change of the service. */
+  readonly told: boolean;
+}
+
+/** Called with a service that a layout cannot write. */
+export type OnFault = (service: Service, reason: string) => void;
+
+/** Logs each service once, until its source reports it anew. */
+export function faultReporter(log: Logger): OnFault {
+  const reported = new WeakSet<Service>();
+  return (service, reason) => {
+    if (reported.has(service)) return;
+    reported.add(service);
+    const { name, id, origin } = service;
+    log.error({ name, id, origin, reason }, 'cannot write the service in one of the configured layouts');
+  };
+}
+
+/** An unchanged service keeps its identity, so a change of one does not serialize all the others. */
+const cache = new WeakMap<Service, { readonly layouts: readonly Layout[]; readonly entries: readonly Entry[] }>();
+
+function listEntries(service: Service, layouts: readonly Layout[], onFault: OnFault): readonly Entry[] {
+  const cached = cache.get(service);
+  if (cached?.layouts === layouts) return cached.entries;
+  const entries: Entry[] = [];
+  let isComplete = true;
+  for (const layout of layouts) {
+    try {
+      const pair = layout.pair(service);
+      if (pair) entries.push({ key: pair.key, value: pair.value, service, layout, told: layout === layouts[0] });
+    } catch (error) {
+      if (!(error instanceof LayoutError)) throw error;
+      isComplete = false;
+      onFault(service, error.message);
+    }
+  }
+  if (isComplete) cache.set(service, { layouts, entries });
+  return entries;
+}
+
+/**
+ * Returns the entries by key. Only the key in the first layout is used to report changes of a service. If two services
+ * have one key, the first service gets it.
+ */
+export function entriesOf(
+  services: Iterable<Service>,
+  layouts: readonly Layout[],
+  onFault: OnFault = () => {},
+): Map<string, Entry> {
+  const entries = new Map<string, Entry>();
+  for (const service of services) {
+    for (const entry of listEntries(service, layouts, onFault))
+      if (!entries.has(entry.key)) entries.set(entry.key, entry);
+  }
+  return entries;
+}

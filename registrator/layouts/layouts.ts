@@ -1,0 +1,161 @@
+/**
+ * Converts services to keys and values for different readers. Several layouts can be written side by side. All except
+ * `json` contain only services that are `up`, and that have a port.
+ */
+import { createHash } from 'node:crypto';
+import { isUsable } from '../../model/services/catalog.ts';
+import { formatEndpoint, readWeightAttribute, toDocument } from '../../model/services/instance.ts';
+import {
+  DEFAULT_PREFIXES,
+  formatInstanceKey,
+  type InstanceLayout,
+  normalizePrefix,
+  writeInstance,
+} from '../../model/services/layout.ts';
+import type { Service } from '../service/service.ts';
+import type { Layout, Pair } from './layout.ts';
+import { templateLayout } from './template-layout.ts';
+
+interface LayoutKind {
+  /** The default place, which `--layout NAME:PLACE` overrides; empty if there is none. */
+  readonly place: string;
+  make(place: string): Layout;
+}
+
+/**
+ * How long resolvers may cache a record. Without it, CoreDNS takes the id of the lease for the time, which can be
+ * years.
+ */
+const SKYDNS_TTL_SECONDS = 5;
+/** A DNS label holds at most 63 characters. */
+const LABEL_CHARS_MAX = 63;
+
+const upOnly =
+  (pair: (service: Service) => Pair | undefined) =>
+  (service: Service): Pair | undefined =>
+    isUsable(service) ? pair(service) : undefined;
+
+function defineInstanceLayout(layout: InstanceLayout): LayoutKind {
+  return {
+    place: DEFAULT_PREFIXES[layout],
+    make(place) {
+      const prefix = normalizePrefix(place);
+      const pair = (service: Service): Pair | undefined => {
+        const value = writeInstance(layout, service);
+        return value === undefined ? undefined : { key: formatInstanceKey(prefix, service), value };
+      };
+      return { root: `${prefix}/`, endsWithId: true, kind: layout, pair };
+    },
+  };
+}
+
+const kinds: Readonly<Record<string, LayoutKind>> = {
+  /** The format of gliderlabs/registrator. */
+  address: defineInstanceLayout('address'),
+  json: defineInstanceLayout('json'),
+  skydns: {
+    place: 'skydns.local',
+    make(place) {
+      const root = `/skydns/${place.toLowerCase().split('.').filter(Boolean).reverse().join('/')}/`;
+      const pair = upOnly((service) => {
+        const { ip: host, port, attrs } = service;
+        const record = {
+          host,
+          port,
+          ttl: SKYDNS_TTL_SECONDS,
+          ...(attrs.weight === undefined ? {} : { weight: readWeightAttribute(attrs) }),
+        };
+        return { key: `${root}${dnsLabel(service.name)}/${dnsLabel(service.id)}`, value: JSON.stringify(record) };
+      });
+      return { root, endsWithId: false, pair };
+    },
+  },
+  grpc: {
+    place: 'grpc',
+    make(place) {
+      const prefix = place.replace(/\/+$/, '');
+      const pair = upOnly((service) => {
+        const Addr = formatEndpoint(service);
+        const Metadata = Object.keys(service.attrs).length === 0 ? null : service.attrs;
+        return { key: `${prefix}/${service.name}/${Addr}`, value: JSON.stringify({ Op: 0, Addr, Metadata }) };
+      });
+      return { root: `${prefix}/`, endsWithId: false, pair };
+    },
+  },
+  traefik: {
+    place: 'traefik',
+    make(place) {
+      const root = `${place.replace(/\/+$/, '')}/http/services/`;
+      const pair = upOnly((service) => {
+        if (service.protocol !== 'tcp') return undefined;
+        const key = `${root}${service.name}/loadBalancer/servers/${serverNumber(service)}/url`;
+        return { key, value: `${service.attrs.scheme === 'https' ? 'https' : 'http'}://${formatEndpoint(service)}` };
+      });
+      return { root, endsWithId: false, pair };
+    },
+  },
+  template: {
+    place: '',
+    make: (place) => templateLayout(place, toDocument),
+  },
+};
+
+export const LAYOUT_NAMES = Object.keys(kinds);
+
+/**
+ * Parses `json` or `json:/catalog`.
+ * @throws Error that lists the layouts, or names the mistake in a template
+ */
+export function parseLayout(text: string): Layout {
+  const colon = text.indexOf(':');
+  const name = colon < 0 ? text : text.slice(0, colon);
+  const kind = Object.hasOwn(kinds, name) ? kinds[name] : undefined;
+  const place = colon < 0 ? kind?.place : text.slice(colon + 1);
+  if (kind === undefined || place === undefined || (place === '' && kind.place !== '')) {
+    throw new Error(
+      `Expected one of ${LAYOUT_NAMES.join(', ')}, optionally followed by a prefix or other argument, such as ` +
+        '"json:/catalog".',
+    );
+  }
+  const layout = kind.make(place);
+  if (name === 'json') return layout;
+  return { ...layout, pair: (service) => (service.port === 0 ? undefined : layout.pair(service)) };
+}
+
+/** Every other `SERVICE_*` variable may be a password, as in `SERVICE_DB_PASSWORD`. */
+const PUBLIC_CONTAINER_ATTRIBUTES = new Set(['weight', 'priority', 'zone', 'hold']);
+
+/** The layouts of an agent that selects none. */
+export function defaultLayouts(): Layout[] {
+  const json = parseLayout('json');
+  const pair = (service: Service): Pair | undefined => {
+    if (!/^(?:docker|swarm):/.test(service.origin)) return json.pair(service);
+    const attrs = Object.entries(service.attrs).filter(([name]) => PUBLIC_CONTAINER_ATTRIBUTES.has(name));
+    return json.pair({ ...service, attrs: Object.fromEntries(attrs) });
+  };
+  return [parseLayout('address'), { ...json, isImplicit: true, pair }];
+}
+
+/**
+ * Converts a name to a DNS label. A name that is too long is cut and gets a hash, so that different names stay
+ * different.
+ */
+export function dnsLabel(text: string): string {
+  const label = text
+    .toLowerCase()
+    .replace(/[^a-z0-9]+/g, '-')
+    .replace(/^-+|-+$/g, '');
+  return label.length <= LABEL_CHARS_MAX && label !== '' ? label : `${label.slice(0, 50)}-${hash(text).slice(0, 12)}`;
+}
+
+/**
+ * Traefik reads servers as a list, and several agents would have to agree on the positions. It accepts gaps, so the
+ * position is derived from the id.
+ */
+function serverNumber({ id }: Service): string {
+  return String(Number.parseInt(hash(id).slice(0, 12), 16));
+}
+
+function hash(text: string): string {
+  return createHash('sha256').update(text).digest('hex');
+}

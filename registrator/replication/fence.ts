@@ -1,0 +1,40 @@
+/** Makes the store reject the writes of a deposed leader, including those that were already on their way. */
+import type { Client } from '../../client/etcd/client.ts';
+import { created } from '../../client/kv/txn.ts';
+import type { Place } from '../../client/recipes/line.ts';
+import type { MarkerClient } from '../../client/registration/marker-writer.ts';
+import { GrpcStatus, otherError } from '../../core/errors.ts';
+import type { StoreClient } from '../write/registries/etcd-registry.ts';
+
+export type FencedClient = StoreClient & MarkerClient;
+
+/** `place` is the leader's key in the election. */
+export function fenceClient(client: Client, place: Place, onDeposed: () => void): FencedClient {
+  const ifLeading: FencedClient['txn'] = async (request, options) => {
+    const response = await client.txn({ ...request, compare: [created(place.key, place.revision)] }, options);
+    if (response.succeeded) return response;
+    onDeposed();
+    throw otherError(GrpcStatus.CANCELLED, 'this replica is no longer the leader');
+  };
+  return {
+    getPrefix: client.getPrefix.bind(client),
+    range: client.range.bind(client),
+    watch: client.watch.bind(client),
+    keepLease: client.keepLease.bind(client),
+    resumeLease: client.resumeLease.bind(client),
+    leaseTimeToLive: client.leaseTimeToLive.bind(client),
+    async txn({ compare = [], success = [], failure = [] }, options) {
+      const request = { compare, success, failure };
+      // etcd would replicate a nested read like a write.
+      if ([...success, ...failure].every((op) => op.request_range)) return client.txn(request, options);
+      const outer = await ifLeading({ success: [{ request_txn: request }] }, options);
+      const { succeeded, responses } = outer.responses[0]!.response_txn!;
+      return { ...outer, succeeded, responses };
+    },
+    // A revocation cannot be conditional, but a lease that was listed before this check is not a successor's.
+    async leaseRevoke(id, options) {
+      await ifLeading({}, options);
+      await client.leaseRevoke(id, options);
+    },
+  };
+}

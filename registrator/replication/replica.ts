@@ -1,0 +1,304 @@
+/**
+ * One of the agents of a Kubernetes cluster. The instances' leases belong to the cluster: every replica renews them,
+ * even one that cannot reach the API server, and each leader continues them. A failover therefore rewrites no instance.
+ * A replica stands for election if its copy of Kubernetes is current. If none is, one whose copy has all changes
+ * that were written takes over.
+ */
+import { randomUUID } from 'node:crypto';
+import { hostname } from 'node:os';
+import { isDeepStrictEqual } from 'node:util';
+import type { Client } from '../../client/etcd/client.ts';
+import type { CallOptions } from '../../client/kv/api.ts';
+import { ignoreDenial } from '../../client/kv/denial.ts';
+import type { NodeReporter } from '../../client/presence/node-reporter.ts';
+import { campaign, type Leadership } from '../../client/recipes/election.ts';
+import { RosterError } from '../../core/errors.ts';
+import type { Logger } from '../../lib/host/log.ts';
+import { aborted, onAbort, sleep } from '../../lib/host/wait.ts';
+import { formatKubernetesElection } from '../../model/fleet/kubernetes-record.ts';
+import { formatNodePrefix } from '../../model/fleet/node-record.ts';
+import type { KubernetesSource } from '../sources/kubernetes/source.ts';
+import type { Reconciler } from '../write/reconcile.ts';
+import { refusalText } from '../write/refusal.ts';
+import { EtcdRegistry } from '../write/registries/etcd-registry.ts';
+import type { Writer, WriteStatus, WriteTarget } from '../write/writer.ts';
+import { Coverage } from './coverage.ts';
+import { type FencedClient, fenceClient } from './fence.ts';
+import {
+  findNameConflict,
+  publishRecord,
+  readLastWrite,
+  readSharedState,
+  recordName,
+  type SharedState,
+} from './shared-state.ts';
+
+/** How long changes go unregistered after the leader has died. */
+const ELECTION_TTL_SECONDS = 5;
+const POLL_MS = 1_000;
+const RENEWALS_PER_TTL = 5;
+/**
+ * A stale leader yields to a candidate after this time. If the API server is down for all, the others have withdrawn by
+ * then, and the leader stays to apply overrides.
+ */
+const YIELD_AFTER_MS = 7_000;
+
+export interface ReplicaParts {
+  readonly client: Client;
+  readonly source: Pick<KubernetesSource, 'uid' | 'digest' | 'freshness' | 'resync' | 'isResyncing'>;
+  readonly createReconciler: (target: WriteTarget) => Reconciler;
+  readonly reporter: Pick<NodeReporter, 'forgetUnreachableNamesakes'> | undefined;
+  readonly cluster: string;
+  readonly ttlSeconds: number;
+  readonly callTimeoutMs: number;
+  readonly log: Logger;
+}
+
+/** Lasts from the campaign to the end of its term. */
+interface Candidacy {
+  readonly end: AbortController;
+  readonly ended: Promise<void>;
+  /** It began with a stale copy. */
+  readonly isResuming: boolean;
+}
+
+interface Term {
+  readonly key: string;
+  readonly client: FencedClient;
+  readonly reconciler: Reconciler;
+  readonly end: AbortController;
+}
+
+export class Replica implements Writer {
+  readonly #parts: ReplicaParts;
+  readonly #name = `${hostname()}/${randomUUID()}`;
+  readonly #stopping = new AbortController();
+  readonly #waiting = new Set<() => void>();
+  readonly #polling: Promise<void>;
+  #candidacy: Candidacy | undefined;
+  #term: Term | undefined;
+  #shared: SharedState | undefined;
+  readonly #troubles = { poll: '', election: '' };
+  readonly #coverage = new Coverage();
+  #isLastLeader = false;
+  #yieldAtMs = 0;
+  #renewAtMs = 0;
+
+  /** Renews the leases at once, because they may be about to expire. */
+  constructor(parts: ReplicaParts) {
+    this.#parts = parts;
+    this.#polling = this.#run();
+  }
+
+  get isLeader(): boolean {
+    return this.#term !== undefined;
+  }
+
+  get status(): WriteStatus {
+    const status = this.#term?.reconciler.status;
+    const trouble = status?.trouble || this.#troubles.poll || this.#troubles.election || this.#describeVacancy();
+    return { denials: new Map(), transactions: 0, keys: 0, leases: 0, ...status, trouble };
+  }
+
+  start(): void {
+    this.#updateCandidacy();
+  }
+
+  trigger(): void {
+    this.#term?.reconciler.trigger();
+  }
+
+  /** On a standby, resolves once it is ready to take over. */
+  written(): Promise<void> {
+    const written = new Promise<void>((resolve) => this.#waiting.add(resolve));
+    if (this.#term !== undefined) void this.#awaitWrite(this.#term);
+    return written;
+  }
+
+  /** Always leaves the instances and their hold markers, because the pods outlive the agent. */
+  async close(): Promise<bigint[]> {
+    this.#stopping.abort();
+    this.#candidacy?.end.abort();
+    await Promise.all([this.#polling, this.#candidacy?.ended]);
+    return [];
+  }
+
+  async #run(): Promise<void> {
+    const { signal } = this.#stopping;
+    while (!signal.aborted) {
+      await this.#poll().catch((error: unknown) => this.#fail('poll', error));
+      this.#updateCandidacy();
+      await sleep(POLL_MS, signal);
+    }
+  }
+
+  async #poll(): Promise<void> {
+    const term = this.#term;
+    const { record, candidates } = await this.#readShared(this.#stopping.signal);
+    const conflict = this.#findConflict();
+    if (conflict !== undefined) return this.#setTrouble('poll', conflict);
+    await this.#renew(record?.leases ?? []);
+    if (term !== undefined && candidates[0]?.key !== term.key) term.end.abort();
+    else if (term !== undefined) await this.#publish(term, term.end.signal);
+    else if (record !== undefined && candidates[0]?.replica !== this.#name) {
+      if (candidates.some(({ replica }) => replica === this.#name)) this.#standBy();
+    }
+    this.#troubles.poll = '';
+    // With a standby in place, a dead replica has been replaced.
+    if (term && candidates.length > 1)
+      await this.#parts.reporter?.forgetUnreachableNamesakes(this.#callOptions(term.end.signal));
+  }
+
+  #standBy(): void {
+    if (this.#waiting.size > 0) this.#parts.log.info({ leader: this.#shared?.candidates[0]?.replica }, 'standing by');
+    this.#troubles.election = '';
+    this.#resolve([...this.#waiting]);
+  }
+
+  async #renew(leases: readonly bigint[]): Promise<void> {
+    const { client, ttlSeconds } = this.#parts;
+    const nowMs = performance.now();
+    if (nowMs < this.#renewAtMs) return;
+    const options = this.#callOptions(this.#stopping.signal);
+    await Promise.all(leases.map((id) => client.leaseKeepAliveOnce(id, options).catch(ignoreDenial)));
+    this.#renewAtMs = nowMs + (ttlSeconds * 1_000) / RENEWALS_PER_TTL;
+  }
+
+  #updateCandidacy(): void {
+    if (this.#shared === undefined || this.#stopping.signal.aborted) return;
+    if (this.#findConflict() !== undefined) this.#candidacy?.end.abort();
+    else if (this.#parts.source.freshness.state === 'current') {
+      this.#yieldAtMs = performance.now() + YIELD_AFTER_MS;
+      this.#stand(false);
+    } else if (!this.#parts.source.isResyncing) {
+      const hasRival = this.#shared.candidates.some(({ replica }) => replica !== this.#name);
+      if (this.isLeader) {
+        if (hasRival && performance.now() > this.#yieldAtMs) this.#candidacy?.end.abort();
+      } else if (this.#mayResume && !hasRival && (this.#candidacy?.isResuming ?? true)) this.#stand(true);
+      else this.#candidacy?.end.abort();
+    }
+  }
+
+  get #mayResume(): boolean {
+    return this.#coverage.isComplete || (this.#isLastLeader && !this.#coverage.isStoreBehind);
+  }
+
+  #stand(isResuming: boolean): void {
+    const end = new AbortController();
+    this.#candidacy ??= { end, isResuming, ended: this.#campaign(end, isResuming) };
+  }
+
+  async #campaign(end: AbortController, isResuming: boolean): Promise<void> {
+    const { client, cluster } = this.#parts;
+    try {
+      const options = { signal: end.signal, ttlSeconds: ELECTION_TTL_SECONDS };
+      const leadership = await campaign(client, formatKubernetesElection(cluster), this.#name, options);
+      this.#troubles.election = '';
+      onAbort(leadership.lost, () => end.abort());
+      try {
+        await this.#lead(leadership, end, isResuming);
+      } finally {
+        await leadership.resign(this.#callOptions());
+      }
+    } catch (error) {
+      if (error !== end.signal.reason) this.#fail('election', error);
+    } finally {
+      this.#candidacy = undefined;
+    }
+  }
+
+  async #lead(leadership: Leadership, end: AbortController, isResuming: boolean): Promise<void> {
+    const { source, createReconciler, cluster, log } = this.#parts;
+    // The previous leader may have seen more than this replica, whose copy would then bring back deleted pods.
+    if (!isResuming) await Promise.race([source.resync(), aborted(end.signal)]);
+    const { record } = await this.#readShared(end.signal);
+    if (end.signal.aborted || this.#findConflict() !== undefined || (isResuming && !this.#mayResume)) return;
+    const client = fenceClient(this.#parts.client, leadership, () => end.abort());
+    const options = this.#callOptions(end.signal);
+    // Precedes any other write, so that the previous leader cannot resume and undo it.
+    // The lease is denied if the user has lost one of its services, and the reconciler then replaces it.
+    if (record) await publishRecord(client, cluster, { ...record, leader: this.#name }, options).catch(ignoreDenial);
+    await this.#warnOfRename(options);
+    this.#isLastLeader = true;
+    this.#yieldAtMs = performance.now() + YIELD_AFTER_MS;
+    const reconciler = createReconciler({
+      registry: new EtcdRegistry(client),
+      markerClient: client,
+      inheritedLeases: record?.leases ?? [],
+      readDigest: () => source.digest,
+    });
+    const term = { key: leadership.key, client, reconciler, end };
+    this.#term = term;
+    log.info({ cluster }, 'elected leader');
+    reconciler.start();
+    void this.#awaitWrite(term);
+    await aborted(end.signal);
+    this.#term = undefined;
+    log.info({ cluster }, 'stepping down as leader');
+    await Promise.all([this.#publish(term), reconciler.close('restart')]);
+  }
+
+  async #warnOfRename(options: CallOptions): Promise<void> {
+    const { client, source, cluster, log } = this.#parts;
+    const previous = source.uid && (await recordName(client, source.uid, cluster, options));
+    if (previous)
+      log.warn(
+        { previous, cluster },
+        'this cluster was registered under another name; repeat its drains and weight overrides',
+      );
+  }
+
+  async #awaitWrite(term: Term): Promise<void> {
+    const waiting = [...this.#waiting];
+    await term.reconciler.written();
+    await this.#publish(term, term.end.signal).catch((error: unknown) => this.#fail('poll', error));
+    this.#resolve(waiting);
+  }
+
+  #resolve(waiting: readonly (() => void)[]): void {
+    for (const resolve of waiting) if (this.#waiting.delete(resolve)) resolve();
+  }
+
+  async #publish({ client, reconciler }: Term, signal?: AbortSignal): Promise<void> {
+    const { cluster, source } = this.#parts;
+    if (source.uid === undefined || reconciler.status.leases === 0) return;
+    const record = { uid: source.uid, leader: this.#name, leases: reconciler.leaseIds };
+    if (isDeepStrictEqual(record, this.#shared?.record)) return;
+    await publishRecord(client, cluster, record, this.#callOptions(signal));
+  }
+
+  async #readShared(signal: AbortSignal): Promise<SharedState> {
+    const { client, cluster, source } = this.#parts;
+    this.#coverage.note(await readLastWrite(client, cluster, this.#callOptions(signal)), source.digest);
+    this.#shared = await readSharedState(client, cluster, this.#callOptions(signal));
+    const { record } = this.#shared;
+    if (record !== undefined && !this.isLeader) this.#isLastLeader = record.leader === this.#name;
+    return this.#shared;
+  }
+
+  #describeVacancy(): string {
+    const { freshness } = this.#parts.source;
+    const isVacant = freshness.state === 'stale' && this.#shared?.candidates.length === 0;
+    return isVacant ? `no replica can lead while kubernetes is stale: ${freshness.reason}` : '';
+  }
+
+  #findConflict(): string | undefined {
+    return this.#shared && findNameConflict(this.#parts.cluster, this.#parts.source.uid, this.#shared);
+  }
+
+  #fail(step: 'poll' | 'election', error: unknown): void {
+    if (!(error instanceof RosterError)) throw error;
+    if (error.kind !== 'cancelled') this.#setTrouble(step, refusalText(error, [formatNodePrefix(this.#parts.cluster)]));
+  }
+
+  #setTrouble(step: 'poll' | 'election', reason: string): void {
+    if (!Object.values(this.#troubles).includes(reason)) {
+      this.#parts.log.warn({ reason }, 'cannot register Kubernetes Services; retrying');
+    }
+    this.#troubles[step] = reason;
+  }
+
+  #callOptions(signal?: AbortSignal): CallOptions {
+    return { timeoutMs: this.#parts.callTimeoutMs, ...(signal && { signal }) };
+  }
+}

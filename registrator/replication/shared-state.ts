@@ -1,0 +1,86 @@
+/** Reads and writes the keys that the replicas of one cluster share. */
+
+import type { Client } from '../../client/etcd/client.ts';
+import type { CallOptions } from '../../client/kv/api.ts';
+import { ignoreDenial } from '../../client/kv/denial.ts';
+import { prefixRange, textOf, valueBytes } from '../../client/kv/key.ts';
+import { get, hasValue, pairAt, put } from '../../client/kv/txn.ts';
+import {
+  formatClusterNameKey,
+  formatKubernetesElection,
+  formatKubernetesKey,
+  formatKubernetesWriter,
+  type KubernetesRecord,
+  readKubernetesRecord,
+  writeKubernetesRecord,
+} from '../../model/fleet/kubernetes-record.ts';
+import { formatWriterPrefix, readWriterRecord, type WriterRecord } from '../../model/services/hold-marker.ts';
+import type { FencedClient } from './fence.ts';
+
+export interface SharedState {
+  readonly record: KubernetesRecord | undefined;
+  /** The leader comes first. */
+  readonly candidates: readonly { readonly key: string; readonly replica: string }[];
+}
+
+export async function readSharedState(client: Client, cluster: string, options: CallOptions): Promise<SharedState> {
+  const success = [get(formatKubernetesKey(cluster)), get(prefixRange(`${formatKubernetesElection(cluster)}/`))];
+  const response = await client.txn({ success }, options);
+  const stored = pairAt(response, 0);
+  const candidates = (response.responses[1]?.response_range?.kvs ?? [])
+    .toSorted((a, b) => a.create_revision - b.create_revision)
+    .map(({ key, value }) => ({ key, replica: textOf(value) }));
+  return { record: stored && readKubernetesRecord(textOf(stored.value)), candidates };
+}
+
+export interface LastWrite extends WriterRecord {
+  readonly revision: number;
+}
+
+/** Undefined if there is none, or no permission. */
+export async function readLastWrite(
+  client: Client,
+  cluster: string,
+  options: CallOptions,
+): Promise<LastWrite | undefined> {
+  const prefix = formatWriterPrefix(formatKubernetesWriter(cluster));
+  const { kvs = [] } = (await client.getPrefix(prefix, options).catch(ignoreDenial)) ?? {};
+  const last = kvs.toSorted((a, b) => a.mod_revision - b.mod_revision).at(-1);
+  const record = last && readWriterRecord(textOf(last.value));
+  return record && { ...record, revision: last.mod_revision };
+}
+
+/** Resolves with the name that the cluster had before, if that is another. */
+export async function recordName(
+  client: Client,
+  uid: string,
+  cluster: string,
+  options: CallOptions,
+): Promise<string | undefined> {
+  const key = formatClusterNameKey(uid);
+  const value = valueBytes(cluster);
+  const request = { compare: [hasValue(key, value)], failure: [get(key), put(key, value)] };
+  const response = await client.txn(request, options).catch(ignoreDenial);
+  const previous = response && pairAt(response, 0);
+  return previous && textOf(previous.value);
+}
+
+export async function publishRecord(
+  client: FencedClient,
+  cluster: string,
+  record: KubernetesRecord,
+  options: CallOptions,
+): Promise<void> {
+  const value = valueBytes(writeKubernetesRecord(record));
+  await client.txn({ success: [put(formatKubernetesKey(cluster), value, record.leases[0])] }, options);
+}
+
+/** Returns why the cluster with this UID cannot use the name, if it cannot. */
+export function findNameConflict(
+  cluster: string,
+  uid: string | undefined,
+  { record }: SharedState,
+): string | undefined {
+  if (record === undefined || uid === undefined || record.uid === uid) return undefined;
+  return `another Kubernetes cluster is registered as "${cluster}"; set a unique --kubernetes-cluster`;
+}

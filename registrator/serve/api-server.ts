@@ -1,0 +1,100 @@
+/** Serves the agent's API, on TCP ports and unix sockets. */
+import { Hono, type MiddlewareHandler } from 'hono';
+import type { ListenAddress } from '../../lib/http/address.ts';
+import { CONNECTIONS_MAX, type Listener, type ListenerOptions } from '../../lib/http/listener.ts';
+import type { RunningAgent } from '../agent/agent.ts';
+import { DEFAULT_DATACENTER } from '../catalog/node.ts';
+import { Refusal } from '../request-error.ts';
+import type { ApiSources } from '../sources/api/sources.ts';
+import { serviceRoutes } from './api/routes.ts';
+import type { DnsAddress } from './consul/agent/parts.ts';
+import type { ListMembers } from './consul/catalog/access.ts';
+import { provideDatacenter } from './consul/protocol/datacenter.ts';
+import { rejectOtherTenants } from './consul/protocol/tenancy.ts';
+import { WAITING_MAX, type Waits } from './consul/protocol/waits.ts';
+import { consulRoutes } from './consul/routes.ts';
+import { unavailableRoutes } from './consul/unavailable.ts';
+import { limitMostBodies } from './http/body.ts';
+import { serveApp } from './http/listen.ts';
+import { Pacer } from './http/pacer.ts';
+import { endpoints, type Observed } from './monitoring/routes.ts';
+
+const HELP = `GET, POST      /services
+GET, DELETE    /services/NAME/ID
+PUT            /services/NAME/ID/pass, warn?reason=TEXT, fail?reason=TEXT
+PUT, DELETE    /services/NAME/ID/maintenance
+GET            /sd/prometheus
+GET            /health, /ready, /metrics
+Consul API     /v1/agent/..., /v1/catalog/..., /v1/health/..., /v1/kv/..., /v1/session/..., /v1/txn
+`;
+
+/** Requests whose cost grows with the number of instances. The catalog's routes pace themselves. */
+const PACED = ['/services/*', '/sd/*', '/metrics', '/v1/agent/*'];
+
+export interface ApiOptions extends Omit<ListenerOptions, 'connectionsMax'> {
+  /** Counts the blocking queries of all addresses. */
+  readonly waits: Waits;
+  /** Checks permissions before any route runs. */
+  readonly guard: Hono;
+  readonly datacenter?: string | undefined;
+  readonly observed?: Observed;
+  readonly hasLeader: () => Promise<boolean>;
+  readonly listMembers?: ListMembers | undefined;
+  readonly dnsAddress?: DnsAddress | undefined;
+}
+
+/** `more` holds additional routes. Rejects if the server cannot listen on the address. */
+export function serveApi(
+  agent: RunningAgent,
+  sources: ApiSources,
+  address: ListenAddress,
+  more: Hono,
+  {
+    waits,
+    guard,
+    hasLeader,
+    listMembers,
+    dnsAddress,
+    observed,
+    datacenter = DEFAULT_DATACENTER,
+    ...options
+  }: ApiOptions,
+): Promise<Listener> {
+  const app = new Hono();
+  app.onError((error, context) => {
+    if (error instanceof Refusal) return context.text(`${error.message}\n`, error.status);
+    throw error;
+  });
+  app.use(closeIfOverloaded);
+  app.use(provideDatacenter(datacenter));
+  app.use(limitMostBodies);
+  app.route('/', guard);
+  app.use('/v1/*', rejectOtherTenants);
+  app.on('GET', PACED, paceWith(waits.pacer));
+  // Heartbeats must not wait behind a flood of reads.
+  app.on(['PUT', 'POST', 'DELETE'], PACED, paceWith(new Pacer()));
+  app.route('/', serviceRoutes(agent, sources.registrations));
+  app.route('/', consulRoutes(agent, sources, { waits, hasLeader, listMembers, dnsAddress }));
+  app.route('/', endpoints(agent, observed));
+  app.route('/', more);
+  app.route('/', unavailableRoutes(more.routes.some(({ path }) => path === '/v1/catalog/services')));
+  app.get('/', (context) => context.text(HELP));
+  app.notFound((context) => {
+    const { method, path } = context.req;
+    return context.text(`unknown endpoint: ${method} ${path}; GET / lists the available endpoints\n`, 404);
+  });
+  return serveApp(app, address, { ...options, connectionsMax: CONNECTIONS_MAX + WAITING_MAX });
+}
+
+/** The idle connections of rejected queries would otherwise keep heartbeats out. */
+const closeIfOverloaded: MiddlewareHandler = async (context, next) => {
+  await next();
+  if (context.res.status === 429) context.header('connection', 'close');
+};
+
+function paceWith(pacer: Pacer): MiddlewareHandler {
+  return async (_context, next) => {
+    await pacer.turn();
+    await next();
+  };
+}

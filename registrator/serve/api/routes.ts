@@ -1,0 +1,119 @@
+/**
+ * Routes for programs that register themselves: register, deregister, report a status. They extend the routes for
+ * services of operate/http.ts, which also work for the services of this API.
+ */
+
+import { type Context, Hono } from 'hono';
+import type { RunningAgent } from '../../agent/agent.ts';
+import { STORE_WAIT_MS, waitForStore } from '../../agent/store-wait.ts';
+import type { Registration } from '../../definitions/native/registration.ts';
+import { Refusal } from '../../request-error.ts';
+import { fullName, type Service } from '../../service/service.ts';
+import { REGISTRATIONS_MAX, type Registered, type Registrations } from '../../sources/api/registrations.ts';
+import { readJson } from '../http/body.ts';
+
+/** Limit on the text of a reported status, in characters. */
+export const OUTPUT_CHARS_MAX = 4_096;
+
+const STATUS = { pass: 'passing', warn: 'warning', fail: 'critical' } as const;
+
+export function serviceRoutes(agent: RunningAgent, registrations: Registrations): Hono {
+  const app = new Hono();
+  /** 202 means that the store does not have the change yet. The agent keeps trying. */
+  const settled = async (name: string): Promise<200 | 202> => ((await agent.flush(STORE_WAIT_MS, name)) ? 200 : 202);
+  /** The deregistrations that no caller has seen confirmed, oldest first. */
+  const unconfirmed = new Set<string>();
+
+  app.on(['POST', 'PUT'], '/services', async (context) => {
+    const body = await readJson(context);
+    const registered = await registrations.register('api', body, refuseTaken(agent, registrations));
+    const status = await settled(registered.service.name);
+    refuseDenied(agent, registered.service.name);
+    return json(context, shown(agent, registered), status);
+  });
+  app.get('/services/:name/:id', (context) => {
+    const { name, id } = context.req.param();
+    const registered = registrations.get(`${name}/${id}`);
+    if (registered !== undefined) return json(context, shown(agent, registered));
+    const service = agent.services().get(`${name}/${id}`);
+    if (service === undefined) return context.text(`service ${name}/${id} not found\n`, 404);
+    const { checks: _checks, ...fields } = service;
+    return json(context, fields);
+  });
+  app.delete('/services/:name/:id', async (context) => {
+    const { name, id } = context.req.param();
+    const service = `${name}/${id}`;
+    const registered = registrations.get(service)?.service;
+    if (registered !== undefined && isFromFile(registered)) throw notRemovable(registered);
+    const isRetry = unconfirmed.has(service) && registered === undefined && !agent.services().has(service);
+    if (!isRetry) await deregister(service, agent, registrations);
+    unconfirmed.add(service);
+    if (unconfirmed.size > REGISTRATIONS_MAX) unconfirmed.delete(unconfirmed.values().next().value!);
+    const status = await settled(name);
+    if (status === 200) unconfirmed.delete(service);
+    return context.text('ok\n', status);
+  });
+  app.put('/services/:name/:id/:word{pass|warn|fail}', async (context, next) => {
+    const { name, id, word } = context.req.param();
+    // Other services have no check whose status is shown, so the common route handles them.
+    const registered = registrations.get(`${name}/${id}`);
+    if (registered === undefined) return next();
+    if (!registered.checks.some((check) => check.hasTtl)) {
+      throw new Refusal(409, `${name}/${id} has no TTL check, so it does not accept heartbeats`);
+    }
+    const reason = (context.req.query('reason') ?? '').slice(0, OUTPUT_CHARS_MAX);
+    registrations.report(`${name}/${id}`, STATUS[word as keyof typeof STATUS], reason);
+    return context.text('ok\n', word !== 'fail' || (await waitForStore(agent, name)) ? 200 : 202);
+  });
+  return app;
+}
+
+/** @throws Refusal if the store denies the service */
+export function refuseDenied(agent: RunningAgent, name: string): void {
+  const reason = agent.writes.denials.get(name);
+  if (reason !== undefined) throw new Refusal(403, `${reason}; the agent retries until you deregister the service`);
+}
+
+/** Refuses a service whose name and id belong to a service of another source. */
+export function refuseTaken(agent: RunningAgent, registrations: Registrations): (registration: Registration) => void {
+  return ({ service }) => {
+    const name = fullName(service);
+    const registered = registrations.get(name)?.service;
+    // Only Consul's API may replace the definition in a file.
+    if (registered !== undefined && (service.consul !== undefined || !isFromFile(registered))) return;
+    const holder = agent.services().get(name);
+    if (holder === undefined) return;
+    throw new Refusal(409, `${name} is already defined by ${holder.origin}; choose a different ID`);
+  };
+}
+
+/** Rejects with a {@link Refusal} if the service does not exist, or belongs to another source. */
+export async function deregister(service: string, agent: RunningAgent, registrations: Registrations): Promise<void> {
+  if (registrations.get(service) === undefined) {
+    const other = agent.services().get(service);
+    if (other === undefined) throw new Refusal(404, `service ${service} not found`);
+    throw notRemovable(other);
+  }
+  agent.maintain(service, false);
+  await registrations.deregister(service);
+}
+
+const isFromFile = ({ origin }: Service): boolean => origin.startsWith('file:');
+
+function notRemovable(service: Service): Refusal {
+  return new Refusal(409, `${fullName(service)} is defined by ${service.origin} and cannot be removed through the API`);
+}
+
+/** The line end is for people at a terminal. */
+function json(context: Context, value: object, status: 200 | 202 = 200): Response {
+  return context.body(`${JSON.stringify(value)}\n`, status, { 'content-type': 'application/json' });
+}
+
+function shown(agent: RunningAgent, { service, checks }: Registered): object {
+  // The checks below say why it fails.
+  const { checks: _checks, failures: _failures, ...fields } = agent.services().get(fullName(service)) ?? service;
+  return {
+    ...fields,
+    checks: checks.map(({ id, check, status, output }) => ({ id, probe: check.probe.text, status, output })),
+  };
+}

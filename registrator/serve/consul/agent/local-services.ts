@@ -1,0 +1,54 @@
+/** The services of this agent by the ids that Consul's clients know. */
+import type { RunningAgent } from '../../../agent/agent.ts';
+import { type Defined, toRequest } from '../../../definitions/consul/form.ts';
+import { Refusal } from '../../../request-error.ts';
+import { fullName } from '../../../service/service.ts';
+import type { HostChecks } from '../../../sources/api/host-checks.ts';
+import type { Registrations } from '../../../sources/api/registrations.ts';
+import type { ApiSources } from '../../../sources/api/sources.ts';
+import { refuseTaken } from '../../api/routes.ts';
+import type { Known } from './views.ts';
+
+export class LocalServices {
+  readonly #agent: RunningAgent;
+  readonly #registrations: Registrations;
+  readonly #hostChecks: HostChecks;
+
+  constructor(agent: RunningAgent, { registrations, hostChecks }: ApiSources) {
+    this.#hostChecks = hostChecks;
+    this.#agent = agent;
+    this.#registrations = registrations;
+  }
+
+  all(): Known[] {
+    return [...this.#agent.services().values()].map((service) => ({
+      service,
+      registered: this.#registrations.get(fullName(service)),
+    }));
+  }
+
+  /** Also accepts the store ID, which agents of 0.2.0 show in their catalog. @throws Refusal */
+  find(id: string): Known {
+    const alias = this.#registrations.byAlias(id);
+    const service = alias === undefined ? undefined : this.#agent.services().get(fullName(alias.service));
+    const found =
+      service === undefined ? this.all().find((one) => one.service.id === id) : { service, registered: alias };
+    if (found !== undefined) return found;
+    throw new Refusal(
+      404,
+      `Unknown service ID ${JSON.stringify(id)}. Ensure that the service ID is passed, not the service name.`,
+    );
+  }
+
+  /** Registers the service that `change` derives from the current state. */
+  async register(change: () => Defined): Promise<void> {
+    await this.#registrations.update(
+      () => toRequest(change()),
+      (registration) => {
+        refuseTaken(this.#agent, this.#registrations)(registration);
+        const taken = registration.checks.find(({ id }) => this.#hostChecks.get(id) !== undefined);
+        if (taken) throw new Refusal(409, `the check ID ${JSON.stringify(taken.id)} is already used by a node check`);
+      },
+    );
+  }
+}

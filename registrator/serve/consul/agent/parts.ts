@@ -1,0 +1,49 @@
+/** What the routes below `/v1/agent/` share. */
+import type { Context } from 'hono';
+import { parseGoBoolean } from '../../../../lib/text/go-boolean.ts';
+import type { RunningAgent } from '../../../agent/agent.ts';
+import { Refusal } from '../../../request-error.ts';
+import type { HostChecks } from '../../../sources/api/host-checks.ts';
+import type { Registrations } from '../../../sources/api/registrations.ts';
+import { OUTPUT_CHARS_MAX } from '../../api/routes.ts';
+import type { ListMembers } from '../catalog/access.ts';
+import type { Fields } from '../filter/filter.ts';
+import { readFilter } from '../protocol/query.ts';
+import type { Waits } from '../protocol/waits.ts';
+import type { LocalServices } from './local-services.ts';
+
+export interface DnsAddress {
+  readonly host: string;
+  readonly port: number;
+}
+
+export interface AgentParts {
+  readonly agent: RunningAgent;
+  readonly registrations: Registrations;
+  readonly services: LocalServices;
+  readonly hostChecks: HostChecks;
+  readonly waits: Waits;
+  readonly hasLeader: () => Promise<boolean>;
+  readonly listMembers?: ListMembers | undefined;
+  readonly dnsAddress?: DnsAddress | undefined;
+}
+
+/** Returns the values by their names: those for which `?filter=` is true. */
+export function selected(context: Context, fields: Fields, entries: readonly [string, object][]): object {
+  const kept = new Set(readFilter(context, fields)(entries.map(([, value]) => value)));
+  return Object.fromEntries(entries.filter(([, value]) => kept.has(value)));
+}
+
+/** Reads why an operator takes something out of use. */
+export function readReason({ req }: Context): string {
+  return (req.query('reason') ?? '').slice(0, OUTPUT_CHARS_MAX);
+}
+
+/** Reads `?enable=`. @throws Refusal */
+export function readSwitch({ req }: Context): boolean {
+  const text = req.query('enable');
+  if (text === undefined) throw new Refusal(400, 'Missing value for enable');
+  const value = parseGoBoolean(text);
+  if (value === undefined) throw new Refusal(400, `Invalid value for enable: ${JSON.stringify(text)}`);
+  return value;
+}

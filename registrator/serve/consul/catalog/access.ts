@@ -1,0 +1,52 @@
+/** The parts of an answer that are left out, instead of rejected, if the caller may not read them. */
+import type { Context } from 'hono';
+import { RosterError } from '../../../../core/errors.ts';
+import type { Catalog } from '../../../catalog/catalog.ts';
+import { SERVER_SERVICE } from '../../../catalog/consul-entries.ts';
+import type { CatalogNode } from '../../../catalog/node.ts';
+import type { NodeDirectory } from '../../../catalog/nodes.ts';
+import { Refusal } from '../../../request-error.ts';
+import { prefixAccess } from '../access/caller.ts';
+import type { Callers } from '../access/callers.ts';
+
+/** `consul members` is a common liveness probe, so it must not wait long for the store. */
+const MEMBERS_WAIT_MS = 1_000;
+
+export interface AccessParts {
+  readonly catalog: Catalog;
+  readonly nodes: NodeDirectory;
+  readonly callers: Pick<Callers, 'checkLocal'>;
+}
+
+/** Resolves with undefined if the caller may not read the catalog, or the agent has not read it yet. */
+export type ListMembers = (context: Context) => Promise<CatalogNode[] | undefined>;
+
+export function memberLister(parts: AccessParts): ListMembers {
+  const { catalog, nodes } = parts;
+  return async (context) => {
+    if (!(await mayRead(parts, context, catalog.root))) return undefined;
+    await nodes.ready(MEMBERS_WAIT_MS);
+    return nodes.isReady ? nodes.all().filter(({ isExternal }) => !isExternal) : undefined;
+  };
+}
+
+/** Service names ignore case, but permissions do not. The guard has checked only the spelling in the request. */
+export async function listReadableSpellings(parts: AccessParts, context: Context, name: string): Promise<string[]> {
+  const { catalog } = parts;
+  const readable = [name];
+  const builtIn = name.toLowerCase() === SERVER_SERVICE ? [SERVER_SERVICE] : [];
+  for (const other of [...catalog.spellingsOf(name), ...builtIn]) {
+    if (!readable.includes(other) && (await mayRead(parts, context, `${catalog.root}${other}/`))) readable.push(other);
+  }
+  return readable;
+}
+
+async function mayRead({ callers }: AccessParts, context: Context, prefix: string): Promise<boolean> {
+  try {
+    await callers.checkLocal(context, () => [prefixAccess(prefix, false)]);
+    return true;
+  } catch (error) {
+    if (error instanceof Refusal || error instanceof RosterError) return false;
+    throw error;
+  }
+}

@@ -1,0 +1,63 @@
+/** The indexes of Consul's blocking queries, by topic. An index can be higher than the last change, but never lower. */
+import { SetIndex } from '../../../../core/util/set-index.ts';
+import type { Topic } from './topics.ts';
+
+/** How far an agent's indexes can plausibly be ahead of the store's revision. */
+export const DRIFT_MAX = 10_000;
+
+export class Indexes {
+  readonly #first: number;
+  readonly #exists: (topic: Topic) => boolean;
+  /** Only for topics that exist, so the catalog limits its size. */
+  readonly #changed = new Map<Topic, number>();
+  readonly #waiting = new SetIndex<{ readonly index: number; wake(): void }>();
+  /** When a service or node last disappeared. All that do not exist have this index. */
+  #lastGone: number;
+  #latest: number;
+
+  /** `revision` must be positive, because clients treat the index 0 as an error. */
+  constructor(revision: number, exists: (topic: Topic) => boolean) {
+    this.#first = revision;
+    this.#lastGone = revision;
+    this.#latest = revision;
+    this.#exists = exists;
+  }
+
+  of(topic: Topic): number {
+    return this.#changed.get(topic) ?? (this.#exists(topic) ? this.#first : this.#lastGone);
+  }
+
+  advance(topics: Iterable<Topic>, revision: number): void {
+    // A hold changes without a new revision, and a restored store counts from a lower one. Both must wake readers.
+    this.#latest = Math.max(revision, this.#latest + 1);
+    for (const topic of topics) {
+      if (this.#exists(topic)) this.#changed.set(topic, this.#latest);
+      else {
+        this.#changed.delete(topic);
+        this.#lastGone = this.#latest;
+      }
+      for (const { index, wake } of this.#waiting.get(topic)) if (this.#latest > index) wake();
+    }
+  }
+
+  /** Makes the next change exceed an index that a client has from another agent, or from before a restart. */
+  witness(index: number, revision: number): void {
+    if (index <= revision + DRIFT_MAX) this.#latest = Math.max(this.#latest, index);
+  }
+
+  /** Resolves when the topic's index exceeds `index`, after `timeoutMs`, or when the wait is canceled. */
+  wait(topic: Topic, index: number, timeoutMs: number, onCancel: (cancel: () => void) => void): Promise<void> {
+    if (this.of(topic) > index) return Promise.resolve();
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        clearTimeout(timer);
+        this.#waiting.delete(topic, waiter);
+        resolve();
+      };
+      const waiter = { index, wake };
+      const timer = setTimeout(wake, Math.max(1, Math.ceil(timeoutMs)));
+      this.#waiting.add(topic, waiter);
+      onCancel(wake);
+    });
+  }
+}

@@ -1,0 +1,161 @@
+/** What each catalog and health endpoint reads. */
+import type { Instance } from '../../../../model/services/instance.ts';
+import type { Catalog } from '../../../catalog/catalog.ts';
+import {
+  type Entry,
+  isPassing,
+  listServerInstances,
+  SERVER_SERVICE,
+  sortBy,
+  sortEntries,
+} from '../../../catalog/consul-entries.ts';
+import { type CatalogNode, nodeNameOf } from '../../../catalog/node.ts';
+import type { NodeDirectory } from '../../../catalog/nodes.ts';
+import { CATALOG_FIELDS, CHECK_FIELDS, HEALTH_FIELDS, NODE_FIELDS, SERVICE_FIELDS } from '../filter/fields.ts';
+import type { Fields } from '../filter/filter.ts';
+import type { Result } from './serialize.ts';
+import { nodeTopic, serviceTopic, stateTopic, type Topic } from './topics.ts';
+import {
+  type CheckView,
+  catalogView,
+  healthView,
+  nodeCheckViews,
+  nodeView,
+  serviceCheckViews,
+  serviceView,
+  sortChecks,
+} from './views.ts';
+
+export interface Query {
+  readonly catalog: Catalog;
+  readonly nodes: NodeDirectory;
+  readonly datacenter: string;
+  /** The index of the query's topic. */
+  readonly index: number;
+  /** The last segment of the path. */
+  readonly subject: string;
+  /** The spellings of the service name that the caller may read. */
+  readonly services: readonly string[];
+  readonly tags: readonly string[];
+  readonly nodeMeta: readonly (readonly [key: string, value: string])[];
+  readonly onlyPassing: boolean;
+}
+
+export interface Endpoint {
+  /** What follows the path, in the words of Consul's error for its absence. */
+  readonly subject?: 'service name' | 'node name' | 'check state';
+  readonly fields: Fields;
+  readonly supportsPassing?: true;
+  topic(subject: string): Topic;
+  /** Takes a snapshot, from which the rows may be computed later. */
+  read(query: Query): Result;
+}
+
+const BY_SERVICE = { subject: 'service name', topic: serviceTopic } as const;
+const BY_NODE = { subject: 'node name', topic: nodeTopic } as const;
+/** Roster has no service mesh, so no service has a proxy. */
+const CONNECT: Endpoint = { ...BY_SERVICE, fields: HEALTH_FIELDS, read: () => ({ rows: [] }) };
+
+export const ENDPOINTS: Readonly<Record<string, Endpoint>> = {
+  '/catalog/services': { topic: () => 'registrations', fields: CATALOG_FIELDS, read: readServices },
+  '/catalog/service': { ...BY_SERVICE, fields: CATALOG_FIELDS, read: readService },
+  '/catalog/nodes': { topic: () => 'nodes', fields: NODE_FIELDS, read: readNodes },
+  '/catalog/node': { ...BY_NODE, fields: SERVICE_FIELDS, read: readNode },
+  '/catalog/node-services': { ...BY_NODE, fields: SERVICE_FIELDS, read: readNodeServices },
+  '/catalog/connect': CONNECT,
+  '/health/service': { ...BY_SERVICE, fields: HEALTH_FIELDS, supportsPassing: true, read: readServiceHealth },
+  '/health/checks': { ...BY_SERVICE, fields: CHECK_FIELDS, read: readServiceChecks },
+  '/health/node': { ...BY_NODE, fields: CHECK_FIELDS, read: readNodeChecks },
+  '/health/state': { subject: 'check state', topic: stateTopic, fields: CHECK_FIELDS, read: readChecksInState },
+  '/health/connect': CONNECT,
+};
+
+function readServices(query: Query): Result<ReturnType<typeof catalogView>> {
+  const groups = selectNodes(query).map((node) => listEntries(query, node));
+  return {
+    rows: expand(expand(groups, sortEntries), (entry) => [catalogView(entry, query.datacenter)]),
+    assemble(rows) {
+      const tags = new Map<string, Set<string>>();
+      for (const { ServiceName, ServiceTags } of rows) {
+        const known = tags.get(ServiceName) ?? new Set();
+        tags.set(ServiceName, known);
+        for (const tag of ServiceTags) known.add(tag);
+      }
+      return Object.fromEntries([...tags.keys()].sort().map((name) => [name, [...tags.get(name)!]]));
+    },
+  };
+}
+
+function readService(query: Query): Result {
+  return { rows: expand(selectEntries(query), (entry) => [catalogView(entry, query.datacenter)]) };
+}
+
+function readServiceHealth(query: Query): Result {
+  const { onlyPassing, datacenter } = query;
+  const view = (entry: Entry) => (onlyPassing && !isPassing(entry) ? [] : [healthView(entry, datacenter)]);
+  return { rows: expand(selectEntries(query), view) };
+}
+
+function readServiceChecks(query: Query): Result {
+  return { rows: sortChecks(selectEntries(query).flatMap(serviceCheckViews)) };
+}
+
+function readNodes(query: Query): Result {
+  return { rows: expand(selectNodes(query), (node) => [nodeView(node, query.datacenter)]) };
+}
+
+function readNodeServices(query: Query) {
+  const node = query.nodes.get(query.subject);
+  return {
+    rows: expand(node ? sortEntries(listEntries(query, node)) : [], ({ instance }) => [serviceView(instance)]),
+    assemble: (Services: object) =>
+      node ? { Node: nodeView(node, query.datacenter), Services } : { Node: null, Services: null },
+  };
+}
+
+function readNode(query: Query): Result<{ ID: string }> {
+  if (query.nodes.get(query.subject) === undefined) return { rows: [], assemble: () => null };
+  const { rows, assemble } = readNodeServices(query);
+  return { rows, assemble: (services) => assemble(Object.fromEntries(services.map((each) => [each.ID, each]))) };
+}
+
+function readNodeChecks(query: Query): Result {
+  const node = query.nodes.get(query.subject);
+  return { rows: node ? listChecks(node, listEntries(query, node)) : [] };
+}
+
+function readChecksInState(query: Query): Result {
+  const groups = selectNodes(query).map((node) => ({ node, entries: listEntries(query, node) }));
+  const isWanted = ({ Status }: CheckView): boolean => query.subject === 'any' || query.subject === Status;
+  // Go's watch, which Traefik uses, ignores an unchanged body, and an instance without checks has no row of its own.
+  const stamp = (check: CheckView): CheckView =>
+    query.subject === 'any' && check.CheckID === 'serfHealth' ? { ...check, ModifyIndex: query.index } : check;
+  return { rows: expand(groups, ({ node, entries }) => listChecks(node, entries, isWanted).map(stamp)) };
+}
+
+function listChecks(node: CatalogNode, entries: Entry[], isWanted = (_check: CheckView) => true): readonly CheckView[] {
+  return sortChecks([...nodeCheckViews(node), ...entries.flatMap(serviceCheckViews)].filter(isWanted));
+}
+
+function listEntries({ nodes }: Query, node: CatalogNode): Entry[] {
+  return [...nodes.instancesOn(node), ...listServerInstances(node)].map((instance) => ({ node, instance }));
+}
+
+function selectNodes({ nodes, nodeMeta }: Query): readonly CatalogNode[] {
+  const found = nodes.all().filter(({ meta }) => nodeMeta.every(([key, value]) => meta[key] === value));
+  return sortBy(found, ({ name }) => name);
+}
+
+function selectEntries({ catalog, nodes, services, tags, nodeMeta }: Query): readonly Entry[] {
+  const matches = (instance: Instance): boolean =>
+    tags.every((tag) => instance.tags.some((own) => own.toLowerCase() === tag.toLowerCase())) &&
+    nodeMeta.every(([key, value]) => nodes.get(nodeNameOf(instance))?.meta[key] === value);
+  const servers = services.includes(SERVER_SERVICE) ? nodes.all().flatMap(listServerInstances).filter(matches) : [];
+  const instances = servers.concat(...services.map((name) => catalog.instancesOf(name, matches)));
+  return sortEntries(instances.map((instance) => ({ node: nodes.nodeOf(instance), instance })));
+}
+
+/** A lazy `flatMap`. */
+function* expand<T, U>(items: Iterable<T>, toRows: (item: T) => readonly U[]): Iterable<U> {
+  for (const item of items) yield* toRows(item);
+}

@@ -1,0 +1,152 @@
+/** Answers a catalog or health query. With `?index`, it first waits for a change that affects the query. */
+
+import type { Context } from 'hono';
+import { DETAILS_DENIED } from '../../../catalog/catalog.ts';
+import { SERVER_SERVICE } from '../../../catalog/consul-entries.ts';
+import { Refusal } from '../../../request-error.ts';
+import { SerialQueue } from '../../http/pacer.ts';
+import { datacenterOf } from '../protocol/datacenter.ts';
+import {
+  type Blocking,
+  readBlocking,
+  readFilter,
+  readFlag,
+  readNodeMeta,
+  refuseConflicts,
+  refuseOtherDatacenter,
+} from '../protocol/query.ts';
+import { isClientGone, onClientGone, type Waits } from '../protocol/waits.ts';
+import { type AccessParts, listReadableSpellings } from './access.ts';
+import { AnswerCache } from './answer-cache.ts';
+import { Indexes } from './indexes.ts';
+import type { Endpoint, Query } from './queries.ts';
+import { SendBudget } from './send-budget.ts';
+import { serialize } from './serialize.ts';
+import { findTopics, isWide, type Topic } from './topics.ts';
+
+/** Limit on the wait for the first list. */
+const LIST_WAIT_MS = 5_000;
+/** Parameters that have no effect on the body. */
+const UNKEYED = /&(?:index|wait|token)=[^&]*/g;
+
+export interface CatalogParts extends AccessParts {
+  readonly waits: Waits;
+}
+
+export class Responder {
+  readonly #parts: CatalogParts;
+  readonly #cache = new AnswerCache();
+  readonly #unsent = new SendBudget();
+  /** Building one answer at a time limits memory. Small answers do not wait behind those for the whole catalog. */
+  readonly #builds = { wide: new SerialQueue(), narrow: new SerialQueue() };
+  #indexes: Indexes | undefined;
+
+  constructor(parts: CatalogParts) {
+    this.#parts = parts;
+  }
+
+  /** @throws Refusal */
+  async respond(context: Context, endpoint: Endpoint, subject: string): Promise<Response> {
+    const { catalog, nodes, waits } = this.#parts;
+    const { req } = context;
+    const onlyPassing = endpoint.supportsPassing === true && readFlag(context, 'passing');
+    refuseConflicts(context);
+    const blocking = readBlocking(context);
+    refuseOtherDatacenter(context);
+    // An invalid filter must fail before the wait.
+    if (blocking.index > 0 && req.query('filter'))
+      await waits.pacer.turn().then(() => readFilter(context, endpoint.fields));
+
+    const indexes = this.#indexes ?? (await this.#start());
+    const service = endpoint.subject === 'service name' ? subject : undefined;
+    const topic = endpoint.topic(subject);
+    await catalog.demand(service);
+    if (blocking.index >= indexes.of(topic)) await waits.during(() => this.#block(context, indexes, topic, blocking));
+
+    const hidesDetails = catalog.hidesDetails(service);
+    if (hidesDetails && filtersByDetails(context)) throw new Refusal(500, DETAILS_DENIED);
+
+    // The body may turn out newer than this index, which only makes the client ask again.
+    const index = indexes.of(topic);
+    const services = service === undefined ? [] : await listReadableSpellings(this.#parts, context, service);
+    const key = formatCacheKey(req.url, services);
+    // An index from another agent must not go backward, unless it is from another store.
+    const shownIndex = blocking.index > index && blocking.index <= nodes.revision ? blocking.index : index;
+    const headers = buildHeaders(context, shownIndex, this.#cache.has(key));
+    // Failing instead would freeze the clients that need only addresses.
+    if (hidesDetails) headers['x-consul-results-filtered-by-acls'] = 'true';
+    const build = (isAbandoned: () => boolean): Promise<Buffer> =>
+      this.#build(context, endpoint, { index, subject, services, onlyPassing }, isAbandoned);
+    const body = await this.#cache.get(key, index, () => isClientGone(context), build);
+    this.#unsent.reserve(body, (release) => onClientGone(context, release));
+    await waits.pacer.turn();
+    return new Response(body, { headers });
+  }
+
+  /** The catalog is mirrored from the first request on. */
+  async #start(): Promise<Indexes> {
+    const { nodes } = this.#parts;
+    await nodes.ready(LIST_WAIT_MS);
+    if (!nodes.isReady) throw new Refusal(500, 'No cluster leader');
+    if (this.#indexes !== undefined) return this.#indexes;
+    const indexes = new Indexes(nodes.revision, (topic) => this.#exists(topic));
+    nodes.onChange((change) => indexes.advance(findTopics(change, nodes), nodes.revision));
+    this.#indexes = indexes;
+    return indexes;
+  }
+
+  #exists(topic: Topic): boolean {
+    const name = topic.slice(topic.indexOf('/') + 1);
+    if (topic.startsWith('node/')) return this.#parts.nodes.get(name) !== undefined;
+    return isWide(topic) || name === SERVER_SERVICE || this.#parts.catalog.spellingsOf(name).size > 0;
+  }
+
+  #block(context: Context, indexes: Indexes, topic: Topic, { index, waitMs }: Blocking): Promise<void> {
+    const { catalog, nodes } = this.#parts;
+    // The client's revision may have changed no service, so the catalog would not learn of it.
+    if (index > Math.max(indexes.of(topic), nodes.revision)) catalog.requestProgress();
+    indexes.witness(index, nodes.revision);
+    return indexes.wait(topic, index, waitMs, (cancel) => onClientGone(context, cancel));
+  }
+
+  #build(
+    context: Context,
+    endpoint: Endpoint,
+    selection: Pick<Query, 'index' | 'subject' | 'services' | 'onlyPassing'>,
+    isAbandoned: () => boolean,
+  ): Promise<Buffer> {
+    const { catalog, nodes, waits } = this.#parts;
+    const { req } = context;
+    return this.#builds[isWide(endpoint.topic(selection.subject)) ? 'wide' : 'narrow'].run(async () => {
+      if (waits.pacer.isSpent) await waits.pacer.turn();
+      if (isAbandoned()) throw new Refusal(503, 'the request was canceled');
+      const select = readFilter(context, endpoint.fields);
+      const [datacenter, tags, nodeMeta] = [datacenterOf(context), req.queries('tag') ?? [], readNodeMeta(context)];
+      const result = endpoint.read({ catalog, nodes, datacenter, tags, nodeMeta, ...selection });
+      return serialize(result, select, req.query('pretty') !== undefined, waits.pacer);
+    });
+  }
+}
+
+function filtersByDetails({ req }: Context): boolean {
+  return req.query('tag') !== undefined || /Tags|Service\.?Meta/.test(req.query('filter') ?? '');
+}
+
+function formatCacheKey(url: string, services: readonly string[]): string {
+  const mark = url.indexOf('?');
+  const [path, parameters] = mark < 0 ? [url, ''] : [url.slice(0, mark), `&${url.slice(mark + 1)}`];
+  return `${path} ${parameters.replace(UNKEYED, '')} ${services.join('/')}`;
+}
+
+/** A plain object, because `Headers` costs more than a shared answer. */
+function buildHeaders({ req }: Context, index: number, isHit: boolean): Record<string, string> {
+  const headers = {
+    'content-type': 'application/json',
+    'x-consul-index': String(index),
+    'x-consul-knownleader': 'true',
+    'x-consul-lastcontact': '0',
+    'x-consul-effective-consistency': req.query('stale') === undefined ? 'leader' : 'stale',
+  };
+  if (req.query('cached') === undefined) return headers;
+  return { ...headers, 'x-cache': isHit ? 'HIT' : 'MISS', age: '0' };
+}

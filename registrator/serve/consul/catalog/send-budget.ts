@@ -1,0 +1,38 @@
+/** Limits the memory of responses that slow clients have not read yet. A shared response counts once. */
+import { Refusal } from '../../../request-error.ts';
+
+export const UNSENT_BYTES_MAX = 256 * 1024 * 1024;
+/** A smaller response fits into the socket buffer. */
+const COUNTED_BYTES_MIN = 64 * 1024;
+
+type Body = { readonly length: number };
+
+export class SendBudget {
+  readonly #readers = new Map<Body, number>();
+  #bytes = 0;
+
+  /** `onClosed` must call its argument when the response has been sent or its client is gone. @throws Refusal */
+  reserve(body: Body, onClosed: (release: () => void) => void): void {
+    if (body.length < COUNTED_BYTES_MIN) return;
+    const readers = this.#readers.get(body) ?? 0;
+    if (readers === 0) {
+      if (this.#bytes >= UNSENT_BYTES_MAX) {
+        throw new Refusal(
+          429,
+          `this agent has reached the limit of ${UNSENT_BYTES_MAX / 2 ** 20} MiB of unread responses`,
+        );
+      }
+      this.#bytes += body.length;
+    }
+    this.#readers.set(body, readers + 1);
+    onClosed(() => this.#release(body));
+  }
+
+  #release(body: Body): void {
+    const readers = this.#readers.get(body)! - 1;
+    this.#readers.set(body, readers);
+    if (readers > 0) return;
+    this.#readers.delete(body);
+    this.#bytes -= body.length;
+  }
+}

@@ -1,0 +1,35 @@
+/** Filters and encodes the result of a query in batches, between which the event loop can run. */
+import type { Pacer } from '../../http/pacer.ts';
+import type { Select } from '../filter/filter.ts';
+
+export const BATCH_ROWS = 500;
+
+export interface Result<Row extends object = object> {
+  /** What `?filter` selects from. */
+  readonly rows: Iterable<Row>;
+  /** Builds the answer from the selected rows. By default, it is their list. */
+  assemble?(rows: Row[]): unknown;
+}
+
+export async function serialize(result: Result, select: Select, isPretty: boolean, pacer: Pacer): Promise<Buffer> {
+  const [indent, end] = isPretty ? [4, '\n]'] : [undefined, ']'];
+  const selected: object[] = [];
+  const chunks: Buffer[] = [];
+  for (const batch of inBatches(result.rows)) {
+    if (pacer.isSpent) await pacer.turn();
+    const rows = select(batch);
+    if (result.assemble) selected.push(...rows);
+    else if (rows.length > 0) {
+      const items = JSON.stringify(rows, null, indent).slice(1, -end.length);
+      chunks.push(Buffer.from(`${chunks.length === 0 ? '[' : ','}${items}`));
+    }
+  }
+  if (chunks.length > 0) return Buffer.concat([...chunks, Buffer.from(`${end}\n`)]);
+  return Buffer.from(`${JSON.stringify(result.assemble ? result.assemble(selected) : [], null, indent)}\n`);
+}
+
+function* inBatches<T>(items: Iterable<T>): Iterable<T[]> {
+  const batch: T[] = [];
+  for (const item of items) if (batch.push(item) === BATCH_ROWS) yield batch.splice(0);
+  yield batch;
+}

@@ -1,0 +1,53 @@
+/** Which queries a change of the catalog affects. Each query depends on one topic. */
+import { listServiceChecks } from '../../../../model/services/consul-view.ts';
+import type { Listed } from '../../../catalog/catalog.ts';
+import { listSerfChecks, listServerInstances } from '../../../catalog/consul-entries.ts';
+import { nodeNameOf } from '../../../catalog/node.ts';
+import type { DirectoryChange, NodeChange, NodeDirectory } from '../../../catalog/nodes.ts';
+import { serviceView } from './views.ts';
+
+/** `nodes` and `registrations` do not change with health. */
+export type Topic = `service/${string}` | `node/${string}` | `state/${string}` | 'nodes' | 'registrations';
+
+export const serviceTopic = (name: string): Topic => `service/${name.toLowerCase()}`;
+export const nodeTopic = (name: string): Topic => `node/${name.toLowerCase()}`;
+export const stateTopic = (status: string): Topic => `state/${status}`;
+
+/** Whether its queries read the whole catalog. */
+export const isWide = (topic: Topic): boolean => !topic.startsWith('service/') && !topic.startsWith('node/');
+
+export function findTopics({ instances, nodes, holding }: DirectoryChange, directory: NodeDirectory): Set<Topic> {
+  const topics = new Set(holding.map(serviceTopic));
+  for (const [before, after] of instances) {
+    if (before !== undefined) addInstance(topics, before);
+    if (after !== undefined) addInstance(topics, after);
+    if (topics.has('registrations')) continue;
+    if (!before || !after || describeRegistration(before) !== describeRegistration(after)) topics.add('registrations');
+  }
+  for (const change of nodes) addNode(topics, change, directory);
+  return topics;
+}
+
+/** Clients such as APISIX watch `state/any` to learn of any change, even for instances without checks. */
+function addInstance(topics: Set<Topic>, instance: Listed): void {
+  topics.add(serviceTopic(instance.name)).add('state/any');
+  topics.add(nodeTopic(nodeNameOf(instance)));
+  for (const { status } of listServiceChecks(instance)) topics.add(stateTopic(status));
+}
+
+function addNode(topics: Set<Topic>, { before, after, isHealthOnly }: NodeChange, directory: NodeDirectory): void {
+  if (!isHealthOnly) topics.add('nodes');
+  for (const node of [before, after]) {
+    if (node === undefined) continue;
+    topics.add(nodeTopic(node.name)).add('state/any');
+    for (const { status } of [...node.checks, ...listSerfChecks(node)]) topics.add(stateTopic(status));
+    for (const instance of [...directory.instancesOn(node), ...listServerInstances(node)]) {
+      if (isHealthOnly) topics.add(serviceTopic(instance.name));
+      else addInstance(topics.add('registrations'), instance);
+    }
+  }
+}
+
+function describeRegistration(instance: Listed): string {
+  return JSON.stringify([nodeNameOf(instance), { ...serviceView(instance), CreateIndex: 0, ModifyIndex: 0 }]);
+}

@@ -1,0 +1,131 @@
+/** The JSON forms of Consul's catalog and health endpoints. */
+import type { CheckResult } from '../../../../model/services/check-result.ts';
+import {
+  consulAddressOf,
+  consulIdOf,
+  consulMetaOf,
+  listNodeChecks,
+  listServiceChecks,
+} from '../../../../model/services/consul-view.ts';
+import { readWeightAttribute } from '../../../../model/services/instance.ts';
+import type { Listed } from '../../../catalog/catalog.ts';
+import { type Entry, listSerfChecks, sortBy } from '../../../catalog/consul-entries.ts';
+import type { CatalogNode } from '../../../catalog/node.ts';
+import { nodeId, taggedView } from '../protocol/views.ts';
+
+export type CheckView = ReturnType<typeof checkView>;
+
+const hashedIds = new WeakMap<CatalogNode, string>();
+
+/** Unlike in Consul, an external node always has an ID: Traefik tells instances apart by node ID and service ID. */
+function idOf(node: CatalogNode): string {
+  if (!hashedIds.has(node)) hashedIds.set(node, node.id ?? nodeId(node.name));
+  return hashedIds.get(node)!;
+}
+
+function taggedAddressesOf({ address, taggedAddresses, isExternal }: CatalogNode): object {
+  if (taggedAddresses !== undefined || isExternal) return taggedAddresses ?? {};
+  return address.includes(':')
+    ? { lan: address, lan_ipv6: address, wan: address, wan_ipv6: address }
+    : { lan: address, lan_ipv4: address, wan: address, wan_ipv4: address };
+}
+
+export function nodeView(node: CatalogNode, datacenter: string): object {
+  return {
+    ID: idOf(node),
+    Node: node.name,
+    Address: node.address,
+    Datacenter: datacenter,
+    TaggedAddresses: taggedAddressesOf(node),
+    Meta: node.meta,
+    CreateIndex: node.created,
+    ModifyIndex: node.modified,
+  };
+}
+
+export function serviceView(instance: Listed) {
+  const { state, weight, attrs, consul } = instance;
+  return {
+    ID: consulIdOf(instance),
+    Service: instance.name,
+    Tags: instance.tags,
+    Address: consulAddressOf(instance),
+    Port: instance.port,
+    Meta: consulMetaOf(instance),
+    TaggedAddresses: taggedView(instance.addresses),
+    // The stored weight is 0 while an instance is not up. Consul keeps the registered one.
+    Weights: { Passing: state === 'up' ? weight : readWeightAttribute(attrs), Warning: consul?.warningWeight ?? 1 },
+    EnableTagOverride: consul?.enableTagOverride ?? false,
+    Proxy: {},
+    Connect: {},
+    CreateIndex: instance.created,
+    ModifyIndex: instance.modified,
+  };
+}
+
+/** An entry of `catalog/service/NAME`. */
+export function catalogView({ node, instance }: Entry, datacenter: string) {
+  const service = serviceView(instance);
+  return {
+    ID: idOf(node),
+    Node: node.name,
+    Address: node.address,
+    Datacenter: datacenter,
+    TaggedAddresses: taggedAddressesOf(node),
+    NodeMeta: node.meta,
+    ServiceKind: '',
+    ServiceID: service.ID,
+    ServiceName: service.Service,
+    ServiceAddress: service.Address,
+    ServicePort: service.Port,
+    ServiceTags: service.Tags,
+    ServiceTaggedAddresses: service.TaggedAddresses,
+    ServiceMeta: service.Meta,
+    ServiceWeights: service.Weights,
+    ServiceEnableTagOverride: service.EnableTagOverride,
+    ServiceProxy: service.Proxy,
+    ServiceConnect: service.Connect,
+    CreateIndex: service.CreateIndex,
+    ModifyIndex: service.ModifyIndex,
+  };
+}
+
+/** An entry of `health/service/NAME`. Its node checks are those stored with the instance, which explain its state. */
+export function healthView(entry: Entry, datacenter: string): object {
+  const { node, instance } = entry;
+  const nodeChecks = [...listNodeChecks(instance), ...listSerfChecks(node, instance)];
+  return {
+    Node: nodeView(node, datacenter),
+    Service: serviceView(instance),
+    Checks: [...sortChecks(nodeChecks.map((check) => checkView(check, node))), ...sortChecks(serviceCheckViews(entry))],
+  };
+}
+
+export function nodeCheckViews(node: CatalogNode): CheckView[] {
+  return [...node.checks, ...listSerfChecks(node)].map((check) => checkView(check, node));
+}
+
+export function serviceCheckViews({ node, instance }: Entry): CheckView[] {
+  return listServiceChecks(instance).map((check) => checkView(check, node, instance));
+}
+
+export const sortChecks = (checks: readonly CheckView[]): readonly CheckView[] =>
+  sortBy(checks, ({ Node, CheckID, ServiceName }) => `${Node}\0${CheckID}\0${ServiceName}`);
+
+function checkView(check: CheckResult, node: CatalogNode, instance?: Listed) {
+  return {
+    Node: node.name,
+    CheckID: check.id,
+    Name: check.name,
+    Status: check.status,
+    Notes: check.notes,
+    Output: check.output,
+    ServiceID: instance === undefined ? '' : consulIdOf(instance),
+    ServiceName: instance?.name ?? '',
+    ServiceTags: instance?.tags ?? [],
+    Type: check.type,
+    Definition: check.definition ?? {},
+    CreateIndex: (instance ?? node).created,
+    ModifyIndex: (instance ?? node).modified,
+  };
+}

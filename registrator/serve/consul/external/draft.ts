@@ -1,0 +1,177 @@
+/** Applies a request to a copy of one node and its external instances, by Consul's rules. */
+import type { NodeDetails } from '../../../../model/fleet/node-details.ts';
+import { type CheckResult, worstStatus } from '../../../../model/services/check-result.ts';
+import type { ConsulDetails } from '../../../../model/services/consul-details.ts';
+import { consulAddressOf } from '../../../../model/services/consul-view.ts';
+import { isInstanceAddress } from '../../../../model/services/ip-address.ts';
+import { resolveHostname } from '../../../address/resolve-hostname.ts';
+import type { Listed } from '../../../catalog/catalog.ts';
+import { sortBy } from '../../../catalog/consul-entries.ts';
+import type { NodeFacts } from '../../../catalog/node.ts';
+import { consulForm } from '../../../definitions/consul/form.ts';
+import { toStoreId } from '../../../definitions/consul/store-id.ts';
+import { HostState } from '../../../health/host-state.ts';
+import { Refusal } from '../../../request-error.ts';
+import type { Service } from '../../../service/service.ts';
+import type { ExternalCheck, Registration, Removal } from './request.ts';
+
+/** Limit on the checks of one external node or instance, which accumulate over requests. */
+export const EXTERNAL_CHECKS_MAX = 100;
+/** Clients send these back with a service that they have read. */
+const READ_ONLY = new Set(['createindex', 'modifyindex', 'contenthash', 'datacenter']);
+
+export interface InstanceEdit {
+  readonly before: Listed | undefined;
+  readonly after: Service | undefined;
+}
+
+export class NodeDraft {
+  readonly name: string;
+  /** Undefined if the node is to have no record. */
+  details: NodeDetails | undefined;
+  readonly #facts: NodeFacts;
+  readonly #stored: readonly Listed[];
+  /** The new state of the instances that the request touches, without node checks. A new one has the key undefined. */
+  readonly #edits = new Map<Listed | undefined, Service | undefined>();
+  #checks: readonly CheckResult[];
+
+  constructor(name: string, facts: NodeFacts) {
+    this.name = name;
+    this.details = facts.external;
+    this.#facts = facts;
+    this.#stored = facts.instances.filter((instance) => !facts.isLeased(instance));
+    this.#checks = this.#stored.find(({ host }) => host)?.host?.checks ?? facts.external?.checks ?? [];
+  }
+
+  get edits(): InstanceEdit[] {
+    const host = new HostState(this.#checks);
+    return [...this.#edits].map(([before, after]) => ({ before, after: after && host.apply(after) }));
+  }
+
+  /** @throws Refusal */
+  async register(request: Registration): Promise<void> {
+    const { agent, instances } = this.#facts;
+    const { service, checks, skipnodeupdate: keepsNode } = request;
+    const isManaged = agent !== undefined || instances.length > this.#stored.length;
+    if (isManaged && !service && !checks.some(({ serviceId }) => serviceId)) throw managedError(`node ${this.name}`);
+    const known = (agent?.details ?? this.details)?.address;
+    const address = (keepsNode && known) || request.address || undefined;
+    if (service) await this.#putService(service, address);
+    if (!isManaged && !(keepsNode && this.details) && address !== undefined) {
+      const { id, nodemeta, taggedaddresses } = request;
+      const identity = { id: id || undefined, address, taggedAddresses: taggedaddresses ?? undefined };
+      this.details = { ...identity, meta: nodemeta ?? {}, checks: this.#checks };
+      if (!keepsNode) await this.#moveInstances(address);
+    }
+    if (!this.details && !service && instances.length === 0) throw new Refusal(500, 'Must provide address');
+    for (const check of checks) this.#putCheck(check);
+  }
+
+  /** Leaves the instances of agents alone, as Consul's agents would register them again. */
+  deregister({ serviceid, checkid }: Removal): void {
+    if (checkid && !serviceid) this.#removeCheck(checkid);
+    else {
+      for (const each of this.#stored) if (!serviceid || this.#hasId(each, serviceid)) this.#edits.set(each, undefined);
+      if (!serviceid) this.details = undefined;
+    }
+  }
+
+  async #putService(given: NonNullable<Registration['service']>, nodeAddress: string | undefined): Promise<void> {
+    const { service: name, ...rest } = given;
+    const address = given.address || nodeAddress;
+    if (address === undefined) throw new Refusal(500, 'Must provide address');
+    const fields = Object.fromEntries(Object.entries(rest).filter(([field]) => !READ_ONLY.has(field)));
+    const context = { hostname: this.name, tags: [], ownAddress: () => undefined };
+    const { service, checks } = consulForm({ ...fields, name, address }, context, false);
+    if (checks.length > 0) {
+      throw new Refusal(400, 'no agent runs the checks of an external service; report their status in Checks instead');
+    }
+    const before = this.#find(service.consul!.id);
+    const kept = { checks: before?.consul?.checks ?? [], usesNodeAddress: !given.address || undefined };
+    this.#edits.set(before, await withAddress(withDetails({ ...service, ...this.#ownership }, kept), address));
+  }
+
+  async #moveInstances(address: string): Promise<void> {
+    const moved = this.#stored.filter(
+      (each) => each.consul?.usesNodeAddress && consulAddressOf(each) !== address && !this.#edits.has(each),
+    );
+    const services = await Promise.all(moved.map((each) => withAddress(this.#read(each), address)));
+    for (const [at, each] of moved.entries()) this.#edits.set(each, services[at]);
+  }
+
+  #putCheck({ serviceId, result }: ExternalCheck): void {
+    this.#removeCheck(result.id);
+    if (serviceId === '') {
+      this.#setNodeChecks(addCheck(this.#checks, result));
+      return;
+    }
+    const before = this.#find(serviceId);
+    const service = before ? this.#read(before) : this.#edits.get(undefined);
+    if (service === undefined || !this.#hasId(service, serviceId)) {
+      throw new Refusal(500, `failed inserting check: Missing service registration on node "${this.name}"`);
+    }
+    const { consul = { id: serviceId, meta: service.attrs, warningWeight: 1, checks: [] } } = service;
+    this.#edits.set(before, withDetails({ ...service, consul }, { checks: addCheck(consul.checks, result) }));
+  }
+
+  /** Check IDs are unique on a node. */
+  #removeCheck(id: string): void {
+    const isOther = (check: CheckResult): boolean => check.id !== id;
+    if (!this.#checks.every(isOther)) this.#setNodeChecks(this.#checks.filter(isOther));
+    for (const before of [undefined, ...this.#stored]) {
+      const checks = (this.#edits.get(before) ?? before)?.consul?.checks ?? [];
+      if (checks.every(isOther)) continue;
+      const service = before ? this.#read(before) : this.#edits.get(undefined)!;
+      this.#edits.set(before, withDetails(service, { checks: checks.filter(isOther) }));
+    }
+  }
+
+  #setNodeChecks(checks: readonly CheckResult[]): void {
+    this.#checks = checks;
+    this.details &&= { ...this.details, checks };
+    for (const each of this.#stored) this.#edits.set(each, this.#read(each));
+  }
+
+  #read(stored: Listed): Service {
+    const { host, ...instance } = stored;
+    return this.#edits.get(stored) ?? { ...instance, state: (host ?? instance).state, ...this.#ownership };
+  }
+
+  get #ownership(): Pick<Service, 'node' | 'origin'> {
+    return { node: this.name, origin: formatOrigin(this.name) };
+  }
+
+  #find(id: string): Listed | undefined {
+    const found = this.#facts.instances.filter((instance) => this.#hasId(instance, id));
+    if (found.some(this.#facts.isLeased)) throw managedError(`service ${id} on node ${this.name}`);
+    return found[0];
+  }
+
+  /** Records from before 0.3.0 and those in the `address` layout have only their store ID. */
+  #hasId(instance: Listed | Service, id: string): boolean {
+    return instance.consul?.id === id || instance.id === id || instance.id === toStoreId(this.name, id, instance.port);
+  }
+}
+
+export const formatOrigin = (node: string): string => `catalog:${node}`;
+
+const managedError = (subject: string): Refusal =>
+  new Refusal(409, `${subject} is managed by an agent; change it through that agent`);
+
+function addCheck(checks: readonly CheckResult[], check: CheckResult): readonly CheckResult[] {
+  if (checks.length < EXTERNAL_CHECKS_MAX) return sortBy([...checks, check], ({ id }) => id);
+  throw new Refusal(400, `an external node or service is limited to ${EXTERNAL_CHECKS_MAX} checks`);
+}
+
+function withDetails(service: Service, change: Partial<ConsulDetails>): Service {
+  const consul = { ...service.consul!, ...change };
+  const state = worstStatus(consul.checks) === 'critical' ? 'failing' : 'up';
+  return { ...service, consul, state: consul.isUnresolved ? 'starting' : state };
+}
+
+/** No agent owns the instance, so its host name is resolved only when it is registered. */
+async function withAddress(service: Service, address: string): Promise<Service> {
+  const hostname = isInstanceAddress(address) ? undefined : address;
+  const ip = hostname === undefined ? address : await resolveHostname(hostname, undefined);
+  return withDetails({ ...service, ip: ip ?? service.ip }, { hostname, isUnresolved: ip === undefined || undefined });
+}

@@ -1,0 +1,36 @@
+/** `/v1/catalog/register` and `/v1/catalog/deregister`: nodes and services without an agent, such as a hosted database. */
+import { Hono } from 'hono';
+import { RosterError } from '../../../../core/errors.ts';
+import { Refusal } from '../../../request-error.ts';
+import { consulJson } from '../protocol/views.ts';
+import { readRegistration, readRemoval } from './request.ts';
+import { type ExternalParts, ExternalWriter } from './writer.ts';
+
+export function externalRoutes(parts: ExternalParts): Hono {
+  const app = new Hono().basePath('/v1');
+  const writer = new ExternalWriter(parts);
+  app.onError((error, context) => {
+    if (error instanceof Refusal) return context.text(error.message, error.status);
+    if (error instanceof RosterError) return context.text(error.message, 500);
+    throw error;
+  });
+  app.put('/catalog/register', async (context) => {
+    const request = await readRegistration(context);
+    await writer.update(context, request.node, (draft) => draft.register(request));
+    return consulJson(context, true);
+  });
+  app.put('/catalog/deregister', async (context) => {
+    const request = await readRemoval(context);
+    await writer.update(context, request.node, (draft) => {
+      if (!request.serviceid && !request.checkid && parts.nodes.get(request.node)?.isAlive === false) {
+        throw new Refusal(409, `node ${draft.name} belongs to a failed agent; remove it with "rosterctl node forget"`);
+      }
+      draft.deregister(request);
+    });
+    return consulJson(context, true);
+  });
+  for (const path of ['/catalog/register', '/catalog/deregister']) {
+    app.all(path, (context) => context.text(`method ${context.req.method} not allowed`, 405, { allow: 'PUT' }));
+  }
+  return app;
+}

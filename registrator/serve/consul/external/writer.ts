@@ -1,0 +1,144 @@
+/** Stores external nodes and instances, without a lease. Each has its own transaction, and a request can be repeated. */
+import type { Context } from 'hono';
+import { isDenial } from '../../../../client/kv/denial.ts';
+import { keyBytes } from '../../../../client/kv/key.ts';
+import type { KeyCalls } from '../../../../client/kv/key-calls.ts';
+import { del, hasLease, put, unchangedSince } from '../../../../client/kv/txn.ts';
+import type { RequestOp } from '../../../../core/wire/messages.ts';
+import type { Logger } from '../../../../lib/host/log.ts';
+import { writeExternalNode } from '../../../../model/fleet/node-details.ts';
+import { formatExternalNodeKey, formatNodePrefix } from '../../../../model/fleet/node-record.ts';
+import type { Catalog } from '../../../catalog/catalog.ts';
+import { nodeNameOf } from '../../../catalog/node.ts';
+import type { NodeDirectory } from '../../../catalog/nodes.ts';
+import type { Layout } from '../../../layouts/layout.ts';
+import { Refusal } from '../../../request-error.ts';
+import type { Service } from '../../../service/service.ts';
+import { withPermittedLayouts } from '../../../write/permissions/permitted-layouts.ts';
+import { SerialQueue } from '../../http/pacer.ts';
+import type { Caller } from '../access/caller.ts';
+import type { Callers } from '../access/callers.ts';
+import { layoutAccesses, serviceAccesses } from '../access/service-keys.ts';
+import { formatOrigin, type InstanceEdit, NodeDraft } from './draft.ts';
+
+/** Limit on the wait until this agent's catalog shows a write. */
+const CATALOG_WAIT_MS = 5_000;
+/** The same for the writes of others. A store may leave a progress request unanswered. */
+const CATCH_UP_MS = 500;
+/** Limit on attempts while other agents change the same instance. */
+const ATTEMPTS_MAX = 10;
+
+export interface ExternalParts {
+  readonly client: KeyCalls;
+  readonly catalog: Catalog;
+  readonly nodes: NodeDirectory;
+  readonly layouts: readonly Layout[];
+  readonly callers: Callers;
+  readonly log: Logger;
+}
+
+type Change = (draft: NodeDraft) => Promise<void> | void;
+
+export class ExternalWriter {
+  readonly #parts: ExternalParts;
+  readonly #queue = new SerialQueue();
+
+  constructor(parts: ExternalParts) {
+    this.#parts = parts;
+  }
+
+  /** Rejects with a {@link Refusal} or a RosterError. */
+  async update(context: Context, node: string, change: Change): Promise<void> {
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+      await this.#catchUp();
+      if (await this.#queue.run(() => this.#attempt(context, node, change))) return;
+    }
+    throw new Refusal(409, `cannot update node ${node}: an agent or another client is using the same keys`);
+  }
+
+  async #catchUp(): Promise<void> {
+    const { client, catalog, nodes } = this.#parts;
+    await nodes.ready(CATALOG_WAIT_MS);
+    if (!nodes.isReady) throw new Refusal(500, 'No cluster leader');
+    const { header } = await client.range({ key: keyBytes(catalog.root), count_only: true });
+    await catalog.reach(header!.revision, CATCH_UP_MS);
+  }
+
+  async #attempt(context: Context, node: string, change: Change): Promise<boolean> {
+    const { nodes, callers, layouts, log } = this.#parts;
+    const name = nodes.get(node)?.name ?? node;
+    const facts = nodes.gatherFacts(name);
+    const draft = new NodeDraft(name, facts);
+    await change(draft);
+    const { edits, details } = draft;
+    const [before, after] = [facts.external, details].map((each) => each && writeExternalNode(each));
+    if (details?.id !== undefined && details.id !== facts.external?.id) this.#rejectKnownId(name, details.id);
+    // A node belongs to all its instances, so changing it needs the permission for each of them.
+    const shown = before ?? writeExternalNode({ address: nodes.get(name)?.address, meta: {}, checks: [] });
+    const isNodeChanged = before !== after && shown !== after;
+    const residents = isNodeChanged ? facts.instances.map((each) => ({ before: each, after: undefined })) : [];
+    const affected = serviceAccesses([...edits, ...residents].flatMap(listVersions), layouts, true);
+    const caller = await callers.check(
+      context,
+      isNodeChanged && affected.length === 0 ? layoutAccesses(layouts, true) : affected,
+    );
+    for (const edit of edits) {
+      if (!(await withPermittedLayouts(layouts, (permitted) => this.#writeInstance(edit, permitted, caller))))
+        return false;
+    }
+    if (before === after || (await this.#writeNode(name, after, caller))) return true;
+    // Permission on the instance's keys has always been enough to register it.
+    const reason = `the agent's user needs readwrite permission on ${formatNodePrefix(name)}`;
+    if (edits.length === 0) throw new Refusal(403, `Permission denied: ${reason}`);
+    log.warn({ node: name, reason }, 'cannot update an external node; only its instances were updated');
+    return true;
+  }
+
+  /** Consul would rename the node, which cannot be done atomically here. */
+  #rejectKnownId(name: string, id: string): void {
+    const { nodes } = this.#parts;
+    const holder = [...nodes.all()].find((node) => node.id === id && node.name !== name);
+    if (holder === undefined) return;
+    throw new Refusal(409, `node ${holder.name} already has the ID ${id}; to rename a node, deregister it first`);
+  }
+
+  /** Resolves with false if a key is on a lease, or has changed since the catalog saw it. */
+  async #writeInstance(edit: InstanceEdit, layouts: readonly Layout[], caller: Caller | undefined): Promise<boolean> {
+    const { client, catalog } = this.#parts;
+    const operations = new Map<string, RequestOp>();
+    const compare = [];
+    for (const layout of layouts) {
+      for (const version of listVersions(edit)) {
+        const key = layout.pair({ ...version, state: 'up' })?.key;
+        if (key === undefined) continue;
+        operations.set(key, del(key));
+        compare.push(hasLease(key, 0n));
+        if (layout.kind === 'json') compare.push(unchangedSince(key, edit.before?.modified ?? 0));
+      }
+      const pair = edit.after && layout.pair(edit.after);
+      if (pair !== undefined) operations.set(pair.key, put(pair.key, Buffer.from(pair.value)));
+    }
+    const { succeeded, header } = await client.txn({ compare, success: [...operations.values()] }, caller?.attribution);
+    if (succeeded) await catalog.reach(header!.revision, CATALOG_WAIT_MS);
+    return succeeded;
+  }
+
+  /** Resolves with false if the agent lacks the permission. */
+  async #writeNode(name: string, value: string | undefined, caller: Caller | undefined): Promise<boolean> {
+    const { client, nodes } = this.#parts;
+    const key = formatExternalNodeKey(name);
+    try {
+      const success = [value === undefined ? del(key) : put(key, Buffer.from(value))];
+      const { header } = await client.txn({ success }, caller?.attribution);
+      await nodes.reach(header!.revision, CATALOG_WAIT_MS);
+      return true;
+    } catch (error) {
+      if (isDenial(error)) return false;
+      throw error;
+    }
+  }
+}
+
+function listVersions({ before, after }: InstanceEdit): Service[] {
+  return [...(before ? [{ ...before, origin: formatOrigin(nodeNameOf(before)) }] : []), ...(after ? [after] : [])];
+}

@@ -1,0 +1,187 @@
+/**
+ * Selects entries by a filter expression. Selectors are the fields of the JSON that the route answers with, and
+ * {@link Fields} says which of them Consul knows. An entry may leave out fields that are empty.
+ */
+import { PATTERN_TIMEOUT_MS, PatternError, testPattern } from '../../../../lib/go-template/pattern.ts';
+import { parseGoBoolean } from '../../../../lib/text/go-boolean.ts';
+import { type Comparison, type Expression, FilterError, parseFilter } from './syntax.ts';
+
+/** The type of a field. */
+export type Field = 'text' | 'int' | 'bool' | 'texts' | { readonly values: Field } | { readonly each: Fields } | Fields;
+
+/** An object with these fields. `values` is an object with any keys, `each` a list of objects. */
+export interface Fields {
+  readonly [name: string]: Field;
+}
+
+export type Select = <T extends object>(entries: readonly T[]) => T[];
+
+type Test = (value: unknown) => boolean;
+
+/** Limit on the time of all calls to one compiled filter. The patterns of each call share a shorter limit. */
+export const FILTER_BUDGET_MS = 2_000;
+/** A key that the object does not have. */
+const MISSING = Symbol('missing');
+const INT_LIMIT = 2n ** 63n;
+
+/** Setting a time limit is expensive, so a pattern is run on the strings of all entries in advance. */
+interface Pattern {
+  readonly source: string;
+  readonly steps: readonly Step[];
+  readonly results: Map<unknown, boolean>;
+}
+
+/**
+ * Returns a function that selects the entries for which the expression is true. An empty expression selects all.
+ * @throws FilterError
+ */
+export function compileFilter(text: string, fields: Fields): Select {
+  if (text === '') return (entries) => [...entries];
+  const patterns: Pattern[] = [];
+  const test = compileExpression(parseFilter(text), fields, patterns);
+  let spentMs = 0;
+  return (entries) => {
+    if (spentMs > FILTER_BUDGET_MS) throw new FilterError(`the filter timed out after ${FILTER_BUDGET_MS} ms`);
+    const startMs = performance.now();
+    for (const pattern of patterns) runPattern(pattern, entries, startMs + PATTERN_TIMEOUT_MS);
+    const selected = entries.filter(test);
+    spentMs += performance.now() - startMs;
+    return selected;
+  };
+}
+
+function compileExpression(expression: Expression, fields: Fields, patterns: Pattern[]): Test {
+  if (expression.kind === 'comparison') return compileComparison(expression, fields, patterns);
+  if (expression.kind === 'not') {
+    const inner = compileExpression(expression.inner, fields, patterns);
+    return (entry) => !inner(entry);
+  }
+  const left = compileExpression(expression.left, fields, patterns);
+  const right = compileExpression(expression.right, fields, patterns);
+  return expression.kind === 'and' ? (entry) => left(entry) && right(entry) : (entry) => left(entry) || right(entry);
+}
+
+function compileComparison(comparison: Comparison, fields: Fields, patterns: Pattern[]): Test {
+  const { selector, operator, negated } = comparison;
+  const steps = stepsTo(selector, fields);
+  const test = compileOperator(comparison, steps, patterns);
+  if (test === undefined) {
+    const shown = !negated ? operator : operator === 'Is Empty' ? 'Is Not Empty' : `Not ${operator}`;
+    throw new FilterError(`Invalid match operator "${shown}" for selector "${selector.join('.')}"`);
+  }
+  // A missing key has no value that could be equal.
+  const holds: Test = (value) => (value === MISSING ? negated : test(value) !== negated);
+  return (entry) => someValue(entry, steps, 0, holds);
+}
+
+interface Step {
+  readonly name: string;
+  readonly field: Field;
+  /** What an object without this field has. */
+  readonly absent: unknown;
+}
+
+/** Throws if Consul has no such field. */
+function stepsTo(selector: readonly string[], fields: Fields): Step[] {
+  let parent: Field = fields;
+  return selector.map((name, at) => {
+    const field = innerField(parent, name);
+    if (field === undefined) throw new FilterError(`Selector "${selector.slice(0, at + 1).join('.')}" is not valid`);
+    const absent = isMap(parent) ? MISSING : emptyOf(field);
+    parent = field;
+    return { name, field, absent };
+  });
+}
+
+function innerField(field: Field, name: string): Field | undefined {
+  if (typeof field === 'string') return undefined;
+  if (isMap(field)) return field.values;
+  const fields = isList(field) ? field.each : (field as Fields);
+  return Object.hasOwn(fields, name) ? fields[name] : undefined;
+}
+
+function isMap(field: Field): field is { values: Field } {
+  return typeof field === 'object' && 'values' in field;
+}
+
+function isList(field: Field): field is { each: Fields } {
+  return typeof field === 'object' && 'each' in field;
+}
+
+function emptyOf(field: Field): unknown {
+  if (typeof field !== 'string') return isList(field) ? [] : {};
+  return { text: '', int: 0, bool: false, texts: [] }[field];
+}
+
+/** Whether `test` holds for a value at the end of the steps. There are several if the steps lead through a list. */
+function someValue(value: unknown, steps: readonly Step[], depth: number, test: Test): boolean {
+  if (depth === steps.length || value === MISSING) return test(value);
+  if (Array.isArray(value)) return value.some((item) => someValue(item, steps, depth, test));
+  const { name, absent } = steps[depth]!;
+  const fields = value as Record<string, unknown>;
+  return someValue(Object.hasOwn(fields, name) ? (fields[name] ?? absent) : absent, steps, depth + 1, test);
+}
+
+/** Returns undefined if the operator does not work for the type of the field. */
+function compileOperator(comparison: Comparison, steps: readonly Step[], patterns: Pattern[]): Test | undefined {
+  const { selector, operator, value } = comparison;
+  const { field } = steps.at(-1)!;
+  const isContainer = field === 'texts' || isMap(field);
+  switch (operator) {
+    case 'Is Empty':
+      return isContainer || isList(field) ? (found) => Object.keys(found as object).length === 0 : undefined;
+    case 'Matches': {
+      if (field !== 'text') return undefined;
+      // An invalid pattern is an error even if there is nothing to match.
+      matchAll(value, [], PATTERN_TIMEOUT_MS);
+      const results = new Map<unknown, boolean>();
+      patterns.push({ source: value, steps, results });
+      return (found) => results.get(found) === true;
+    }
+    case 'In':
+      if (isMap(field)) return (found) => Object.hasOwn(found as object, value);
+      return field === 'text' || isContainer ? (found) => (found as string | string[]).includes(value) : undefined;
+    case 'Equal': {
+      if (field !== 'text' && field !== 'int' && field !== 'bool') return undefined;
+      const wanted = field === 'text' ? value : coerced(value, field, selector.join('.'));
+      return (found) => found === wanted;
+    }
+  }
+}
+
+function runPattern({ source, steps, results }: Pattern, entries: readonly object[], deadlineMs: number): void {
+  const unseen = new Set<string>();
+  const collect: Test = (value) => {
+    if (typeof value === 'string' && !results.has(value)) unseen.add(value);
+    return false;
+  };
+  for (const entry of entries) someValue(entry, steps, 0, collect);
+  const texts = [...unseen];
+  const matches = matchAll(source, texts, Math.max(1, Math.ceil(deadlineMs - performance.now())));
+  for (const [at, text] of texts.entries()) results.set(text, matches[at]!);
+}
+
+function matchAll(pattern: string, texts: readonly string[], timeoutMs: number): readonly boolean[] {
+  try {
+    return testPattern(pattern, texts, timeoutMs);
+  } catch (error) {
+    if (!(error instanceof PatternError)) throw error;
+    const quoted = JSON.stringify(pattern);
+    throw new FilterError(`Failed to compile regular expression ${quoted}: error parsing regexp: ${error.message}`);
+  }
+}
+
+function coerced(value: string, type: 'int' | 'bool', selector: string): number | boolean {
+  const refuse = (parser: string, reason: string): never => {
+    const quoted = JSON.stringify(value);
+    throw new FilterError(
+      `Failed to coerce value ${quoted} for selector "${selector}": strconv.${parser}: parsing ${quoted}: ${reason}`,
+    );
+  };
+  if (type === 'bool') return parseGoBoolean(value) ?? refuse('ParseBool', 'invalid syntax');
+  const [, sign, digits] = /^([+-]?)(0[xX][\da-fA-F]+|\d+)$/.exec(value) ?? [];
+  if (digits === undefined) return refuse('ParseInt', 'invalid syntax');
+  const number = BigInt(digits);
+  if (number >= INT_LIMIT) return refuse('ParseInt', 'value out of range');
+  return sign === '-' ? -Number(number) : Number(number);
+}

@@ -1,0 +1,220 @@
+/**
+ * What has lately changed below a prefix of the store. All blocking queries share one watch, which begins with the first
+ * of them. It keeps no values: a query reads them when something has changed.
+ */
+import { keyBytes, prefixRange } from '../../../../client/kv/key.ts';
+import type { KeyCalls } from '../../../../client/kv/key-calls.ts';
+import type { Freshness, FreshnessTracker } from '../../../../client/mirror/freshness.ts';
+import { mirror } from '../../../../client/mirror/mirror.ts';
+import { trackFreshness } from '../../../../client/mirror/report.ts';
+import { byteStringToUtf8 } from '../../../../core/util/bytes.ts';
+import type { Logger } from '../../../../lib/host/log.ts';
+import { onAbort, sleep } from '../../../../lib/host/wait.ts';
+import { Refusal } from '../../../request-error.ts';
+import type { Span } from '../access/transactions.ts';
+import { confirmRevision } from '../protocol/quorum.ts';
+import { CONFIRM_INTERVAL_MS, Watchdog } from './watchdog.ts';
+
+/** Limit on the changes that are remembered. */
+export const CHANGES_MAX = 10_000;
+
+/** A change of a span, or a time of which nobody knows whether the span has changed. */
+interface Change {
+  readonly revision: number;
+  readonly isKnown: boolean;
+}
+
+interface Waiting extends Span {
+  readonly index: number;
+  /** Called without a change when the agent stops. */
+  readonly wake: (change?: Change) => void;
+  readonly fail: () => void;
+}
+
+export class Changes {
+  readonly #client: KeyCalls;
+  readonly #root: string;
+  readonly #log: Logger;
+  readonly #stop = new AbortController();
+  readonly #watchdog: Watchdog;
+  #running: Promise<void> | undefined;
+  readonly #tracker: FreshnessTracker;
+  /** All changes after this revision are known; undefined before the watch. */
+  #since: number | undefined;
+  /** The store has reached at least this revision. */
+  #reached = 0;
+  #isChecking = false;
+  #hasSeenReset = false;
+  #changes: { key: string; revision: number }[] = [];
+  readonly #waiting = new Set<Waiting>();
+
+  /** `reader` is the name in logs and metrics. */
+  constructor(client: KeyCalls, root: string, reader: string, log: Logger) {
+    this.#client = client;
+    this.#root = root;
+    this.#log = log;
+    this.#tracker = trackFreshness(reader, log);
+    this.#watchdog = new Watchdog({ hasWaiters: () => this.#waiting.size > 0, failWaiters: () => this.#failWaiters() });
+  }
+
+  /** Undefined before the first blocking query. */
+  get freshness(): Freshness | undefined {
+    return this.#running && this.#tracker.freshness;
+  }
+
+  /** True from the moment an unreachable quorum has failed the waiters until it is reachable again. */
+  get isCutOff(): boolean {
+    const { freshness } = this.#tracker;
+    const isReachable = freshness.state === 'stale' && ['rejected', 'lagging'].includes(freshness.cause);
+    return this.#watchdog.isOverdue && !isReachable;
+  }
+
+  /**
+   * Resolves when the span may have changed after the revision `index`, with the revision of the change. Resolves with
+   * undefined after `timeoutMs` or when `signal` fires. Rejects with a {@link Refusal} if the agent cannot confirm that
+   * its watch is current.
+   */
+  async after(span: Span, index: number, timeoutMs: number, signal: AbortSignal): Promise<number | undefined> {
+    this.#running ??= this.#run();
+    const endMs = performance.now() + timeoutMs;
+    for (let from = index; ; ) {
+      const change = await this.#next(span, from, endMs - performance.now(), signal);
+      if (change === undefined || change.isKnown || span.isPrefix) return change?.revision;
+      // The index of a key can be much older than what is remembered.
+      const { kvs, header } = await this.#client.range({ key: keyBytes(span.key), keys_only: true }, { signal });
+      if (kvs[0] === undefined || kvs[0].mod_revision !== index) return change.revision;
+      from = header!.revision;
+    }
+  }
+
+  async #next(span: Span, index: number, timeoutMs: number, signal: AbortSignal): Promise<Change | undefined> {
+    const known = this.#lastChange(span, index);
+    if (known !== undefined) return known;
+    const limit = new AbortController();
+    let found: Change | undefined;
+    let hasFailed = false;
+    const waiting = {
+      ...span,
+      index,
+      wake: (change?: Change): void => {
+        found ??= change;
+        limit.abort();
+      },
+      fail: (): void => {
+        hasFailed = true;
+        limit.abort();
+      },
+    };
+    this.#waiting.add(waiting);
+    this.#watchdog.arm();
+    if (index > this.#reached) void this.#wakeFromOtherHistory();
+    const forget = onAbort(signal, () => limit.abort());
+    await sleep(timeoutMs, limit.signal);
+    forget();
+    this.#waiting.delete(waiting);
+    if (hasFailed) throw new Refusal(500, 'No cluster leader');
+    return found;
+  }
+
+  /**
+   * After a restore, an index that the store has not reached is from the old history, and no change would wake its query.
+   * Otherwise such a query waits, as in Consul.
+   */
+  async #wakeFromOtherHistory(): Promise<void> {
+    if (this.#isChecking || !this.#hasSeenReset) return;
+    this.#isChecking = true;
+    const { signal } = this.#stop;
+    for (;;) {
+      const ahead = [...this.#waiting].filter(({ index }) => index > this.#reached);
+      const revision = ahead.length === 0 ? undefined : await confirmRevision(this.#client, this.#root, { signal });
+      // If the store is unavailable, the watchdog fails the queries.
+      if (typeof revision !== 'number') break;
+      this.#reached = Math.max(this.#reached, revision);
+      for (const waiting of ahead.filter(({ index }) => index > revision)) {
+        this.#waiting.delete(waiting);
+        waiting.wake({ revision, isKnown: true });
+      }
+    }
+    this.#isChecking = false;
+  }
+
+  #failWaiters(): void {
+    const fields = { prefix: this.#root, queries: this.#waiting.size };
+    this.#log.warn(fields, 'cannot confirm that the watch is up to date; blocking queries will return an error');
+    for (const { fail } of this.#waiting) fail();
+  }
+
+  async close(): Promise<void> {
+    this.#stop.abort();
+    this.#watchdog.stop();
+    this.#tracker.close();
+    for (const { wake } of this.#waiting) wake();
+    await this.#running;
+  }
+
+  #lastChange(span: Span, index: number): Change | undefined {
+    if (this.#since === undefined) return undefined;
+    if (index < this.#since) return { revision: this.#changes.at(-1)?.revision ?? this.#since, isKnown: false };
+    for (let at = this.#changes.length - 1; at >= 0; at--) {
+      const { key, revision } = this.#changes[at]!;
+      if (revision <= index) return undefined;
+      if (covers(span, key)) return { revision, isKnown: true };
+    }
+    return undefined;
+  }
+
+  async #run(): Promise<void> {
+    const updates = mirror(this.#client, prefixRange(this.#root), {
+      signal: this.#stop.signal,
+      tracker: this.#tracker,
+      keysOnly: 'all',
+      onConfirmed: () => this.#watchdog.confirm(),
+      heartbeatIntervalMs: () => (this.#waiting.size > 0 || this.#watchdog.isOverdue ? CONFIRM_INTERVAL_MS : undefined),
+    });
+    for await (const update of updates) {
+      if (update.kind === 'list') this.#restart(update.revision, update.cause === 'reset');
+      if (update.kind !== 'events') continue;
+      this.#note(
+        update.events.map(({ kv }) => byteStringToUtf8(kv.key)),
+        update.revision,
+      );
+    }
+  }
+
+  /** Nothing is known about the time before `revision`. */
+  #restart(revision: number, isReset: boolean): void {
+    this.#changes = [];
+    this.#since = revision;
+    this.#reached = revision;
+    this.#hasSeenReset ||= isReset;
+    for (const { index, wake } of this.#waiting) if (isReset || index < revision) wake({ revision, isKnown: isReset });
+  }
+
+  #note(keys: string[], revision: number): void {
+    this.#reached = Math.max(this.#reached, revision);
+    for (const key of keys) this.#changes.push({ key, revision });
+    if (this.#changes.length > 2 * CHANGES_MAX) {
+      const dropped = this.#changes.splice(0, this.#changes.length - CHANGES_MAX);
+      this.#since = dropped.at(-1)!.revision;
+    }
+    keys.sort();
+    for (const waiting of this.#waiting) {
+      if (revision > waiting.index && coversAny(waiting, keys)) waiting.wake({ revision, isKnown: true });
+    }
+  }
+}
+
+/** A binary search, so that deleting a large tree does not compare every key with every query. */
+function coversAny(span: Span, sorted: readonly string[]): boolean {
+  let [low, high] = [0, sorted.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (sorted[middle]! < span.key) low = middle + 1;
+    else high = middle;
+  }
+  return low < sorted.length && covers(span, sorted[low]!);
+}
+
+function covers({ key, isPrefix }: Span, changed: string): boolean {
+  return isPrefix ? changed.startsWith(key) : changed === key;
+}

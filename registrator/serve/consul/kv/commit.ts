@@ -1,0 +1,84 @@
+/** Turns the result of operations into a transaction of the store, which fails if the keys have changed meanwhile. */
+import { prefixRange } from '../../../../client/kv/key.ts';
+import { absent, created, del, put, unchanged, unchangedSince } from '../../../../client/kv/txn.ts';
+import type { Compare, RequestOp } from '../../../../core/wire/messages.ts';
+import { deleteTree } from '../access/transactions.ts';
+import { delayKey, type Entry, lockKey, readState, STATES_ROOT, sessionKey, stateKey, stateText } from './entry.ts';
+import type { Draft } from './operations.ts';
+import type { Snapshot } from './snapshot.ts';
+
+/** Above this number of keys, one comparison covers the states of all: etcd limits their number. */
+const SINGLE_MAX = 20;
+
+export interface Commit {
+  readonly compare: readonly Compare[];
+  readonly writes: readonly RequestOp[];
+}
+
+export function commitOf(draft: Draft, snapshot: Snapshot): Commit {
+  const { changed, cleared } = draft;
+  const writes: RequestOp[] = [];
+  const written = { values: new Set<string>(), others: new Set<string>() };
+  const write = (key: string, value: Uint8Array | string, lease: string | undefined): void => {
+    writes.push(put(key, typeof value === 'string' ? Buffer.from(value) : value, BigInt(lease ?? 0)));
+    written.others.add(key);
+  };
+  const remove = (key: string): void => {
+    if (!cleared.some((prefix) => [prefix, stateKey(prefix), lockKey(prefix)].some((one) => key.startsWith(one)))) {
+      writes.push(del(key));
+    }
+  };
+  for (const [key, entry] of changed) {
+    const { value, state, isLocked } = snapshot.cell(key);
+    const held = entry?.state.held;
+    if (entry !== undefined) write(key, entry.value, held?.deletes ? held.lease : undefined);
+    else if (value !== undefined) remove(key);
+    const text = entry === undefined ? undefined : stateText(entry.state);
+    if (text !== undefined) write(stateKey(key), text, undefined);
+    else if (state !== undefined) remove(stateKey(key));
+    if (held !== undefined) write(lockKey(key), held.session, held.lease);
+    else if (isLocked) remove(lockKey(key));
+  }
+  for (const prefix of new Set(cleared)) {
+    if (cleared.some((other) => other !== prefix && prefix.startsWith(other))) continue;
+    for (const root of [prefix, stateKey(prefix), lockKey(prefix)]) {
+      writes.push(
+        ...deleteTree(
+          root,
+          [...written.others].filter((key) => key.startsWith(root)),
+        ),
+      );
+    }
+  }
+  return { compare: conditions(draft, snapshot), writes };
+}
+
+function conditions({ changed, seen }: Draft, snapshot: Snapshot): Compare[] {
+  const compare: Compare[] = [];
+  const keys = new Set([...changed.keys(), ...seen.keys]);
+  /** A deletion does not show in a comparison of many states. It matters if the state has a lock, or a result needs it. */
+  const isSingle = (key: string): boolean => {
+    const { state } = snapshot.cell(key);
+    return state !== undefined && (seen.keys.has(key) || readState(state).held !== undefined);
+  };
+  const isMany = [...keys].filter((key) => !isSingle(key)).length > SINGLE_MAX;
+  if (isMany) compare.push(unchangedSince(prefixRange(STATES_ROOT), snapshot.revision));
+  for (const key of keys) {
+    const { value, state } = snapshot.cell(key);
+    if (isSingle(key) || !isMany) compare.push(unchanged(stateKey(key), state?.mod_revision ?? 0));
+    if (seen.keys.has(key)) compare.push(unchanged(key, value?.mod_revision ?? 0));
+    const { held } = changed.get(key)?.state ?? {};
+    if (held !== undefined && !snapshot.cell(key).isLocked) compare.push(absent(delayKey(key)));
+  }
+  for (const id of seen.sessions) compare.push(created(sessionKey(id), snapshot.session(id)!.created));
+  for (const prefix of seen.trees) {
+    compare.push(
+      unchangedSince(prefixRange(prefix), snapshot.revision),
+      unchangedSince(prefixRange(stateKey(prefix)), snapshot.revision),
+    );
+    for (const [key, entry] of snapshot.tree(prefix)) compare.push(created(key, createdOf(entry)));
+  }
+  return compare;
+}
+
+const createdOf = ({ created: revision }: Entry): number => revision!;

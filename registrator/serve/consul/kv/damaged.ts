@@ -1,0 +1,36 @@
+/** Any client of the store can write under `/_roster/consul/`, so readers skip and report what they cannot use. */
+import type { z } from 'zod';
+import { SkippedKeys } from '../../../../client/mirror/skipped-keys.ts';
+import { byteStringToUtf8 } from '../../../../core/util/bytes.ts';
+import type { KeyValue } from '../../../../core/wire/messages.ts';
+import type { Logger } from '../../../../lib/host/log.ts';
+
+/** Limit on the reports that are remembered. Beyond it, nothing more is logged. */
+export const REPORTS_MAX = 1_000;
+
+export type OnDamaged = (record: Pick<KeyValue, 'key'>, reason: string) => void;
+
+export function damageReporter(log: Logger): OnDamaged {
+  const skipped = new SkippedKeys(
+    ({ key, reason }) => log.warn({ key, reason }, 'invalid Consul record skipped'),
+    REPORTS_MAX,
+  );
+  return ({ key }, reason) => {
+    skipped.set(byteStringToUtf8(key), reason);
+    skipped.flush();
+  };
+}
+
+/** Returns undefined if the value is not JSON that matches the schema. */
+export function parseRecord<T>(pair: KeyValue, schema: z.ZodType<T>, onDamaged?: OnDamaged): T | undefined {
+  let json: unknown;
+  try {
+    json = JSON.parse(Buffer.from(pair.value).toString('utf8'));
+  } catch {
+    onDamaged?.(pair, 'the value is not valid JSON');
+    return undefined;
+  }
+  const { data, error } = schema.safeParse(json);
+  if (error !== undefined) onDamaged?.(pair, `invalid ${error.issues[0]!.path.join('.') || 'value'}`);
+  return data;
+}

@@ -1,0 +1,38 @@
+/** Authorizes requests for keys and sessions. Anonymous requests can write only if the agent allows that. */
+import type { Context } from 'hono';
+import { Refusal } from '../../../request-error.ts';
+import type { Access, Caller } from '../access/caller.ts';
+import type { Callers } from '../access/callers.ts';
+
+export class KvAccess {
+  readonly #callers: Callers;
+  readonly #anyoneWrites: boolean;
+
+  constructor(callers: Callers, anyoneWrites: boolean) {
+    this.#callers = callers;
+    this.#anyoneWrites = anyoneWrites;
+  }
+
+  /** Returns undefined for an anonymous request. @throws Refusal */
+  async check(context: Context, accesses: readonly Access[]): Promise<Caller | undefined> {
+    const caller = await this.#callers.check(context, accesses);
+    if (caller === undefined && accesses.some(({ writes }) => writes)) this.#checkAnonymousWrite();
+    return caller;
+  }
+
+  /** Like {@link check}, for a write that names no key. */
+  async checkWriter(context: Context): Promise<Caller | undefined> {
+    const caller = await this.#callers.check(context, []);
+    if (caller === undefined) this.#checkAnonymousWrite();
+    return caller;
+  }
+
+  #checkAnonymousWrite(): void {
+    if (this.#anyoneWrites) return;
+    throw new Refusal(
+      403,
+      'Permission denied: the Consul KV API is read-only without credentials; to allow unauthenticated writes, ' +
+        'start the agent with --consul-kv-writes',
+    );
+  }
+}

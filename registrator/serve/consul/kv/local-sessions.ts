@@ -1,0 +1,162 @@
+/**
+ * The sessions of this node. The agent renews those without a TTL, and invalidates a session as soon as one of its checks
+ * is critical or removed. A restarted agent adopts its sessions from the store.
+ */
+import type { Client } from '../../../../client/etcd/client.ts';
+import { isPermanent, RosterError } from '../../../../core/errors.ts';
+import { aborted, Backoff, sleep } from '../../../../lib/host/wait.ts';
+import { Refusal } from '../../../request-error.ts';
+import type { LocalChecks } from '../agent/local-checks.ts';
+import type { OnDamaged } from './damaged.ts';
+import { sessionKey } from './entry.ts';
+import { localCheckIds, type NewSession, type Session, ttlMs } from './session.ts';
+
+/** Limit on the sessions of one node. */
+export const SESSIONS_MAX = 10_000;
+const RENEWAL_MS = 15_000;
+/** Limit on the leases that are renewed or looked up at the same time. */
+const REFRESH_BATCH = 50;
+
+export type LeasedSession = Omit<Session, 'created'>;
+
+interface LocalSessionsOptions {
+  readonly client: Pick<Client, 'leaseKeepAliveOnce' | 'leaseTimeToLive'>;
+  readonly checks: LocalChecks | undefined;
+  readonly signal: AbortSignal;
+  readonly onDamaged: OnDamaged;
+  /** Reads this node's sessions from the store. */
+  readonly load: () => Promise<readonly Session[]>;
+  readonly destroy: (session: LeasedSession, reason: string) => Promise<void>;
+}
+
+export class LocalSessions {
+  /** Resolves after the signal has fired. */
+  readonly stopped: Promise<unknown>;
+  readonly #options: LocalSessionsOptions;
+  readonly #sessions = new Map<string, LeasedSession>();
+  /** Sessions that are still in the store after a check has failed, with the reason. They never recover. */
+  readonly #invalid = new Map<string, string>();
+  #areChecksReady = false;
+  #isDestroying = false;
+
+  constructor(options: LocalSessionsOptions) {
+    this.#options = options;
+    this.stopped = Promise.all([this.#watchChecks(), this.#maintain()]);
+  }
+
+  /** @throws Refusal if the node cannot take the session. */
+  async admit(session: NewSession): Promise<void> {
+    if (localCheckIds(session).length > 0) await this.#options.checks?.ready;
+    const failure = this.#failureOf(session);
+    if (failure !== undefined) throw new Refusal(500, failure);
+    if (this.#sessions.size < SESSIONS_MAX) return;
+    throw new Refusal(429, `this agent has reached the limit of ${SESSIONS_MAX} sessions; destroy unused sessions`);
+  }
+
+  add(session: LeasedSession): void {
+    this.#sessions.set(session.id, session);
+    this.#verify([session]);
+  }
+
+  delete(id: string): void {
+    this.#sessions.delete(id);
+    this.#invalid.delete(id);
+  }
+
+  isInvalid(id: string): boolean {
+    return this.#invalid.has(id);
+  }
+
+  #failureOf(session: NewSession): string | undefined {
+    for (const id of localCheckIds(session)) {
+      const status = this.#options.checks?.statusOf(id);
+      if (status === undefined) return `Missing check '${id}' registration`;
+      if (status === 'critical') return `Check '${id}' is in critical state`;
+    }
+    return undefined;
+  }
+
+  async #watchChecks(): Promise<void> {
+    const { checks, signal } = this.#options;
+    await Promise.race([checks?.ready, aborted(signal)]);
+    this.#areChecksReady = true;
+    checks?.onChange(() => this.#verify(this.#sessions.values()));
+    this.#verify(this.#sessions.values());
+  }
+
+  #verify(sessions: Iterable<LeasedSession>): void {
+    // Checks are also missing while the agent starts and stops.
+    if (!this.#areChecksReady || this.#options.signal.aborted) return;
+    for (const session of sessions) {
+      const failure = this.#failureOf(session);
+      if (failure !== undefined) this.#invalid.set(session.id, failure);
+    }
+    if (!this.#isDestroying) void this.#destroyInvalid();
+  }
+
+  async #destroyInvalid(): Promise<void> {
+    const { signal, destroy } = this.#options;
+    const backoff = new Backoff();
+    this.#isDestroying = true;
+    while (this.#invalid.size > 0 && !signal.aborted) {
+      for (const [id, reason] of this.#invalid) {
+        await this.#attempt(id, 'invalidate the session', async () => {
+          await destroy(this.#sessions.get(id)!, reason);
+          this.delete(id);
+        });
+      }
+      if (this.#invalid.size > 0) await sleep(backoff.next(), signal);
+    }
+    this.#isDestroying = false;
+  }
+
+  async #maintain(): Promise<void> {
+    const { signal } = this.#options;
+    await this.#adopt();
+    while (!signal.aborted) {
+      const sessions = [...this.#sessions.values()];
+      for (let at = 0; at < sessions.length; at += REFRESH_BATCH) {
+        await Promise.all(sessions.slice(at, at + REFRESH_BATCH).map((session) => this.#refresh(session)));
+      }
+      await sleep(RENEWAL_MS, signal);
+    }
+  }
+
+  async #adopt(): Promise<void> {
+    const { signal, load } = this.#options;
+    const backoff = new Backoff();
+    while (!signal.aborted) {
+      try {
+        for (const session of await load()) this.add(session);
+        return;
+      } catch (error) {
+        if (!(error instanceof RosterError)) throw error;
+        await sleep(isPermanent(error) ? RENEWAL_MS : backoff.next(), signal);
+      }
+    }
+  }
+
+  /** Renews a session without a TTL, and forgets any session that has expired or was destroyed through another agent. */
+  #refresh(session: LeasedSession): Promise<void> {
+    const { client, signal } = this.#options;
+    const { id, lease } = session;
+    return this.#attempt(id, `renew lease ${lease.toString(16)}`, async () => {
+      const isGone =
+        ttlMs(session) === undefined && !this.isInvalid(id)
+          ? (await client.leaseKeepAliveOnce(lease, { signal })).TTL <= 0n
+          : (await client.leaseTimeToLive(lease, { signal })).TTL < 0n;
+      if (isGone) this.delete(id);
+    });
+  }
+
+  /** One session must not block the others, for example if its lease has a key outside the agent's permissions. */
+  async #attempt(id: string, action: string, request: () => Promise<void>): Promise<void> {
+    const { signal, onDamaged } = this.#options;
+    try {
+      if (!signal.aborted) await request();
+    } catch (error) {
+      if (!(error instanceof RosterError)) throw error;
+      if (isPermanent(error)) onDamaged({ key: sessionKey(id) }, `cannot ${action}: ${error.message}`);
+    }
+  }
+}

@@ -1,0 +1,65 @@
+/** Opens Consul's KV store, with sessions, locks and transactions, over the keys below a prefix of the store. */
+import { Hono } from 'hono';
+import type { Client } from '../../../../client/etcd/client.ts';
+import type { Readers } from '../../../../client/mirror/report.ts';
+import type { Logger } from '../../../../lib/host/log.ts';
+import { normalizePrefix } from '../../../../model/services/layout.ts';
+import type { Callers } from '../access/callers.ts';
+import type { LocalChecks } from '../agent/local-checks.ts';
+import type { Waits } from '../protocol/waits.ts';
+import { Changes } from './changes.ts';
+import { damageReporter } from './damaged.ts';
+import { SESSIONS_ROOT } from './entry.ts';
+import { KvAccess } from './kv-access.ts';
+import { kvRoutes } from './kv-routes.ts';
+import { sessionRoutes } from './session-routes.ts';
+import { Sessions } from './sessions.ts';
+import { KvStore } from './store.ts';
+import { txnRoute } from './txn-route.ts';
+
+export interface KvOptions {
+  /** The keys that stand for `kv/`, as in `/config`. */
+  readonly prefix: string;
+  /** The name of this agent, by which others know its sessions. */
+  readonly node: string;
+  readonly log: Logger;
+  readonly waits: Waits;
+  readonly callers: Callers;
+  /** Whether requests without a token can write. */
+  readonly anyoneWrites: boolean;
+  /** Without them, sessions can depend only on `serfHealth`. */
+  readonly checks?: LocalChecks | undefined;
+}
+
+export interface OpenedKv {
+  readonly routes: Hono;
+  readers(): Readers;
+  close(): Promise<void>;
+}
+
+export function openKv(client: Client, options: KvOptions): OpenedKv {
+  const { prefix, node, log, waits, callers, anyoneWrites, checks } = options;
+  const root = `${normalizePrefix(prefix)}/`;
+  const onDamaged = damageReporter(log);
+  const store = new KvStore(client, onDamaged);
+  const access = new KvAccess(callers, anyoneWrites);
+  const sessions = new Sessions(client, store, { node, log, onDamaged, checks });
+  const changes = new Changes(client, root, 'consul-kv', log);
+  const sessionChanges = new Changes(client, SESSIONS_ROOT, 'consul-sessions', log);
+  const parts = { root, store, sessions, access, waits, changes, sessionChanges };
+  const routes = new Hono();
+  // A lock holder retries its failed query before it gives up. If each retry waited, its session could expire first.
+  routes.on('GET', ['/v1/kv/*', '/v1/session/*'], async (context, next) =>
+    parts.changes.isCutOff || parts.sessionChanges.isCutOff ? context.text('No cluster leader', 500) : next(),
+  );
+  routes.route('/', kvRoutes(parts)).route('/', txnRoute(parts)).route('/', sessionRoutes(parts));
+  const close = async (): Promise<void> => {
+    await Promise.all([sessions.close(), parts.changes.close(), parts.sessionChanges.close()]);
+  };
+  const readers = (): Readers => ({
+    'consul-kv': changes.freshness,
+    'consul-sessions': sessionChanges.freshness,
+    'consul-locks': sessions.freshness,
+  });
+  return { routes, readers, close };
+}

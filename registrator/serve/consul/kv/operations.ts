@@ -1,0 +1,245 @@
+/**
+ * What the operations of a transaction do to the keys. Works on what was read from the store, and changes nothing there.
+ * Errors have Consul's texts.
+ */
+import { bytesEqual, EMPTY_BYTES } from '../../../../core/util/bytes.ts';
+import { type Entry, type Held, NO_STATE } from './entry.ts';
+import type { Session } from './session.ts';
+
+const WRITES = ['set', 'cas', 'lock', 'unlock', 'delete', 'delete-cas', 'delete-tree'] as const;
+const READS = ['get', 'get-or-empty', 'get-tree', 'check-index', 'check-session', 'check-not-exists'] as const;
+type Write = (typeof WRITES)[number];
+type Read = (typeof READS)[number];
+
+const NO_ENTRY: Entry = { value: EMPTY_BYTES, state: NO_STATE, created: 0, modified: 0 };
+
+export interface Operation {
+  readonly verb: string;
+  /** The key of the value in the store. */
+  readonly key: string;
+  /** The key as the client knows it. */
+  readonly name: string;
+  readonly value: Uint8Array;
+  /** 64 bits, in decimal digits. */
+  readonly flags: string;
+  readonly index: number;
+  readonly session: string;
+}
+
+/** What the store has at one revision. */
+export interface Base {
+  readonly revision: number;
+  entry(key: string): Entry | undefined;
+  /** The keys that begin with the prefix, in their order. */
+  tree(prefix: string): readonly (readonly [key: string, Entry])[];
+  /** Whether nobody may take the lock for now. */
+  isDelayed(key: string): boolean;
+  session(id: string): Session | undefined;
+}
+
+export interface Result {
+  readonly key: string;
+  readonly entry: Entry;
+  readonly withValue: boolean;
+}
+
+/** Why an operation failed, and whether Consul calls that an error or answers `false`. */
+export interface Failure {
+  readonly at: number;
+  readonly text: string;
+  readonly isError: boolean;
+}
+
+class OperationError extends Error {
+  readonly isError: boolean;
+
+  constructor(text: string, isError = false) {
+    super(text);
+    this.isError = isError;
+  }
+}
+
+/** The keys as the operations leave them. */
+export class Draft {
+  /** The changed keys. Undefined: deleted. */
+  readonly changed = new Map<string, Entry | undefined>();
+  /** Prefixes below which everything was deleted, before later changes. */
+  readonly cleared: string[] = [];
+  /** Keys, prefixes and sessions on which the results depend. */
+  readonly seen = { keys: new Set<string>(), trees: new Set<string>(), sessions: new Set<string>() };
+  readonly #base: Base;
+
+  constructor(base: Base) {
+    this.#base = base;
+  }
+
+  /** The earliest revision that the changes can get. */
+  get revision(): number {
+    return this.#base.revision + 1;
+  }
+
+  /** Returns the key for a result that does not depend on it. */
+  peek(key: string): Entry | undefined {
+    if (this.changed.has(key)) return this.changed.get(key);
+    return this.cleared.some((prefix) => key.startsWith(prefix)) ? undefined : this.#base.entry(key);
+  }
+
+  get(key: string): Entry | undefined {
+    this.seen.keys.add(key);
+    return this.peek(key);
+  }
+
+  tree(prefix: string): [string, Entry][] {
+    this.seen.trees.add(prefix);
+    const found = new Set(this.#base.tree(prefix).map(([key]) => key));
+    for (const key of this.changed.keys()) if (key.startsWith(prefix)) found.add(key);
+    const entries = [...found].map((key): [string, Entry | undefined] => [key, this.peek(key)]);
+    return entries
+      .filter((one): one is [string, Entry] => one[1] !== undefined)
+      .sort(([a], [b]) => Buffer.compare(Buffer.from(a), Buffer.from(b)));
+  }
+
+  /** Writes nothing if the key is already like this: otherwise its readers would wake. */
+  put(key: string, wanted: Pick<Entry, 'value' | 'state'>): Entry {
+    const before = this.peek(key);
+    if (before !== undefined && isEqual(before, wanted)) return before;
+    // The store never sees a deletion that the same transaction overwrites.
+    const entry = { ...wanted, created: this.#base.entry(key)?.created, modified: undefined };
+    this.changed.set(key, entry);
+    return entry;
+  }
+
+  delete(key: string): void {
+    if (this.peek(key) !== undefined) this.changed.set(key, undefined);
+  }
+
+  deleteTree(prefix: string): void {
+    for (const key of [...this.changed.keys()]) if (key.startsWith(prefix)) this.changed.delete(key);
+    this.cleared.push(prefix);
+  }
+
+  /** The lock that the session takes. Throws if it cannot have it. */
+  lock(key: string, name: string, id: string): Held {
+    const session = this.session(id);
+    const held = this.get(key)?.state.held;
+    if (held !== undefined && held.session !== id) {
+      throw new OperationError(`failed to lock key ${JSON.stringify(name)}, lock is already held`);
+    }
+    if (held === undefined && this.#base.isDelayed(key)) {
+      throw new OperationError(`failed to lock key ${JSON.stringify(name)} due to lock delay`);
+    }
+    const { node, lease, lockDelayNs, behavior } = session;
+    const delaySeconds = Math.ceil(lockDelayNs / 1e9);
+    return { session: id, node, lease: String(lease), delaySeconds, deletes: behavior === 'delete' };
+  }
+
+  session(id: string): Session {
+    if (id === '') throw new OperationError('missing session', true);
+    if (id.length !== 36) {
+      throw new OperationError('failed session lookup: index error: UUID must be 36 characters', true);
+    }
+    const session = this.#base.session(id);
+    if (session === undefined) throw new OperationError(`invalid session ${JSON.stringify(id)}`, true);
+    this.seen.sessions.add(id);
+    return session;
+  }
+}
+
+/** Runs all operations, also after a failure. The draft counts only if none has failed. */
+export function evaluate(operations: readonly Operation[], base: Base) {
+  const draft = new Draft(base);
+  const results: Result[] = [];
+  const failures: Failure[] = [];
+  for (const [at, operation] of operations.entries()) {
+    try {
+      results.push(...run(operation, draft));
+    } catch (error) {
+      if (!(error instanceof OperationError)) throw error;
+      failures.push({ at, text: error.message, isError: error.isError });
+    }
+  }
+  return { draft, results, failures };
+}
+
+function run(operation: Operation, draft: Draft): Result[] {
+  const { verb } = operation;
+  if (isWrite(verb)) return change(verb, operation, draft);
+  if (isRead(verb)) return read(verb, operation, draft);
+  throw new OperationError(`unknown KV verb ${JSON.stringify(verb)}`);
+}
+
+export function isWrite(verb: string): verb is Write {
+  return (WRITES as readonly string[]).includes(verb);
+}
+
+function isRead(verb: string): verb is Read {
+  return (READS as readonly string[]).includes(verb);
+}
+
+function change(verb: Write, { key, name, value, flags, index, session }: Operation, draft: Draft): Result[] {
+  const quoted = JSON.stringify(name);
+  const put = (state: Partial<Entry['state']>): Result[] => {
+    const known = draft.peek(key)?.state ?? NO_STATE;
+    return [{ key, entry: draft.put(key, { value, state: { ...known, flags, ...state } }), withValue: false }];
+  };
+  switch (verb) {
+    case 'set':
+      return put({});
+    case 'cas':
+      if ((draft.get(key) ?? NO_ENTRY).modified === index) return put({});
+      throw new OperationError(`failed to set key ${quoted}, index is stale`);
+    case 'lock': {
+      const held = draft.lock(key, name, session);
+      const { lockIndex, held: before } = draft.get(key)?.state ?? NO_STATE;
+      return put({ held, lockIndex: before === undefined ? lockIndex + 1 : lockIndex });
+    }
+    case 'unlock':
+      if (session === '') throw new OperationError('missing session', true);
+      if (draft.get(key)?.state.held?.session === session) return put({ held: undefined });
+      throw new OperationError(`failed to unlock key ${quoted}, lock isn't held, or is held by another session`);
+    case 'delete':
+      draft.delete(key);
+      return [];
+    case 'delete-cas':
+      if ((draft.get(key) ?? { modified: index }).modified !== index) {
+        throw new OperationError(`failed to delete key ${quoted}, index is stale`);
+      }
+      draft.delete(key);
+      return [];
+    case 'delete-tree':
+      draft.deleteTree(key);
+      return [];
+  }
+}
+
+function read(verb: Read, { key, name, index, session }: Operation, draft: Draft): Result[] {
+  const quoted = JSON.stringify(name);
+  if (verb === 'get-tree') return draft.tree(key).map(([one, entry]) => ({ key: one, entry, withValue: true }));
+  const entry = draft.get(key);
+  if (verb === 'check-not-exists') {
+    if (entry === undefined) return [];
+    throw new OperationError(`key ${quoted} exists`);
+  }
+  if (entry === undefined) {
+    if (verb === 'get-or-empty') return [{ key, entry: NO_ENTRY, withValue: true }];
+    const aim = { get: '', 'check-index': 'failed to check index, ', 'check-session': 'failed to check session, ' };
+    throw new OperationError(`${aim[verb]}key ${quoted} doesn't exist`);
+  }
+  const holder = entry.state.held?.session ?? '';
+  if (verb === 'check-index' && entry.modified !== index) {
+    throw new OperationError(
+      `failed index check for key ${quoted}, current modify index ${entry.modified ?? draft.revision} != ${index}`,
+    );
+  }
+  if (verb === 'check-session' && holder !== session) {
+    const [own, wanted] = [JSON.stringify(holder), JSON.stringify(session)];
+    throw new OperationError(`failed session check for key ${quoted}, current session ${own} != ${wanted}`);
+  }
+  return [{ key, entry, withValue: verb === 'get' || verb === 'get-or-empty' }];
+}
+
+function isEqual(a: Pick<Entry, 'value' | 'state'>, b: Pick<Entry, 'value' | 'state'>): boolean {
+  return (
+    a.state.flags === b.state.flags && a.state.held?.session === b.state.held?.session && bytesEqual(a.value, b.value)
+  );
+}

@@ -1,0 +1,98 @@
+/** What the routes of the KV store share. */
+import type { Context, ErrorHandler, MiddlewareHandler } from 'hono';
+import { bodyLimit } from 'hono/body-limit';
+import { GrpcStatus, RosterError } from '../../../../core/errors.ts';
+import { Refusal } from '../../../request-error.ts';
+import type { Span } from '../access/transactions.ts';
+import { readBlocking, refuseConflicts, refuseOtherDatacenter } from '../protocol/query.ts';
+import { clientGone, type Waits } from '../protocol/waits.ts';
+import type { Changes } from './changes.ts';
+import { ROOT } from './entry.ts';
+import type { KvAccess } from './kv-access.ts';
+import type { Sessions } from './sessions.ts';
+import type { KvStore } from './store.ts';
+
+/** Consul's limit on a value, and on the body of a transaction. */
+export const VALUE_BYTES_MAX = 512 * 1024;
+
+export interface KvParts {
+  /** The prefix of the store's keys that stands for `kv/`: it begins and ends with a slash. */
+  readonly root: string;
+  readonly store: KvStore;
+  readonly sessions: Sessions;
+  readonly changes: Changes;
+  readonly sessionChanges: Changes;
+  readonly access: KvAccess;
+  readonly waits: Waits;
+}
+
+/** Clients look for `too large`, `is too large` or `Value exceeds` in the text, and then send smaller parts. */
+export const limitValues: MiddlewareHandler = bodyLimit({
+  maxSize: VALUE_BYTES_MAX,
+  onError: (context) => {
+    const length = context.req.header('content-length') ?? `more than ${VALUE_BYTES_MAX}`;
+    const text = `Request body(${length} bytes) too large, max size: ${VALUE_BYTES_MAX} bytes`;
+    return context.text(`${text}. Value exceeds ${VALUE_BYTES_MAX} byte limit: it is too large`, 413);
+  },
+});
+
+export interface Waited {
+  /** The index of the request, if nothing has changed since; otherwise 0. */
+  readonly index: number;
+  /** The change for which the request has waited. */
+  readonly changed: number | undefined;
+}
+
+/** Waits for a change of the span, if the request asks for that. */
+export async function waited(context: Context, span: Span, changes: Changes, waits: Waits): Promise<Waited> {
+  const { index, waitMs } = readBlocking(context);
+  if (index === 0) return { index, changed: undefined };
+  const signal = clientGone(context);
+  const changed = await waits.during(() => changes.after(span, index, waitMs, signal));
+  return { index: changed === undefined ? index : 0, changed };
+}
+
+/** Identical queries that the same change has woken share one read. */
+export class SharedReads {
+  readonly #running = new Map<string, Promise<unknown>>();
+
+  read<T>(query: string, { changed }: Waited, read: () => Promise<T>): Promise<T> {
+    if (changed === undefined) return read();
+    const name = `${changed} ${query}`;
+    const running = this.#running.get(name) ?? read().finally(() => this.#running.delete(name));
+    this.#running.set(name, running);
+    return running as Promise<T>;
+  }
+}
+
+export function checkRead(context: Context): void {
+  refuseConflicts(context);
+  readBlocking(context);
+  refuseOtherDatacenter(context);
+}
+
+/**
+ * Sets the headers of a read. Without a change, the index stays as the client had it, although other keys have moved the
+ * revision of the store. An index that the store does not have yet comes from another store.
+ */
+export function setIndex(context: Context, revision: number, unchanged = 0): void {
+  const index = unchanged > 0 && unchanged <= revision ? unchanged : revision;
+  context.header('x-consul-index', String(Math.max(1, index)));
+  context.header('x-consul-knownleader', 'true');
+  context.header('x-consul-lastcontact', '0');
+}
+
+/** The store does not say which key it has denied, so the response names both prefixes. */
+export function answerKvError(root: string): ErrorHandler {
+  return (error, context) => answerError(error, context, `needs readwrite permission on ${root} and ${ROOT}/`);
+}
+
+export function answerError(error: Error, context: Context, denial = 'lacks a required permission'): Response {
+  if (error instanceof Refusal) return context.text(error.message, error.status);
+  if (!(error instanceof RosterError)) throw error;
+  if (error.kind === 'unreachable') return context.text('No cluster leader', 500);
+  if (error.status === GrpcStatus.PERMISSION_DENIED) {
+    return context.text(`Permission denied: the agent's cluster user ${denial}`, 403);
+  }
+  return context.text(error.message, error.code === 'RequestTooLarge' ? 413 : 500);
+}

@@ -1,0 +1,51 @@
+/** Which sessions a caller with a token may read, renew and destroy. `caller` is undefined for anonymous requests. */
+import { Refusal } from '../../../request-error.ts';
+import { type Caller, keyAccess, prefixAccess } from '../access/caller.ts';
+import { SESSIONS_ROOT, sessionKey } from './entry.ts';
+import type { Operation } from './operations.ts';
+import type { Session } from './session.ts';
+import type { Sessions } from './sessions.ts';
+
+/**
+ * Admits the session's creator, and callers with permission on its record. As the store does for a lease, it also admits
+ * callers with permission on every key that the session has locked.
+ * @throws Refusal
+ */
+export async function checkSession(
+  caller: Caller | undefined,
+  session: Session,
+  sessions: Sessions,
+  mode: 'read' | 'write',
+): Promise<void> {
+  if (caller === undefined || caller.id === session.owner) return;
+  const writes = mode === 'write';
+  const locked = await sessions.lockedKeys(session);
+  // Sessions from agents of 0.2.0 have no owner, and their creators must be able to renew them while waiting for a lock.
+  const isDecidedByLocks = locked.length > 0 || session.owner === undefined;
+  if (isDecidedByLocks && (await caller.may(locked.map((key) => keyAccess(key, writes))))) return;
+  if (await caller.may([keyAccess(sessionKey(session.id), writes)])) return;
+  throw new Refusal(403, 'Permission denied: the session belongs to another user');
+}
+
+/** Locking a key with a session would let the caller manage that session. @throws Refusal */
+export async function checkLockSessions(
+  caller: Caller | undefined,
+  operations: readonly Operation[],
+  sessions: Sessions,
+): Promise<void> {
+  if (caller === undefined) return;
+  for (const id of new Set(operations.filter(({ verb }) => verb === 'lock').map(({ session }) => session))) {
+    const { session } = await sessions.get(id);
+    // Anybody can manage an anonymous session by omitting the token.
+    if (session !== undefined && session.owner !== '') await checkSession(caller, session, sessions, 'write');
+  }
+}
+
+/** Like Consul, filters the list instead of rejecting the request. */
+export async function visibleSessions(
+  caller: Caller | undefined,
+  all: readonly Session[],
+): Promise<readonly Session[]> {
+  if (caller === undefined || (await caller.may([prefixAccess(SESSIONS_ROOT, false)]))) return all;
+  return all.filter(({ owner }) => owner === caller.id);
+}

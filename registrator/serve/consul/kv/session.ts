@@ -1,0 +1,159 @@
+/** A session of Consul's API, which can hold locks: its request, its value in the store, and its JSON. */
+import { z } from 'zod';
+import { byteStringToUtf8 } from '../../../../core/util/bytes.ts';
+import type { KeyValue } from '../../../../core/wire/messages.ts';
+import { parseGoDuration } from '../../../../lib/flags/duration.ts';
+import { plainFields } from '../../../definitions/consul/schema.ts';
+import { Refusal } from '../../../request-error.ts';
+import { rejectOtherTenantFields } from '../protocol/tenancy.ts';
+import { type OnDamaged, parseRecord } from './damaged.ts';
+import { LOCK_DELAY_SECONDS_MAX, sessionKey } from './entry.ts';
+
+const NS_PER_MS = 1e6;
+const TTL_MS_MIN = 10_000;
+const TTL_MS_MAX = 24 * 3_600_000;
+const LOCK_DELAY_NS = 15e9;
+const LOCK_DELAY_NS_MAX = LOCK_DELAY_SECONDS_MAX * 1e9;
+/** Consul takes a lower number for seconds. */
+const NANOSECONDS_MIN = 1_000;
+/** The agent's own liveness, on which sessions depend by default. */
+const NODE_CHECK = 'serfHealth';
+/** Limit on each list of checks. */
+const CHECKS_MAX = 64;
+
+const checkIds = z.array(z.string()).max(CHECKS_MAX).nullish();
+const serviceCheck = z.preprocess(plainFields, z.object({ id: z.string() }));
+const requestedChecks = z.object({
+  checks: checkIds,
+  nodechecks: checkIds,
+  servicechecks: z.array(serviceCheck).max(CHECKS_MAX).nullish(),
+});
+
+const stored = z.object({
+  id: z.string(),
+  name: z.string(),
+  node: z.string(),
+  lockDelayNs: z.number().nonnegative().transform(capLockDelay),
+  behavior: z.enum(['release', 'delete']),
+  /** A Go duration; empty if the session lives as long as its agent. */
+  ttl: z.string().refine((ttl) => ttl === '' || parseGoDuration(ttl) !== undefined),
+  /** A zero TTL as the client wrote it. Agents of 0.2.0 renew a session only if `ttl` is empty. */
+  zeroTtl: z.string().optional(),
+  /** `NodeChecks`. */
+  checks: z.array(z.string()),
+  serviceChecks: z.array(z.string()).optional(),
+  /** `Checks`, which Consul 1.7 split into the two lists above. */
+  legacyChecks: z.array(z.string()).optional(),
+  /** The caller that created the session; empty if it was anonymous. Agents of 0.2.0 do not record it. */
+  owner: z.string().optional(),
+});
+export type NewSession = z.infer<typeof stored>;
+
+export interface Session extends NewSession {
+  readonly lease: bigint;
+  readonly created: number;
+}
+
+/** Returns undefined if another program has written something else to the key. */
+export function readSession(pair: KeyValue | undefined, onDamaged: OnDamaged): Session | undefined {
+  const session = pair && parseRecord(pair, stored, onDamaged);
+  if (pair === undefined || session === undefined) return undefined;
+  if (pair.lease === 0n) onDamaged(pair, 'the session has no lease');
+  else if (sessionKey(session.id) !== byteStringToUtf8(pair.key))
+    onDamaged(pair, 'the session ID does not match the key');
+  else return { ...session, lease: pair.lease, created: pair.create_revision };
+  return undefined;
+}
+
+/** Reads the request for a session of this node. Like Consul, it ignores unknown fields. @throws Refusal */
+export function sessionOf(body: unknown, id: string, node: string): NewSession {
+  if (typeof body !== 'object' || body === null || Array.isArray(body)) {
+    throw new Refusal(400, 'Request decode failed: expected a JSON object');
+  }
+  const fields = plainFields(body) as Record<string, unknown>;
+  rejectOtherTenantFields(fields, fields.servicechecks);
+  const text = (name: string): string => {
+    const value = fields[name] ?? '';
+    if (typeof value === 'string') return value;
+    throw new Refusal(400, `Request decode failed: ${name}: expected a string`);
+  };
+  const behavior = text('behavior') || 'release';
+  if (behavior !== 'release' && behavior !== 'delete') {
+    throw new Refusal(500, `Invalid Behavior setting '${behavior}'`);
+  }
+  if (![node.toLowerCase(), ''].includes(text('node').toLowerCase())) {
+    throw new Refusal(500, 'Missing node registration');
+  }
+  return {
+    id,
+    name: text('name'),
+    node,
+    lockDelayNs: capLockDelay(lockDelayNs(fields.lockdelay)),
+    behavior,
+    ...ttlOf(text('ttl')),
+    ...checksOf(fields),
+  };
+}
+
+/** The milliseconds of a TTL; undefined if the session has none. */
+export function ttlMs({ ttl }: Pick<NewSession, 'ttl'>): number | undefined {
+  return ttl === '' ? undefined : parseGoDuration(ttl);
+}
+
+/** The checks that the session's agent must watch. */
+export function localCheckIds({ checks, serviceChecks = [], legacyChecks = [] }: NewSession): string[] {
+  return [...legacyChecks, ...checks, ...serviceChecks].filter((id) => id !== NODE_CHECK);
+}
+
+export function sessionView(session: Session): object {
+  const { id, name, node, lockDelayNs, behavior, ttl, zeroTtl, checks, serviceChecks, legacyChecks, created } = session;
+  return {
+    ID: id,
+    Name: name,
+    Node: node,
+    LockDelay: lockDelayNs,
+    Behavior: behavior,
+    TTL: zeroTtl ?? ttl,
+    NodeChecks: checks,
+    ServiceChecks: serviceChecks?.map((check) => ({ ID: check, Namespace: '' })) ?? null,
+    Checks: legacyChecks,
+    CreateIndex: created,
+    ModifyIndex: created,
+  };
+}
+
+function ttlOf(ttl: string): Pick<NewSession, 'ttl' | 'zeroTtl'> {
+  if (ttl === '') return { ttl };
+  const ms = parseGoDuration(ttl);
+  if (ms === undefined) throw new Refusal(500, `Session TTL '${ttl}' invalid: time: invalid duration ${ttl}`);
+  if (ms === 0) return { ttl: '', zeroTtl: ttl };
+  if (ms >= TTL_MS_MIN && ms <= TTL_MS_MAX) return { ttl };
+  throw new Refusal(500, `Invalid Session TTL '${ms * NS_PER_MS}', must be between [10s=24h0m0s]`);
+}
+
+function capLockDelay(ns: number): number {
+  return Math.min(Math.round(ns), LOCK_DELAY_NS_MAX);
+}
+
+function lockDelayNs(given: unknown): number {
+  if (given === undefined || given === null) return LOCK_DELAY_NS;
+  if (typeof given === 'number' && given >= 0) return given < NANOSECONDS_MIN ? given * 1e9 : given;
+  const text = typeof given === 'string' ? given : JSON.stringify(given);
+  const ms = parseGoDuration(text);
+  if (ms === undefined) throw new Refusal(400, `Request decode failed: time: invalid duration ${text}`);
+  return ms * NS_PER_MS;
+}
+
+function checksOf(fields: object): Pick<NewSession, 'checks' | 'serviceChecks' | 'legacyChecks'> {
+  const { data, error } = requestedChecks.safeParse(fields);
+  if (error !== undefined) {
+    const { path, message } = error.issues[0]!;
+    throw new Refusal(400, `Request decode failed: ${path.join('.')}: ${message}`);
+  }
+  const { checks, nodechecks, servicechecks } = data;
+  return {
+    checks: nodechecks ?? (checks?.length === 0 ? [] : [NODE_CHECK]),
+    serviceChecks: servicechecks?.map(({ id }) => id),
+    legacyChecks: checks?.some((id) => id !== NODE_CHECK) ? checks : undefined,
+  };
+}

@@ -1,0 +1,190 @@
+/** The sessions of Consul's API: keys on leases of twice their TTL, which is when Consul expires them. */
+import { randomUUID } from 'node:crypto';
+import type { Client } from '../../../../client/etcd/client.ts';
+import type { DelegatedCall } from '../../../../client/kv/api.ts';
+import { DENIED_RETRY_MS } from '../../../../client/kv/denial.ts';
+import { keyBytes, prefixRange } from '../../../../client/kv/key.ts';
+import { absent, put } from '../../../../client/kv/txn.ts';
+import type { Freshness, FreshnessTracker } from '../../../../client/mirror/freshness.ts';
+import { mirror } from '../../../../client/mirror/mirror.ts';
+import { trackFreshness } from '../../../../client/mirror/report.ts';
+import { isPermanent, RosterError } from '../../../../core/errors.ts';
+import { type ByteString, byteStringToUtf8 } from '../../../../core/util/bytes.ts';
+import { EventType, type KeyValue } from '../../../../core/wire/messages.ts';
+import type { Logger } from '../../../../lib/host/log.ts';
+import { sleep } from '../../../../lib/host/wait.ts';
+import type { Caller } from '../access/caller.ts';
+import type { LocalChecks } from '../agent/local-checks.ts';
+import type { OnDamaged } from './damaged.ts';
+import { LOCKS_ROOT, readState, SESSIONS_ROOT, STATES_ROOT, sessionKey, stateKey } from './entry.ts';
+import { type LeasedSession, LocalSessions } from './local-sessions.ts';
+import { readSession, type Session, sessionOf, ttlMs } from './session.ts';
+import type { KvStore } from './store.ts';
+
+/** The lease of a session without a TTL. A restarted agent has this long to renew it. */
+const OWN_TTL_SECONDS = 60;
+/** How long other agents leave the end of a lock to the one that made its session, in milliseconds, and up to twice that. */
+const OTHERS_MS = 500;
+
+interface SessionsOptions {
+  readonly node: string;
+  readonly log: Logger;
+  readonly onDamaged: OnDamaged;
+  readonly checks?: LocalChecks | undefined;
+}
+
+export class Sessions {
+  readonly #client: Client;
+  readonly #store: KvStore;
+  readonly #node: string;
+  readonly #log: Logger;
+  readonly #onDamaged: OnDamaged;
+  readonly #tracker: FreshnessTracker;
+  readonly #stop = new AbortController();
+  readonly #local: LocalSessions;
+  readonly #running: Promise<unknown>;
+
+  constructor(client: Client, store: KvStore, { node, log, onDamaged, checks }: SessionsOptions) {
+    this.#client = client;
+    this.#store = store;
+    this.#node = node;
+    this.#log = log;
+    this.#onDamaged = onDamaged;
+    this.#tracker = trackFreshness('consul-locks', log);
+    this.#local = new LocalSessions({
+      client,
+      checks,
+      onDamaged,
+      signal: this.#stop.signal,
+      load: async () => (await this.list()).sessions.filter((session) => session.node === node),
+      destroy: async (session, reason) => {
+        await this.destroy(session);
+        log.info({ session: session.id, reason }, 'invalidated a Consul session');
+      },
+    });
+    this.#running = Promise.all([this.#local.stopped, this.#watchLocks()]);
+  }
+
+  /** Of the watch on the locks; undefined without the permission to read them. */
+  get freshness(): Freshness | undefined {
+    return this.#tracker.isActive ? this.#tracker.freshness : undefined;
+  }
+
+  async close(): Promise<void> {
+    this.#stop.abort();
+    this.#tracker.close();
+    await this.#running;
+  }
+
+  async create(body: unknown, caller: Caller | undefined): Promise<string> {
+    const session = { ...sessionOf(body, randomUUID(), this.#node), owner: caller?.id ?? '' };
+    await this.#local.admit(session);
+    const ms = ttlMs(session);
+    const seconds = ms === undefined ? OWN_TTL_SECONDS : Math.ceil((2 * ms) / 1_000);
+    const { ID: lease } = await this.#client.leaseGrant(seconds, caller?.attribution);
+    const key = sessionKey(session.id);
+    const success = [put(key, Buffer.from(JSON.stringify(session)), lease)];
+    await this.#client.txn({ compare: [absent(key)], success }, caller?.attribution);
+    this.#local.add({ ...session, lease });
+    return session.id;
+  }
+
+  async get(id: string): Promise<{ session: Session | undefined; revision: number }> {
+    const { kvs, header } = await this.#client.range({ key: keyBytes(sessionKey(id)) });
+    return { session: readSession(kvs[0], this.#onDamaged), revision: header!.revision };
+  }
+
+  async list(): Promise<{ sessions: Session[]; revision: number }> {
+    const { kvs, revision } = await this.#client.getPrefix(SESSIONS_ROOT);
+    return { sessions: kvs.flatMap((pair) => readSession(pair, this.#onDamaged) ?? []), revision };
+  }
+
+  /** Returns the keys whose locks the session holds. */
+  async lockedKeys({ lease }: LeasedSession): Promise<string[]> {
+    const { keys } = await this.#client.leaseTimeToLive(lease, { keys: true });
+    return keysOfLocks(keys);
+  }
+
+  /** Returns false if the session has ended. */
+  async renew(session: Session): Promise<boolean> {
+    if (this.#local.isInvalid(session.id)) return false;
+    const { TTL: left } = await this.#client.leaseKeepAliveOnce(session.lease);
+    return left > 0n;
+  }
+
+  async destroy(session: LeasedSession, options?: DelegatedCall): Promise<void> {
+    const keys = await this.lockedKeys(session);
+    try {
+      await this.#client.leaseRevoke(session.lease, options);
+    } catch (error) {
+      if (!(error instanceof RosterError) || error.code !== 'LeaseNotFound') throw error;
+    }
+    this.#local.delete(session.id);
+    // The client may look at the locks right after the response.
+    await this.#endLocks(keys);
+  }
+
+  async #endLocks(keys: readonly string[], node?: string): Promise<void> {
+    for (const key of keys) {
+      try {
+        await this.#store.endLock(key, node);
+      } catch (error) {
+        // For example, a record can name a key outside the agent's permissions. The other locks must still end.
+        if (!isPermanent(error)) throw error;
+        this.#onDamaged({ key: keyBytes(stateKey(key)) }, `cannot release the lock: ${error.message}`);
+      }
+    }
+  }
+
+  /** Any agent can do this, but one is enough. */
+  async #endSoon(keys: readonly string[]): Promise<void> {
+    const { signal } = this.#stop;
+    try {
+      await this.#endLocks(keys, this.#node);
+      await sleep(OTHERS_MS * (1 + Math.random()), signal);
+      if (!signal.aborted) await this.#endLocks(keys);
+    } catch (error) {
+      // The next client that wants the lock ends it.
+      if (!(error instanceof RosterError)) throw error;
+    }
+  }
+
+  /** Ends the locks whose sessions have ended while no agent was there. */
+  async #endOldLocks(live: readonly KeyValue[]): Promise<void> {
+    const locked = new Set(keysOfLocks(live.map(({ key }) => key)));
+    const { kvs } = await this.#client.getPrefix(`${STATES_ROOT}/`);
+    const held = kvs.filter((pair) => readState(pair, this.#onDamaged).held !== undefined);
+    const keys = held.map(({ key }) => byteStringToUtf8(key).slice(STATES_ROOT.length));
+    await this.#endLocks(keys.filter((key) => !locked.has(key)));
+  }
+
+  /** Ends the locks of ended sessions, so that those who wait for a lock wake. */
+  async #watchLocks(): Promise<void> {
+    const { signal } = this.#stop;
+    const warn = (error: RosterError): number => {
+      this.#log.warn({ reason: error.message }, 'cannot watch Consul KV locks');
+      return DENIED_RETRY_MS;
+    };
+    const options = { signal, tracker: this.#tracker, keysOnly: 'all', onDenied: warn } as const;
+    while (!signal.aborted) {
+      try {
+        for await (const update of mirror(this.#client, prefixRange(`${LOCKS_ROOT}/`), options)) {
+          if (update.kind === 'list') await this.#endOldLocks(update.kvs);
+          if (update.kind !== 'events') continue;
+          const gone = update.events.filter(({ type }) => type === EventType.values.DELETE);
+          if (gone.length > 0) void this.#endSoon(keysOfLocks(gone.map(({ kv }) => kv.key)));
+        }
+      } catch (error) {
+        // Ending the old locks has failed.
+        if (!(error instanceof RosterError)) throw error;
+        if (!signal.aborted) await sleep(warn(error), signal);
+      }
+    }
+  }
+}
+
+/** Returns the keys that the lock records among `records` belong to. */
+function keysOfLocks(records: readonly ByteString[]): string[] {
+  const locks = records.filter((key) => key.startsWith(`${LOCKS_ROOT}/`));
+  return locks.map((key) => byteStringToUtf8(key).slice(LOCKS_ROOT.length));
+}

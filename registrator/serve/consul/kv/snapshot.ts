@@ -1,0 +1,128 @@
+/** Reads from the store what the operations of a transaction need, all at one revision. */
+
+import { prefixRange } from '../../../../client/kv/key.ts';
+import type { KeyCalls } from '../../../../client/kv/key-calls.ts';
+import { get } from '../../../../client/kv/txn.ts';
+import { byteStringToUtf8 } from '../../../../core/util/bytes.ts';
+import type { KeyValue, RequestOp, ResponseOp } from '../../../../core/wire/messages.ts';
+import { packed, unpacked } from '../access/transactions.ts';
+import type { OnDamaged } from './damaged.ts';
+import { delayKey, type Entry, entryOf, lockKey, NO_STATE, readState, sessionKey, stateKey } from './entry.ts';
+import type { Base, Operation } from './operations.ts';
+import { readSession, type Session } from './session.ts';
+
+interface Cell {
+  readonly value: KeyValue | undefined;
+  readonly state: KeyValue | undefined;
+  readonly isLocked: boolean;
+  /** Whether `state` is unreadable. */
+  readonly isDamaged: boolean;
+  readonly delay: KeyValue | undefined;
+}
+
+const EMPTY: Cell = { value: undefined, state: undefined, isLocked: false, isDamaged: false, delay: undefined };
+
+export class Snapshot implements Base {
+  readonly revision: number;
+  readonly #cells: ReadonlyMap<string, Cell>;
+  readonly #trees: ReadonlyMap<string, readonly (readonly [string, Entry])[]>;
+  readonly #sessions: ReadonlyMap<string, Session | undefined>;
+
+  constructor(
+    revision: number,
+    cells: ReadonlyMap<string, Cell>,
+    trees: ReadonlyMap<string, readonly (readonly [string, Entry])[]>,
+    sessions: ReadonlyMap<string, Session | undefined>,
+  ) {
+    this.revision = revision;
+    this.#cells = cells;
+    this.#trees = trees;
+    this.#sessions = sessions;
+  }
+
+  cell(key: string): Cell {
+    return this.#cells.get(key) ?? EMPTY;
+  }
+
+  entry(key: string): Entry | undefined {
+    const { value, state } = this.cell(key);
+    if (value !== undefined) return entryOf(value, state);
+    for (const entries of this.#trees.values()) {
+      const found = entries.find(([one]) => one === key);
+      if (found !== undefined) return found[1];
+    }
+    return undefined;
+  }
+
+  tree(prefix: string): readonly (readonly [string, Entry])[] {
+    return this.#trees.get(prefix) ?? [];
+  }
+
+  isDelayed(key: string): boolean {
+    const { delay, isLocked, isDamaged } = this.cell(key);
+    // The holder of a lock with a damaged state is unknown, so nobody gets the lock until that session ends.
+    return delay !== undefined || (isLocked && isDamaged);
+  }
+
+  session(id: string): Session | undefined {
+    return this.#sessions.get(id);
+  }
+
+  /** The keys whose session has ended, but not yet their lock. */
+  abandoned(): string[] {
+    return [...this.#cells].flatMap(([key, { state, isLocked, value }]) => {
+      const held = entryOf(value ?? state, state)?.state.held;
+      return held !== undefined && !isLocked ? [key] : [];
+    });
+  }
+}
+
+/** Returns undefined if there are too many operations for one request. */
+export async function readSnapshot(
+  client: KeyCalls,
+  operations: readonly Operation[],
+  onDamaged: OnDamaged,
+): Promise<Snapshot | undefined> {
+  const points = operations.filter(({ verb }) => !verb.endsWith('-tree'));
+  const keys = [...new Set(points.map(({ key }) => key))];
+  const trees = [...new Set(operations.filter(({ verb }) => verb === 'get-tree').map(({ key }) => key))];
+  const ids = [...new Set(operations.filter(({ verb }) => verb === 'lock').map(({ session }) => session))];
+  const reads: RequestOp[] = [
+    ...keys.flatMap((key) => [get(key), get(stateKey(key)), get(lockKey(key)), get(delayKey(key))]),
+    ...ids.map((id) => get(sessionKey(id))),
+    ...trees.flatMap((prefix) => [get(prefixRange(prefix)), get(prefixRange(stateKey(prefix)))]),
+  ];
+  const success = packed(reads);
+  if (success === undefined) return undefined;
+  const { header, responses } = await client.txn({ success });
+  const found = unpacked(responses).map(pairsOf).values();
+  const next = (): readonly KeyValue[] => found.next().value ?? [];
+  const cells = new Map(
+    keys.map((key) => {
+      const [[value], [state], locked, [delay]] = [next(), next(), next(), next()];
+      // Reported here, because evaluating the snapshot has no side effects.
+      const isDamaged = state !== undefined && readState(state, onDamaged) === NO_STATE;
+      return [key, { value, state, isLocked: locked.length > 0, isDamaged, delay }];
+    }),
+  );
+  const sessions = new Map(ids.map((id) => [id, readSession(next()[0], onDamaged)]));
+  const listed = new Map(trees.map((prefix) => [prefix, entriesOf(next(), next(), onDamaged)]));
+  return new Snapshot(header!.revision, cells, listed, sessions);
+}
+
+/** Joins the values with their states. */
+export function entriesOf(
+  values: readonly KeyValue[],
+  states: readonly KeyValue[],
+  onDamaged: OnDamaged,
+): [key: string, Entry][] {
+  const byKey = new Map(states.map((pair) => [byteStringToUtf8(pair.key), pair]));
+  return values.map((pair) => {
+    const key = byteStringToUtf8(pair.key);
+    return [key, entryOf(pair, byKey.get(stateKey(key)), onDamaged)!];
+  });
+}
+
+function pairsOf(response: ResponseOp): readonly KeyValue[] {
+  return response.response_range?.kvs ?? [];
+}

@@ -1,0 +1,144 @@
+/** Consul's KV store over the keys of an etcd v3 store: transactions, and the end of locks whose session has ended. */
+
+import type { Client } from '../../../../client/etcd/client.ts';
+import type { DelegatedCall } from '../../../../client/kv/api.ts';
+import { absent, del, get, pairAt, put, unchanged } from '../../../../client/kv/txn.ts';
+import { RosterError } from '../../../../core/errors.ts';
+import { byteStringToUtf8 } from '../../../../core/util/bytes.ts';
+import type { RequestOp } from '../../../../core/wire/messages.ts';
+import { Backoff, sleep } from '../../../../lib/host/wait.ts';
+import { Refusal } from '../../../request-error.ts';
+import { packed } from '../access/transactions.ts';
+import { commitOf } from './commit.ts';
+import type { OnDamaged } from './damaged.ts';
+import { listDirectory, type Names } from './directory.ts';
+import { delayKey, type Entry, LOCK_DELAY_SECONDS_MAX, lockKey, readState, stateKey, stateText } from './entry.ts';
+import { evaluate, type Failure, type Operation, type Result } from './operations.ts';
+import { entriesOf, readSnapshot, type Snapshot } from './snapshot.ts';
+
+/** Limit on attempts for one transaction while others change the same keys. */
+const ATTEMPTS_MAX = 50;
+
+export interface Outcome {
+  readonly results: readonly Result[];
+  /** Nothing was changed if there are any. */
+  readonly failures: readonly Failure[];
+  /** The revision of the store that shows the results. */
+  readonly revision: number;
+}
+
+export class KvStore {
+  readonly #client: Client;
+  readonly #onDamaged: OnDamaged;
+
+  constructor(client: Client, onDamaged: OnDamaged) {
+    this.#client = client;
+    this.#onDamaged = onDamaged;
+  }
+
+  /** Runs all operations or none. `options` apply to the write. */
+  async run(operations: readonly Operation[], options?: DelegatedCall): Promise<Outcome> {
+    const backoff = new Backoff(1, 100);
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+      if (attempt > 0) await sleep(backoff.next());
+      const snapshot = await readSnapshot(this.#client, operations, this.#onDamaged);
+      if (snapshot === undefined) throw tooMany();
+      const abandoned = snapshot.abandoned();
+      if (abandoned.length > 0) {
+        for (const key of abandoned) await this.endLock(key);
+        continue;
+      }
+      if (await this.#endOverdueDelays(operations, snapshot)) continue;
+      const { draft, results, failures } = evaluate(operations, snapshot);
+      const { compare, writes } = commitOf(draft, snapshot);
+      if (failures.length > 0 || writes.length === 0) return { results, failures, revision: snapshot.revision };
+      const success = packed(writes, compare.length);
+      if (success === undefined) throw tooMany();
+      try {
+        const { succeeded, header } = await this.#client.txn({ compare: [...compare], success }, options);
+        if (succeeded) return { results, failures, revision: header!.revision };
+      } catch (error) {
+        // A session has ended since the keys were read.
+        if (!(error instanceof RosterError) || error.code !== 'LeaseNotFound') throw error;
+      }
+    }
+    throw new Refusal(500, 'too many concurrent changes to the same keys; try again');
+  }
+
+  async read(key: string): Promise<{ entry: Entry | undefined; revision: number }> {
+    const { header, responses } = await this.#client.txn({ success: [get(key), get(stateKey(key))] });
+    const [values, states] = responses.map(({ response_range: range }) => range?.kvs ?? []);
+    return { entry: entriesOf(values!, states!, this.#onDamaged)[0]?.[1], revision: header!.revision };
+  }
+
+  /** Returns all keys that begin with the prefix, in their order. */
+  async list(prefix: string): Promise<{ entries: [key: string, Entry][]; revision: number }> {
+    const { kvs, revision } = await this.#client.getPrefix(prefix);
+    const states = kvs.length === 0 ? [] : (await this.#client.getPrefix(stateKey(prefix), { revision })).kvs;
+    return { entries: entriesOf(kvs, states, this.#onDamaged), revision };
+  }
+
+  /** Returns all keys that begin with the prefix, without their values. With a separator, returns one level. */
+  async names(prefix: string, separator: string): Promise<Names> {
+    if (separator !== '') return listDirectory(this.#client, prefix, separator);
+    const { kvs, revision } = await this.#client.getPrefix(prefix, { keysOnly: true });
+    return { names: kvs.map(({ key }) => byteStringToUtf8(key)), revision };
+  }
+
+  /**
+   * Ends the lock of a session that has ended: releases or deletes the key, and keeps others from taking the lock for as
+   * long as the session demanded. Does nothing if the lock is held, or if another agent was faster. With `node`, only ends
+   * locks of sessions that this agent made.
+   */
+  async endLock(key: string, node?: string): Promise<void> {
+    const found = await this.#client.txn({ success: [get(key), get(stateKey(key)), get(lockKey(key))] });
+    const [value, state, lock] = [0, 1, 2].map((at) => pairAt(found, at));
+    const { held, ...rest } = readState(state, this.#onDamaged);
+    if (held === undefined || lock !== undefined || (node !== undefined && node !== held.node)) return;
+    const isKept = value !== undefined && !held.deletes;
+    const text = isKept ? stateText(rest) : undefined;
+    const lease = held.delaySeconds > 0 ? (await this.#client.leaseGrant(held.delaySeconds)).ID : undefined;
+    const { succeeded } = await this.#client.txn({
+      compare: [
+        unchanged(stateKey(key), state!.mod_revision),
+        unchanged(key, value?.mod_revision ?? 0),
+        absent(lockKey(key)),
+      ],
+      success: [
+        ...(value === undefined ? [] : [isKept ? touch(key) : del(key)]),
+        text === undefined ? del(stateKey(key)) : put(stateKey(key), Buffer.from(text)),
+        ...(lease === undefined ? [] : [put(delayKey(key), undefined, lease)]),
+      ],
+    });
+    if (!succeeded && lease !== undefined) await this.#client.leaseRevoke(lease);
+  }
+
+  /** Agents of 0.2.0 write lock delays of any length. Returns whether one was past the limit. */
+  async #endOverdueDelays(operations: readonly Operation[], snapshot: Snapshot): Promise<boolean> {
+    let hasEnded = false;
+    for (const { verb, key } of operations) {
+      const { delay } = snapshot.cell(key);
+      if (verb !== 'lock' || delay === undefined) continue;
+      if (delay.lease === 0n) this.#onDamaged(delay, 'the lock-delay key is not attached to a lease');
+      else {
+        const { grantedTTL, TTL } = await this.#client.leaseTimeToLive(delay.lease);
+        if (grantedTTL - TTL <= LOCK_DELAY_SECONDS_MAX) continue;
+      }
+      await this.#client.txn({
+        compare: [unchanged(delayKey(key), delay.mod_revision)],
+        success: [del(delayKey(key))],
+      });
+      hasEnded = true;
+    }
+    return hasEnded;
+  }
+}
+
+function tooMany(): Refusal {
+  return new Refusal(413, 'Transaction contains too many operations for the store');
+}
+
+/** Changes the revision of a key, but not its value. */
+function touch(key: string): RequestOp {
+  return put(key, undefined, 0n, { ignore_value: true });
+}

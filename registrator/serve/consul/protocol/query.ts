@@ -1,0 +1,79 @@
+/** Reads the parameters that the requests of Consul's API have in common. Errors have Consul's texts. */
+import type { Context } from 'hono';
+import { parseGoDuration } from '../../../../lib/flags/duration.ts';
+import { parseGoBoolean } from '../../../../lib/text/go-boolean.ts';
+import { Refusal } from '../../../request-error.ts';
+import { compileFilter, type Fields, type Select } from '../filter/filter.ts';
+import { FilterError } from '../filter/syntax.ts';
+import { datacenterOf } from './datacenter.ts';
+
+/** How long a blocking query waits by default, and at most. */
+const WAIT_DEFAULT_MS = 5 * 60_000;
+const WAIT_MAX_MS = 10 * 60_000;
+/** Up to this share of the wait is added at random, so that waiting clients do not return at the same time. */
+const WAIT_JITTER = 1 / 16;
+const INDEX_LIMIT = 2n ** 64n;
+
+export interface Blocking {
+  /** Wait until the index is above this one; 0 if the query does not wait. */
+  readonly index: number;
+  readonly waitMs: number;
+}
+
+/** @throws Refusal */
+export function readBlocking({ req }: Context): Blocking {
+  const index = req.query('index') ?? '';
+  const wait = req.query('wait') ?? '';
+  const waitMs = wait === '' ? WAIT_DEFAULT_MS : parseGoDuration(wait.replace(/^[+-]/, ''));
+  if (waitMs === undefined) throw new Refusal(400, 'Invalid wait time');
+  if (!/^\d*$/.test(index) || BigInt(index) >= INDEX_LIMIT) throw new Refusal(400, 'Invalid index');
+  const limitMs = wait.startsWith('-') || waitMs === 0 ? WAIT_DEFAULT_MS : Math.min(waitMs, WAIT_MAX_MS);
+  return { index: Number(index), waitMs: limitMs * (1 + Math.random() * WAIT_JITTER) };
+}
+
+/** Refuses requests for another datacenter, whose services are not in this store. */
+export function refuseOtherDatacenter(context: Context, name = context.req.query('dc')): void {
+  if (name && name !== datacenterOf(context)) throw new Refusal(500, 'No path to datacenter');
+}
+
+/** Refuses demands on consistency that exclude each other. */
+export function refuseConflicts({ req }: Context): void {
+  if (!isGiven(req.query('consistent'))) return;
+  const other = ['stale', 'cached'].find((name) => isGiven(req.query(name)));
+  if (other === undefined) return;
+  throw new Refusal(400, `Cannot specify ?${other} with ?consistent, conflicting semantics.`);
+}
+
+function isGiven(value: string | undefined): boolean {
+  return value !== undefined;
+}
+
+/** Reads a parameter like `?passing`, which means true if it has no value. */
+export function readFlag({ req }: Context, name: string): boolean {
+  const value = req.query(name);
+  if (value === undefined) return false;
+  const flag = value === '' ? true : parseGoBoolean(value);
+  if (flag === undefined) throw new Refusal(400, `Invalid value for ?${name}`);
+  return flag;
+}
+
+/** Reads `?node-meta=KEY:VALUE`. As in Consul, the last value for a key counts, and a missing one is empty. */
+export function readNodeMeta({ req }: Context): [key: string, value: string][] {
+  const pairs = (req.queries('node-meta') ?? []).map((pair) => pair.split(':'));
+  return [...new Map(pairs.map(([key = '', ...value]) => [key, value.join(':')]))];
+}
+
+/** Returns a function that selects the entries for which `?filter=` is true. */
+export function readFilter({ req }: Context, fields: Fields): Select {
+  const select = withRefusal(() => compileFilter(req.query('filter') ?? '', fields));
+  return (entries) => withRefusal(() => select(entries));
+}
+
+function withRefusal<T>(work: () => T): T {
+  try {
+    return work();
+  } catch (error) {
+    if (!(error instanceof FilterError)) throw error;
+    throw new Refusal(500, `Failed to create boolean expression evaluator: ${error.message}`);
+  }
+}

@@ -1,0 +1,42 @@
+/** The nodes in the forms that DNS queries need, computed once per change. */
+import { isIP } from 'node:net';
+import { isUsable } from '../../../model/services/catalog.ts';
+import type { Instance } from '../../../model/services/instance.ts';
+import { addressHex } from '../../catalog/address-hex.ts';
+import { listServerInstances } from '../../catalog/consul-entries.ts';
+import type { CatalogNode } from '../../catalog/node.ts';
+import type { NodeDirectory } from '../../catalog/nodes.ts';
+
+export class NodeIndex {
+  readonly #directory: NodeDirectory | undefined;
+  #byAddress: Map<string, CatalogNode> | undefined;
+  #servers: Instance[] | undefined;
+
+  constructor(directory: NodeDirectory | undefined) {
+    this.#directory = directory;
+    directory?.onChange(({ nodes }) => {
+      if (nodes.length === 0) return;
+      this.#byAddress = undefined;
+      this.#servers = undefined;
+    });
+  }
+
+  /** `hex` is an {@link addressHex}. */
+  at(hex: string): CatalogNode | undefined {
+    this.#byAddress ??= new Map(this.#withIp().map((node) => [addressHex(node.address), node]));
+    return this.#byAddress.get(hex);
+  }
+
+  /** The healthy instances of the service `consul`. */
+  get servers(): readonly Instance[] {
+    this.#servers ??= this.#withIp()
+      .filter(({ isAlive, isHeld }) => isAlive || isHeld)
+      .flatMap(listServerInstances)
+      .filter(isUsable);
+    return this.#servers;
+  }
+
+  #withIp(): CatalogNode[] {
+    return this.#directory?.all().filter(({ address }) => isIP(address) !== 0) ?? [];
+  }
+}

@@ -1,0 +1,32 @@
+/** Orders endpoints so that those with a higher weight come first more often. */
+import { crc32 } from '../../../core/util/crc32.ts';
+import type { Endpoint } from './records.ts';
+
+/** Most clients use the first record. */
+export function inRandomOrder(endpoints: readonly Endpoint[]): Endpoint[] {
+  return sortByDraw(endpoints, () => Math.random());
+}
+
+/**
+ * The order in which endpoints get a place in a truncated answer. Rendezvous hashing keeps a client's subset while other
+ * instances come and go, and spreads different clients over all instances.
+ */
+export function inStableOrder(endpoints: readonly Endpoint[], client: string): Endpoint[] {
+  const seed = crc32(Buffer.from(client));
+  return sortByDraw(endpoints, ({ hash }) => mix(hash ^ seed) / 2 ** 32).sort((a, b) => a.priority - b.priority);
+}
+
+/** `draw` returns a number in [0, 1). */
+function sortByDraw(endpoints: readonly Endpoint[], draw: (endpoint: Endpoint) => number): Endpoint[] {
+  return endpoints
+    .map((endpoint) => ({ endpoint, rank: -Math.log(1 - draw(endpoint)) / endpoint.weight }))
+    .sort((a, b) => a.rank - b.rank || a.endpoint.hash - b.endpoint.hash)
+    .map(({ endpoint }) => endpoint);
+}
+
+/** MurmurHash3's finalizer. A CRC alone is linear, so the orders of different clients would be correlated. */
+function mix(value: number): number {
+  let bits = Math.imul(value ^ (value >>> 16), 0x85ebca6b);
+  bits = Math.imul(bits ^ (bits >>> 13), 0xc2b2ae35);
+  return (bits ^ (bits >>> 16)) >>> 0;
+}

@@ -1,0 +1,141 @@
+/**
+ * Encodes DNS records. Those of a service are encoded once and kept as long as the service is unchanged, because encoding
+ * takes most of the time of an answer.
+ */
+import { isIPv4 } from 'node:net';
+import { type Answer, encode } from 'dns-packet';
+import { crc32 } from '../../../core/util/crc32.ts';
+import { consulStatusOf } from '../../../model/services/consul-view.ts';
+import { type Instance, readWeightAttribute } from '../../../model/services/instance.ts';
+import { addressHex } from '../../catalog/address-hex.ts';
+import { PRIORITY_DEFAULT, priorityOf, uint16 } from '../../catalog/priority.ts';
+
+/** How long resolvers may cache an answer, also a negative one. */
+export const TTL_SECONDS = 1;
+const HEADER_BYTES = 12;
+/** Refers to the name in the question, which follows the header. */
+const QUESTION_NAME = Buffer.from([0xc0, HEADER_BYTES]);
+/** Limit on one text of a TXT record, in bytes. */
+const TEXT_BYTES_MAX = 255;
+/** Limit on all texts of a TXT record, in bytes: half of the largest DNS message. */
+const TXT_BYTES_MAX = 32 * 1024;
+
+/** The type of a record and its content. */
+export type RecordData = {
+  [Kind in Answer['type']]: Extract<Answer, { type: Kind }> extends { data: infer Data }
+    ? { type: Kind; data: Data }
+    : never;
+}[Answer['type']];
+
+/** Encodes a record for the name in the question, or for `owner`. */
+export function encodeRecord(data: RecordData, owner?: string): Buffer {
+  const record = { name: owner ?? '.', ttl: TTL_SECONDS, class: 'IN', ...data } as Answer;
+  const bytes = encode({ answers: [record] }).subarray(HEADER_BYTES);
+  // The root name is a single byte, which is replaced.
+  return owner === undefined ? Buffer.concat([QUESTION_NAME, bytes.subarray(1)]) : bytes;
+}
+
+export const addressType = (ip: string): 'A' | 'AAAA' => (isIPv4(ip) ? 'A' : 'AAAA');
+export const encodeAddress = (ip: string, owner?: string): Buffer =>
+  encodeRecord({ type: addressType(ip), data: ip }, owner);
+
+/** One TXT record per entry. As in Consul, a key that starts with `rfc1035-` is left out. */
+export function encodeNodeMeta(meta: Readonly<Record<string, string>>): Buffer[] {
+  return Object.entries(meta).map(([key, value]) => {
+    const text = Buffer.from(/^rfc1035-/i.test(key) ? value : `${key}=${value}`);
+    const data = Array.from({ length: Math.ceil(text.length / TEXT_BYTES_MAX) || 1 }, (_, i) =>
+      text.subarray(i * TEXT_BYTES_MAX, (i + 1) * TEXT_BYTES_MAX),
+    );
+    return encodeRecord({ type: 'TXT', data: data.slice(0, TXT_BYTES_MAX / TEXT_BYTES_MAX) });
+  });
+}
+
+/** An instance with its encoded records. */
+export interface Endpoint {
+  /** The SRV target: the registered host name, or a name for the IP address. */
+  readonly target: string;
+  readonly isHostname: boolean;
+  /** `answer` is for the name in the question, `glue` for `target`. Undefined if the host name is unresolved. */
+  readonly address: { readonly type: 'A' | 'AAAA'; readonly answer: Buffer; readonly glue: Buffer } | undefined;
+  readonly srv: Buffer | undefined;
+  readonly txt: Buffer;
+  readonly priority: number;
+  readonly weight: number;
+  /** Its weight is 0 even without a warning. */
+  readonly isWeightless: boolean;
+  /** Identifies the endpoint on every agent. */
+  readonly hash: number;
+}
+
+export class RecordCache {
+  readonly #domain: string;
+  readonly #endpoints = new WeakMap<Instance, Endpoint>();
+
+  constructor(domain: string) {
+    this.#domain = domain;
+  }
+
+  of(instance: Instance): Endpoint {
+    let endpoint = this.#endpoints.get(instance);
+    if (endpoint === undefined) {
+      endpoint = this.#encode(instance);
+      this.#endpoints.set(instance, endpoint);
+    }
+    return endpoint;
+  }
+
+  #encode(instance: Instance): Endpoint {
+    const { id, ip, port, consul } = instance;
+    const target = consul?.hostname ?? `${addressHex(ip)}.addr.${this.#domain}`;
+    // Metadata has no effect on Consul's DNS.
+    const priority = instance.consul ? PRIORITY_DEFAULT : priorityOf(instance);
+    const weight = weightOf(instance);
+    // Consul also lists instances without a port.
+    const hasSrv = port !== 0 || consul !== undefined;
+    return {
+      target,
+      isHostname: consul?.hostname !== undefined,
+      address: consul?.isUnresolved
+        ? undefined
+        : { type: addressType(ip), answer: encodeAddress(ip), glue: encodeAddress(ip, target) },
+      srv: hasSrv
+        ? encodeRecord({ type: 'SRV', data: { priority, weight: uint16(weight, 1), port, target } })
+        : undefined,
+      txt: encodeRecord({ type: 'TXT', data: texts(instance) }),
+      priority,
+      weight,
+      isWeightless: passingWeightOf(instance) === 0,
+      hash: crc32(Buffer.from(`${id} ${target}`)),
+    };
+  }
+}
+
+const passingWeightOf = ({ consul, attrs, weight }: Instance): number =>
+  consul?.isUnresolved ? readWeightAttribute(attrs) : weight;
+
+function weightOf(instance: Instance): number {
+  const { consul } = instance;
+  const passing = passingWeightOf(instance);
+  // A warning must not send traffic to an instance whose weight an operator has set to 0.
+  return consul && passing > 0 && consulStatusOf(instance) === 'warning' ? consul.warningWeight : passing;
+}
+
+/** The id, tags and attributes as `name=value`, as in DNS-based service discovery (RFC 6763). */
+function texts({ id, tags, attrs }: Instance): string[] {
+  const pairs = [
+    `id=${id}`,
+    ...tags.map((tag) => `tag=${tag}`),
+    ...Object.entries(attrs).map((pair) => pair.join('=')),
+  ];
+  const fitting: string[] = [];
+  let room = TXT_BYTES_MAX;
+  for (const text of pairs) {
+    const bytes = Buffer.byteLength(text);
+    if (bytes > TEXT_BYTES_MAX) continue;
+    room -= 1 + bytes;
+    if (room < 0) break;
+    fitting.push(text);
+  }
+  // A TXT record has at least one text (RFC 1035, 3.3.14).
+  return fitting.length === 0 ? [''] : fitting;
+}

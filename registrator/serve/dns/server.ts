@@ -1,0 +1,138 @@
+/** The DNS server: receives queries over UDP and TCP, and has them answered by the zone. */
+import { createServer, type Socket } from 'node:net';
+import { hostname } from 'node:os';
+import { startListening } from '../../../lib/host/listen.ts';
+import { isLoopback } from '../../address/host.ts';
+import { type Query, readQuery, TCP_BYTES_MAX, writeReply, writeTruncated } from './message.ts';
+import { QueryCounts, type Transport } from './query-counts.ts';
+import { RateLimit } from './rate-limit.ts';
+import { udpBytesFor } from './udp-size.ts';
+import { listenUdp, type UdpSockets } from './udp-sockets.ts';
+import type { Zone } from './zone.ts';
+
+/** Limit on TCP connections. Further ones are closed at once. */
+export const TCP_CONNECTIONS_MAX = 200;
+/** Limit on a query over TCP. A question with options is much shorter. */
+export const QUERY_BYTES_MAX = 4_096;
+/** An idle TCP connection is closed after this time. */
+const TCP_IDLE_MS = 10_000;
+/** Limit on the responses that a TCP client has not read. */
+const UNREAD_BYTES_MAX = 1024 * 1024;
+/** Attempts to find a port that is free for both protocols, if the port is not given. */
+const PORT_ATTEMPTS = 20;
+/** Identifies loopback clients, so that not all hosts get the same subset of a large service. */
+const LOCAL_CLIENT = hostname();
+
+export interface DnsServer {
+  readonly port: number;
+  close(): Promise<void>;
+}
+
+/** Rejects if the server cannot listen on the address. With port 0, it chooses one. */
+export async function serveDns(
+  zone: Zone,
+  { host, port }: { host: string; port: number },
+  counts = new QueryCounts(),
+): Promise<DnsServer> {
+  const connections = new Set<Socket>();
+  for (let attempt = 1; ; attempt++) {
+    const tcp = createServer((socket) => follow(socket, zone, connections, counts));
+    tcp.maxConnections = TCP_CONNECTIONS_MAX;
+    const chosen = await startListening(tcp, { host, port });
+    const limit = new RateLimit();
+    let udp: UdpSockets;
+    try {
+      udp = await listenUdp({ host, port: chosen }, (bytes, client, reply) => {
+        const query = readQuery(bytes);
+        if (query === undefined) return;
+        whenPrepared(query, zone, () => {
+          const response = answerDatagram(query, zone, unmapped(client.address), limit, counts);
+          if (response !== undefined) reply(response);
+        });
+      });
+    } catch (error) {
+      tcp.close();
+      if (port !== 0 || attempt === PORT_ATTEMPTS) throw error;
+      continue;
+    }
+    return {
+      port: chosen,
+      async close() {
+        udp.close();
+        for (const socket of connections) socket.destroy();
+        await new Promise((resolve) => tcp.close(resolve));
+      },
+    };
+  }
+}
+
+/** The catalog limits the number of waiting queries. */
+function whenPrepared(query: Query | Buffer, zone: Zone, respond: () => void): void {
+  const pending = Buffer.isBuffer(query) ? undefined : zone.prepare(query.question.name);
+  if (pending === undefined) respond();
+  else void pending.then(respond);
+}
+
+function answerDatagram(
+  query: Query | Buffer,
+  zone: Zone,
+  client: string,
+  limit: RateLimit,
+  counts: QueryCounts,
+): Buffer | undefined {
+  if (limit.allows(client)) {
+    const response = answer(query, zone, 'udp', client, counts);
+    limit.charge(client, response.length);
+    return response;
+  }
+  counts.add('udp', Buffer.isBuffer(query) ? undefined : query.question.type, 'LIMITED');
+  // A client whose address is not forged can go on over TCP.
+  return Buffer.isBuffer(query) ? undefined : writeTruncated(query);
+}
+
+/** `query` is either a query or the response that refuses it. */
+function answer(query: Query | Buffer, zone: Zone, transport: Transport, client: string, counts: QueryCounts): Buffer {
+  if (Buffer.isBuffer(query)) {
+    counts.add(transport, undefined, 'INVALID');
+    return query;
+  }
+  const reply = zone.answer(query.question);
+  counts.add(transport, query.question.type, reply.rcode);
+  const bytesMax = transport === 'udp' ? udpBytesFor(client, query.udpBytes) : TCP_BYTES_MAX;
+  return writeReply(query, reply, bytesMax, isLoopback(client) ? LOCAL_CLIENT : client);
+}
+
+/** A dual-stack socket reports IPv4 clients as IPv6 addresses. */
+const unmapped = (address = ''): string => address.replace(/^::ffff:/, '');
+
+/** Over TCP, each message follows its length in two bytes. */
+function follow(socket: Socket, zone: Zone, connections: Set<Socket>, counts: QueryCounts): void {
+  let received = Buffer.alloc(0);
+  connections.add(socket);
+  socket.setTimeout(TCP_IDLE_MS, () => socket.destroy());
+  socket.on('error', () => {});
+  socket.on('close', () => connections.delete(socket));
+  socket.on('data', (chunk) => {
+    received = received.length === 0 ? chunk : Buffer.concat([received, chunk]);
+    while (received.length >= 2) {
+      const length = received.readUInt16BE(0);
+      if (length > QUERY_BYTES_MAX || socket.writableLength > UNREAD_BYTES_MAX) {
+        socket.destroy();
+        return;
+      }
+      if (received.length < 2 + length) return;
+      const query = readQuery(received.subarray(2, 2 + length));
+      received = received.subarray(2 + length);
+      if (query === undefined) {
+        socket.destroy();
+        return;
+      }
+      whenPrepared(query, zone, () => {
+        const response = answer(query, zone, 'tcp', unmapped(socket.remoteAddress), counts);
+        const head = Buffer.alloc(2);
+        head.writeUInt16BE(response.length);
+        socket.write(Buffer.concat([head, response]));
+      });
+    }
+  });
+}

@@ -1,0 +1,36 @@
+/** Reads JSON bodies of a limited size. */
+import type { Context, MiddlewareHandler } from 'hono';
+import { bodyLimit } from 'hono/body-limit';
+import { parseJson } from '../../../lib/formats/json.ts';
+import { messageOf } from '../../../lib/host/log.ts';
+import { Refusal } from '../../request-error.ts';
+
+/** Limit on the body of a request. */
+export const BODY_BYTES_MAX = 64 * 1024;
+
+export const limitBodies: MiddlewareHandler = bodyLimit({
+  maxSize: BODY_BYTES_MAX,
+  onError: (context) => context.text(`the request body exceeds the limit of ${BODY_BYTES_MAX} bytes\n`, 413),
+});
+
+/** The routes with larger bodies, which have a limit of their own. */
+const VALUES = /^\/v1\/(?:kv\/|txn$)/;
+
+export const limitMostBodies: MiddlewareHandler = (context, next) => {
+  // `bodyLimit` opens the body as a web stream, which costs more than most answers. Node.js enforces Content-Length.
+  const { req } = context;
+  const isFree =
+    req.method === 'GET' || Number(req.header('content-length')) <= BODY_BYTES_MAX || VALUES.test(req.path);
+  return isFree ? next() : limitBodies(context, next);
+};
+
+/** Reads the body as JSON, whatever the content type, because curl sends another one by default. */
+export async function readJson({ req }: Context): Promise<unknown> {
+  const text = await req.text();
+  if (text.trim() === '') throw new Refusal(400, 'the request has no body; expected JSON');
+  try {
+    return parseJson(text);
+  } catch (error) {
+    throw new Refusal(400, `the request body is not valid JSON: ${messageOf(error)}`);
+  }
+}

@@ -1,0 +1,62 @@
+/** Spreads the work of API requests over turns of the event loop, so that no load delays lease renewal. */
+import { Refusal } from '../../request-error.ts';
+
+const SLICE_MS = 5;
+/** More than the API has connections, so only pipelined requests reach it. */
+export const QUEUED_MAX = 10_000;
+
+const overloaded = () => new Refusal(429, `this agent has reached the limit of ${QUEUED_MAX} queued requests`);
+
+export class Pacer {
+  readonly #queue: (() => void)[] = [];
+  /** Undefined until the first caller in this turn of the event loop. */
+  #sliceEndMs: number | undefined;
+  #isAdmitting = false;
+
+  /** Whether a long job should wait for another {@link turn}. */
+  get isSpent(): boolean {
+    return performance.now() >= (this.#sliceEndMs ?? 0);
+  }
+
+  /** Admits callers one at a time. All that a caller does until it waits for I/O counts toward the slice. */
+  turn(): Promise<void> {
+    if (this.#queue.length >= QUEUED_MAX) return Promise.reject(overloaded());
+    return new Promise((resolve) => {
+      this.#queue.push(resolve);
+      if (!this.#isAdmitting) this.#admit();
+    });
+  }
+
+  readonly #admit = (): void => {
+    this.#isAdmitting = false;
+    if (this.#queue.length === 0) return;
+    if (this.#sliceEndMs === undefined) {
+      this.#sliceEndMs = performance.now() + SLICE_MS;
+      setImmediate(this.#endSlice);
+    } else if (this.isSpent) return;
+    this.#isAdmitting = true;
+    this.#queue.shift()!();
+    // A tick that a microtask schedules runs after all other microtasks, and so after the caller's work.
+    void Promise.resolve().then(() => process.nextTick(this.#admit));
+  };
+
+  readonly #endSlice = (): void => {
+    this.#sliceEndMs = undefined;
+    this.#admit();
+  };
+}
+
+/** Runs jobs one after another. */
+export class SerialQueue {
+  #last: Promise<unknown> = Promise.resolve();
+  #length = 0;
+
+  run<T>(job: () => Promise<T>): Promise<T> {
+    if (this.#length >= QUEUED_MAX) return Promise.reject(overloaded());
+    this.#length++;
+    const result = this.#last.then(job);
+    const leave = () => this.#length--;
+    this.#last = result.then(leave, leave);
+    return result;
+  }
+}

@@ -1,0 +1,98 @@
+/**
+ * The agent's HTTP endpoints: health, readiness, metrics, services, heartbeats and maintenance. They need no token by
+ * default, so the default address is loopback.
+ */
+
+import { Hono } from 'hono';
+import { describeHolds, formatHoldMetrics, type HoldStatus } from '../../../client/catalog/report.ts';
+import type { Freshness } from '../../../client/mirror/freshness.ts';
+import {
+  describeStale,
+  formatFreshnessMetrics,
+  isVerbose,
+  type Readers,
+  reportHealth,
+} from '../../../client/mirror/report.ts';
+import { REPORTED_FAILURE } from '../../../health-checks/heartbeats.ts';
+import type { RunningAgent } from '../../agent/agent.ts';
+import { waitForStore } from '../../agent/store-wait.ts';
+import { agentMetrics, type ServerCounts } from './metrics.ts';
+
+/** Limit on the reason in a heartbeat, in characters. */
+const REASON_CHARS_MAX = 1_000;
+
+export interface Observed extends ServerCounts {
+  readonly readers?: (() => Readers) | undefined;
+  readonly catalogWarning?: () => string | undefined;
+  readonly holds?: (() => readonly HoldStatus[]) | undefined;
+}
+
+/** The descriptions of the other readers blame the store. */
+function describeKubernetes(freshness: Freshness | undefined): string | undefined {
+  return freshness?.state === 'stale' ? `kubernetes is stale: ${freshness.reason}` : undefined;
+}
+
+export function endpoints(
+  agent: RunningAgent,
+  { readers = () => ({}), holds = () => [], catalogWarning, ...counts }: Observed = {},
+): Hono {
+  let ready = false;
+  void agent.ready.then(() => {
+    ready = true;
+  });
+  const app = new Hono();
+  const metrics = agentMetrics(agent, counts);
+  app.get('/health', (context) => {
+    const { url } = context.req;
+    const held = holds();
+    const { kubernetes, ...storeReaders } = readers();
+    const warning =
+      [describeKubernetes(kubernetes), describeStale(storeReaders), describeHolds(held), catalogWarning?.()]
+        .filter(Boolean)
+        .join('. ') || undefined;
+    if (isVerbose(url))
+      return context.json({ ...reportHealth(url, readers(), warning), ...(held.length > 0 && { holds: held }) });
+    return context.text(warning === undefined ? 'ok\n' : `ok\nwarning: ${warning}\n`);
+  });
+  app.get('/ready', (context) => {
+    const denials = [...agent.writes.denials.values()];
+    // Anyone can annotate a Service, and an unready replica would block the eviction of the other.
+    const tolerated = counts.kubernetes === undefined ? [] : denials.splice(0);
+    const trouble = agent.writes.trouble || denials.join('\n');
+    const { length: errors } = agent.definitionErrors();
+    if (errors > 0) tolerated.push(`invalid service definitions: ${errors}; see the agent's log`);
+    if (ready && trouble === '')
+      return context.text(`ready\n${tolerated.map((each) => `warning: ${each}\n`).join('')}`);
+    const reason = trouble || describeKubernetes(readers().kubernetes) || 'not all services are registered yet';
+    return context.text(`${reason}\n`, 503);
+  });
+  app.get('/metrics', async (context) => {
+    const text = `${await metrics.metrics()}\n${formatFreshnessMetrics(readers())}${formatHoldMetrics(holds())}`;
+    return context.body(text, 200, { 'content-type': metrics.contentType });
+  });
+  app.get('/services', (context) => {
+    return context.json([...agent.services().values()].map(({ checks: _checks, ...service }) => service));
+  });
+  if (counts.kubernetes !== undefined) {
+    // Only this replica would know about it.
+    return app.on(['PUT', 'DELETE'], '/services/*', (context) =>
+      context.text('not supported with --kubernetes; use rosterctl service drain\n', 409),
+    );
+  }
+  app.put('/services/:name/:id/:word{pass|fail|maintenance}', async (context) => {
+    const { name, id, word } = context.req.param();
+    const service = `${name}/${id}`;
+    if (!agent.services().has(service)) return context.text(`service ${service} not found\n`, 404);
+    const reason = (context.req.query('reason') ?? '').slice(0, REASON_CHARS_MAX);
+    if (word === 'maintenance') agent.maintain(service, true);
+    else agent.heartbeat(service, word === 'pass' ? '' : reason || REPORTED_FAILURE);
+    return context.text('ok\n', word === 'pass' || (await waitForStore(agent, name)) ? 200 : 202);
+  });
+  app.delete('/services/:name/:id/maintenance', (context) => {
+    const { name, id } = context.req.param();
+    return agent.maintain(`${name}/${id}`, false)
+      ? context.text('ok\n')
+      : context.text(`service ${name}/${id} not found\n`, 404);
+  });
+  return app;
+}

@@ -1,0 +1,56 @@
+/**
+ * `GET /sd/prometheus`: the registered services of all hosts as targets, in the form of Prometheus' HTTP service
+ * discovery.
+ */
+import { Hono } from 'hono';
+import { formatEndpoint, type Instance } from '../../../model/services/instance.ts';
+import { type Catalog, DETAILS_DENIED } from '../../catalog/catalog.ts';
+
+/** Limit on the wait for the first list of services, in milliseconds. */
+const LIST_WAIT_MS = 5_000;
+const PREFIX = '__meta_roster_';
+
+/** `?service=NAME` and `?tag=TAG` select services. The catalog follows the store from the first request on. */
+export function prometheusTargets(catalog: Catalog): Hono {
+  const app = new Hono();
+  app.get('/sd/prometheus', async (context) => {
+    catalog.start();
+    await catalog.after(0, LIST_WAIT_MS);
+    // Prometheus keeps its targets when the answer is not 200.
+    if (catalog.revision === 0) return context.text('the cluster is unreachable\n', 503);
+    const { service, tag } = context.req.query();
+    await catalog.demand(service);
+    if (tag !== undefined && catalog.hidesDetails(service)) return context.text(`${DETAILS_DENIED}\n`, 503);
+    const found = catalog.all(
+      ({ name, port, protocol, tags, consul }) =>
+        !consul?.isUnresolved &&
+        port !== 0 &&
+        protocol === 'tcp' &&
+        (service === undefined || name === service) &&
+        (tag === undefined || tags.includes(tag)),
+    );
+    const targets = found.map((instance) => ({ targets: [formatEndpoint(instance)], labels: labelsOf(instance) }));
+    return context.body(`${JSON.stringify(targets)}\n`, 200, { 'content-type': 'application/json' });
+  });
+  return app;
+}
+
+function labelsOf({ name, id, state, tags, attrs, addresses }: Instance): Record<string, string> {
+  const ofAddresses = Object.entries(addresses).map(([tag, address]) => [
+    `${PREFIX}address_${labelName(tag)}`,
+    address,
+  ]);
+  const ofAttributes = Object.entries(attrs).map(([key, value]) => [`${PREFIX}attr_${labelName(key)}`, value]);
+  return {
+    [`${PREFIX}service`]: name,
+    [`${PREFIX}id`]: id,
+    [`${PREFIX}state`]: state,
+    // Commas around every tag let a relabelling rule match `,TAG,`.
+    [`${PREFIX}tags`]: tags.length === 0 ? '' : `,${tags.join(',')},`,
+    ...Object.fromEntries([...ofAttributes, ...ofAddresses]),
+  };
+}
+
+function labelName(text: string): string {
+  return text.replace(/[^a-zA-Z0-9_]/g, '_');
+}

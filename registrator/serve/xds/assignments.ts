@@ -1,0 +1,117 @@
+/**
+ * The endpoints of the services that clients ask for, encoded. They follow the catalog, and stay as they were while the
+ * store is unreachable.
+ */
+
+import type { Instance } from '../../../model/services/instance.ts';
+import type { ServiceLookup } from '../../catalog/service-lookup.ts';
+import { localities } from './localities.ts';
+import type { Any } from './messages.ts';
+import { endpoints } from './resources.ts';
+
+/** Called when the endpoints of a service are known for the first time, and after each change. */
+export type AssignmentListener = (name: string) => void;
+
+interface Assignment {
+  readonly listeners: Set<AssignmentListener>;
+  readonly unsubscribe: () => void;
+  usable: readonly Instance[];
+  zones: ReadonlySet<string>;
+  /** By the zone of the client. Clients in a zone without instances share the one of the zone ''. */
+  readonly encoded: Map<string, Any>;
+}
+
+export class Assignments {
+  readonly #catalog: ServiceLookup;
+  readonly #byName = new Map<string, Assignment>();
+  readonly #changed = new Set<string>();
+
+  constructor(catalog: ServiceLookup) {
+    this.#catalog = catalog;
+  }
+
+  /** Where the store has the services. */
+  get prefix(): string {
+    return this.#catalog.root;
+  }
+
+  subscribe(name: string, listener: AssignmentListener): void {
+    let assignment = this.#byName.get(name);
+    if (assignment === undefined) {
+      const unsubscribe = this.#catalog.subscribe(name, () => this.#note(name));
+      assignment = { listeners: new Set(), unsubscribe, usable: [], zones: new Set(), encoded: new Map() };
+      this.#byName.set(name, assignment);
+      this.#update(name, assignment);
+    }
+    assignment.listeners.add(listener);
+  }
+
+  unsubscribe(name: string, listener: AssignmentListener): void {
+    const assignment = this.#byName.get(name);
+    assignment?.listeners.delete(listener);
+    if (assignment?.listeners.size !== 0) return;
+    assignment.unsubscribe();
+    this.#byName.delete(name);
+  }
+
+  /**
+   * Returns the endpoints of a subscribed service for a client in `zone`, or undefined if the store has not answered since
+   * the start.
+   */
+  of(name: string, zone: string): Any | undefined {
+    const assignment = this.#byName.get(name);
+    if (assignment === undefined || assignment.encoded.size === 0) return undefined;
+    const { encoded, usable, zones } = assignment;
+    const key = zones.has(zone) ? zone : '';
+    const known = encoded.get(key) ?? endpoints(name, localities(usable, key));
+    encoded.set(key, known);
+    return known;
+  }
+
+  /** Whether the store has no usable instance of a subscribed service. */
+  isEmpty(name: string): boolean {
+    const assignment = this.#byName.get(name);
+    return assignment !== undefined && assignment.encoded.size > 0 && assignment.usable.length === 0;
+  }
+
+  close(): void {
+    for (const { unsubscribe } of this.#byName.values()) unsubscribe();
+    this.#byName.clear();
+  }
+
+  /** Changes that arrive together are handled together. */
+  #note(name: string): void {
+    if (this.#changed.size === 0) setImmediate(() => this.#updateChanged());
+    this.#changed.add(name);
+  }
+
+  #updateChanged(): void {
+    const names = [...this.#changed];
+    this.#changed.clear();
+    for (const name of names) {
+      const assignment = this.#byName.get(name);
+      if (assignment !== undefined && this.#update(name, assignment)) {
+        for (const listener of assignment.listeners) listener(name);
+      }
+    }
+  }
+
+  /** Returns whether anything has changed for clients. */
+  #update(name: string, assignment: Assignment): boolean {
+    if (!this.#catalog.knows(name)) return false;
+    const { encoded } = assignment;
+    // gRPC clients connect before they send a request, so the answer does not wait for the probes.
+    void this.#catalog.demand(name);
+    const usable = this.#catalog
+      .guarded(name, ({ protocol, port }) => protocol === 'tcp' && port !== 0)
+      .filter(({ weight }) => weight > 0);
+    const before = encoded.get('');
+    const after = endpoints(name, localities(usable, ''));
+    if (before !== undefined && Buffer.compare(before.value, after.value) === 0) return false;
+    assignment.usable = usable;
+    assignment.zones = new Set(usable.map(({ attrs }) => attrs.zone ?? ''));
+    encoded.clear();
+    encoded.set('', after);
+    return true;
+  }
+}

@@ -1,0 +1,50 @@
+/**
+ * The resources of a service: a listener that routes all calls to a cluster, the cluster, and its endpoints. All three
+ * have the name of the service.
+ */
+import { encode } from '../../../core/wire/binary.ts';
+import type { MessageType } from '../../../core/wire/schema.ts';
+import {
+  type Any,
+  Cluster,
+  ClusterLoadAssignment,
+  DiscoveryType,
+  HttpConnectionManager,
+  Listener,
+  type LocalityLbEndpoints,
+  Router,
+} from './messages.ts';
+
+/**
+ * Without a circuit breaker, clients drop calls above 1,024 concurrent ones (gRFC A32). It cannot be disabled; this
+ * limit also fits a signed 32-bit integer.
+ */
+const CONCURRENT_CALLS_MAX = 2 ** 31 - 1;
+
+export const typeUrl = ({ name }: MessageType<object>): string => `type.googleapis.com/${name}`;
+
+function pack<T extends object>(type: MessageType<T>, message: Partial<T>): Any {
+  return { type_url: typeUrl(type), value: encode(type, message) };
+}
+
+export function listener(name: string): Any {
+  const route = { match: { prefix: '' }, route: { cluster: name } };
+  const manager = pack(HttpConnectionManager, {
+    route_config: { name, virtual_hosts: [{ name, domains: ['*'], routes: [route] }] },
+    http_filters: [{ name: 'router', typed_config: pack(Router, {}) }],
+  });
+  return pack(Listener, { name, api_listener: { api_listener: manager } });
+}
+
+export function cluster(name: string): Any {
+  return pack(Cluster, {
+    name,
+    type: DiscoveryType.values.EDS,
+    eds_cluster_config: { eds_config: { ads: {} } },
+    circuit_breakers: { thresholds: [{ max_requests: { value: CONCURRENT_CALLS_MAX } }] },
+  });
+}
+
+export function endpoints(name: string, localities: LocalityLbEndpoints[]): Any {
+  return pack(ClusterLoadAssignment, { cluster_name: name, endpoints: localities });
+}

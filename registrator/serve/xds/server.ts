@@ -1,0 +1,112 @@
+/**
+ * Serves the instances of services to gRPC clients, which have them in every language by the target `xds:///NAME`. It has
+ * the listeners, clusters and endpoints that these clients ask for by name (xDS, version 3).
+ */
+import { createServer, type Server, type Socket } from 'node:net';
+import { createServer as createSecureServer } from 'node:tls';
+import { GrpcStatus, otherError } from '../../../core/errors.ts';
+import { ANYONE } from '../../../core/rpc/access.ts';
+import { rpc } from '../../../core/rpc/rpc.ts';
+import { AssertionError } from '../../../core/util/assert.ts';
+import { stream } from '../../../lib/grpc/call/service.ts';
+import { Http2Connection, type Http2Options } from '../../../lib/grpc/http2/connection.ts';
+import { grpcHandler } from '../../../lib/grpc/server/server.ts';
+import { shareConnectionBudget } from '../../../lib/host/descriptors.ts';
+import { startListening } from '../../../lib/host/listen.ts';
+import { type Logger, messageOf } from '../../../lib/host/log.ts';
+import { readTls, type TlsFiles, watchTlsFiles } from '../../../lib/http/certificate.ts';
+import type { ServiceLookup } from '../../catalog/service-lookup.ts';
+import { Assignments } from './assignments.ts';
+import { ClientStream } from './client-stream.ts';
+import { DiscoveryRequest, DiscoveryResponse } from './messages.ts';
+import { Usage } from './usage.ts';
+
+/** Limit on a request. It has the names of up to 1,000 services. */
+export const REQUEST_BYTES_MAX = 256 * 1024;
+/** Limit on the streams of all clients. */
+export const STREAMS_MAX = 10_000;
+/** grpc-go opens a connection with one stream for each service that it calls. */
+const CONNECTIONS_MAX = STREAMS_MAX;
+const HANDSHAKE_MS = 10_000;
+/** Finds clients whose host has gone, so that they do not count as connections for hours. */
+const KEEPALIVE_MS = 60_000;
+
+const RPC = rpc(
+  '/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources',
+  DiscoveryRequest,
+  DiscoveryResponse,
+  { access: ANYONE, streaming: 'both' },
+);
+
+export interface XdsOptions {
+  readonly catalog: ServiceLookup;
+  readonly log: Logger;
+  /** Serve over TLS, with this certificate. */
+  readonly tls?: TlsFiles | undefined;
+  readonly usage?: Usage | undefined;
+}
+
+export interface XdsServer {
+  readonly port: number;
+  close(): Promise<void>;
+}
+
+/** Rejects if the server cannot listen on the address, or cannot use the certificate. */
+export async function serveXds(
+  { host, port }: { host: string; port: number },
+  { catalog, log, tls, usage = new Usage() }: XdsOptions,
+): Promise<XdsServer> {
+  const assignments = new Assignments(catalog);
+  const method = stream(RPC, (call, responder) => {
+    if (usage.clients >= STREAMS_MAX) {
+      responder.end(
+        otherError(GrpcStatus.RESOURCE_EXHAUSTED, `this agent has reached the limit of ${STREAMS_MAX} xDS clients`),
+      );
+      return { message() {}, halfClose() {}, cancel() {} };
+    }
+    const version = () => String(catalog.revision);
+    return new ClientStream(responder, { remote: call.remote, assignments, usage, version, log });
+  });
+  const onStream = grpcHandler([method], {
+    maxRequestBytes: REQUEST_BYTES_MAX,
+    onBug(error) {
+      if (error instanceof AssertionError) throw error;
+      log.error({ reason: messageOf(error) }, 'unexpected xDS server error');
+    },
+  });
+  const http2: Http2Options = { onStream, maxConcurrentStreams: STREAMS_MAX, keepaliveTimeMs: KEEPALIVE_MS };
+  const accept = (socket: Socket): void => void new Http2Connection(socket, http2);
+  const server = tls === undefined ? createServer({ noDelay: true }, accept) : secured(accept, tls, log);
+  server.maxConnections = CONNECTIONS_MAX;
+  shareConnectionBudget(server);
+  // With TLS, they exist before the handshake ends.
+  const sockets = new Set<Socket>();
+  server.on('connection', (socket: Socket) => {
+    sockets.add(socket);
+    socket.on('close', () => sockets.delete(socket));
+  });
+  const listening = await startListening(server, { host, port, backlog: CONNECTIONS_MAX });
+  return {
+    port: listening,
+    async close() {
+      const closed = new Promise((resolve) => server.close(resolve));
+      for (const socket of sockets) socket.destroy();
+      await closed;
+      assignments.close();
+    },
+  };
+}
+
+function secured(accept: (socket: Socket) => void, files: TlsFiles, log: Logger): Server {
+  const server = createSecureServer(
+    {
+      ...readTls(files),
+      requestCert: files.clientCa !== undefined,
+      ALPNProtocols: ['h2'],
+      handshakeTimeout: HANDSHAKE_MS,
+    },
+    accept,
+  );
+  watchTlsFiles(server, files, log);
+  return server;
+}

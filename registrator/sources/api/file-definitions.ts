@@ -1,0 +1,102 @@
+/**
+ * Registers the services and checks of Consul's definition files like those of the API. As in Consul, the API may change
+ * or remove them; a reload, a restart or an edit restores the definition.
+ */
+
+import {
+  type ConsulFile,
+  type FileProblem,
+  type MergedFiles,
+  mergeFiles,
+} from '../../definitions/consul/config-file.ts';
+import { type Defined, FILE_FORM, fromRequest, toRequest } from '../../definitions/consul/form.ts';
+import { withChecks } from '../../definitions/consul/schema.ts';
+import { Refusal } from '../../request-error.ts';
+import { fullName } from '../../service/service.ts';
+import type { HostChecks } from './host-checks.ts';
+import type { Registered, Registrations } from './registrations.ts';
+
+export class FileDefinitions {
+  readonly #registrations: Registrations;
+  readonly #hostChecks: HostChecks;
+  /** The definitions that have been registered, as JSON. */
+  #applied: ReadonlySet<string> = new Set();
+  #onLoaded = (): void => {};
+  /** Resolves after the first {@link apply}. */
+  readonly loaded = new Promise<void>((resolve) => {
+    this.#onLoaded = resolve;
+  });
+
+  constructor(registrations: Registrations, hostChecks: HostChecks) {
+    this.#registrations = registrations;
+    this.#hostChecks = hostChecks;
+  }
+
+  /** Makes the next {@link apply} register unchanged definitions, too. */
+  invalidate(): void {
+    this.#applied = new Set();
+  }
+
+  /** `files` is the whole directory, by path. Calls must not overlap. */
+  async apply(files: ReadonlyMap<string, ConsulFile>): Promise<Pick<MergedFiles, 'errors' | 'warnings'>> {
+    const merged = mergeFiles(files);
+    const errors: FileProblem[] = [...merged.errors];
+    const before = this.#applied;
+    const applied = new Set<string>();
+    this.#applied = applied;
+    const attempt = async (
+      subject: string,
+      item: { file: string },
+      register: () => Promise<unknown>,
+    ): Promise<void> => {
+      const text = JSON.stringify(item);
+      try {
+        if (!before.has(text)) await register();
+        applied.add(text);
+      } catch (error) {
+        if (!(error instanceof Refusal)) throw error;
+        errors.push({ file: item.file, reason: `${subject}: ${error.message}` });
+      }
+    };
+    await this.#removeOthers(merged);
+    for (const [id, item] of merged.nodeChecks) {
+      await attempt(`check ${JSON.stringify(id)}`, item, () => this.#hostChecks.register(item.check, item.file));
+    }
+    await Promise.all(
+      Array.from(merged.services, ([id, item]) =>
+        attempt(`service ${JSON.stringify(id)}`, item, () => this.#register(item)),
+      ),
+    );
+    this.#onLoaded();
+    return { errors, warnings: merged.warnings };
+  }
+
+  /** Resolves when the node checks have a result. */
+  decided(): Promise<void> {
+    return this.#hostChecks.decided();
+  }
+
+  /** Keeps the checks that were added through the API. */
+  #register({ definition, file }: Defined): Promise<unknown> {
+    return this.#registrations.update(() => {
+      const { request } = this.#registrations.byAlias(definition.id) ?? {};
+      const added = request ? fromRequest(request).definition.checks.filter(({ serviceid }) => serviceid) : [];
+      return toRequest({ file, definition: withChecks({ ...definition, checks: added }, definition.checks) });
+    });
+  }
+
+  async #removeOthers({ services, rejected, nodeChecks }: MergedFiles): Promise<void> {
+    const retain = async (from: Registrations, isDefined: (registered: Registered) => boolean): Promise<void> => {
+      await from.idle();
+      for (const registered of from.all()) {
+        if (registered.request.form !== FILE_FORM || isDefined(registered)) continue;
+        await from.deregister(fullName(registered.service), registered);
+      }
+    };
+    await retain(
+      this.#registrations,
+      ({ service }) => services.has(service.consul!.id) || rejected.has(service.consul!.id),
+    );
+    await retain(this.#hostChecks.registrations, ({ checks }) => nodeChecks.has(checks[0]!.id));
+  }
+}

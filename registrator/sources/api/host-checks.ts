@@ -1,0 +1,118 @@
+/** The checks of the node itself, which belong to no service. A critical one makes all its instances unhealthy. */
+import { createHash } from 'node:crypto';
+import { Heartbeats } from '../../../health-checks/heartbeats.ts';
+import type { CheckResult } from '../../../model/services/check-result.ts';
+import { consulFileForm, consulForm, FILE_FORM, toRequest } from '../../definitions/consul/form.ts';
+import type { ConsulCheck } from '../../definitions/consul/schema.ts';
+import type { SourceContext } from '../../definitions/source-context.ts';
+import { MAINTENANCE } from '../../health/host-state.ts';
+import { HealthMonitor } from '../../health/monitor.ts';
+import { Refusal } from '../../request-error.ts';
+import type { Sink } from '../../service/sink.ts';
+import type { Source } from '../source.ts';
+import { Registrations, type RegistrationsOptions } from './registrations.ts';
+import type { TrackedCheck } from './tracked-check.ts';
+
+/** Limit on the checks of a node. Each of its instances is written with their results. */
+export const HOST_CHECKS_MAX = 20;
+/** The check that is critical while the node is in maintenance mode. */
+const MAINTENANCE_ID = '_node_maintenance';
+/** The form, service name and node name of the registrations in the state directory. */
+const HOST = 'host';
+
+export class HostChecks implements Source {
+  readonly name = 'host';
+  /** Each check is registered like a service with one check, so that it is run, saved and restored like those. */
+  readonly registrations: Registrations;
+  #monitor: HealthMonitor | undefined;
+  #reported = '[]';
+
+  constructor(options: Pick<RegistrationsOptions, 'state' | 'allowCommands'>) {
+    this.registrations = new Registrations({ ...options, forms: { [HOST]: consulForm, [FILE_FORM]: consulFileForm } });
+  }
+
+  start(sink: Sink, context: SourceContext): void {
+    const monitor = new HealthMonitor(() => {}, context.log, context.memory);
+    this.#monitor = monitor;
+    const own: Sink = {
+      set: (group, services, complete) => {
+        // Nothing needs to be run for maintenance mode, which is critical until an operator ends it.
+        if (!group.endsWith(serviceId(MAINTENANCE_ID))) monitor.set(group, services, complete);
+        const checks = this.all();
+        const text = JSON.stringify(checks);
+        if (text === this.#reported) return;
+        this.#reported = text;
+        sink.checkHost(checks);
+      },
+      checkHost() {},
+      ready: () => void this.decided().then(() => sink.ready()),
+    };
+    this.registrations.start(own, {
+      ...context,
+      hostname: HOST,
+      // Checks name their target. The address is there because each service has one.
+      ownAddress: () => '127.0.0.1',
+      checks: { ...context.checks, heartbeats: new Heartbeats() },
+    });
+  }
+
+  /** Resolves when every check has a result. */
+  async decided(): Promise<void> {
+    await this.#monitor?.decided();
+  }
+
+  async close(): Promise<void> {
+    await this.registrations.close();
+    this.#monitor?.close();
+  }
+
+  /** Sorted by ID. With `result`, the checks have their latest output. */
+  all(view: 'published' | 'result' = 'published'): CheckResult[] {
+    return this.registrations
+      .all()
+      .map(({ checks }) => checks[0]![view])
+      .map((check) => (check.id === MAINTENANCE_ID ? { ...check, type: MAINTENANCE } : check))
+      .sort((a, b) => (a.id < b.id ? -1 : 1));
+  }
+
+  get(id: string): TrackedCheck | undefined {
+    return id === MAINTENANCE_ID ? undefined : this.registrations.findCheck(id);
+  }
+
+  /** Rejects with a {@link Refusal}. */
+  async register(check: ConsulCheck, file?: string): Promise<void> {
+    if (check.id === MAINTENANCE_ID || check.id === 'serfHealth') {
+      throw new Refusal(400, `the check ID "${check.id}" is reserved`);
+    }
+    await this.#register(check, file, () => {
+      if (this.get(check.id) !== undefined || this.registrations.all().length < HOST_CHECKS_MAX) return;
+      throw new Refusal(503, `this node has reached the limit of ${HOST_CHECKS_MAX} node-level checks`);
+    });
+  }
+
+  async deregister(id: string): Promise<void> {
+    await this.registrations.deregister(`${HOST}/${serviceId(id)}`);
+  }
+
+  /** Enables or disables maintenance mode for all services of the node, including future ones. */
+  async maintain(isOn: boolean, reason: string): Promise<void> {
+    if (!isOn) return this.deregister(MAINTENANCE_ID);
+    if (this.registrations.byCheck(MAINTENANCE_ID) !== undefined) return;
+    await this.#register({ id: MAINTENANCE_ID, name: 'Node Maintenance Mode', notes: reason, ttl: '1h' });
+  }
+
+  async #register(given: ConsulCheck, file?: string, vet?: () => void): Promise<void> {
+    const check = { ...given, name: given.name || given.id, deregistercriticalserviceafter: null };
+    const service = { name: HOST, id: serviceId(check.id) };
+    // Version 0.2.0 reads the saved check from `check`.
+    const request =
+      file === undefined
+        ? { form: HOST, body: { ...service, check } }
+        : toRequest({ file, definition: { ...service, checks: [check] } });
+    await this.registrations.update(() => request, vet);
+  }
+}
+
+function serviceId(check: string): string {
+  return `${HOST}:${createHash('sha256').update(check).digest('hex').slice(0, 16)}:0`;
+}

@@ -1,0 +1,185 @@
+/** A check of a registered service together with its last result, which callers of the API can read. */
+
+import { type Check, type CheckState, CheckWarning, type Probe, Verdict } from '../../../health-checks/check.ts';
+import { type CheckContext, type CheckDefinition, makeCheck } from '../../../health-checks/definition.ts';
+import { Heartbeats, NO_HEARTBEAT, REPORTED_FAILURE } from '../../../health-checks/heartbeats.ts';
+import { findLocalError } from '../../../lib/host/local-errors.ts';
+import { messageOf } from '../../../lib/host/log.ts';
+import type { CheckResult, CheckStatus } from '../../../model/services/check-result.ts';
+import type { RegisteredCheck } from '../../definitions/native/registration.ts';
+import { safeText } from '../../service/safe-text.ts';
+import { fullName, type Service } from '../../service/service.ts';
+
+/** A TTL probe only reads memory, so a short interval costs little. */
+const TTL_INTERVAL_MS = 100;
+
+export interface TrackedOptions {
+  readonly service: Service;
+  readonly context: CheckContext;
+  /** The registration is from an earlier agent process, so its initial status earns no new TTL. */
+  readonly isRestored: boolean;
+  /** Called after every result. `hasChanged` refers to {@link TrackedCheck.published}. */
+  readonly onResult: (tracked: TrackedCheck, hasChanged: boolean) => void;
+}
+
+export class TrackedCheck {
+  /** Unique on this agent. */
+  readonly id: string;
+  /** Equal for two checks that do the same. */
+  readonly key: string;
+  /** The check to run; it records its results here. */
+  readonly check: Check;
+  /** May be replaced by one with the same {@link key}. */
+  registered: RegisteredCheck;
+  readonly #options: TrackedOptions;
+  /** Its own, so that no heartbeat outlives the check. */
+  readonly #heartbeats = new Heartbeats();
+  readonly #verdict: Verdict;
+  #results = 0;
+  #isInherited = false;
+  #warned: boolean;
+  #failures = 0;
+  #output = '';
+  #publishedOutput = '';
+  #criticalSinceMs = performance.now();
+  #decide = (): void => {};
+  /** Resolves with the first result, or when the check is closed. */
+  readonly decided = new Promise<void>((resolve) => {
+    this.#decide = resolve;
+  });
+
+  constructor(registered: RegisteredCheck, options: TrackedOptions) {
+    const { id, definition, place, status } = registered;
+    const { service, context, isRestored } = options;
+    let check = makeCheck(definition, { ...service, ip: service.consul?.hostname ?? service.ip, ...place }, context);
+    if (definition.ttl !== undefined) {
+      const probe = this.#heartbeats.probe(fullName(service), definition.ttl, check.initiallyUp && !isRestored);
+      check = { ...check, intervalMs: TTL_INTERVAL_MS, probe };
+    }
+    this.id = id;
+    this.registered = registered;
+    this.#options = options;
+    this.#verdict = new Verdict(check);
+    this.#warned = status === 'warning';
+    this.check = { ...check, probe: this.#observe(check.probe) };
+    this.key = JSON.stringify(this.check);
+  }
+
+  get status(): CheckStatus {
+    if (this.#verdict.health !== 'up') return 'critical';
+    return this.#warned || this.#failures >= (this.registered.warnAfter ?? Number.POSITIVE_INFINITY)
+      ? 'warning'
+      : 'passing';
+  }
+
+  /** Why the last probe failed, or the text of the last report; empty if it passed. */
+  get output(): string {
+    return this.#output;
+  }
+
+  get result(): CheckResult {
+    const { id, name = `Service '${this.#options.service.name}' check`, notes = '', definition } = this.registered;
+    return { id, name, status: this.status, notes, output: this.#output, type: typeOf(definition) };
+  }
+
+  /** Has the first output of the current status, so that changing output causes no write. */
+  get published(): CheckResult {
+    return { ...this.result, output: this.#publishedOutput };
+  }
+
+  /** Whether callers report the status of this check. */
+  get hasTtl(): boolean {
+    return this.registered.definition.ttl !== undefined;
+  }
+
+  /** Whether the check has been critical for so long that its service must be deregistered. */
+  get isOverdue(): boolean {
+    const { deregisterAfterMs = Number.POSITIVE_INFINITY } = this.registered;
+    return this.status === 'critical' && performance.now() - this.#criticalSinceMs >= deregisterAfterMs;
+  }
+
+  /** Records a status that the service has reported itself. Has no effect on checks without a TTL. */
+  report(status: CheckStatus, output: string): void {
+    if (!this.hasTtl) return;
+    this.#heartbeats.beat(fullName(this.#options.service), status === 'critical' ? output || REPORTED_FAILURE : '');
+    this.#record(status, output, true);
+  }
+
+  /** A redefined check keeps its status until its first result, as in Consul. */
+  inherit(before: TrackedCheck): void {
+    if (this.hasTtl) this.report(before.status, before.output);
+    else {
+      this.#adopt(before.#verdict.health, before.status === 'warning', before.output);
+      this.#isInherited = true;
+    }
+  }
+
+  close(): void {
+    this.#decide();
+  }
+
+  #observe(probe: Probe): Probe {
+    return {
+      ...probe,
+      // Two equal checks of a service are told apart by the ID, so that both get results.
+      details: [this.id, probe.details],
+      run: (timeoutMs, signal) => this.#run(probe, timeoutMs, signal),
+      inheritedHealth: () => (this.#isInherited ? this.#verdict.health : undefined),
+      save: () => ({ ...probe.save?.(), result: { warning: this.#warned, output: this.#output } }),
+      restore: (state) => {
+        probe.restore?.(state);
+        // A status that was reported to this process is newer.
+        if (this.#results > 0) return;
+        this.#adopt(state.health, state.result?.warning ?? false, state.result?.output ?? '');
+        // The health monitor is still starting this check.
+        queueMicrotask(() => this.#options.onResult(this, true));
+      },
+    };
+  }
+
+  async #run(probe: Probe, timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
+    const results = this.#results;
+    // A canceled probe says nothing about the service, and a heartbeat that arrived meanwhile is newer.
+    const isCurrent = (): boolean => !signal?.aborted && results === this.#results;
+    try {
+      await probe.run(timeoutMs, signal);
+    } catch (error) {
+      const output = messageOf(error);
+      if (isCurrent() && findLocalError(error) === undefined)
+        this.#record(error instanceof CheckWarning ? 'warning' : 'critical', output);
+      throw error;
+    }
+    if (!isCurrent()) return;
+    if (this.hasTtl) this.#record(this.#warned ? 'warning' : 'passing', this.#output);
+    else this.#record('passing', '');
+  }
+
+  #adopt(health: CheckState['health'], warned: boolean, output: string): void {
+    this.#verdict.restore(health);
+    this.#warned = warned;
+    this.#output = output;
+    this.#publishedOutput = safeText(output);
+  }
+
+  #record(result: CheckStatus, output: string, isReported = false): void {
+    const [status, publishedOutput] = [this.status, this.#publishedOutput];
+    const hasFailed = result === 'critical';
+    if (this.#verdict.count(!hasFailed, isReported) && hasFailed) this.#criticalSinceMs = performance.now();
+    if (!hasFailed) this.#warned = result === 'warning';
+    this.#failures = hasFailed ? this.#failures + 1 : 0;
+    this.#results++;
+    this.#decide();
+    // Consul's clients expect only the text that they have sent.
+    const isPlaceholder =
+      this.#options.service.consul !== undefined && [NO_HEARTBEAT, REPORTED_FAILURE].includes(output);
+    this.#output = isPlaceholder ? '' : output.slice(0, this.registered.outputCharsMax);
+    const isFirstOutput = publishedOutput === '' && this.#output !== '' && result === status;
+    if (this.status !== status || isFirstOutput) this.#publishedOutput = safeText(this.#output);
+    this.#options.onResult(this, this.status !== status || this.#publishedOutput !== publishedOutput);
+  }
+}
+
+/** Consul's name for what a check does. */
+function typeOf(definition: CheckDefinition): string {
+  return (['ttl', 'http', 'tcp', 'grpc'] as const).find((type) => definition[type] !== undefined) ?? 'script';
+}

@@ -1,0 +1,233 @@
+/**
+ * Follows one container. Inspections run one after another, so the order of events does not matter. Remembers stop
+ * signals and crashes, which decide how long the services stay registered.
+ */
+
+import { type ContainerInspect, EngineError } from '../../../lib/host/docker/engine.ts';
+import { type Logger, messageOf } from '../../../lib/host/log.ts';
+import { Backoff, sleep } from '../../../lib/host/wait.ts';
+import type { ServiceState } from '../../../model/services/instance.ts';
+import type { Service } from '../../service/service.ts';
+import { networkPeer } from './reach.ts';
+import { containerName, containerState } from './services.ts';
+
+/** Milliseconds after which a container that ignores its stop signal no longer counts as draining. */
+export const STOP_SIGNAL_HOLDS_MS = 120_000;
+/** Linux's signals in their order, from 1. Those of this machine may differ, if the engine runs on another one. */
+const SIGNALS = [
+  'HUP',
+  'INT',
+  'QUIT',
+  'ILL',
+  'TRAP',
+  'ABRT',
+  'BUS',
+  'FPE',
+  'KILL',
+  'USR1',
+  'SEGV',
+  'USR2',
+  'PIPE',
+  'ALRM',
+  'TERM',
+  'STKFLT',
+  'CHLD',
+  'CONT',
+  'STOP',
+  'TSTP',
+  'TTIN',
+  'TTOU',
+  'URG',
+  'XCPU',
+  'XFSZ',
+  'VTALRM',
+  'PROF',
+  'WINCH',
+  'IO',
+  'PWR',
+  'SYS',
+];
+const [KILL, TERM, RTMIN, RTMAX] = [9, 15, 34, 64];
+
+export interface ContainerParts {
+  inspect: (id: string, signal: AbortSignal) => Promise<ContainerInspect | undefined>;
+  /** Returns the services of a running container. */
+  services: (container: ContainerInspect, state: ServiceState, peer: ContainerInspect | undefined) => Service[];
+  publish: (services: readonly Service[]) => void;
+  log: Logger;
+  signal: AbortSignal;
+  /** Milliseconds that the services of a crashed container stay registered; 0: they are removed at once. */
+  crashHoldsMs: number;
+  /** Milliseconds that a container counts as draining after its stop signal. */
+  stopHoldsMs: number;
+}
+
+/** Returns the number of a signal given as `15`, `SIGTERM`, `TERM` or `SIGRTMIN+3`; 0 for any other text. */
+export function signalNumber(text: string): number {
+  const number = Number(text);
+  if (Number.isInteger(number)) return number;
+  const name = text.toUpperCase().replace(/^SIG/, '');
+  const [, end, offset = '0'] = /^RT(MIN|MAX)([+-]\d+)?$/.exec(name) ?? [];
+  return end === undefined ? SIGNALS.indexOf(name) + 1 : (end === 'MIN' ? RTMIN : RTMAX) + Number(offset);
+}
+
+/** Converts an RFC 3339 time with up to nine decimals to nanoseconds since 1970; returns 0 if there is none. */
+export function nanoseconds(time: string | undefined): bigint {
+  const match = /^(.*:\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d:\d\d)$/.exec(time ?? '');
+  if (match === null) return 0n;
+  const seconds = Date.parse(match[1]! + match[3]!);
+  if (Number.isNaN(seconds)) return 0n;
+  return BigInt(seconds) * 1_000_000n + BigInt((match[2] ?? '').padEnd(9, '0'));
+}
+
+/** Returns whether the container ended by itself with an error. An exit status with bit 128 set means a signal. */
+function crashed(container: ContainerInspect): boolean {
+  const code = container.State.ExitCode ?? 0;
+  return !container.State.Running && code !== 0 && (code & 128) === 0;
+}
+
+export class FollowedContainer {
+  readonly id: string;
+  readonly #parts: ContainerParts;
+  #running: Promise<void> | undefined;
+  #dirty = false;
+  #stop: { signal: number; atNano: bigint; untilMs: number } | undefined;
+  #published: readonly Service[] = [];
+  #heldUntilMs = 0;
+  #timer: NodeJS.Timeout | undefined;
+  #state: ServiceState | 'gone' = 'gone';
+  /** The container has a HEALTHCHECK. */
+  hasHealth = false;
+  /** The engine no longer has the container, so it need not be followed any more. */
+  gone = false;
+  /** The container whose network this one shares. */
+  peerId: string | undefined;
+
+  constructor(id: string, parts: ContainerParts) {
+    this.id = id;
+    this.#parts = parts;
+  }
+
+  /** Cancels the next scheduled inspection. */
+  close(): void {
+    clearTimeout(this.#timer);
+  }
+
+  /** Whether a stop signal or a crash is remembered. The state can then change without an event. */
+  get unsettled(): boolean {
+    return this.#stop !== undefined || this.#heldUntilMs !== 0;
+  }
+
+  /**
+   * Records a signal that was sent to the container at `atNano` by the engine's clock. The next inspection shows
+   * whether it is the container's stop signal.
+   */
+  signalled(signal: number, atNano: bigint): void {
+    if (this.#stop === undefined || atNano >= this.#stop.atNano) {
+      this.#stop = { signal, atNano, untilMs: Date.now() + this.#parts.stopHoldsMs };
+    }
+  }
+
+  /**
+   * Inspects the container. Resolves when the result of an inspection that began after this call has been published.
+   */
+  refresh(): Promise<void> {
+    this.#dirty = true;
+    this.#running ??= this.#run();
+    return this.#running;
+  }
+
+  async #run(): Promise<void> {
+    const { signal, log } = this.#parts;
+    const backoff = new Backoff();
+    while (this.#dirty && !signal.aborted) {
+      this.#dirty = false;
+      try {
+        const container = await this.#parts.inspect(this.id, signal);
+        this.peerId = container === undefined ? undefined : networkPeer(container);
+        const peer = this.peerId === undefined ? undefined : await this.#parts.inspect(this.peerId, signal);
+        // The peer may be configured by name, but events contain ids.
+        this.peerId = peer?.Id ?? this.peerId;
+        if (!signal.aborted) this.#look(container, peer);
+      } catch (error) {
+        if (!(error instanceof EngineError)) throw error;
+        if (signal.aborted) break;
+        this.#dirty = true;
+        const waitMs = backoff.next();
+        log.warn(
+          { container: this.id.slice(0, 12), reason: messageOf(error), waitMs },
+          'cannot inspect the container; retrying',
+        );
+        await sleep(waitMs, signal);
+      }
+    }
+    // This must follow the last check of #dirty without an `await`: a change in between would be missed.
+    this.#running = undefined;
+  }
+
+  #look(container: ContainerInspect | undefined, peer: ContainerInspect | undefined): void {
+    this.gone = container === undefined;
+    this.hasHealth = Boolean(container?.State.Health?.Status);
+    const running = container === undefined ? undefined : containerState(container);
+    if (container !== undefined && running !== undefined) {
+      this.#heldUntilMs = 0;
+      // Podman reports the state instead of the signal.
+      if (running === 'draining') this.signalled(TERM, nanoseconds(container.State.StartedAt));
+      const state = this.#isStopping(container) ? 'draining' : running;
+      this.#tell(containerName(container), state);
+      this.#publish(this.#parts.services(container, state, peer));
+    } else if (container !== undefined && this.#holdCrashed(container)) {
+      this.#lookAgainIn(this.#heldUntilMs - Date.now());
+    } else {
+      this.#heldUntilMs = 0;
+      this.#tell(container === undefined ? this.id.slice(0, 12) : containerName(container), 'gone');
+      this.#publish([]);
+    }
+  }
+
+  /** Logs a change of state. */
+  #tell(name: string, state: ServiceState | 'gone'): void {
+    if (state !== this.#state) this.#parts.log.debug({ container: name, state }, 'container state changed');
+    this.#state = state;
+  }
+
+  /**
+   * Returns whether the container was sent its stop signal. A signal counts only for the run that it was sent to, and
+   * for a limited time.
+   */
+  #isStopping(container: ContainerInspect): boolean {
+    const stop = this.#stop;
+    if (stop === undefined) return false;
+    const stops = [KILL, TERM, signalNumber(container.Config.StopSignal ?? 'SIGTERM')].includes(stop.signal);
+    const restarted = nanoseconds(container.State.StartedAt) > stop.atNano;
+    const restMs = stop.untilMs - Date.now();
+    if (!stops || restarted || restMs <= 0) {
+      this.#stop = undefined;
+      return false;
+    }
+    this.#lookAgainIn(restMs);
+    return true;
+  }
+
+  /**
+   * Returns whether a crashed container stays registered. With `--deregister on-success` it does for one TTL, so that
+   * monitoring can see it.
+   */
+  #holdCrashed(container: ContainerInspect): boolean {
+    const { crashHoldsMs } = this.#parts;
+    if (crashHoldsMs === 0 || this.#published.length === 0 || this.#stop !== undefined || !crashed(container))
+      return false;
+    if (this.#heldUntilMs === 0) this.#heldUntilMs = Date.now() + crashHoldsMs;
+    return Date.now() < this.#heldUntilMs;
+  }
+
+  #lookAgainIn(ms: number): void {
+    clearTimeout(this.#timer);
+    if (!this.#parts.signal.aborted) this.#timer = setTimeout(() => void this.refresh(), Math.max(ms, 1));
+  }
+
+  #publish(services: readonly Service[]): void {
+    this.#published = services;
+    this.#parts.publish(services);
+  }
+}

@@ -1,0 +1,75 @@
+/**
+ * Finds the addresses at which the ports of a container can be reached, on the host and in the container's networks.
+ */
+import { isIPv6 } from 'node:net';
+import type { ContainerInspect } from '../../../lib/host/docker/engine.ts';
+import { PROTOCOLS, type Protocol } from '../../../model/services/instance.ts';
+import type { Place, Reach } from '../../address/rules.ts';
+import { namedPorts } from '../../definitions/labels/settings.ts';
+
+export interface ContainerPort {
+  /** The port inside the container, which names, ids and settings refer to. */
+  readonly port: number;
+  readonly protocol: Protocol;
+  readonly reach: Reach;
+}
+
+/** Returns the id or name of the container whose network this one shares (`--network container:<id or name>`). */
+export function networkPeer(container: ContainerInspect): string | undefined {
+  const mode = container.HostConfig?.NetworkMode ?? '';
+  return mode.startsWith('container:') ? mode.slice('container:'.length) : undefined;
+}
+
+/**
+ * Returns the ports that a container exposes or publishes, sorted by number and protocol. A container that uses the
+ * network of the host or of `peer` can also name its ports in settings. With the network of `peer`, addresses and
+ * published ports are those of `peer`.
+ */
+export function containerPorts(container: ContainerInspect, peer: ContainerInspect | undefined): ContainerPort[] {
+  const shared = networkPeer(container) !== undefined;
+  const owner = shared ? peer : container;
+  const atHost = owner?.HostConfig?.NetworkMode === 'host';
+  const published = owner?.NetworkSettings?.Ports ?? {};
+  const named = shared || atHost ? namedPorts(container.Config.Env ?? [], container.Config.Labels ?? {}) : [];
+  // A port that the peer publishes belongs to this container only if this container exposes or names it.
+  const names = new Set([
+    ...Object.keys(container.Config.ExposedPorts ?? {}),
+    ...named,
+    ...(shared ? [] : Object.keys(published)),
+  ]);
+  const own = owner === undefined || atHost ? [] : ownAddresses(owner);
+  const ports: ContainerPort[] = [];
+  for (const name of names) {
+    const [number, protocol = 'tcp'] = name.split('/');
+    const port = Number(number);
+    if (!Number.isInteger(port) || port < 1 || !(PROTOCOLS as readonly string[]).includes(protocol)) continue;
+    const bindings: Place[] = (published[name] ?? [])
+      .filter(({ HostPort }) => Number(HostPort) > 0)
+      .map(({ HostIp, HostPort }) => ({ ip: HostIp ?? '', port: Number(HostPort) }));
+    const reach = { published: atHost ? [{ ip: '', port }] : bindings, own, port };
+    ports.push({ port, protocol: protocol as Protocol, reach });
+  }
+  return ports.sort((a, b) => a.port - b.port || a.protocol.localeCompare(b.protocol));
+}
+
+/**
+ * Returns the container's own addresses: IPv4 before IPv6, and in each group the network that the container was created
+ * on before the others by name. The order is stable, so that a restart does not change the choice. Swarm's network
+ * `ingress` only connects the published ports of the nodes.
+ */
+function ownAddresses(container: ContainerInspect): { network: string; ip: string }[] {
+  const mode = container.HostConfig?.NetworkMode ?? '';
+  const first = mode === 'default' ? 'bridge' : mode;
+  const isTask = container.Config.Labels?.['com.docker.swarm.task.id'] !== undefined;
+  const networks = Object.entries(container.NetworkSettings?.Networks ?? {})
+    .filter(([name]) => !isTask || name !== 'ingress')
+    .sort(([a], [b]) => Number(b === first) - Number(a === first) || (a < b ? -1 : 1));
+  // Old engines report the address of the default bridge only here.
+  const all = [...networks, [first, container.NetworkSettings] as const];
+  const found = (['IPAddress', 'GlobalIPv6Address'] as const).flatMap((field) =>
+    all.map(([network, settings]) => ({ network, ip: settings?.[field] ?? '' })).filter(({ ip }) => ip !== ''),
+  );
+  return found
+    .filter(({ ip }, at) => found.findIndex((other) => other.ip === ip) === at)
+    .sort((a, b) => Number(isIPv6(a.ip)) - Number(isIPv6(b.ip)));
+}

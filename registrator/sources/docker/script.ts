@@ -1,0 +1,89 @@
+/** Runs the shell scripts of health checks inside containers. */
+
+import { type DockerEngine, EngineError } from '../../../lib/host/docker/engine.ts';
+import { sleep } from '../../../lib/host/wait.ts';
+import type { ScriptProbe } from '../../definitions/labels/checks.ts';
+
+/** Prints the shell's process id, which the script keeps. The engine only knows the id outside of the container. */
+const RUN = 'echo "$$"; exec /bin/sh -c "$0"';
+/** Engines start each command in a process group of its own, so this reaches the children of the script as well. */
+const KILL = 'kill -9 "-$0" || kill -9 "$0"';
+/** Length of the header in front of each piece of output. */
+const FRAME_HEADER_BYTES = 8;
+const PID_BYTES_MAX = FRAME_HEADER_BYTES + 12;
+/** Limit on ending a script, in milliseconds. */
+const KILL_TIMEOUT_MS = 10_000;
+/** Pause before the engine is asked again whether a script has ended, in milliseconds. */
+const STATUS_PAUSE_MS = 50;
+
+type Commands = Pick<DockerEngine, 'createExec' | 'startExec' | 'execStatus'>;
+
+/**
+ * Returns probes that run a shell script in the container. A script that exceeds the time limit is killed, because
+ * engines let it run when nobody waits for it any more. As long as it runs, no second one is started.
+ */
+export function containerScript(engine: Commands, id: string): ScriptProbe {
+  return (script, variables) => {
+    const env = Object.entries(variables).map(([name, value]) => `${name}=${value}`);
+    /** The last script, if its end has not been seen. */
+    let last: string | undefined;
+    return {
+      text: `script in ${id.slice(0, 12)}: ${script}`,
+      title: 'script in the container',
+      async run(timeoutMs) {
+        const signal = AbortSignal.timeout(timeoutMs);
+        let output = Buffer.alloc(0);
+        try {
+          if (last !== undefined && (await isRunning(engine, last, signal))) {
+            throw new Error('the script from a previous check is still running in the container');
+          }
+          last = undefined;
+          last = await engine.createExec(id, ['/bin/sh', '-c', RUN, script], env, signal);
+          const keep = (chunk: Buffer): void => {
+            if (output.length < PID_BYTES_MAX) output = Buffer.concat([output, chunk.subarray(0, PID_BYTES_MAX)]);
+          };
+          await engine.startExec(last, keep, signal);
+          const status = await exitStatus(engine, last, signal);
+          last = undefined;
+          if (status !== 0) throw new Error(`status ${status}`);
+        } catch (error) {
+          if (!signal.aborted) throw error;
+          const pid = /^\d+(?=\n)/.exec(output.toString('latin1', FRAME_HEADER_BYTES))?.[0];
+          // `kill -9 -1` would end every process.
+          if (pid !== undefined && Number(pid) > 1) void kill(engine, id, pid);
+          throw new Error(`the script timed out after ${timeoutMs} ms`);
+        }
+      },
+    };
+  };
+}
+
+async function isRunning(engine: Commands, execId: string, signal: AbortSignal): Promise<boolean> {
+  try {
+    return (await engine.execStatus(execId, signal)) === undefined;
+  } catch (error) {
+    // Engines forget commands some time after their end.
+    if (error instanceof EngineError && error.status === 404) return false;
+    throw error;
+  }
+}
+
+/** The output may be closed before the engine has noticed the end. */
+async function exitStatus(engine: Commands, execId: string, signal: AbortSignal): Promise<number> {
+  for (;;) {
+    const status = await engine.execStatus(execId, signal);
+    if (status !== undefined) return status;
+    await sleep(STATUS_PAUSE_MS, signal);
+  }
+}
+
+/** If the script cannot be killed, the next check finds it running. */
+async function kill(engine: Commands, id: string, pid: string): Promise<void> {
+  const signal = AbortSignal.timeout(KILL_TIMEOUT_MS);
+  try {
+    const execId = await engine.createExec(id, ['/bin/sh', '-c', KILL, pid], [], signal);
+    await engine.startExec(execId, () => {}, signal);
+  } catch (error) {
+    if (!(error instanceof EngineError)) throw error;
+  }
+}

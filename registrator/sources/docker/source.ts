@@ -1,0 +1,303 @@
+/**
+ * Reports the containers of a Docker engine. Subscribes to events, lists the containers, and then follows changes;
+ * starts over when the event stream ends. Events only trigger inspections, from which the services are derived. Known
+ * services are kept while the engine is unavailable.
+ */
+import { setMaxListeners } from 'node:events';
+import type { CheckContext } from '../../../health-checks/definition.ts';
+import {
+  type ContainerInspect,
+  type ContainerSummary,
+  DockerEngine,
+  type EngineAddress,
+  EngineError,
+  type EngineEvent,
+} from '../../../lib/host/docker/engine.ts';
+import { type Logger, messageOf } from '../../../lib/host/log.ts';
+import { Backoff, sleep } from '../../../lib/host/wait.ts';
+import type { ServiceState } from '../../../model/services/instance.ts';
+import { hostIp } from '../../address/rules.ts';
+import type { Service } from '../../service/service.ts';
+import type { Sink } from '../../service/sink.ts';
+import type { Source } from '../source.ts';
+import { isInContainerNetwork } from './agent-container.ts';
+import { FollowedContainer, STOP_SIGNAL_HOLDS_MS, signalNumber } from './container.ts';
+import { Mistakes } from './mistakes.ts';
+import { containerScript } from './script.ts';
+import { type ContainerOptions, describeContainer } from './services.ts';
+
+/** `destroy` is Docker's word for a removed container, and `remove` Podman's. */
+const CONTAINER_EVENTS = [
+  'start',
+  'restart',
+  'die',
+  'stop',
+  'kill',
+  'pause',
+  'unpause',
+  'rename',
+  'update',
+  'destroy',
+  'remove',
+];
+const EVENT_FILTERS = {
+  type: ['container', 'network'],
+  event: [...CONTAINER_EVENTS, 'health_status', 'connect', 'disconnect'],
+};
+
+/** The fingerprint of a container that the engine's list leaves out. */
+const UNLISTED = '';
+
+/**
+ * Podman sends no event when a container begins to stop, but leaves it out of its list. Listing costs Podman about a
+ * millisecond for each container, so the list is requested every second, or less often if it takes longer than a 50th
+ * of the time. One slow answer must not hide the next stop for long.
+ */
+export function podmanPauseMs(listMs: number): number {
+  return Math.min(Math.max(1_000, 50 * listMs), 10_000);
+}
+
+export interface DockerSourceOptions extends ContainerOptions {
+  engine: EngineAddress;
+  checks: CheckContext;
+  /** Milliseconds between two comparisons with the engine's list, which find changes whose events were lost. */
+  resyncMs: number;
+  /** Milliseconds that the services of a crashed container stay registered; 0 with `--deregister always`. */
+  crashHoldsMs: number;
+  /** Default: {@link STOP_SIGNAL_HOLDS_MS}. */
+  stopHoldsMs?: number;
+  /** Limit on one call to the engine, in milliseconds. */
+  callTimeoutMs?: number;
+}
+
+/**
+ * Returns the fields of a listed container that can change its services, as one text. The container is inspected when
+ * the text has changed.
+ */
+export function fingerprint(summary: ContainerSummary): string {
+  const ports = (summary.Ports ?? [])
+    .map((p) => `${p.IP ?? ''} ${p.PublicPort ?? ''} ${p.PrivatePort} ${p.Type}`)
+    .sort();
+  const networks = Object.entries(summary.NetworkSettings?.Networks ?? {})
+    .map(([name, network]) => `${name} ${network.IPAddress ?? ''} ${network.GlobalIPv6Address ?? ''}`)
+    .sort();
+  const health = /\((?:healthy|unhealthy|health: starting|Paused)\)/.exec(summary.Status ?? '')?.[0] ?? '';
+  return JSON.stringify([summary.Names ?? [], summary.State ?? '', health, ports, networks]);
+}
+
+/**
+ * Returns when the event happened, in nanoseconds by the engine's clock. JSON numbers are precise to about 200 ns,
+ * which is enough.
+ */
+function eventTime({ timeNano }: EngineEvent): bigint {
+  return typeof timeNano === 'number' && Number.isInteger(timeNano) ? BigInt(timeNano) : 0n;
+}
+
+export class DockerSource implements Source {
+  readonly name = 'docker';
+  readonly #options: DockerSourceOptions;
+  readonly #log: Logger;
+  readonly #engine: DockerEngine;
+  readonly #containers = new Map<string, FollowedContainer>();
+  readonly #fingerprints = new Map<string, string>();
+  readonly #mistakes: Mistakes;
+  readonly #stopping = new AbortController();
+  #sink: Sink | undefined;
+  #finished: Promise<void> | undefined;
+  #ready = false;
+  #hasListed = false;
+  #isAgentIsolated = false;
+  #trouble = '';
+
+  constructor(options: DockerSourceOptions, log: Logger) {
+    this.#options = options;
+    this.#log = log;
+    this.#mistakes = new Mistakes(log);
+    // Every pending inspection and wait adds a listener to this signal.
+    setMaxListeners(0, this.#stopping.signal);
+    this.#engine = new DockerEngine(options.engine, options.callTimeoutMs);
+  }
+
+  start(sink: Sink): void {
+    this.#sink = sink;
+    this.#finished ??= this.#run();
+  }
+
+  readdress(): void {
+    if (this.#hasListed) for (const id of this.#containers.keys()) void this.#look(id);
+  }
+
+  async close(): Promise<void> {
+    this.#stopping.abort();
+    for (const container of this.#containers.values()) container.close();
+    await this.#finished;
+    this.#engine.close();
+  }
+
+  async #run(): Promise<void> {
+    const { signal } = this.#stopping;
+    const backoff = new Backoff();
+    while (!signal.aborted) {
+      const reason = await this.#session(backoff);
+      if (signal.aborted) return;
+      const waitMs = backoff.next();
+      const level = reason === this.#trouble ? 'debug' : 'warn';
+      this.#trouble = reason;
+      this.#log[level]({ reason, waitMs }, 'cannot watch Docker; keeping the known services and retrying');
+      await sleep(waitMs, signal);
+    }
+  }
+
+  /** Runs one connection, from the ping to the end of the event stream. Resolves with the reason for the end. */
+  async #session(backoff: Backoff): Promise<string> {
+    const session = new AbortController();
+    const signal = AbortSignal.any([session.signal, this.#stopping.signal]);
+    try {
+      // The engine responds to an event request before the subscription is active; `since` covers the time in between.
+      const sinceSeconds = await this.#engine.ping(signal);
+      const stream = await this.#engine.events(EVENT_FILTERS, sinceSeconds, (event) => this.#onEvent(event), signal);
+      const ended = stream.ended.finally(() => session.abort());
+      await this.#resync(signal, 'all');
+      this.#log.info({ containers: this.#containers.size }, 'watching Docker for container events');
+      this.#trouble = '';
+      backoff.reset();
+      await this.#compare(signal);
+      return await ended;
+    } catch (error) {
+      if (!(error instanceof EngineError)) throw error;
+      return messageOf(error);
+    } finally {
+      session.abort();
+    }
+  }
+
+  /** Compares with the engine's list at intervals until the session ends. */
+  async #compare(signal: AbortSignal): Promise<void> {
+    const { resyncMs } = this.#options;
+    let restMs = resyncMs;
+    let listMs = 0;
+    while (!signal.aborted) {
+      const paceMs = this.#engine.isPodman ? podmanPauseMs(listMs) : resyncMs;
+      const waitMs = Math.min(paceMs, restMs);
+      await sleep(waitMs, signal);
+      if (signal.aborted) return;
+      restMs -= waitMs;
+      const beganMs = performance.now();
+      await this.#resync(signal, restMs === 0 ? 'unlisted' : 'changed');
+      listMs = performance.now() - beganMs;
+      if (restMs === 0) restMs = resyncMs;
+    }
+  }
+
+  /**
+   * Compares the engine's list with the known containers and inspects those that have `changed`; with `unlisted` also
+   * those that can change without a change of the list.
+   */
+  async #resync(signal: AbortSignal, which: 'all' | 'unlisted' | 'changed'): Promise<void> {
+    const summaries = await this.#engine.list(signal);
+    this.#hasListed = true;
+    // The engine may list the agent's own container late.
+    const inspectsAll = this.#detectIsolation(summaries) || which === 'all';
+    const listed = new Map(summaries.map((summary) => [summary.Id, fingerprint(summary)]));
+    const looks: Promise<void>[] = [];
+    for (const id of new Set([...listed.keys(), ...this.#containers.keys()])) {
+      // A container that an event has announced may stop before any list shows it: that is a change, too.
+      const print = listed.get(id) ?? UNLISTED;
+      const changed = this.#fingerprints.get(id) !== print || (print !== UNLISTED && !this.#containers.has(id));
+      this.#fingerprints.set(id, print);
+      if (inspectsAll || changed || (which === 'unlisted' && this.#changesUnlisted(id))) looks.push(this.#look(id));
+    }
+    for (const id of this.#fingerprints.keys()) {
+      if (!listed.has(id) && !this.#containers.has(id)) this.#fingerprints.delete(id);
+    }
+    if (!this.#ready) void this.#announceReady(looks);
+  }
+
+  /** Returns true the first time that the agent turns out to run in a container network. */
+  #detectIsolation(containers: readonly ContainerSummary[]): boolean {
+    if (this.#isAgentIsolated) return false;
+    const { address, allowLoopback, hostAddresses } = this.#options;
+    const hosts = hostAddresses();
+    if (!isInContainerNetwork(hosts, containers)) return false;
+    this.#isAgentIsolated = true;
+    const ip = hostIp(address, { hosts, labels: {}, allowLoopback });
+    if (hosts.some((host) => host.ip === ip)) {
+      this.#log.warn(
+        { ip },
+        "file and API services without an address get the agent container's; set --ip to change it",
+      );
+    }
+    return true;
+  }
+
+  /** Podman's list does not show the health of containers, and its health events can be turned off. */
+  #changesUnlisted(id: string): boolean {
+    const container = this.#containers.get(id);
+    return container?.unsettled === true || (this.#engine.isPodman && container?.hasHealth === true);
+  }
+
+  /**
+   * Reports that the source is ready when every container of one list has been inspected. Inspections continue after a
+   * lost connection.
+   */
+  async #announceReady(looks: readonly Promise<void>[]): Promise<void> {
+    await Promise.all(looks);
+    if (this.#ready || this.#stopping.signal.aborted) return;
+    this.#ready = true;
+    this.#sink?.ready();
+  }
+
+  #onEvent(event: EngineEvent): void {
+    const { Type: type, Action: action = '', Actor: actor } = event;
+    const attributes = actor?.Attributes ?? {};
+    // Docker reports the network as the actor and the container as an attribute. Podman reports the container as the
+    // actor.
+    const id = type === 'network' ? (attributes.container ?? actor?.ID) : actor?.ID;
+    if (id === undefined || id === '') return;
+    if (type === 'container') {
+      if (!CONTAINER_EVENTS.includes(action) && !action.startsWith('health_status')) return;
+      // Podman does not tell the signal.
+      const signal = action === 'kill' ? signalNumber(attributes.signal ?? '') : 0;
+      if (signal !== 0) this.#follow(id).signalled(signal, eventTime(event));
+    } else if (type !== 'network') return;
+    // Addresses depend on the first list, which then inspects every followed container.
+    if (this.#hasListed) void this.#look(id);
+    else this.#follow(id);
+    for (const container of this.#containers.values()) if (container.peerId === id) void container.refresh();
+  }
+
+  #follow(id: string): FollowedContainer {
+    let container = this.#containers.get(id);
+    if (container === undefined) {
+      container = new FollowedContainer(id, {
+        inspect: (which, signal) => this.#engine.inspect(which, signal),
+        services: (found, state, peer) => this.#services(found, state, peer),
+        publish: (services) => this.#sink?.set(`docker:${id}`, services),
+        log: this.#log,
+        signal: this.#stopping.signal,
+        crashHoldsMs: this.#options.crashHoldsMs,
+        stopHoldsMs: this.#options.stopHoldsMs ?? STOP_SIGNAL_HOLDS_MS,
+      });
+      this.#containers.set(id, container);
+    }
+    return container;
+  }
+
+  #services(container: ContainerInspect, state: ServiceState, peer: ContainerInspect | undefined): Service[] {
+    const { checks } = this.#options;
+    const script = containerScript(this.#engine, container.Id);
+    const facts = { container, state, peer, checks, script, isAgentIsolated: this.#isAgentIsolated };
+    const { ports } = describeContainer(facts, this.#options);
+    this.#mistakes.tell(container, ports);
+    return ports.flatMap(({ services }) => services);
+  }
+
+  async #look(id: string): Promise<void> {
+    const container = this.#follow(id);
+    await container.refresh();
+    if (!container.gone) return;
+    container.close();
+    this.#containers.delete(id);
+    this.#mistakes.forget(id);
+  }
+}

@@ -1,0 +1,163 @@
+/**
+ * Reports the Swarm services of a manager. A published port is answered by every node of the swarm, so it is registered
+ * at this host; with an address rule for a network, it is the virtual IP and the service's own port. The tasks on this
+ * node are containers, which the Docker source reports.
+ */
+import { setMaxListeners } from 'node:events';
+import type { CheckContext } from '../../../health-checks/definition.ts';
+import {
+  type ContainerInspect,
+  DockerEngine,
+  type EngineAddress,
+  EngineError,
+  type PortBinding,
+  type SwarmService,
+} from '../../../lib/host/docker/engine.ts';
+import { type Logger, messageOf } from '../../../lib/host/log.ts';
+import { Backoff, sleep } from '../../../lib/host/wait.ts';
+import type { Sink } from '../../service/sink.ts';
+import type { Source } from '../source.ts';
+import { isInContainerNetwork } from './agent-container.ts';
+import { Mistakes } from './mistakes.ts';
+import { type ContainerOptions, describeContainer } from './services.ts';
+
+/** The engine sends no events for the tasks of other nodes. */
+const POLL_MS = 5_000;
+
+export interface SwarmSourceOptions extends ContainerOptions {
+  engine: EngineAddress;
+  checks: CheckContext;
+  pollMs?: number;
+}
+
+export class SwarmSource implements Source {
+  readonly name = 'swarm';
+  readonly #options: SwarmSourceOptions;
+  readonly #log: Logger;
+  readonly #engine: DockerEngine;
+  readonly #mistakes: Mistakes;
+  readonly #stopping = new AbortController();
+  #known: ReadonlySet<string> = new Set();
+  #finished: Promise<void> | undefined;
+
+  constructor(options: SwarmSourceOptions, log: Logger) {
+    this.#options = options;
+    this.#log = log;
+    this.#engine = new DockerEngine(options.engine);
+    this.#mistakes = new Mistakes(log);
+    setMaxListeners(0, this.#stopping.signal);
+  }
+
+  start(sink: Sink): void {
+    this.#finished ??= this.#run(sink);
+  }
+
+  async close(): Promise<void> {
+    this.#stopping.abort();
+    await this.#finished;
+    this.#engine.close();
+  }
+
+  async #run(sink: Sink): Promise<void> {
+    const { signal } = this.#stopping;
+    const backoff = new Backoff();
+    let trouble: string | undefined = '';
+    let ready = false;
+    while (!signal.aborted) {
+      let waitMs = this.#options.pollMs ?? POLL_MS;
+      let answered = true;
+      try {
+        if (trouble !== undefined) await this.#engine.ping(signal);
+        await this.#report(sink, signal);
+        backoff.reset();
+        trouble = undefined;
+      } catch (error) {
+        if (!(error instanceof EngineError)) throw error;
+        if (signal.aborted) return;
+        const reason = messageOf(error);
+        // A node that is not a manager knows no services, so there is nothing to wait for at the start.
+        answered = /not a swarm manager/i.test(reason);
+        if (!answered) waitMs = backoff.next();
+        if (reason !== trouble) {
+          const message = 'cannot list Swarm services; keeping the known services and retrying';
+          this.#log.warn({ reason, waitMs }, message);
+        }
+        trouble = reason;
+      }
+      if (answered && !ready) {
+        ready = true;
+        sink.ready();
+      }
+      await sleep(waitMs, signal);
+    }
+  }
+
+  async #report(sink: Sink, signal: AbortSignal): Promise<void> {
+    const [services, tasks, networks, containers] = await Promise.all([
+      this.#engine.swarmServices(signal),
+      this.#engine.swarmTasks(signal),
+      this.#engine.networks(signal),
+      this.#engine.list(signal),
+    ]);
+    if (signal.aborted) return;
+    const running = new Set(tasks.filter(({ Status }) => Status?.State === 'running').map((task) => task.ServiceID));
+    // No container reaches the addresses of the network that connects the published ports of the nodes.
+    const names = new Map(networks.map(({ Id, Name, Ingress }) => [Id, Ingress ? '' : Name]));
+    const { checks } = this.#options;
+    const isAgentIsolated = isInContainerNetwork(this.#options.hostAddresses(), containers);
+    const seen = new Set<string>();
+    for (const service of services) {
+      const container = asContainer(service, names);
+      const state = running.has(service.ID) ? 'up' : 'starting';
+      const facts = { container, state, peer: undefined, checks, script: noScript, isAgentIsolated } as const;
+      const { ports } = describeContainer(facts, this.#options);
+      this.#mistakes.tell(container, ports);
+      const found = ports.flatMap((port) => port.services);
+      seen.add(service.ID);
+      sink.set(
+        `swarm:${service.ID}`,
+        found.map((one) => ({ ...one, origin: `swarm:${service.Spec.Name}` })),
+      );
+    }
+    for (const id of this.#known) {
+      if (seen.has(id)) continue;
+      sink.set(`swarm:${id}`, []);
+      this.#mistakes.forget(id);
+    }
+    this.#known = seen;
+  }
+}
+
+/**
+ * Describes a service like a container, so that the same settings, filters and address rules apply. Its image is left
+ * out, because the service has a name of its own.
+ */
+function asContainer(service: SwarmService, networks: ReadonlyMap<string, string>): ContainerInspect {
+  const { Name, Labels, TaskTemplate } = service.Spec;
+  const { Env, Labels: containerLabels } = TaskTemplate?.ContainerSpec ?? {};
+  const { Ports, VirtualIPs } = service.Endpoint ?? {};
+  // Ports in host mode are published by the containers themselves.
+  const meshed = (Ports ?? []).filter(({ PublishMode }) => PublishMode !== 'host');
+  const ports = meshed.map(({ Protocol = 'tcp', TargetPort, PublishedPort = 0 }): [string, PortBinding[]] => {
+    return [`${TargetPort}/${Protocol}`, [{ HostIp: '', HostPort: String(PublishedPort) }]];
+  });
+  const reachable = (VirtualIPs ?? []).filter(({ NetworkID }) => networks.get(NetworkID) !== '');
+  const addresses = reachable.map(({ NetworkID, Addr = '' }) => {
+    return [networks.get(NetworkID) ?? NetworkID, { IPAddress: Addr.replace(/\/\d+$/, '') }] as const;
+  });
+  return {
+    Id: service.ID,
+    Name: `/${Name}`,
+    State: { Running: true },
+    Config: { Env: Env ?? [], Labels: { ...containerLabels, ...Labels } },
+    NetworkSettings: { Ports: Object.fromEntries(ports), Networks: Object.fromEntries(addresses) },
+  };
+}
+
+const noScript = (script: string) => ({
+  text: `script: ${script}`,
+  title: 'script',
+  run: async () => {
+    throw new Error('script checks are not supported for Swarm services; use a HEALTHCHECK or another check type');
+  },
+});

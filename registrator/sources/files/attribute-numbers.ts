@@ -1,0 +1,34 @@
+/**
+ * Keeps unquoted numbers in attributes as they are written, because `version = 1.10` is not version 1.1. The parsers
+ * report no source text, so a second parse with a unique number in place of each literal tells which one went where.
+ */
+import { FormatError } from '../../../lib/formats/format-error.ts';
+
+/** Also matches inside strings and comments, which is harmless because only numbers are compared. */
+const LITERAL = /(?<=[=:]\s{0,100})-?\d+(?:\.\d+)?(?:e[+-]?\d+)?(?![\w.:-])/gi;
+const MARKER_BASE = 7e14;
+
+/** @throws FormatError */
+export function parseKeepingNumbers(text: string, parse: (text: string) => unknown): unknown {
+  const data = parse(text);
+  const literals: string[] = [];
+  const marked = text.replace(LITERAL, (literal) =>
+    String(Number(literal)) === literal ? literal : String(MARKER_BASE + literals.push(literal) - 1),
+  );
+  const restore = (original: unknown, twin: unknown, isAttribute: boolean): void => {
+    if (!isContainer(original) || !isContainer(twin)) return;
+    for (const [key, value] of Object.entries(original)) {
+      if (typeof value !== 'number') restore(value, twin[key], isAttribute || /^(?:attrs|meta)$/i.test(key));
+      else if (isAttribute && twin[key] !== value) original[key] = literals[Number(twin[key]) - MARKER_BASE] ?? value;
+    }
+  };
+  try {
+    if (literals.length > 0) restore(data, parse(marked), false);
+  } catch (error) {
+    // A marker can break a TOML date, which no field of a service accepts anyway.
+    if (!(error instanceof FormatError)) throw error;
+  }
+  return data;
+}
+
+const isContainer = (value: unknown): value is Record<string, unknown> => typeof value === 'object' && value !== null;

@@ -1,0 +1,166 @@
+/** Parses definition files in TOML, YAML, JSON and HCL, and finds the services in them. */
+
+import { checkHoldAttribute } from '../../../client/registration/hold-attribute.ts';
+import { similarNames } from '../../../core/util/similar-names.ts';
+import { FormatError } from '../../../lib/formats/format-error.ts';
+import { formatOf, SUFFIXES } from '../../../lib/formats/format-of.ts';
+import { parseHcl } from '../../../lib/formats/hcl.ts';
+import { parseJson } from '../../../lib/formats/json.ts';
+import { parseToml } from '../../../lib/formats/toml.ts';
+import { parseYaml } from '../../../lib/formats/yaml.ts';
+import { type ConsulFile, readConsulFile } from '../../definitions/consul/config-file.ts';
+import { describeSettings } from '../../definitions/consul/settings.ts';
+import { DefinitionError, readService, type ServiceDefinition } from '../../definitions/native/definition.ts';
+import { parseKeepingNumbers } from './attribute-numbers.ts';
+import { type Dialect, detectDialect } from './dialect.ts';
+
+/** Limit on the services in one file. */
+export const FILE_SERVICES_MAX = 1_000;
+export const DEFINITION_SUFFIXES = [...SUFFIXES, '.hcl'];
+
+const isHcl = (name: string): boolean => /\.hcl$/i.test(name);
+export const isDefinitionFile = (name: string): boolean => isHcl(name) || formatOf(name) !== undefined;
+
+/** A write to a full disk leaves such a file, so it does not mean that its services are gone. */
+export const isEmpty = (text: string): boolean => text.trim() === '';
+export const EMPTY_FILE = 'the file is empty; restore it, or delete it to deregister its services';
+export const NO_DEFINITIONS =
+  'the file defines no services; restore it, or to deregister its services, delete it or write an empty list';
+
+export interface Definitions {
+  /** Set for a file in Consul's format, which has no native `services`. */
+  readonly consul?: ConsulFile;
+  /** The file could be in either format. */
+  readonly isAmbiguous?: boolean;
+  /** The file has only comments, or an empty list of definitions. */
+  readonly isCleared?: boolean;
+  /** The fields that have no effect. */
+  readonly warnings: readonly string[];
+  readonly services: readonly ServiceDefinition[];
+  /** Each of `services` as it is written in the file. */
+  readonly written: readonly unknown[];
+  /** The mistakes in services that are left out, one text for each service. */
+  readonly faults: readonly string[];
+}
+
+/**
+ * Parses `text` in the format that the suffix of `fileName` names. An invalid service does not affect the others.
+ * @throws DefinitionError if the file as a whole is invalid
+ */
+export function parseDefinitions(fileName: string, text: string, fallback: Dialect = 'native'): Definitions {
+  const documents = parseText(fileName, text);
+  const [data = {}] = documents;
+  const detected = formatOf(fileName) === 'json' ? detectDialect(data) : isHcl(fileName) ? 'consul' : 'native';
+  const isCleared = hasOnlyComments(text) || documents.some(hasEmptyList);
+  if ((detected ?? fallback) === 'native')
+    return { ...readNative(documents), isAmbiguous: detected === undefined, isCleared };
+  const { consul, faults } = readConsulFile(data);
+  checkCount(consul.services);
+  const warnings = consul.services.flatMap(({ id, meta }) => checkAttributes(`service ${JSON.stringify(id)}`, meta));
+  return {
+    services: [],
+    written: [],
+    consul,
+    isCleared,
+    faults: [...faults, ...findMisspelledBlocks(consul.settings)],
+    warnings: [...describeSettings(consul.settings), ...warnings],
+  };
+}
+
+const DEFINITION_FIELDS = ['service', 'services', 'check', 'checks'];
+
+/** For a text that has been parsed, so that only the comments of its format can occur. */
+function hasOnlyComments(text: string): boolean {
+  return !isEmpty(text) && isEmpty(text.replace(/(?:#|\/\/).*|\/\*[\s\S]*?(?:\*\/|$)/g, ''));
+}
+
+function hasEmptyList(data: unknown): boolean {
+  if (Array.isArray(data)) return data.length === 0;
+  return Object.entries(data ?? {}).some(
+    ([name, value]) => DEFINITION_FIELDS.includes(name.toLowerCase()) && Array.isArray(value) && value.length === 0,
+  );
+}
+
+/** Any other field of a Consul file is a setting, so a misspelled block would lose its definition unnoticed. */
+function findMisspelledBlocks(settings: ConsulFile['settings']): string[] {
+  return Object.entries(settings).flatMap(([name, value]) => {
+    const [guess] = isObject(value) ? similarNames(name, DEFINITION_FIELDS) : [];
+    return guess === undefined ? [] : `(file): unknown block ${JSON.stringify(name)}; did you mean "${guess}"?`;
+  });
+}
+
+function checkAttributes(place: string, attrs: ServiceDefinition['attrs'] | null): string[] {
+  const warning = checkHoldAttribute(attrs ?? {});
+  return warning === undefined ? [] : [`${place}: ${warning}`];
+}
+
+function checkCount({ length }: readonly unknown[]): void {
+  if (length <= FILE_SERVICES_MAX) return;
+  throw new DefinitionError(`service: a file is limited to ${FILE_SERVICES_MAX} services; split the file`);
+}
+
+export function readNative(documents: readonly unknown[]): Definitions {
+  const found = documents.flatMap(rawServices);
+  checkCount(found);
+  const warnings: string[] = [];
+  const services: ServiceDefinition[] = [];
+  const written: unknown[] = [];
+  const faults: string[] = [];
+  for (const [i, data] of found.entries()) {
+    try {
+      const service = readService(data, `service[${i}]`, warnings);
+      warnings.push(...checkAttributes(`service[${i}]`, service.attrs));
+      services.push(service);
+      written.push(data);
+    } catch (error) {
+      if (!(error instanceof DefinitionError)) throw error;
+      faults.push(error.message);
+    }
+  }
+  return { services, written, faults, warnings };
+}
+
+/** Returns the documents of a file. YAML may have several, and an empty file has none. */
+function parseText(fileName: string, text: string): unknown[] {
+  if (isEmpty(text)) return [];
+  try {
+    if (isHcl(fileName)) return [parseKeepingNumbers(text, parseHcl)];
+    const format = formatOf(fileName);
+    if (format === 'toml') return [parseKeepingNumbers(text, parseToml)];
+    if (format === 'json') return [parseKeepingNumbers(text, parseJson)];
+    // Read every scalar as text, because YAML would convert the version 1.10 to the number 1.1.
+    return [...parseYaml(text, { schema: 'failsafe', merge: true })]
+      .map(({ data }) => data)
+      .filter((data) => data !== null && data !== '');
+  } catch (error) {
+    if (!(error instanceof FormatError)) throw error;
+    throw new DefinitionError(`cannot parse the file: ${error.message}`);
+  }
+}
+
+/** Returns the services of a document: those under `service` or `services`, a plain list, or a single service. */
+function rawServices(data: unknown): unknown[] {
+  if (Array.isArray(data)) return data;
+  if (!isObject(data)) throw new DefinitionError('(file): expected services under "service"');
+  const entries = Object.entries(data);
+  if (entries.length === 0) return [];
+  if (!entries.some(([name]) => isServices(name))) {
+    if (entries.some(([name]) => name.toLowerCase() === 'name')) return [data];
+    throw new DefinitionError(`(file): expected "service", not ${entries.map(([name]) => `"${name}"`).join(', ')}`);
+  }
+  return entries.flatMap(([name, value]) => {
+    if (!isServices(name)) throw new DefinitionError(`(file): unknown top-level field "${name}"`);
+    if (Array.isArray(value)) return value;
+    if (value === null || value === '') return [];
+    if (typeof value === 'object' && Object.values(value).some((inner) => isObject(inner) && 'image' in inner)) {
+      throw new DefinitionError('(file): this is a Docker Compose file; use --docker to register its containers');
+    }
+    return [value];
+  });
+}
+
+const isServices = (name: string): boolean => /^services?$/i.test(name);
+
+function isObject(value: unknown): value is object {
+  return typeof value === 'object' && value !== null;
+}

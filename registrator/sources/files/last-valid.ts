@@ -1,0 +1,77 @@
+/**
+ * Keeps the last valid definitions of each file, for an agent that restarts while the file is broken. Its services
+ * would otherwise expire, and a Consul service whose check is in that file would become healthy.
+ */
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { type Logger, messageOf } from '../../../lib/host/log.ts';
+import { replaceStateFile } from '../../../lib/host/replace-file.ts';
+import { objectOf } from '../../../model/json.ts';
+import type { ConsulFile } from '../../definitions/consul/config-file.ts';
+import type { Dialect } from './dialect.ts';
+
+export class LastValid {
+  readonly #path: string | undefined;
+  readonly #log: Logger;
+  #saved: Promise<string> | undefined;
+  #hasWarned = false;
+
+  constructor(stateDir: string | undefined, dialect: Dialect, log: Logger) {
+    // No `.json` suffix, because agents read every such file in the state directory as a registration.
+    this.#path = stateDir && join(stateDir, `${dialect}-files`);
+    this.#log = log;
+  }
+
+  /** Returns a document in the dialect, which the caller must validate. */
+  async get(file: string): Promise<unknown> {
+    const saved = objectOf(await this.#load());
+    return Object.hasOwn(saved, file) ? saved[file] : undefined;
+  }
+
+  async listFiles(): Promise<string[]> {
+    return Object.keys(objectOf(await this.#load()));
+  }
+
+  /** Replaces all documents. Resolves with false if the write failed. Calls must not overlap. */
+  async save(documents: Iterable<readonly [file: string, document: unknown]>): Promise<boolean> {
+    if (this.#path === undefined) return true;
+    try {
+      const text = JSON.stringify(Object.fromEntries(documents));
+      if (text === (await this.#load())) return true;
+      await replaceStateFile(this.#path, text);
+      this.#saved = Promise.resolve(text);
+      this.#hasWarned = false;
+      return true;
+    } catch (error) {
+      if (!this.#hasWarned) {
+        this.#log.warn({ file: this.#path, reason: messageOf(error) }, 'cannot save the valid service definitions');
+      }
+      this.#hasWarned = true;
+      return false;
+    }
+  }
+
+  #load(): Promise<string> {
+    this.#saved ??= this.#path === undefined ? Promise.resolve('{}') : readFile(this.#path, 'utf8').catch(() => '{}');
+    return this.#saved;
+  }
+}
+
+/** Stands for a file that has never been valid, so that the services it names are not registered without their checks. */
+export function salvage(text: string): ConsulFile | undefined {
+  const unchecked = Array.from(text.matchAll(/service_?id"?\s*[=:]\s*"([^"\n]+)/gi), ([, id]) => id!);
+  return unchecked.length === 0 ? undefined : { services: [], checks: [], unchecked, settings: {} };
+}
+
+/** Adds the previous definitions that a file with errors no longer has. */
+export function keepPrevious(before: ConsulFile | undefined, now: ConsulFile | undefined): ConsulFile | undefined {
+  if (before === undefined || now === undefined) return now ?? before;
+  const merge = <T extends { id: string }>(...all: T[]): T[] => [
+    ...new Map(all.map((each) => [each.id, each])).values(),
+  ];
+  return {
+    ...now,
+    services: merge(...before.services, ...now.services),
+    checks: merge(...before.checks, ...now.checks),
+  };
+}

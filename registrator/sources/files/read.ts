@@ -1,0 +1,55 @@
+/** The steps that the agent and `validate` share. */
+import { readFile, readlink, stat } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { decodeText } from '../../../core/util/decode-text.ts';
+import { serviceOf } from '../../definitions/native/defined-service.ts';
+import { DefinitionError, type ServiceDefinition } from '../../definitions/native/definition.ts';
+import type { FormContext } from '../../definitions/native/registration.ts';
+import { fullName, type Service } from '../../service/service.ts';
+
+/** Limit on the size of a definition file. */
+export const FILE_BYTES_MAX = 1024 * 1024;
+/** Limit on the definition files in the directory. The first ones in name order are read. */
+export const FILES_MAX = 1_000;
+
+export async function readDefinitionText(path: string): Promise<string> {
+  if ((await stat(path)).size > FILE_BYTES_MAX) {
+    throw new DefinitionError(`the file exceeds the limit of ${FILE_BYTES_MAX} bytes; split the file`);
+  }
+  return decodeText(await readFile(path));
+}
+
+/** The link to the current version of a Kubernetes ConfigMap or Secret volume. */
+const KUBERNETES_DATA = '..data';
+
+/**
+ * For a path that leads to no file: returns the target of the link at that path, or undefined if the file was removed.
+ * Kubernetes removes a file from its volume first, and the link to the file later.
+ */
+export async function findBrokenLink(path: string): Promise<string | undefined> {
+  const target = await readlink(path).catch(() => undefined);
+  if (target === undefined || dirname(target) !== KUBERNETES_DATA) return target;
+  return stat(join(dirname(path), KUBERNETES_DATA)).then(
+    () => undefined,
+    () => target,
+  );
+}
+
+/** Returns the services of a native file, without their checks. @throws DefinitionError */
+export function resolveDefinitions(
+  definitions: readonly ServiceDefinition[],
+  path: string,
+  context: FormContext,
+): Service[] {
+  const seen = new Set<string>();
+  return definitions.map((definition, i) => {
+    const service = serviceOf(definition, `service[${i}]`, `file:${path}`, context);
+    if (seen.has(fullName(service))) {
+      throw new DefinitionError(
+        `service[${i}].id: duplicate ID "${service.id}" for service "${service.name}"; give each instance a unique ID`,
+      );
+    }
+    seen.add(fullName(service));
+    return service;
+  });
+}

@@ -1,0 +1,451 @@
+/**
+ * Reports the services defined in one directory of definition files, and reads the files again when they
+ * change. An empty or invalid file never removes a registered service.
+ */
+
+import type { Stats } from 'node:fs';
+import { readdir, stat } from 'node:fs/promises';
+import { basename, join } from 'node:path';
+import { type FSWatcher, watch } from 'chokidar';
+import { type CheckContext, makeCheck } from '../../../health-checks/definition.ts';
+import { formatOf } from '../../../lib/formats/format-of.ts';
+import { type Logger, messageOf } from '../../../lib/host/log.ts';
+import { ScheduledTask } from '../../../lib/host/scheduled-task.ts';
+import type { ReportedProblem } from '../../../model/fleet/node-record.ts';
+import { type ConsulFile, type FileProblem, readConsulFile } from '../../definitions/consul/config-file.ts';
+import { DefinitionError } from '../../definitions/native/definition.ts';
+import { fullName, type Service } from '../../service/service.ts';
+import type { Sink } from '../../service/sink.ts';
+import type { FileDefinitions } from '../api/file-definitions.ts';
+import type { Source } from '../source.ts';
+import { type Dialect, defaultDialect } from './dialect.ts';
+import {
+  DEFINITION_SUFFIXES,
+  type Definitions,
+  EMPTY_FILE,
+  isDefinitionFile,
+  isEmpty,
+  NO_DEFINITIONS,
+  parseDefinitions,
+  readNative,
+} from './format.ts';
+import { keepPrevious, LastValid, salvage } from './last-valid.ts';
+import { FILES_MAX, findBrokenLink, readDefinitionText, resolveDefinitions } from './read.ts';
+
+/**
+ * Editors write in steps, so a file is read only when it is this old, and its services are removed only when it has
+ * been missing for this long.
+ */
+const SETTLE_MS = 60;
+/** A file that looks incomplete is read again until it is this old, because its writer may not have finished. */
+const UNFINISHED_MS = 1_000;
+/** Interval of scans that find changes without the watcher (network mounts, a directory that is created later). */
+const RESCAN_MS = 10_000;
+/** Interval of scans without a watcher, if the user's limit on inotify instances or watches is reached. */
+const RESCAN_ALONE_MS = 1_000;
+const EXHAUSTED = new Set<unknown>(['EMFILE', 'ENFILE', 'ENOSPC']);
+const NOT_A_FILE = 'not a regular file; restore the file, or delete this path to deregister its services';
+const MAY_BE_TRUNCATED =
+  'the file is empty, and may have defined services before the agent started; restore it, delete it, or set --state-dir';
+
+export interface FileSourceOptions {
+  folder: string;
+  hostname: string;
+  /** Returns the address of services that define none; undefined if this host has no address that others can reach. */
+  ip: () => string | undefined;
+  tags: readonly string[];
+  checks: CheckContext;
+  /** The format of JSON files that could be in either. */
+  dialect?: Dialect | undefined;
+  stateDir?: string | undefined;
+  /** Registers the files in Consul's format. */
+  consul: Pick<FileDefinitions, 'apply' | 'decided' | 'invalidate'>;
+}
+
+interface KnownFile {
+  /** mtime, size and inode of the last version that was read, valid or not, and the host's address at that time. */
+  stamp: string;
+  services: readonly Service[];
+  /** The definition of each of `services`, as it was written. */
+  written: readonly unknown[];
+  consul?: ConsulFile | undefined;
+  faults: readonly string[];
+  /** Set if the file looks truncated, and its earlier services are unknown. */
+  suspicion?: string | undefined;
+  goneSinceMs: number | undefined;
+}
+
+export class FileSource implements Source {
+  readonly name = 'files';
+  readonly #options: FileSourceOptions;
+  readonly #log: Logger;
+  readonly #lastValid: Readonly<Record<Dialect, LastValid>>;
+  readonly #files = new Map<string, KnownFile>();
+  #leftAlone: ReadonlySet<string> = new Set();
+  #sink: Sink | undefined;
+  #watcher: FSWatcher | undefined;
+  readonly #scans = new ScheduledTask(() => this.#scanFolder());
+  #ready = false;
+  #trouble = '';
+  /** The Consul files have changed since they were last applied. */
+  #isDirty = true;
+  #isSaved = false;
+  #mergeErrors: readonly FileProblem[] = [];
+  /** The reloads that wait for the next scan. */
+  readonly #reloads: (() => void)[] = [];
+  #rescanMs = RESCAN_MS;
+
+  constructor(options: FileSourceOptions, log: Logger) {
+    this.#options = options;
+    this.#log = log;
+    this.#lastValid = {
+      native: new LastValid(options.stateDir, 'native', log),
+      consul: new LastValid(options.stateDir, 'consul', log),
+    };
+  }
+
+  start(sink: Sink): void {
+    this.#sink = sink;
+    this.#watcher = watch(this.#options.folder, { depth: 0, ignoreInitial: true, alwaysStat: false });
+    this.#watcher.on('all', () => this.#scans.runNow());
+    this.#watcher.on('error', (error) => this.#unwatched(error));
+    this.#scans.runNow();
+  }
+
+  get errors(): string[] {
+    return this.#listProblems(({ faults }) => faults).map(({ subject, reason }) => `${subject}: ${reason}`);
+  }
+
+  /** Without a state directory, includes the files that were empty at startup, because an earlier agent process may have registered some. */
+  get problems(): ReportedProblem[] {
+    return this.#listProblems((file) => (file.suspicion === undefined ? file.faults : [file.suspicion]));
+  }
+
+  #listProblems(getReasons: (file: KnownFile) => readonly string[]): ReportedProblem[] {
+    const { folder } = this.#options;
+    const describe = (subject: string, reasons: readonly string[], files: readonly KnownFile[]): ReportedProblem[] => {
+      if (reasons.length === 0) return [];
+      const services = files
+        .flatMap((file) => [...file.services, ...(file.consul?.services ?? [])])
+        .map(({ name }) => name);
+      return reasons.map((reason) => ({ subject, reason, services }));
+    };
+    return [
+      ...(this.#trouble === '' ? [] : describe(folder, [this.#trouble], [...this.#files.values()])),
+      ...[...this.#files].flatMap(([name, file]) => describe(join(folder, name), getReasons(file), [file])),
+      ...this.#mergeErrors.flatMap(({ file, reason }) =>
+        describe(file, [reason], [this.#files.get(basename(file)) ?? []].flat()),
+      ),
+    ];
+  }
+
+  reload(): Promise<void> {
+    const reloaded = new Promise<void>((resolve) => this.#reloads.push(resolve));
+    this.#scans.runNow();
+    return reloaded;
+  }
+
+  readdress(): void {
+    this.#scans.runNow();
+  }
+
+  #unwatched(error: unknown): void {
+    const fields = { folder: this.#options.folder, reason: messageOf(error) };
+    if (!EXHAUSTED.has((error as NodeJS.ErrnoException).code)) {
+      this.#log.warn(
+        fields,
+        `error watching service files; changes may take up to ${RESCAN_MS / 1_000} s to be detected`,
+      );
+    } else if (this.#rescanMs === RESCAN_MS) {
+      this.#rescanMs = RESCAN_ALONE_MS;
+      this.#log.warn(
+        fields,
+        'inotify instance limit reached; polling service files every second; raise the sysctl ' +
+          'fs.inotify.max_user_instances',
+      );
+      this.#scans.runIn(this.#rescanMs);
+    }
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.#scans.close(), this.#watcher?.close()]);
+  }
+
+  async #scanFolder(): Promise<void> {
+    const reloads = this.#reloads.splice(0);
+    // A reload says that the files are complete.
+    const isForced = reloads.length > 0;
+    const names = await this.#list();
+    if (names !== undefined) await this.#read(names, isForced);
+    else if (!this.#ready) await this.#restoreFolder();
+    for (const resolve of reloads) resolve();
+    this.#scans.runIn(this.#rescanMs);
+  }
+
+  async #read(names: readonly string[], isForced: boolean): Promise<void> {
+    let settled = true;
+    const ip = this.#options.ip();
+    for (const name of names) settled = (await this.#look(name, ip, isForced)) && settled;
+    for (const [name, file] of this.#files) {
+      if (!names.includes(name)) settled = this.#missing(name, file, isForced) && settled;
+    }
+    if (this.#scans.isClosed) return;
+    // A service and its checks can be in different files, so Consul's files are applied together.
+    if (!settled) return this.#scans.runIn(SETTLE_MS);
+    if (isForced) this.#options.consul.invalidate();
+    if (this.#isDirty) await this.#applyConsulFiles();
+    if (!this.#isSaved) this.#isSaved = await this.#save();
+    if (this.#ready) return;
+    this.#ready = true;
+    void this.#options.consul.decided().then(() => this.#sink?.ready());
+  }
+
+  /** Registers the last valid definitions of a directory that this process has never been able to read. */
+  async #restoreFolder(): Promise<void> {
+    const saved = await Promise.all(Object.values(this.#lastValid).map((each) => each.listFiles()));
+    for (const path of saved.flat()) {
+      const name = basename(path);
+      const file = this.#files.get(name) ?? createKnownFile();
+      if (path !== join(this.#options.folder, name) || file.stamp === this.#unreadStamp) continue;
+      file.stamp = this.#unreadStamp;
+      this.#files.set(name, file);
+      await this.#restore(path, file);
+      if (this.#scans.isClosed) return;
+      this.#sink?.set(this.#group(name), file.services, false);
+    }
+    if (this.#isDirty && [...this.#files.values()].some(({ consul }) => consul)) await this.#applyConsulFiles();
+  }
+
+  /** The stamp of a file that could not be read. It matches no version of the file. */
+  get #unreadStamp(): string {
+    return `unread/${this.#options.ip()}`;
+  }
+
+  async #applyConsulFiles(): Promise<void> {
+    const { folder, consul } = this.#options;
+    const files = new Map<string, ConsulFile>();
+    for (const [name, file] of this.#files) if (file.consul !== undefined) files.set(join(folder, name), file.consul);
+    this.#isDirty = false;
+    const { errors, warnings } = await consul.apply(files);
+    for (const error of errors) this.#log.error(error, 'definition skipped; any previous registration is kept');
+    for (const warning of warnings) this.#log.warn(warning, 'duplicate definition');
+    if (errors.length + this.#mergeErrors.length > 0) this.#sink?.set(this.#group(''), [], errors.length === 0);
+    this.#mergeErrors = errors;
+  }
+
+  async #save(): Promise<boolean> {
+    const native = new Map<string, unknown>();
+    const consul = new Map<string, unknown>();
+    for (const [name, file] of this.#files) {
+      const path = join(this.#options.folder, name);
+      const { services = [], checks = [] } = file.consul ?? {};
+      if (file.written.length > 0) native.set(path, file.written);
+      if (services.length + checks.length > 0) consul.set(path, { services, checks });
+    }
+    const saved = await Promise.all([this.#lastValid.native.save(native), this.#lastValid.consul.save(consul)]);
+    return saved.every(Boolean);
+  }
+
+  async #list(): Promise<string[] | undefined> {
+    const { folder } = this.#options;
+    try {
+      const entries = await readdir(folder);
+      const visible = entries.filter((name) => !name.startsWith('.'));
+      const names = visible.filter(isDefinitionFile).sort();
+      this.#sayLeftAlone(visible.filter((name) => !isDefinitionFile(name)));
+      const excess = names.length > FILES_MAX ? `more than ${FILES_MAX} files` : '';
+      this.#say(excess, `too many service files; loading only the first ${FILES_MAX} in name order; merge some files`);
+      return names.slice(0, FILES_MAX);
+    } catch (error) {
+      this.#say(messageOf(error), 'cannot read the service file directory; keeping the known services');
+      return undefined;
+    }
+  }
+
+  /** Logs once for each file that is skipped because of its name. */
+  #sayLeftAlone(names: readonly string[]): void {
+    for (const name of names) {
+      if (this.#leftAlone.has(name)) continue;
+      const file = join(this.#options.folder, name);
+      this.#log.info(
+        { file },
+        `file skipped: service file names must end with one of ${DEFINITION_SUFFIXES.join(', ')}`,
+      );
+    }
+    this.#leftAlone = new Set(names);
+  }
+
+  /** Logs a problem with the directory once, until it changes. */
+  #say(trouble: string, message: string): void {
+    if (trouble === this.#trouble) return;
+    this.#trouble = trouble;
+    const fields = { folder: this.#options.folder, reason: trouble };
+    if (trouble !== '') this.#log.warn(fields, message);
+  }
+
+  /** Reads a file if it has changed. Returns false if it may be incomplete and must be read again soon. */
+  async #look(name: string, ip: string | undefined, isForced: boolean): Promise<boolean> {
+    const path = join(this.#options.folder, name);
+    const known = this.#files.get(name);
+    const file = known ?? createKnownFile();
+    let stats: Stats;
+    try {
+      stats = await stat(path);
+    } catch (error) {
+      const isAbsent = (error as NodeJS.ErrnoException).code === 'ENOENT';
+      const target = isAbsent ? await findBrokenLink(path) : undefined;
+      if (isAbsent && target === undefined) return known === undefined || this.#missing(name, known, isForced);
+      const reason = `the link's target ${target} does not exist; restore it, or delete the link to deregister its services`;
+      await this.#keep(name, file, isAbsent ? reason : messageOf(error));
+      return true;
+    }
+    if (!stats.isFile()) {
+      // Docker creates a directory in place of a bind-mounted file that is missing.
+      if (await this.#hadDefinitions(path, file)) await this.#keep(name, file, NOT_A_FILE);
+      return true;
+    }
+    const stamp = `${stats.mtimeMs}/${stats.size}/${stats.ino}/${ip}`;
+    file.goneSinceMs = undefined;
+    if (file.stamp === stamp && !isForced) return true;
+    // Round down to whole milliseconds, like the clock. Otherwise a file written in this millisecond would seem to be
+    // from the future, and its age would be unknown.
+    const ageMs = isForced ? Number.POSITIVE_INFINITY : Date.now() - Math.floor(Math.max(stats.mtimeMs, stats.ctimeMs));
+    if (ageMs >= 0 && ageMs < SETTLE_MS) return false;
+    this.#files.set(name, file);
+    const mayGrow = ageMs >= 0 && ageMs < UNFINISHED_MS;
+    let text = '';
+    try {
+      text = await readDefinitionText(path);
+      if (mayGrow && (isEmpty(text) || looksCutOff(name, text))) return false;
+      const found = parseDefinitions(name, text, this.#options.dialect ?? defaultDialect(this.#options.folder));
+      if (mayGrow && (found.faults.length > 0 || (countDefinitions(found) === 0 && countDefinitions(file) > 0)))
+        return false;
+      if (found.faults.length > 0) await this.#restore(path, file);
+      const isBlank = countDefinitions(found) + found.faults.length === 0 && !found.isCleared;
+      const reason = isEmpty(text) ? EMPTY_FILE : NO_DEFINITIONS;
+      if (isBlank && (await this.#hadDefinitions(path, file))) throw new DefinitionError(reason);
+      if (!this.#scans.isClosed) this.#adopt(name, file, found);
+      // Consul's files may hold only settings.
+      const looksTruncated = isEmpty(text) || (isBlank && found.consul === undefined);
+      if (looksTruncated) this.#log.warn({ file: path }, 'service file is empty');
+      const hasUnknownPast = this.#options.stateDir === undefined && (!this.#ready || file.suspicion !== undefined);
+      file.suspicion = looksTruncated && hasUnknownPast ? MAY_BE_TRUNCATED : undefined;
+      file.stamp = stamp;
+    } catch (error) {
+      if (mayGrow) return false;
+      await this.#keep(name, file, messageOf(error), text);
+      if (!isSystemError(error)) file.stamp = stamp;
+    }
+    return true;
+  }
+
+  /** Keeps the previous services of a file that cannot be used at all, and has the next scan read it again. */
+  async #keep(name: string, file: KnownFile, reason: string, text = ''): Promise<void> {
+    const path = join(this.#options.folder, name);
+    const isRepeated = file.stamp === this.#unreadStamp && file.faults[0] === reason;
+    this.#files.set(name, file);
+    file.stamp = this.#unreadStamp;
+    file.goneSinceMs = undefined;
+    if (isRepeated) return;
+    await this.#restore(path, file);
+    file.consul ??= salvage(text);
+    this.#isDirty ||= file.consul !== undefined;
+    file.faults = [reason];
+    file.suspicion = undefined;
+    this.#log.error(
+      { file: path, reason, kept: countDefinitions(file) },
+      'invalid service file; keeping its existing registrations',
+    );
+    if (!this.#scans.isClosed) this.#sink?.set(this.#group(name), file.services, false);
+  }
+
+  async #hadDefinitions(path: string, file: KnownFile): Promise<boolean> {
+    await this.#restore(path, file);
+    return countDefinitions(file) + file.written.length > 0;
+  }
+
+  /** Gives a file its last valid definitions, which may be from an earlier agent process. */
+  async #restore(path: string, file: KnownFile): Promise<void> {
+    if (file.consul === undefined && file.written.length === 0) {
+      const [native, consul] = await Promise.all([this.#lastValid.native.get(path), this.#lastValid.consul.get(path)]);
+      if (Array.isArray(native)) file.written = native;
+      if (consul !== undefined) file.consul = readConsulFile(consul).consul;
+    }
+    try {
+      const found = readNative([file.written]);
+      file.services = this.#resolve(found, path);
+      file.written = found.written;
+    } catch (error) {
+      // The definitions stay, because the host may only lack an address so far.
+      if (!(error instanceof DefinitionError)) throw error;
+    }
+  }
+
+  /** Removes the services of a missing file. Returns false while the file may still be replaced. */
+  #missing(name: string, file: KnownFile, isForced: boolean): boolean {
+    file.goneSinceMs ??= Date.now();
+    if (!isForced && Date.now() - file.goneSinceMs < SETTLE_MS) return false;
+    this.#files.delete(name);
+    this.#isSaved = false;
+    this.#isDirty ||= file.consul !== undefined;
+    this.#sink?.set(this.#group(name), []);
+    this.#log.info({ file: join(this.#options.folder, name) }, 'service file removed');
+    return true;
+  }
+
+  #group(name: string): string {
+    return `file:${join(this.#options.folder, name)}`;
+  }
+
+  #resolve({ services: definitions }: Definitions, path: string): Service[] {
+    const { hostname, tags, ip: ownAddress } = this.#options;
+    return resolveDefinitions(definitions, path, { hostname, tags, ownAddress }).map((service, at) => {
+      const checks = (definitions[at]!.check ?? []).map((check) => makeCheck(check, service, this.#options.checks));
+      return checks.length === 0 ? service : { ...service, checks };
+    });
+  }
+
+  /** Replaces the services of a file. If the file has mistakes, services that it defined before are kept. */
+  #adopt(name: string, file: KnownFile, found: Definitions): void {
+    const path = join(this.#options.folder, name);
+    const { consul, faults, warnings } = found;
+    const services = this.#resolve(found, path);
+    this.#isDirty ||= (consul ?? file.consul) !== undefined;
+    file.consul = faults.length === 0 ? consul : keepPrevious(file.consul, consul);
+    file.faults = faults;
+    for (const reason of warnings) this.#log.warn({ file: path, reason }, 'part of a service file has no effect');
+    const defined = new Set(services.map(fullName));
+    const isKept = file.services.map((old) => faults.length > 0 && !defined.has(fullName(old)));
+    const kept = file.services.filter((_, at) => isKept[at]);
+    file.written = [...found.written, ...file.written.filter((_, at) => isKept[at])];
+    this.#isSaved = false;
+    file.services = [...services, ...kept];
+    this.#sink?.set(this.#group(name), file.services, faults.length === 0);
+    for (const reason of faults)
+      this.#log.error({ file: path, reason }, 'invalid service skipped; the other services in the file are registered');
+    for (const { name: service, id } of kept) {
+      this.#log.warn(
+        { file: path, name: service, id },
+        'keeping a previous registration until the file is valid again',
+      );
+    }
+    this.#log.info(
+      { file: path, format: consul ? 'consul' : 'native', services: (file.consul ?? file).services.length },
+      'service file loaded',
+    );
+  }
+}
+
+const createKnownFile = (): KnownFile => ({ stamp: '', services: [], written: [], faults: [], goneSinceMs: undefined });
+
+/** Such an error, for example EMFILE or EACCES, can end without a change to the file. */
+const isSystemError = (error: unknown): boolean => error instanceof Error && 'syscall' in error;
+
+function countDefinitions({ services, consul }: KnownFile | Definitions): number {
+  return services.length + (consul === undefined ? 0 : consul.services.length + consul.checks.length);
+}
+
+/** TOML and YAML have no end mark, so a file whose last line has no line end may be incomplete. */
+function looksCutOff(name: string, text: string): boolean {
+  return text !== '' && !text.endsWith('\n') && ['toml', 'yaml'].includes(formatOf(name) ?? '');
+}

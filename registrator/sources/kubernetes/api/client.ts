@@ -1,0 +1,168 @@
+/** A read-only client of the Kubernetes API. */
+import http, { type IncomingMessage } from 'node:http';
+import https from 'node:https';
+import type { Status } from 'kubernetes-types/meta/v1.js';
+import { ROSTER_VERSION } from '../../../../core/util/roster-version.ts';
+import { messageOf } from '../../../../lib/host/log.ts';
+import { onAbort, sleep } from '../../../../lib/host/wait.ts';
+import { objectOf, scalarText } from '../../../../model/json.ts';
+import type { Credentials } from './credentials.ts';
+
+export const API_LIMITS = {
+  bodyChars: 128 << 20,
+  /** The API server limits an object to 3 MiB. */
+  eventChars: 8 << 20,
+  /** The API server's own limit on a request. */
+  requestSilenceMs: 60_000,
+  connectMs: 5_000,
+  /** A watch has no heartbeat, so it is short, and its orderly end shows that no event was lost. */
+  watchSeconds: 5,
+  watchSilenceMs: 9_000,
+  /** As in client-go. */
+  throttledRetries: 10,
+  retryAfterMs: 60_000,
+};
+
+export class ApiError extends Error {
+  override name = 'ApiError';
+  /** The HTTP status; undefined if there was no valid response. */
+  readonly status: number | undefined;
+  /** Set if the server is throttling requests. The same request can be repeated after this delay. */
+  readonly retryAfterMs: number | undefined;
+
+  constructor(message: string, status?: number, retryAfterMs?: number) {
+    super(message);
+    this.status = status;
+    this.retryAfterMs = retryAfterMs;
+  }
+}
+
+export type Query = Readonly<Record<string, string>>;
+
+export interface WatchEvent {
+  readonly type: string;
+  readonly object: unknown;
+}
+
+/** Both methods fail with an {@link ApiError}. */
+export interface KubernetesApi {
+  get(path: string, query: Query, signal: AbortSignal): Promise<unknown>;
+  /** Ends after a few seconds, and only if the server has ended the response. */
+  watch(path: string, resourceVersion: string, signal: AbortSignal): AsyncIterable<WatchEvent>;
+}
+
+export class ApiClient implements KubernetesApi {
+  readonly #credentials: Credentials;
+  readonly #limits: typeof API_LIMITS;
+  readonly #transport: typeof http | typeof https;
+  readonly #agent: http.Agent;
+
+  constructor(credentials: Credentials, limits = API_LIMITS) {
+    this.#credentials = credentials;
+    this.#limits = limits;
+    this.#transport = credentials.server.startsWith('https:') ? https : http;
+    // The timeout also closes idle connections, which may have died unnoticed.
+    this.#agent = new this.#transport.Agent({ keepAlive: true, timeout: limits.connectMs });
+  }
+
+  async get(path: string, query: Query, signal: AbortSignal): Promise<unknown> {
+    const { requestSilenceMs, throttledRetries } = this.#limits;
+    for (let retries = 0; ; retries++) {
+      try {
+        return JSON.parse(await this.#readBody(await this.#open(path, query, requestSilenceMs, signal)));
+      } catch (error) {
+        const failure = this.#describe(error, path);
+        if (failure.retryAfterMs === undefined || retries === throttledRetries) throw failure;
+        await sleep(failure.retryAfterMs, signal);
+      }
+    }
+  }
+
+  async *watch(path: string, resourceVersion: string, signal: AbortSignal): AsyncGenerator<WatchEvent> {
+    const { watchSeconds, watchSilenceMs, eventChars } = this.#limits;
+    const query = { watch: '1', allowWatchBookmarks: 'true', timeoutSeconds: String(watchSeconds), resourceVersion };
+    try {
+      let line = '';
+      for await (const chunk of await this.#open(path, query, watchSilenceMs, signal)) {
+        for (const part of (chunk as string).split(/(?<=\n)/)) {
+          line += part;
+          if (line.length > eventChars) throw new Error(`an event exceeds ${eventChars} characters`);
+          if (!part.endsWith('\n')) continue;
+          if (line.trim() !== '') yield parseEvent(line);
+          line = '';
+        }
+      }
+      if (line !== '') throw new Error('the response ended within an event');
+    } catch (error) {
+      throw this.#describe(error, path);
+    }
+  }
+
+  close(): void {
+    this.#credentials.close();
+    this.#agent.destroy();
+  }
+
+  async #open(path: string, query: Query, silenceMs: number, signal: AbortSignal): Promise<IncomingMessage> {
+    const { token, ...tls } = await this.#credentials.read();
+    const url = `${this.#credentials.server}${path}?${new URLSearchParams(query).toString()}`;
+    const headers = {
+      accept: 'application/json',
+      'user-agent': `roster/${ROSTER_VERSION}`,
+      ...(token && { authorization: `Bearer ${token}` }),
+    };
+    signal.throwIfAborted();
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      let body: IncomingMessage | undefined;
+      const request = this.#transport.get(url, { ...tls, headers, agent: this.#agent }, (message) => {
+        body = message.setEncoding('utf8');
+        resolve(body);
+      });
+      const fail = (reason: string): void => void (body ?? request).destroy(new Error(reason));
+      // Node's `signal` option would also destroy the pooled socket after the request has ended.
+      const forget = onAbort(signal, () => fail('canceled'));
+      request.on('error', reject).on('close', forget);
+      request.on('timeout', () => fail('timed out'));
+      // The request has been sent only after the TLS handshake.
+      request.on('finish', () => request.setTimeout(silenceMs));
+    });
+    const { statusCode: status, statusMessage } = response;
+    if (status === 200) return response;
+    if (status === 401) this.#credentials.renew();
+    const { message } = objectOf(await this.#readBody(response));
+    throw new ApiError(
+      `${status} ${scalarText(message) || statusMessage}`,
+      status,
+      toRetryDelay(status, response.headers['retry-after']),
+    );
+  }
+
+  async #readBody(response: IncomingMessage): Promise<string> {
+    const { bodyChars } = this.#limits;
+    let body = '';
+    for await (const chunk of response) {
+      body += chunk;
+      if (body.length > bodyChars) throw new Error(`the response exceeds ${bodyChars} characters`);
+    }
+    return body;
+  }
+
+  #describe(error: unknown, path: string): ApiError {
+    const { status, retryAfterMs }: Partial<ApiError> = error instanceof ApiError ? error : {};
+    return new ApiError(`cannot read ${this.#credentials.server}${path}: ${messageOf(error)}`, status, retryAfterMs);
+  }
+}
+
+/** Errors such as 410 Gone also arrive as events in a successful response. */
+function parseEvent(line: string): WatchEvent {
+  const event = JSON.parse(line) as WatchEvent;
+  if (event.type !== 'ERROR') return event;
+  const { code, message, details } = event.object as Status;
+  throw new ApiError(`${code} ${message}`, code, toRetryDelay(code, details?.retryAfterSeconds));
+}
+
+/** Other statuses, even with Retry-After, may mean that the server has been restored or is too far behind. */
+function toRetryDelay(status: number | undefined, seconds: string | number | undefined): number | undefined {
+  if (status !== 429) return undefined;
+  return Math.min(Math.max(Number(seconds) || 0, 1) * 1_000, API_LIMITS.retryAfterMs);
+}

@@ -1,0 +1,111 @@
+/** Supplies the current token and certificates for each request. */
+import { execFile } from 'node:child_process';
+import { readFile } from 'node:fs/promises';
+import type { RequestOptions } from 'node:https';
+import { z } from 'zod';
+import { UsageError } from '../../../../core/util/usage-error.ts';
+import { trustOptions } from '../../../../lib/host/trust-anchors.ts';
+import { objectOf } from '../../../../model/json.ts';
+import { type AccessOptions, type ApiAccess, type ExecPlugin, findAccess, type Material } from './kubeconfig.ts';
+
+const PLUGIN_TIMEOUT_MS = 30_000;
+const PLUGIN_OUTPUT_BYTES_MAX = 1 << 20;
+const PLUGIN_ERROR_CHARS_MAX = 500;
+/** Plugins are often slow Python programs, so one whose credentials are rejected does not run for every retry. */
+const PLUGIN_RETRY_MS = 5_000;
+const EXPIRY_MARGIN_MS = 10_000;
+
+const text = z.string().nullish();
+const statusSchema = z
+  .object({ token: text, clientCertificateData: text, clientKeyData: text, expirationTimestamp: text })
+  .refine((status) => status.token || (status.clientCertificateData && status.clientKeyData));
+type PluginStatus = z.infer<typeof statusSchema>;
+
+export class Credentials {
+  readonly #options: AccessOptions;
+  readonly #closing = new AbortController();
+  #access: ApiAccess;
+  #issued: { readonly status: Promise<PluginStatus>; readonly startedMs: number; expiresMs: number } | undefined;
+
+  /** @throws UsageError */
+  constructor(options: AccessOptions) {
+    this.#access = findAccess(options);
+    // `kubectl config use-context` must not move a running agent to another cluster.
+    this.#options = { ...options, context: this.#access.context };
+  }
+
+  get server(): string {
+    return this.#access.server;
+  }
+
+  async read(): Promise<Omit<RequestOptions, 'headers'> & { token?: string | undefined }> {
+    const access = this.#access;
+    // Like kubectl, never send credentials in plain text.
+    if (!access.server.startsWith('https:')) return {};
+    const [ca, cert, key, token] = await Promise.all([access.ca, access.cert, access.key, access.token].map(load));
+    const issued = access.exec && !token && !cert ? await this.#issue(access.exec, ca) : undefined;
+    return {
+      ...(ca && trustOptions(ca)),
+      cert: issued?.clientCertificateData || cert,
+      key: issued?.clientKeyData || key,
+      token: (issued?.token ?? token)?.trim(),
+      servername: access.serverName,
+      rejectUnauthorized: !access.isInsecure,
+    };
+  }
+
+  /** Picks up credentials that have been replaced since the server last accepted them. */
+  renew(): void {
+    if (this.#issued) this.#issued.expiresMs = this.#issued.startedMs + PLUGIN_RETRY_MS;
+    try {
+      const access = findAccess(this.#options);
+      if (access.server === this.server) this.#access = access;
+    } catch (error) {
+      // The file may be half written, and the next rejection reads it again.
+      if (!(error instanceof UsageError)) throw error;
+    }
+  }
+
+  close(): void {
+    this.#closing.abort();
+  }
+
+  #issue(plugin: ExecPlugin, ca: string | undefined): Promise<PluginStatus> {
+    if (this.#issued !== undefined && Date.now() < this.#issued.expiresMs) return this.#issued.status;
+    const cluster = { server: this.server, 'certificate-authority-data': ca && Buffer.from(ca).toString('base64') };
+    const status = runPlugin(plugin, cluster, this.#closing.signal);
+    const issued = { status, startedMs: Date.now(), expiresMs: Number.POSITIVE_INFINITY };
+    this.#issued = issued;
+    status.then(
+      ({ expirationTimestamp }) => {
+        if (expirationTimestamp) issued.expiresMs = Date.parse(expirationTimestamp) - EXPIRY_MARGIN_MS;
+      },
+      () => {
+        issued.expiresMs = Date.now() + PLUGIN_RETRY_MS;
+      },
+    );
+    return status;
+  }
+}
+
+async function load(material: Material | undefined): Promise<string | undefined> {
+  return material && ('text' in material ? material.text : readFile(material.path, 'utf8'));
+}
+
+/** Errors never quote the arguments or the standard output, which may contain secrets. */
+function runPlugin(plugin: ExecPlugin, cluster: object, signal: AbortSignal): Promise<PluginStatus> {
+  const { apiVersion, command, args } = plugin;
+  const spec = { interactive: false, ...(plugin.provideClusterInfo && { cluster }) };
+  const env = { ...plugin.env, KUBERNETES_EXEC_INFO: JSON.stringify({ apiVersion, kind: 'ExecCredential', spec }) };
+  const limits = { timeout: PLUGIN_TIMEOUT_MS, maxBuffer: PLUGIN_OUTPUT_BYTES_MAX, killSignal: 'SIGKILL' } as const;
+  return new Promise((resolve, reject) => {
+    const child = execFile(command, args, { env, signal, ...limits }, (error, stdout, stderr) => {
+      const { data } = statusSchema.safeParse(objectOf(stdout).status);
+      if (error === null && data !== undefined) return resolve(data);
+      const outcome = error === null ? 'returned no credentials' : `failed (${error.code ?? error.signal})`;
+      const output = (error?.code === 'ENOENT' ? plugin.installHint : stderr).trim().slice(-PLUGIN_ERROR_CHARS_MAX);
+      reject(new Error(`exec plugin ${command} ${outcome}${output && `: ${output}`}`));
+    });
+    child.stdin?.end();
+  });
+}

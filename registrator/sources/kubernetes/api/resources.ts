@@ -1,0 +1,150 @@
+/** The Kubernetes objects that the agent reads, reduced to the fields that it uses. The API server has validated them. */
+import type { Namespace, Node, Service } from 'kubernetes-types/core/v1.js';
+import type { Endpoint, EndpointSlice } from 'kubernetes-types/discovery/v1.js';
+import type { ListMeta, ObjectMeta } from 'kubernetes-types/meta/v1.js';
+import type { Protocol } from '../../../../model/services/instance.ts';
+import { LABEL_PREFIX } from '../../../definitions/labels/settings.ts';
+import { ApiError, type KubernetesApi, type Query } from './client.ts';
+
+export const SERVICE_LABEL = 'kubernetes.io/service-name';
+const PAGE_ITEMS = 250;
+/** Limit on the objects of one kind. Kubernetes itself is tested with 10,000 Services. */
+export const OBJECTS_MAX = 200_000;
+
+export interface ApiObject {
+  readonly metadata?: ObjectMeta;
+}
+
+export interface Resource<T> {
+  readonly path: string;
+  reduce(object: ApiObject): T;
+}
+
+export interface KubePort {
+  readonly name: string;
+  readonly port: number;
+  readonly protocol: Protocol;
+  readonly targetPort: number | string;
+  readonly nodePort: number | undefined;
+}
+
+export interface KubeService {
+  readonly namespace: string;
+  readonly name: string;
+  readonly labels: Readonly<Record<string, string>>;
+  /** Only Roster's. */
+  readonly annotations: Readonly<Record<string, string>>;
+  readonly type: string;
+  /** The primary IP family. */
+  readonly family: string;
+  readonly ports: readonly KubePort[];
+  /** The load balancer's IP addresses or host names. */
+  readonly ingress: readonly string[];
+}
+
+export interface KubeEndpoint {
+  readonly ip: string;
+  readonly state: 'up' | 'draining' | 'failing';
+  readonly pod?: string | undefined;
+  readonly node?: string | undefined;
+  readonly zone?: string | undefined;
+}
+
+export interface KubeSlice {
+  /** `<namespace>/<name>`. */
+  readonly service: string;
+  readonly family: string;
+  /** Target ports by the name of the Service's port. */
+  readonly ports: ReadonlyMap<string, number | undefined>;
+  readonly endpoints: readonly KubeEndpoint[];
+}
+
+export interface KubeNode {
+  /** Internal addresses come first. */
+  readonly addresses: readonly string[];
+}
+
+export const SERVICES: Resource<KubeService> = {
+  path: '/api/v1/services',
+  reduce: ({ metadata, spec, status }: Service) => ({
+    namespace: metadata?.namespace ?? '',
+    name: metadata?.name ?? '',
+    labels: metadata?.labels ?? {},
+    annotations: Object.fromEntries(
+      Object.entries(metadata?.annotations ?? {}).filter(([name]) => name.startsWith(LABEL_PREFIX)),
+    ),
+    type: spec?.type ?? 'ClusterIP',
+    family: spec?.ipFamilies?.[0] ?? 'IPv4',
+    ports: (spec?.ports ?? []).map(({ name = '', port, protocol = 'TCP', targetPort = port, nodePort }) => ({
+      name,
+      port,
+      protocol: protocol.toLowerCase() as Protocol,
+      targetPort,
+      nodePort,
+    })),
+    ingress: (status?.loadBalancer?.ingress ?? []).flatMap(({ ip, hostname }) => ip ?? hostname ?? []),
+  }),
+};
+
+export const SLICES: Resource<KubeSlice> = {
+  path: '/apis/discovery.k8s.io/v1/endpointslices',
+  reduce: ({ metadata, addressType, ports, endpoints }: EndpointSlice) => ({
+    service: `${metadata?.namespace}/${metadata?.labels?.[SERVICE_LABEL] ?? ''}`,
+    family: addressType,
+    ports: new Map((ports ?? []).map(({ name, port }) => [name ?? '', port])),
+    endpoints: (endpoints ?? []).map(reduceEndpoint),
+  }),
+};
+
+export const NODES: Resource<KubeNode> = {
+  path: '/api/v1/nodes',
+  reduce: ({ status }: Node) => ({
+    addresses: ['InternalIP', 'ExternalIP'].flatMap((wanted) =>
+      (status?.addresses ?? []).filter(({ type }) => type === wanted).map(({ address }) => address),
+    ),
+  }),
+};
+
+/** An absent `ready` means true. With `publishNotReadyAddresses`, a terminating pod is ready too. */
+function reduceEndpoint({ addresses, conditions, targetRef, nodeName, zone }: Endpoint): KubeEndpoint {
+  const state = conditions?.terminating ? 'draining' : conditions?.ready === false ? 'failing' : 'up';
+  const pod = targetRef?.kind === 'Pod' ? targetRef.name : undefined;
+  return { ip: addresses[0] ?? '', state, pod, node: nodeName, zone };
+}
+
+/** `<namespace>/<name>`, or only the name of an object without a namespace. */
+export const keyOf = ({ metadata }: ApiObject): string =>
+  [metadata?.namespace, metadata?.name].filter(Boolean).join('/');
+
+/** Reads all pages at one resource version. */
+export async function listAll<T>(
+  api: KubernetesApi,
+  resource: Resource<T>,
+  signal: AbortSignal,
+  { selectors, onPage }: { selectors?: Query; onPage?: () => void } = {},
+): Promise<{ objects: Map<string, T>; version: string }> {
+  const objects = new Map<string, T>();
+  let query: Query = { ...selectors, limit: String(PAGE_ITEMS) };
+  for (;;) {
+    const page = (await api.get(resource.path, query, signal)) as { metadata?: ListMeta; items?: ApiObject[] | null };
+    const { resourceVersion: version, continue: next } = page.metadata ?? {};
+    // A proxy's response must never pass for an empty cluster.
+    if (!version || page.items === undefined) throw new ApiError(`${resource.path} did not return a list`);
+    for (const item of page.items ?? []) objects.set(keyOf(item), resource.reduce(item));
+    checkCount(resource, objects.size);
+    onPage?.();
+    if (!next) return { objects, version };
+    query = { ...query, continue: next };
+  }
+}
+
+export function checkCount({ path }: Resource<unknown>, count: number): void {
+  if (count > OBJECTS_MAX) throw new ApiError(`${path} has more than ${OBJECTS_MAX} objects`);
+}
+
+/** Kubernetes has no cluster ID. By convention, the UID of this namespace serves as one, as it cannot be deleted. */
+export async function readClusterUid(api: KubernetesApi, signal: AbortSignal): Promise<string> {
+  const { metadata } = (await api.get('/api/v1/namespaces/kube-system', {}, signal)) as Namespace;
+  if (!metadata?.uid) throw new ApiError('the namespace kube-system has no UID');
+  return metadata.uid;
+}

@@ -1,0 +1,39 @@
+/** Whether the copy of Kubernetes is current, by the same rules as for the readers of the store. */
+import { type Freshness, FreshnessTracker } from '../../../client/mirror/freshness.ts';
+import { GrpcStatus, otherError } from '../../../core/errors.ts';
+import { type Logger, messageOf } from '../../../lib/host/log.ts';
+import { ApiError } from './api/client.ts';
+
+const READER = 'kubernetes';
+
+export class ApiFreshness {
+  readonly #tracker: FreshnessTracker;
+
+  constructor(log: Logger) {
+    this.#tracker = new FreshnessTracker(() => {
+      const { state, ...details } = this.read();
+      if (state === 'current') log.info({ reader: READER }, `${READER} is current again`);
+      else log.warn({ reader: READER, ...details }, `${READER} is stale; keeping the registered instances`);
+    });
+  }
+
+  read(): Freshness {
+    const { freshness } = this.#tracker;
+    if (freshness.state === 'current' || freshness.cause !== 'lagging') return freshness;
+    return { ...freshness, cause: 'unreachable', reason: 'the API server is not responding' };
+  }
+
+  confirm(path: string): void {
+    this.#tracker.confirm(path);
+  }
+
+  fail(path: string, error: unknown): void {
+    const isRejected = error instanceof ApiError && (error.status === 401 || error.status === 403);
+    const status = isRejected ? GrpcStatus.PERMISSION_DENIED : GrpcStatus.UNAVAILABLE;
+    this.#tracker.fail(path, error instanceof ApiError ? otherError(status, messageOf(error)) : error);
+  }
+
+  close(): void {
+    this.#tracker.close();
+  }
+}

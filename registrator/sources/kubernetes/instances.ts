@@ -1,0 +1,160 @@
+/** Turns a Service into instances. They depend only on Kubernetes objects and flags, so all replicas agree on them. */
+import { parseBoolean } from '../../../lib/flags/boolean.ts';
+import { isOneOf } from '../../../model/json.ts';
+import { formatDefaultId, readWeightAttribute } from '../../../model/services/instance.ts';
+import { nameService, SettingError, type SuffixPolicy, unwantedReason } from '../../definitions/labels/naming.ts';
+import { namedPorts, portSettings, type Settings } from '../../definitions/labels/settings.ts';
+import type { Service } from '../../service/service.ts';
+import { ADDRESS_MODES, type AddressMode } from './address-modes.ts';
+import type { KubePort, KubeService } from './api/resources.ts';
+import { findTargets, type ServiceObjects } from './targets.ts';
+
+export const REGISTER = 'roster.register';
+/** Limits on one port's names, tags and attributes, which every endpoint repeats. */
+const NAMES_MAX = 16;
+const METADATA_BYTES_MAX = 4_096;
+
+export const isContainerSetting = (key: string): boolean => /^(?:id|addresses|check_.*)$/.test(key);
+
+export interface InstanceOptions {
+  readonly cluster: string;
+  readonly address: AddressMode;
+  readonly suffix: SuffixPolicy;
+  readonly tags: readonly string[];
+}
+
+/** Why a Service or port has no instances. */
+export interface Omission {
+  readonly reason: string;
+  /** The owner has asked for something that cannot work. */
+  readonly isError?: boolean;
+}
+
+export interface PortOutcome {
+  /** Such as `80/tcp`. */
+  readonly port: string;
+  readonly settings: Settings;
+  readonly instances: readonly Service[];
+  readonly omission?: Omission;
+}
+
+export interface ServiceOutcome {
+  readonly ports: readonly PortOutcome[];
+  readonly omission?: Omission;
+  /** Annotations that have no effect. */
+  readonly warnings: readonly string[];
+}
+
+export function describeService(objects: ServiceObjects, options: InstanceOptions): ServiceOutcome {
+  const { service } = objects;
+  const omission = findOmission(service);
+  if (omission !== undefined) return { ports: [], omission, warnings: [] };
+  const { [REGISTER]: _, ...annotations } = service.annotations;
+  const all = service.ports.map((port) => {
+    const settings = portSettings([], annotations, port.port, port.protocol, 'annotation');
+    return { port, settings, ignored: unwantedReason(settings, false) };
+  });
+  const severalPorts = all.filter(({ ignored }) => ignored === undefined).length > 1;
+  const ports = all.map(({ port, settings, ignored }): PortOutcome => {
+    const outcome = { port: `${port.port}/${port.protocol}`, settings, instances: [] };
+    try {
+      const found = ignored ?? listInstances(objects, port, settings, { ...options, severalPorts });
+      return typeof found === 'string' ? { ...outcome, omission: { reason: found } } : { ...outcome, instances: found };
+    } catch (error) {
+      if (!(error instanceof SettingError)) throw error;
+      return { ...outcome, omission: { reason: error.message, isError: true } };
+    }
+  });
+  return { ports, warnings: listWarnings(service, ports) };
+}
+
+/** Whether a mistake costs the Service instances, or resets their weight. */
+export function isInvalid({ omission, ports }: ServiceOutcome): boolean {
+  return omission?.isError ?? ports.some((port) => port.omission?.isError ?? hasInvalidWeight(port));
+}
+
+function hasInvalidWeight({ instances }: Pick<PortOutcome, 'instances'>): boolean {
+  const attrs = instances[0]?.attrs;
+  return attrs?.weight !== undefined && readWeightAttribute(attrs) !== Number(attrs.weight);
+}
+
+function findOmission({ annotations, labels, type, ports }: KubeService): Omission | undefined {
+  const invalid = (reason: string): Omission => ({ reason, isError: true });
+  const value = annotations[REGISTER];
+  if (value === undefined) {
+    if (REGISTER in labels) return invalid(`${REGISTER} must be an annotation, not a label`);
+    return { reason: `it lacks the annotation ${REGISTER}: "true"` };
+  }
+  const isWanted = parseBoolean(value);
+  if (isWanted === undefined) return invalid(`annotation ${REGISTER} must be "true" or "false"`);
+  if (!isWanted) return { reason: `annotation ${REGISTER} is ${JSON.stringify(value)}` };
+  if (type === 'ExternalName') return invalid('an ExternalName Service has no endpoints');
+  return ports.length === 0 ? invalid('it has no ports') : undefined;
+}
+
+/** Returns the reason if there are none. */
+function listInstances(
+  objects: ServiceObjects,
+  servicePort: KubePort,
+  settings: Settings,
+  { cluster, address, suffix, tags: extraTags, severalPorts }: InstanceOptions & { severalPorts: boolean },
+): Service[] | string {
+  const { namespace, name: serviceName, labels } = objects.service;
+  const { protocol } = servicePort;
+  const mode = settings.get('address')?.value || address;
+  if (!isOneOf(mode, ADDRESS_MODES)) {
+    throw new SettingError(`${settings.get('address')?.source} must be one of ${ADDRESS_MODES.join(', ')}`);
+  }
+  const { names, tags, attrs } = nameService(settings, servicePort.port, protocol, {
+    hostname: cluster,
+    unit: serviceName,
+    defaultName: serviceName,
+    suffix,
+    severalPorts,
+    extraTags,
+    data: { metadata: { namespace, name: serviceName, labels } },
+  });
+  if (names.length > NAMES_MAX) throw new SettingError(`it has more than ${NAMES_MAX} names`);
+  if (Buffer.byteLength(JSON.stringify([names, tags, attrs])) > METADATA_BYTES_MAX) {
+    throw new SettingError(`its names, tags and attributes exceed ${METADATA_BYTES_MAX} bytes`);
+  }
+  const targets = findTargets(objects, servicePort, mode);
+  if (typeof targets === 'string') return targets;
+  const origin = `kubernetes:${cluster}/${namespace}/${serviceName}`;
+  return names.flatMap((name) =>
+    targets.map(({ unit, ip, port, state, node = cluster, zone }) => ({
+      name,
+      id: formatDefaultId(cluster, `${namespace}.${serviceName}.${unit}`, servicePort.port, protocol),
+      node,
+      ip,
+      port,
+      protocol,
+      state,
+      tags,
+      attrs: { ...(zone && { zone }), ...attrs, cluster, namespace },
+      origin,
+    })),
+  );
+}
+
+function listWarnings(service: KubeService, ports: readonly PortOutcome[]): string[] {
+  const warnings = new Set<string>();
+  for (const named of namedPorts([], service.annotations).map((port) => Number.parseInt(port, 10))) {
+    if (service.ports.some(({ port }) => port === named)) continue;
+    warnings.add(`annotations for port ${named} are ignored: the Service has no such port`);
+  }
+  for (const annotation of Object.keys(service.annotations)) {
+    const [, portName, key] = /^roster\.([^.]+)\.(name|tags|weight|ignore|address)$/.exec(annotation) ?? [];
+    const port = service.ports.find(({ name }) => name === portName)?.port;
+    if (port !== undefined) warnings.add(`annotation ${annotation} does not select a port; use roster.${port}.${key}`);
+  }
+  for (const { settings, instances } of ports) {
+    for (const [key, { source }] of settings) {
+      if (isContainerSetting(key)) warnings.add(`${source} is ignored: it applies only to containers`);
+    }
+    if (hasInvalidWeight({ instances })) {
+      warnings.add(`${settings.get('weight')?.source} is ignored: it must be a non-negative integer`);
+    }
+  }
+  return [...warnings];
+}

@@ -1,0 +1,249 @@
+/** Joins Services, EndpointSlices and Nodes, and reports one group per Service. Reports nothing until all are listed. */
+
+import { isDeepStrictEqual } from 'node:util';
+import type { Freshness } from '../../../client/mirror/freshness.ts';
+import { SetIndex } from '../../../core/util/set-index.ts';
+import { type Logger, messageOf } from '../../../lib/host/log.ts';
+import { Backoff, sleep } from '../../../lib/host/wait.ts';
+import { fullName, type Service } from '../../service/service.ts';
+import type { Sink } from '../../service/sink.ts';
+import type { Source } from '../source.ts';
+import type { KubernetesApi } from './api/client.ts';
+import { RETRY_MS, Reflector, type ReflectorEvents } from './api/reflector.ts';
+import {
+  type KubeNode,
+  type KubeService,
+  type KubeSlice,
+  NODES,
+  type Resource,
+  readClusterUid,
+  SERVICES,
+  SLICES,
+} from './api/resources.ts';
+import { InstanceDigest } from './digest.ts';
+import { ApiFreshness } from './freshness.ts';
+import { describeService, type InstanceOptions, isInvalid, REGISTER, type ServiceOutcome } from './instances.ts';
+import { type NamedPorts, resolveNamedPorts, type ServiceObjects } from './targets.ts';
+
+export class KubernetesSource implements Source {
+  readonly name = 'kubernetes';
+  readonly #api: KubernetesApi;
+  readonly #options: InstanceOptions;
+  readonly #log: Logger;
+  readonly #stopping = new AbortController();
+  readonly #freshness: ApiFreshness;
+  readonly #services: Reflector<KubeService>;
+  readonly #slices: Reflector<KubeSlice>;
+  readonly #nodes: Reflector<KubeNode>;
+  /** By `<namespace>/<name>` of the Service, as are the collections below. */
+  readonly #namedPorts = new Map<string, NamedPorts>();
+  readonly #slicesByService = new SetIndex<KubeSlice>();
+  readonly #lastValid = new Map<string, KubeService['annotations']>();
+  readonly #reported = new Map<string, readonly Service[]>();
+  readonly #problems = new Map<string, readonly string[]>();
+  /** The Services whose mistakes cost them instances or their weight. */
+  readonly #invalid = new Set<string>();
+  readonly #changed = new Set<string>();
+  readonly #digest = new InstanceDigest();
+  #flushing: NodeJS.Immediate | undefined;
+  #sink: Sink | undefined;
+  #onListed: (() => void) | undefined;
+  #isReady = false;
+  #uid: string | undefined;
+  #running: Promise<void> | undefined;
+  /** Replicas report under one node, so only the leader reports problems. */
+  isLeader: () => boolean = () => true;
+
+  constructor(api: KubernetesApi, options: InstanceOptions, log: Logger) {
+    this.#api = api;
+    this.#options = options;
+    this.#log = log;
+    this.#freshness = new ApiFreshness(log);
+    this.#services = this.#reflect(SERVICES, (key) => this.#changed.add(key));
+    this.#slices = this.#reflect(SLICES, (_key, before, after) => {
+      if (before) this.#slicesByService.delete(before.service, before);
+      if (after) this.#slicesByService.add(after.service, after);
+      for (const slice of [before, after]) if (slice) this.#changed.add(slice.service);
+    });
+    this.#nodes = this.#reflect(NODES, (name) => {
+      if (!this.#isReady) return;
+      for (const { service, endpoints } of this.#slices.objects.values()) {
+        if (endpoints.some(({ node }) => node === name)) this.#changed.add(service);
+      }
+    });
+  }
+
+  /** Identifies the cluster, once its API server has responded. */
+  get uid(): string | undefined {
+    return this.#uid;
+  }
+
+  /** Equal on replicas that have reported the same instances. */
+  get digest(): string | undefined {
+    return this.#isReady ? this.#digest.value : undefined;
+  }
+
+  get freshness(): Freshness {
+    const freshness = this.#freshness.read();
+    if (this.#isReady || freshness.state === 'stale') return freshness;
+    return { state: 'stale', cause: 'starting', reason: 'the first lists are incomplete', confirmedAt: undefined };
+  }
+
+  /** Whether a {@link resync} is making progress. In a large cluster, the copy becomes stale meanwhile. */
+  get isResyncing(): boolean {
+    return this.#reflectors.some(({ isListing }) => isListing);
+  }
+
+  get errors(): string[] {
+    return [...this.#problems].flatMap(([service, problems]) => problems.map((problem) => `${service}: ${problem}`));
+  }
+
+  get problems(): { subject: string; reason: string; services: string[] }[] {
+    return (this.isLeader() ? [...this.#invalid].sort() : []).map((key) => ({
+      subject: `Kubernetes Service ${key}`,
+      reason: this.#problems.get(key)!.join('; '),
+      // Without instances, only its default name is known.
+      services: [...new Set(this.#reported.get(key)?.map(({ name }) => name) ?? [key.slice(key.indexOf('/') + 1)])],
+    }));
+  }
+
+  start(sink: Sink): void {
+    this.#sink = sink;
+    this.#running = this.#run(this.#stopping.signal);
+  }
+
+  /** Resolves when the sink has a state that is newer than this call. Stays pending if it is called again first. */
+  resync(): Promise<void> {
+    for (const reflector of this.#reflectors) reflector.relist();
+    return new Promise((resolve) => {
+      this.#onListed = resolve;
+    });
+  }
+
+  async close(): Promise<void> {
+    this.#stopping.abort();
+    this.#freshness.close();
+    await this.#running;
+    clearImmediate(this.#flushing);
+  }
+
+  get #reflectors() {
+    return [this.#services, this.#slices, this.#nodes];
+  }
+
+  async #run(signal: AbortSignal): Promise<void> {
+    const backoff = new Backoff(RETRY_MS.first, RETRY_MS.longest);
+    while (this.#uid === undefined && !signal.aborted) {
+      try {
+        this.#uid = await readClusterUid(this.#api, signal);
+      } catch (error) {
+        // The first list of Services clears this.
+        this.#freshness.fail(SERVICES.path, error);
+        await sleep(backoff.next(), signal);
+      }
+    }
+    await Promise.all(this.#reflectors.map((reflector) => reflector.run(signal)));
+  }
+
+  #reflect<T>(resource: Resource<T>, onChange: ReflectorEvents<T>['onChange']): Reflector<T> {
+    const scheduleFlush = (): void => {
+      this.#flushing ??= setImmediate(() => this.#flush());
+    };
+    return new Reflector(this.#api, resource, {
+      onChange(...change) {
+        onChange(...change);
+        scheduleFlush();
+      },
+      onConfirmed: () => {
+        this.#freshness.confirm(resource.path);
+        scheduleFlush();
+      },
+      onFailure: (error) => {
+        this.#log.debug({ reason: messageOf(error) }, 'Kubernetes request failed; listing again');
+        this.#freshness.fail(resource.path, error);
+      },
+    });
+  }
+
+  #flush(): void {
+    this.#flushing = undefined;
+    if (!this.#reflectors.every(({ isListed }) => isListed)) return;
+    for (const key of this.#changed) this.#report(key);
+    this.#changed.clear();
+    if (!this.#isReady) this.#sink?.ready();
+    this.#isReady = true;
+    this.#onListed?.();
+  }
+
+  #report(key: string): void {
+    const service = this.#services.objects.get(key);
+    const slices = [...this.#slicesByService.get(key)];
+    if (service?.annotations[REGISTER] === undefined) this.#lastValid.delete(key);
+    if (service === undefined) this.#noteProblems(key, []);
+    this.#invalid.delete(key);
+    const namedPorts =
+      service?.annotations[REGISTER] === undefined
+        ? undefined
+        : resolveNamedPorts(service, slices, this.#namedPorts.get(key));
+    if (namedPorts?.size) this.#namedPorts.set(key, namedPorts);
+    else this.#namedPorts.delete(key);
+    const outcome = service && this.#describe(key, { service, slices, namedPorts, nodes: this.#nodes.objects });
+    const before = new Map(this.#reported.get(key)?.map((instance) => [fullName(instance), instance]));
+    const instances = (outcome?.ports ?? [])
+      .flatMap((port) => port.instances)
+      .map((instance) => continueInstance(before.get(fullName(instance)), instance));
+    if (instances.length > 0) this.#reported.set(key, instances);
+    else if (!this.#reported.delete(key)) return;
+    this.#warnOfRename(key, [...before.values()], instances);
+    this.#digest.set(key, instances);
+    this.#sink?.set(`kubernetes:${key}`, instances);
+  }
+
+  #warnOfRename(service: string, before: readonly Service[], after: readonly Service[]): void {
+    const names = new Set(after.map(({ name }) => name));
+    const ids = new Set(after.map(({ id }) => id));
+    const left = before.find(({ name, id }) => ids.has(id) && !names.has(name));
+    if (left === undefined) return;
+    this.#log.warn(
+      { service, from: left.name, to: [...names] },
+      'the Service is now registered under other names; to keep a name when ports change, set roster.<port>.name',
+    );
+  }
+
+  /** As with definition files, a typo must neither empty a service nor put its pods with weight 0 into use. */
+  #describe(key: string, objects: ServiceObjects): ServiceOutcome {
+    const outcome = describeService(objects, this.#options);
+    if (isInvalid(outcome)) this.#invalid.add(key);
+    else this.#lastValid.set(key, objects.service.annotations);
+    const annotations = isInvalid(outcome) ? this.#lastValid.get(key) : undefined;
+    const kept =
+      annotations && describeService({ ...objects, service: { ...objects.service, annotations } }, this.#options);
+    const isKept = kept !== undefined && kept.omission === undefined && !isInvalid(kept);
+    this.#noteProblems(key, listProblems(outcome, isKept ? 'keeping its last valid annotations' : 'not registered'));
+    return isKept ? kept : outcome;
+  }
+
+  #noteProblems(service: string, problems: readonly string[]): void {
+    const known = this.#problems.get(service) ?? [];
+    for (const reason of problems) {
+      if (!known.includes(reason)) this.#log.warn({ service, reason }, 'misconfigured Kubernetes Service');
+    }
+    if (problems.length === 0) this.#problems.delete(service);
+    else this.#problems.set(service, problems);
+  }
+}
+
+function listProblems({ omission, ports, warnings }: ServiceOutcome, effect: string): string[] {
+  if (omission?.isError) return [`${effect}: ${omission.reason}`];
+  const errors = ports.flatMap((each) =>
+    each.omission?.isError ? `${each.port} is ${effect}: ${each.omission.reason}` : [],
+  );
+  return [...errors, ...warnings];
+}
+
+/** Keeps the time of a failure, and the identity of an unchanged instance, by which later steps cache their work. */
+function continueInstance(before: Service | undefined, instance: Service): Service {
+  const failures = before?.failures ?? [{ check: 'Kubernetes readiness', sinceMs: Date.now(), output: 'not ready' }];
+  const after = instance.state === 'failing' ? { ...instance, failures } : instance;
+  return before !== undefined && isDeepStrictEqual(before, after) ? before : after;
+}

@@ -1,0 +1,69 @@
+/** Leaves out the implicit layout while the store denies it: a role made for an earlier version covers only `/services/`. */
+import type { CallOptions } from '../../../client/kv/api.ts';
+import { isDenial } from '../../../client/kv/denial.ts';
+import type { Logger } from '../../../lib/host/log.ts';
+import type { Layout } from '../../layouts/layout.ts';
+import { isWritable, type Registry } from '../registries/registry.ts';
+
+export class PermittedLayouts {
+  readonly #all: readonly Layout[];
+  readonly #explicit: readonly Layout[];
+  readonly #implicit: Layout | undefined;
+  readonly #registry: Registry;
+  readonly #log: Logger;
+  #isDenied = false;
+  /** The user may have permission for single services only. */
+  #probedService = '';
+
+  constructor(layouts: readonly Layout[], registry: Registry, log: Logger) {
+    this.#all = layouts;
+    this.#explicit = withoutImplicit(layouts);
+    this.#implicit = layouts.find(({ isImplicit }) => isImplicit);
+    this.#registry = registry;
+    this.#log = log;
+  }
+
+  get current(): readonly Layout[] {
+    return this.#isDenied ? this.#explicit : this.#all;
+  }
+
+  /** Returns the implicit layout if it is the cause of `error`, and leaves it out from now on. */
+  async blame(error: unknown, service: string, options: CallOptions): Promise<Layout | undefined> {
+    const [implicit, [first]] = [this.#implicit, this.#all];
+    if (implicit === undefined || first === undefined || this.#isDenied || !isDenial(error)) return undefined;
+    this.#probedService = service;
+    if ((await this.#isWritable(implicit, options)) || !(await this.#isWritable(first, options))) return undefined;
+    this.#isDenied = true;
+    this.#log.warn(
+      { reason: `permission denied: the user needs readwrite permission on ${implicit.root}` },
+      'cannot write the json layout; registering addresses only, without tags, weights or states',
+    );
+    return implicit;
+  }
+
+  /** Resolves with true if the permission has been granted since. */
+  async recheck(options: CallOptions): Promise<boolean> {
+    if (!this.#isDenied || !(await this.#isWritable(this.#implicit!, options))) return false;
+    this.#isDenied = false;
+    return true;
+  }
+
+  #isWritable({ root }: Layout, options: CallOptions): Promise<boolean> {
+    return isWritable(this.#registry, [`${root}${this.#probedService}/`], options);
+  }
+}
+
+export function withoutImplicit(layouts: readonly Layout[]): Layout[] {
+  return layouts.filter(({ isImplicit }) => !isImplicit);
+}
+
+/** For a single operation: repeats it without the implicit layout if the store denies it. */
+export function withPermittedLayouts<T>(
+  layouts: readonly Layout[],
+  work: (layouts: readonly Layout[]) => Promise<T>,
+): Promise<T> {
+  return work(layouts).catch((error: unknown) => {
+    if (!isDenial(error) || !layouts.some(({ isImplicit }) => isImplicit)) throw error;
+    return work(withoutImplicit(layouts));
+  });
+}

@@ -1,0 +1,94 @@
+/** A lease in Redis: renews itself every third of its TTL, and reports when its keys may have expired. */
+import type { CallOptions, KeepLeaseOptions, KeptLease } from '../../../client/kv/api.ts';
+import { checkedSignal } from '../../../client/kv/checked-signal.ts';
+import { RosterError, rosterError } from '../../../core/errors.ts';
+import { SleepAwareClock } from '../../../lib/host/sleep-aware-clock.ts';
+
+const RENEWALS_PER_TTL = 3;
+/** Longest pause before a failed renewal is repeated. */
+const RETRY_MS = 1_000;
+
+export interface RedisLeaseParts {
+  /** Resolves with false if the server has ended the lease. */
+  renew: (timeoutMs: number) => Promise<boolean>;
+  revoke: (options?: CallOptions) => Promise<void>;
+  onUnreachable: KeepLeaseOptions['onUnreachable'];
+}
+
+export class RedisLease implements KeptLease {
+  readonly id: bigint;
+  readonly ttlSeconds: number;
+  readonly #parts: RedisLeaseParts;
+  readonly #clock = new SleepAwareClock();
+  readonly #lost = new AbortController();
+  /** The server cannot have ended the lease before this time, because it counts from when the renewal arrived. */
+  #lostAt: number;
+  #timer: NodeJS.Timeout | undefined;
+  #closed = false;
+
+  /** Created before the lease is granted, so that its time starts before the server's. */
+  constructor(id: bigint, ttlSeconds: number, parts: RedisLeaseParts) {
+    this.id = id;
+    this.ttlSeconds = ttlSeconds;
+    this.#parts = parts;
+    this.#lostAt = this.#clock.nowMs() + this.#ttlMs;
+    checkedSignal(this.#lost.signal, () => this.#check());
+  }
+
+  get lost(): AbortSignal {
+    return this.#lost.signal;
+  }
+
+  get #ttlMs(): number {
+    return this.ttlSeconds * 1_000;
+  }
+
+  /** Starts the renewals. */
+  start(): void {
+    this.#renewIn(this.#ttlMs / RENEWALS_PER_TTL);
+  }
+
+  close(): void {
+    this.#closed = true;
+    clearTimeout(this.#timer);
+  }
+
+  revoke(options?: CallOptions): Promise<void> {
+    this.close();
+    return this.#parts.revoke(options);
+  }
+
+  #renewIn(ms: number): void {
+    if (!this.#closed) this.#timer = setTimeout(() => void this.#renew(), ms);
+  }
+
+  async #renew(): Promise<void> {
+    const periodMs = this.#ttlMs / RENEWALS_PER_TTL;
+    const sentAt = this.#clock.nowMs();
+    try {
+      const known = await this.#parts.renew(periodMs);
+      if (this.#closed) return;
+      if (!known) {
+        this.#lose();
+        return;
+      }
+      this.#lostAt = sentAt + this.#ttlMs;
+      this.#renewIn(periodMs);
+    } catch (error) {
+      if (!(error instanceof RosterError)) throw error;
+      if (this.#closed) return;
+      this.#parts.onUnreachable?.(error);
+      this.#check();
+      this.#renewIn(Math.min(RETRY_MS, periodMs));
+    }
+  }
+
+  #check(): void {
+    if (!this.#closed && this.#clock.nowMs() >= this.#lostAt) this.#lose();
+  }
+
+  #lose(): void {
+    this.close();
+    this.#lost.abort(rosterError('LeaseNotFound'));
+  }
+}

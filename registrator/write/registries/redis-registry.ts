@@ -1,0 +1,216 @@
+/**
+ * Registers services in Redis: each as a string with a TTL, which confd and other readers of plain keys understand.
+ * Redis has no leases, so this module keeps them in keys of its own: `roster:lease:<id>` is the set of the keys on a
+ * lease, and `roster:owner:<key>` names the lease of a key. All of them expire together. Scripts make each change
+ * atomic; they use more keys than they declare, so a Redis Cluster is not supported.
+ */
+import { randomBytes } from 'node:crypto';
+import type { Redis } from 'ioredis';
+import type { CallOptions, KeepLeaseOptions, KeptLease } from '../../../client/kv/api.ts';
+import { GrpcStatus, otherError, type RosterError, rosterError } from '../../../core/errors.ts';
+import { messageOf } from '../../../lib/host/log.ts';
+import { onAbort } from '../../../lib/host/wait.ts';
+import { RedisLease } from './redis-lease.ts';
+import type { Registry, StoredKey, Write } from './registry.ts';
+
+const LEASE = 'roster:lease:';
+const OWNER = 'roster:owner:';
+const CALL_TIMEOUT_MS = 5_000;
+const SCAN_COUNT = 1_000;
+/** Keys per MGET while listing. */
+const LIST_KEYS = 500;
+
+/** Returns the lease of a key, or '0'. A key that somebody deleted has none, even if its owner is still recorded. */
+const HOLDER = `
+local function holder(key)
+  if redis.call('EXISTS', key) == 0 then return '0' end
+  return redis.call('GET', '${OWNER}' .. key) or '0'
+end
+`;
+
+/** ARGV has four texts for each key: kind, lease, holder and value. */
+const WRITE = `${HOLDER}
+for i, key in ipairs(KEYS) do
+  local at = i * 4 - 3
+  if ARGV[at] == 'put' then
+    if redis.call('EXISTS', '${LEASE}' .. ARGV[at + 1]) == 0 then return -1 end
+    if holder(key) ~= ARGV[at + 2] then return 0 end
+  end
+end
+for i, key in ipairs(KEYS) do
+  local at = i * 4 - 3
+  local kind, lease, value = ARGV[at], ARGV[at + 1], ARGV[at + 3]
+  if kind == 'put' then
+    local ttl = redis.call('PTTL', '${LEASE}' .. lease)
+    redis.call('SET', key, value, 'PX', ttl)
+    redis.call('SET', '${OWNER}' .. key, lease, 'PX', ttl)
+    redis.call('SADD', '${LEASE}' .. lease, key)
+  elseif holder(key) == lease and (kind == 'delete' or redis.call('GET', key) == value) then
+    redis.call('DEL', key, '${OWNER}' .. key)
+  end
+end
+return 1`;
+
+const RENEW = `
+if redis.call('EXISTS', KEYS[1]) == 0 then return 0 end
+redis.call('PEXPIRE', KEYS[1], ARGV[2])
+for _, key in ipairs(redis.call('SMEMBERS', KEYS[1])) do
+  if redis.call('GET', '${OWNER}' .. key) == ARGV[1] then
+    redis.call('PEXPIRE', key, ARGV[2])
+    redis.call('PEXPIRE', '${OWNER}' .. key, ARGV[2])
+  elseif key ~= '' then
+    redis.call('SREM', KEYS[1], key)
+  end
+end
+return 1`;
+
+const REVOKE = `
+for _, key in ipairs(redis.call('SMEMBERS', KEYS[1])) do
+  if redis.call('GET', '${OWNER}' .. key) == ARGV[1] then redis.call('DEL', key, '${OWNER}' .. key) end
+end
+redis.call('DEL', KEYS[1])
+return 1`;
+
+/** Advice for errors that only the operator can correct. */
+const REFUSALS: readonly (readonly [RegExp, string])[] = [
+  [/^NOAUTH/, 'the Redis server requires authentication; use redis://USER:PASSWORD@HOST or set --user NAME:PASSWORD'],
+  [/^WRONGPASS|invalid password/, 'Redis authentication failed; check the username and password'],
+  [/^NOPERM/, 'permission denied: the Redis user needs access to all commands on the key prefix and on roster:*'],
+];
+
+export class RedisRegistry implements Registry {
+  readonly #redis: Redis;
+  /** Why the last connection failed; the errors of single commands do not say it. */
+  #trouble = '';
+
+  /** The caller closes the client. */
+  constructor(redis: Redis) {
+    this.#redis = redis;
+    redis.on('error', (error: Error) => {
+      this.#trouble = error.message;
+    });
+    redis.on('ready', () => {
+      this.#trouble = '';
+    });
+  }
+
+  async list(prefix: string, options: CallOptions): Promise<StoredKey[]> {
+    const match = `${prefix.replace(/[*?[\\]/g, '\\$&')}*`;
+    const keys = new Set<string>();
+    for (let cursor = '', done = false; !done; done = cursor === '0') {
+      const scan = this.#redis.scan(cursor || '0', 'MATCH', match, 'COUNT', SCAN_COUNT);
+      const [next, found] = await this.#call(scan, options);
+      cursor = next;
+      for (const key of found) keys.add(key);
+    }
+    const all = [...keys].sort();
+    const pairs: StoredKey[] = [];
+    for (let at = 0; at < all.length; at += LIST_KEYS) {
+      for (const pair of await this.read(all.slice(at, at + LIST_KEYS), options)) if (pair) pairs.push(pair);
+    }
+    return pairs;
+  }
+
+  async read(keys: readonly string[], options: CallOptions): Promise<(StoredKey | undefined)[]> {
+    if (keys.length === 0) return [];
+    const found = await this.#call(this.#redis.mget(...keys, ...keys.map((key) => OWNER + key)), options);
+    return keys.map((key, at) => {
+      const value = found[at];
+      if (value === null || value === undefined) return undefined;
+      return { key, value, lease: BigInt(`0x${found[keys.length + at] ?? '0'}`), revision: 0 };
+    });
+  }
+
+  async write(writes: readonly Write[], options: CallOptions): Promise<boolean> {
+    if (writes.length === 0) return true;
+    const result = await this.#run(
+      WRITE,
+      writes.map(({ key }) => key),
+      writes.flatMap(writeArguments),
+      options,
+    );
+    if (result === -1) throw rosterError('LeaseNotFound');
+    return result === 1;
+  }
+
+  async keepLease(ttlSeconds: number, options: KeepLeaseOptions): Promise<KeptLease> {
+    const id = randomBytes(8).readBigUInt64BE() >> 1n;
+    const ttlMs = ttlSeconds * 1_000;
+    const lease = new RedisLease(id, ttlSeconds, {
+      renew: async (timeoutMs) =>
+        (await this.#run(RENEW, [LEASE + hex(id)], [hex(id), String(ttlMs)], { timeoutMs })) === 1,
+      revoke: async (how = {}) => void (await this.#run(REVOKE, [LEASE + hex(id)], [hex(id)], how)),
+      onUnreachable: options.onUnreachable,
+    });
+    // The empty member keeps the set alive while the lease has no keys.
+    await this.#call(
+      this.#redis
+        .multi()
+        .sadd(LEASE + hex(id), '')
+        .pexpire(LEASE + hex(id), ttlMs)
+        .exec(),
+      options,
+    );
+    lease.start();
+    return lease;
+  }
+
+  async leaseKeys(id: bigint, options: CallOptions): Promise<string[]> {
+    return (await this.#call(this.#redis.smembers(LEASE + hex(id)), options)).filter((key) => key !== '');
+  }
+
+  async leaseRestMs(id: bigint, options: CallOptions): Promise<number | undefined> {
+    const restMs = await this.#call(this.#redis.pttl(LEASE + hex(id)), options);
+    return restMs < 0 ? undefined : restMs;
+  }
+
+  async #run(
+    script: string,
+    keys: readonly string[],
+    values: readonly string[],
+    options: CallOptions,
+  ): Promise<unknown> {
+    return this.#call(this.#redis.eval(script, keys.length, ...keys, ...values), options);
+  }
+
+  /** Resolves with the answer of a command. Rejects at its time limit, although the server may still run it. */
+  async #call<T>(answer: Promise<T>, { signal, timeoutMs = CALL_TIMEOUT_MS }: CallOptions): Promise<T> {
+    let timer: NodeJS.Timeout | undefined;
+    let forget = (): void => {};
+    const limit = new Promise<never>((_, reject) => {
+      timer = setTimeout(() => {
+        const reason = this.#trouble || `no response within ${timeoutMs} ms`;
+        reject(otherError(GrpcStatus.UNAVAILABLE, `redis: ${reason}`));
+      }, timeoutMs);
+      forget = onAbort(signal, () => reject(otherError(GrpcStatus.CANCELLED, 'redis: the call was canceled')));
+    });
+    try {
+      return await Promise.race([answer, limit]);
+    } catch (error) {
+      throw this.#explained(error);
+    } finally {
+      clearTimeout(timer);
+      forget();
+    }
+  }
+
+  #explained(error: unknown): RosterError {
+    if (error instanceof Error && error.name === 'RosterError') return error as RosterError;
+    const name = error instanceof Error ? error.name : '';
+    // ioredis names its own settings when a connection is lost while a command waits for the answer.
+    const lost = name === 'MaxRetriesPerRequestError' ? 'the connection was lost' : messageOf(error);
+    const reason = name === 'ReplyError' ? messageOf(error) : this.#trouble || lost;
+    const advice = REFUSALS.find(([pattern]) => pattern.test(reason))?.[1];
+    return otherError(GrpcStatus.UNAVAILABLE, advice ?? `redis: ${reason}`);
+  }
+}
+
+function hex(lease: bigint): string {
+  return lease.toString(16);
+}
+
+function writeArguments(write: Write): string[] {
+  if (write.kind === 'put') return ['put', hex(write.lease), hex(write.holder), write.value];
+  if (write.kind === 'delete') return ['delete', hex(write.lease), '', ''];
+  return ['sweep', hex(write.seen.lease), '', write.seen.value];
+}
