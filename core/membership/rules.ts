@@ -27,7 +27,7 @@ export interface Members {
   isRemoved(id: bigint): boolean;
 }
 
-/** What only the leader knows about the members: see core/node/machine.ts, ClusterView. */
+/** What only the leader knows about the members: see core/machine/machine.ts, ClusterView. */
 export interface LeaderView {
   readonly lastIndex: number;
   isActive(id: bigint): boolean;

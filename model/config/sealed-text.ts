@@ -1,4 +1,4 @@
-/** How a secret stands in a value. client/sealed makes and opens these texts. */
+/** How a secret stands in a value. client/secrets makes and opens these texts. */
 
 /** Captures the name of the key, and the data. */
 export const SEALED = /sealed\(([A-Za-z0-9-]{1,32})\.([A-Za-z0-9_-]+)\)/g;

@@ -1,6 +1,6 @@
 /** The requests that the console's page makes, with any change to them. */
-import type { Answer, Asked } from '../kv/http-requests.ts';
-import { send } from '../kv/http-requests.ts';
+import type { Answer, Asked } from '../server/api/kv/http-requests.ts';
+import { send } from '../server/api/kv/http-requests.ts';
 
 export class Browser {
   readonly #url: string;

@@ -1,7 +1,7 @@
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { TestMember } from '../auth/member.ts';
-import { send } from '../kv/http-requests.ts';
+import { send } from '../server/api/kv/http-requests.ts';
+import { TestMember } from '../server/api/security/member.ts';
 import { findPeer } from '../support/peers.ts';
 import { openTab, startChromium } from './chromium.ts';
 

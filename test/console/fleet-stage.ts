@@ -2,7 +2,7 @@
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { createServer, type Server } from 'node:http';
 import { join } from 'node:path';
-import { Actor, startNginx, stopNginx } from '../e2e/road/stage.ts';
+import { Actor, startNginx, stopNginx } from '../e2e/discovery/stage.ts';
 import { freePort } from '../support/ports.ts';
 import { type RunningCluster, rosterMain } from '../support/roster.ts';
 

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
-import { TestMember } from '../auth/member.ts';
-import { send } from '../kv/http-requests.ts';
+import { send } from '../server/api/kv/http-requests.ts';
+import { TestMember } from '../server/api/security/member.ts';
 import { Browser } from './browser.ts';
 
 /** What protects the console's API from pages of other sites, and the store from visitors without a login. */

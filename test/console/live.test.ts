@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
-import { TestMember } from '../auth/member.ts';
+import { TestMember } from '../server/api/security/member.ts';
 import { Browser } from './browser.ts';
 
 let member: TestMember;

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { TestMember } from '../auth/member.ts';
+import { TestMember } from '../server/api/security/member.ts';
 import { Browser } from './browser.ts';
 
 /** The console while the store has users: `root`, and `reader`, who may read keys below `r/`. */

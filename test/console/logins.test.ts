@@ -4,9 +4,9 @@ import { WebSocket } from 'ws';
 import type { StreamMethod } from '../../lib/grpc/call/service.ts';
 import { SimpleTokens } from '../../server/api/security/simple-tokens.ts';
 import { Logins } from '../../server/console/logins.ts';
-import { TestMember } from '../auth/member.ts';
-import { open } from '../kv/http-requests.ts';
-import { Rig } from '../rpc/rig.ts';
+import { open } from '../server/api/kv/http-requests.ts';
+import { Rig } from '../server/api/rpc/rig.ts';
+import { TestMember } from '../server/api/security/member.ts';
 import { TIER } from '../support/tier.ts';
 import { Browser } from './browser.ts';
 

@@ -1,5 +1,5 @@
 import { beforeEach, expect, it } from 'vitest';
-import { processKeys } from '../fleet/keys.ts';
+import { processKeys } from '../model/fleet/keys.ts';
 
 /** What the console says is wrong, from the pairs that agents and renderers have written. */
 

@@ -1,8 +1,8 @@
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { listGrants } from '../../model/access/presets.ts';
-import { TestMember } from '../auth/member.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
+import { TestMember } from '../server/api/security/member.ts';
 import { findPeer } from '../support/peers.ts';
 import { openTab, startChromium } from './chromium.ts';
 

@@ -5,8 +5,8 @@ import { OwnRpcs } from '../../lib/grpc/call/own-rpcs.ts';
 import { stream } from '../../lib/grpc/call/service.ts';
 import { EXPRESSION_SEARCHES_MAX } from '../../server/console/expressions.ts';
 import { mountSearch } from '../../server/console/search.ts';
-import { TestMember } from '../auth/member.ts';
-import { send } from '../kv/http-requests.ts';
+import { send } from '../server/api/kv/http-requests.ts';
+import { TestMember } from '../server/api/security/member.ts';
 import { Browser } from './browser.ts';
 
 let member: TestMember;

@@ -7,7 +7,7 @@ import { parse as parseYaml } from 'yaml';
 import { z } from 'zod';
 import { connect } from '../../client/index.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
-import { Actor } from '../e2e/road/stage.ts';
+import { Actor } from '../e2e/discovery/stage.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
 
 type Keys = Readonly<Record<string, string>>;

@@ -3,8 +3,8 @@ import { Resolver } from 'node:dns/promises';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { Client, connect } from '../../client/index.ts';
 import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
-import { Actor } from '../e2e/road/stage.ts';
-import { AdsClient, ENDPOINTS, endpointsIn } from '../registrator/xds/ads.ts';
+import { Actor } from '../e2e/discovery/stage.ts';
+import { AdsClient, ENDPOINTS, endpointsIn } from '../registrator/serve/xds/ads.ts';
 import { freePort } from '../support/ports.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
 

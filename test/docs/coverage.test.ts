@@ -19,7 +19,7 @@ const isLeftOut = (page: string, commands: string) =>
 const followed = readdirSync(join(ROOT, 'test/docs'))
   .filter((name) => name.endsWith('.test.ts'))
   // This guide is tested with the other tests that need an API server.
-  .concat('../registrator/kubernetes/cluster.test.ts')
+  .concat('../registrator/sources/kubernetes/cluster.test.ts')
   .flatMap((name) => [
     ...readFileSync(join(ROOT, 'test/docs', name), 'utf8').matchAll(/(?:followPage|readRunbook)\(\s*['`]([^'`]+)/g),
   ])
@@ -48,7 +48,7 @@ describe('the commands in the documentation', () => {
       const marks = text.match(/^\s*(?:```|~~~)\s*(?:sh|bash|shell|zsh|console)\b/gm) ?? [];
       return marks.length !== commandsOf(text).length;
     });
-    // test/kv/docs.test.ts runs the examples of this page.
+    // test/server/api/kv/docs.test.ts runs the examples of this page.
     expect(hidden).toEqual(['docs/http.md']);
   });
 });

@@ -1,6 +1,6 @@
 import { fileURLToPath } from 'node:url';
 import { it } from 'vitest';
-import { pem } from '../peer-transport/certificates.ts';
+import { pem } from '../server/member/peer/certificates.ts';
 import { freePort } from '../support/ports.ts';
 import { startRoster } from '../support/roster.ts';
 import { followPage, waitFor } from './pages.ts';

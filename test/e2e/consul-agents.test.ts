@@ -10,7 +10,7 @@ import { eventually } from '../registrator/wait.ts';
 import { freePort } from '../support/ports.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
 import { runs } from '../support/tier.ts';
-import { Actor } from './road/stage.ts';
+import { Actor } from './discovery/stage.ts';
 
 const KILLS = runs(3);
 const READERS = 10;

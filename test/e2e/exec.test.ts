@@ -7,7 +7,7 @@ import { temporaryFolders } from '../ctl/folders.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { requirePeers } from '../support/peers.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
-import { Actor } from './road/stage.ts';
+import { Actor } from './discovery/stage.ts';
 
 const P = '/config/web/';
 const SECRET = 'correct-horse';

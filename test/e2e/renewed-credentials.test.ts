@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { connect, readPasswordFile, readTlsFiles } from '../../client/index.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
-import { pem } from '../peer-transport/certificates.ts';
+import { pem } from '../server/member/peer/certificates.ts';
 import { findPeer } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { rosterctlMain, rosterMain } from '../support/roster.ts';

@@ -12,7 +12,7 @@ import { rosterctl } from '../ctl/run-ctl.ts';
 import { freePort } from '../support/ports.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
 import { type SlowLine, slowLine } from '../support/slow-line.ts';
-import { Actor } from './road/stage.ts';
+import { Actor } from './discovery/stage.ts';
 
 const SECRET = 'correct-horse-battery-staple';
 const PLAIN = 'anyone-may-read-this-value';

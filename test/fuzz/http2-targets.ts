@@ -11,8 +11,8 @@ import { HpackDecoder, HpackEncoder, HpackError } from '../../lib/grpc/http2/hpa
 import type { Http2Stream } from '../../lib/grpc/http2/stream.ts';
 import { grpcHandler } from '../../lib/grpc/server/server.ts';
 import { mountGateway } from '../../server/api/gateway/gateway.ts';
-import { Client, POST, REQUEST, type Recorded, record, settings, settle } from '../http2/support.ts';
-import { Rig } from '../rpc/rig.ts';
+import { Client, POST, REQUEST, type Recorded, record, settings, settle } from '../lib/grpc/http2/support.ts';
+import { Rig } from '../server/api/rpc/rig.ts';
 import type { Chance } from './chance.ts';
 import type { Target } from './runner.ts';
 import { mustBe } from './wire-targets.ts';

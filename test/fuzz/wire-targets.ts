@@ -11,7 +11,7 @@ import { fromJson, toJson } from '../../core/wire/json.ts';
 import { RequestOp, TxnRequest } from '../../core/wire/messages.ts';
 import { JsonSequence } from '../../server/api/gateway/json-sequence.ts';
 import { decodeFrame, encodeFrame, isUrgent } from '../../server/member/peer/peer-frame.ts';
-import { type AnyType, allTypes } from '../wire/oracle.ts';
+import { type AnyType, allTypes } from '../core/wire/oracle.ts';
 import type { Chance } from './chance.ts';
 import type { Target } from './runner.ts';
 

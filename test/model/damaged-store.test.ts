@@ -13,7 +13,7 @@ import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { Client, connect } from '../../client/index.ts';
 import { openTab, startChromium } from '../console/chromium.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
-import { AdsClient, ENDPOINTS, endpointsIn } from '../registrator/xds/ads.ts';
+import { AdsClient, ENDPOINTS, endpointsIn } from '../registrator/serve/xds/ads.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Browser } from '../console/browser.ts';
-import { Actor } from '../e2e/road/stage.ts';
+import { Actor } from '../e2e/discovery/stage.ts';
 import { findExecutable, release } from '../support/executable.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { runInit } from '../../server/programs/init/command.ts';
-import type { Actor } from '../e2e/road/stage.ts';
+import type { Actor } from '../e2e/discovery/stage.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { rosterMain } from '../support/roster.ts';

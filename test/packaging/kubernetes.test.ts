@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { Client } from '../../client/etcd/client.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
-import { Actor } from '../e2e/road/stage.ts';
+import { Actor } from '../e2e/discovery/stage.ts';
 import { requirePeers } from '../support/peers.ts';
 import { freePort } from '../support/ports.ts';
 import { type Container, KUBERNETES, manifest, readManifests } from './manifests.ts';

@@ -1,4 +1,4 @@
-import { Actor } from '../e2e/road/stage.ts';
+import { Actor } from '../e2e/discovery/stage.ts';
 import { rosterMain } from '../support/roster.ts';
 
 /** Variables of this machine that would change what a program does. */

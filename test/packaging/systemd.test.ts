@@ -3,7 +3,7 @@ import { chmodSync, cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeF
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { Actor } from '../e2e/road/stage.ts';
+import type { Actor } from '../e2e/discovery/stage.ts';
 import { requirePeers } from '../support/peers.ts';
 import { Places } from './places.ts';
 import { startRosterCommand, statusOf } from './program.ts';

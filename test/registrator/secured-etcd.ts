@@ -4,9 +4,9 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Client } from '../../client/index.ts';
-import { certificateFiles } from '../auth/certificate-files.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
-import { pem } from '../peer-transport/certificates.ts';
+import { certificateFiles } from '../server/api/security/certificate-files.ts';
+import { pem } from '../server/member/peer/certificates.ts';
 import { freePort } from '../support/ports.ts';
 import { eventually } from './wait.ts';
 

@@ -2,7 +2,7 @@
  * Records the requests and responses of clients, and checks them in two ways: against the events of all revisions, and,
  * for single keys, by a search for an order of operations that explains the responses, without revisions.
  */
-import { isLinearizable, type Step } from '../../sim/linearizability.ts';
+import { isLinearizable, type Step } from '../../simulation/cluster/linearizability.ts';
 import type { Timeline } from './timeline.ts';
 
 export type Request =

@@ -5,7 +5,8 @@ import { setting } from '../tier.ts';
  * Folders whose tests use no clock, process or peer. A test that fails there once has found a bug, even if it passes on
  * the second attempt.
  */
-const EXACT = /\/test\/(?:apply|conformance|lease|log|membership|mvcc|node|raft|sim|util|watch|wire)\//;
+const EXACT =
+  /\/test\/(?:core\/(?:apply|lease|log|membership|mvcc|node|raft|util|watch|wire)|conformance|simulation\/cluster)\//;
 
 /**
  * Ends the run with the line `N passed, N failed, N skipped`. Before that, it lists the slowest files (ROSTER_TEST_SLOWEST)

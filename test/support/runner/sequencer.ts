@@ -2,7 +2,7 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 /** Files that take a minute or more in CI, or a large part of `npm test`. */
 const LONG =
-  /\/(?:upgrade|install|chaos|sim|canaries|three-members-of-roster|grpc-proxy\/client|client\/(?:roster|etcd|broken-lines)|mistakes|read-memory|(?:like-)?etcdctl|v2-like-etcdctl|logins|process\/users|template-limits)\.test\.ts$/;
+  /\/(?:upgrade|install|chaos|sim|canaries|three-members-of-roster|grpc-proxy\/client|client\/etcd\/(?:roster|etcd)|broken-lines|startup-errors|read-memory|(?:like-)?etcdctl|v2-like-etcdctl|logins|process\/users|template-limits)\.test\.ts$/;
 /** Other files between two long ones, so that these do not all compete for the CPU at once. */
 const GAP = 4;
 

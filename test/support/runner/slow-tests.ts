@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
 /** Tests with real clusters, and comparisons with etcd. */
-const SLOW_FOLDERS = /^test\/(?:e2e|peers)\//;
+const SLOW_FOLDERS = /^test\/(?:e2e|compatibility\/(?!consumers)[^/]+)\//;
 
 /** Whether `file` or a test helper that it imports starts other processes. */
 function startsProcesses(file: string, seen = new Set<string>()): boolean {

@@ -1,0 +1,240 @@
+/**
+ * Every door to a member bounds what it uses. The doors come from the code, so that a new RPC, route or server is held
+ * to the same limits: docs/security.md, "Limits".
+ */
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { RosterError } from '../../core/errors.ts';
+import { defaults, encode } from '../../core/wire/binary.ts';
+import * as m from '../../core/wire/messages.ts';
+import { planOf } from '../../core/wire/plan.ts';
+import { isPieced } from '../../lib/grpc/call/pieced-reply.ts';
+import type { Method } from '../../lib/grpc/call/service.ts';
+import { silentLogger } from '../../lib/host/log.ts';
+import type { Catalog } from '../../registrator/catalog/catalog.ts';
+import { REQUEST_BYTES_MAX, STREAMS_MAX, serveXds, type XdsServer } from '../../registrator/serve/xds/server.ts';
+import { ALL_NAMES_MAX, Usage } from '../../registrator/serve/xds/usage.ts';
+import { DISCARDED_BYTES_MAX } from '../../server/api/http/request-body.ts';
+import { HealthCounts } from '../../server/api/monitoring/health-counts.ts';
+import { ReadBudget, type Share, SMALL_READ_BYTES } from '../../server/api/rpc/read-budget.ts';
+import { type ClientAppOptions, clientApp } from '../../server/programs/serve/http-apps.ts';
+import { fixedCatalog, json } from '../registrator/serve/dns/names.ts';
+import { AdsClient, ENDPOINTS } from '../registrator/serve/xds/ads.ts';
+import { eventually } from '../registrator/wait.ts';
+import { Pending, Rig } from '../server/api/rpc/rig.ts';
+
+const ALL = { key: '\0', range_end: '\0' };
+const LEASE = 5n;
+const KEYS = 3000;
+/** The keys are a configuration as well. */
+const APP = 'long'.repeat(50);
+
+/** A member whose keys need more memory than a small read may have, and whose budget for others is used up. */
+function exhausted(): Rig {
+  const r = new Rig({ reads: new ReadBudget({ bytesMax: 2 ** 20, waitMs: 600_000, waitingMax: 1000 }) });
+  r.ok('/etcdserverpb.Lease/LeaseGrant', { ID: LEASE, TTL: 1_000_000n });
+  for (let i = 0; i < KEYS; i += 100) {
+    const success = Array.from({ length: 100 }, (_, j) => {
+      const key = `/config/${APP}/${i + j}`;
+      return { request_put: { ...defaults(m.PutRequest), key, value: Buffer.alloc(1000), lease: LEASE } };
+    });
+    r.ok('/etcdserverpb.KV/Txn', { success });
+  }
+  r.context.reads.reserve(2 ** 20, { cancelled: false, onCancel: () => {} }, (share) => void (share as Share));
+  return r;
+}
+
+/** Requests for as much as possible that the fields alone do not tell. */
+const LARGEST: Readonly<Record<string, object>> = {
+  '/etcdserverpb.KV/Txn': { success: [{ request_range: { ...defaults(m.RangeRequest), ...ALL } }] },
+  '/etcdserverpb.Watch/Watch': { create_request: { ...defaults(m.WatchCreateRequest), ...ALL, start_revision: 1 } },
+};
+
+/** A request that selects everything, whatever the RPC. */
+function largest({ path, request }: Method): object {
+  const fields: Record<string, unknown> = {};
+  for (const { name, kind } of planOf(request).fields) {
+    if (name === 'key' || name === 'range_end') fields[name] = '\0';
+    else if (name === 'ID') fields[name] = LEASE;
+    else if (kind === 'bool' && name !== 'count_only' && name !== 'keys_only') fields[name] = true;
+  }
+  return { ...defaults(request), ...fields, ...LARGEST[path] };
+}
+
+/** Reads first, because some writes remove what they would return. */
+const inOrder = <M extends Method>(methods: readonly M[]) =>
+  methods.toSorted((a, b) => Number(a.writes) - Number(b.writes)).map((method) => [method.path, method] as const);
+
+describe('while the memory for reads is used up, an RPC waits, is refused or answers little', () => {
+  const r = exhausted();
+  const streams = r.methods.filter((method) => method.kind === 'stream');
+  const unary = r.methods.filter((method) => method.kind === 'unary');
+
+  it.each(inOrder(streams))('%s, whose client reads nothing', async (_, method) => {
+    let bytes = 0;
+    const responder = {
+      onDrain: undefined,
+      send: (response: object) => {
+        bytes += encode(method.response, response).length;
+        return false;
+      },
+      end: () => {},
+    };
+    const handler = method.open(new Pending({}), responder);
+    handler.message(largest(method));
+    await r.rest();
+    expect(bytes).toBeLessThan(4 * SMALL_READ_BYTES);
+    handler.cancel();
+  });
+
+  it.each(inOrder(unary))('%s', async (path, method) => {
+    const call = Object.assign(new Pending({}), { takesPieces: true });
+    method.handle(call, largest(method), (result) => call.answered(result));
+    await r.rest();
+    const { result } = call;
+    if (result !== undefined && !(result instanceof RosterError)) {
+      expect(isPieced(result), `${path} sends a long response without a share`).toBe(false);
+      expect(encode(method.response, result).length).toBeLessThan(2 * SMALL_READ_BYTES);
+    }
+    call.cancel();
+  });
+});
+
+/** A body without an end. Counts what is read of it. */
+function endless(): { body: ReadableStream<Uint8Array>; read: () => number } {
+  const chunk = Buffer.alloc(256 * 1024, 'a');
+  let read = 0;
+  const body = new ReadableStream<Uint8Array>({
+    pull(controller) {
+      read += chunk.length;
+      if (read > BODY_BYTES_MAX) controller.error(new Error('too much of the body was read'));
+      else controller.enqueue(read === chunk.length ? Buffer.from('{"key":"') : chunk);
+    },
+  });
+  return { body, read: () => read };
+}
+
+/** What may be read of any body: the largest that is allowed, and what is discarded before it is refused. */
+const BODY_BYTES_MAX = DISCARDED_BYTES_MAX + 8 * 2 ** 20;
+
+describe('a route of a member', () => {
+  const r = exhausted();
+  const options = {
+    context: r.context,
+    methods: r.methods,
+    metrics: { type: 'text/plain', text: async () => '' },
+    health: new HealthCounts(),
+    access: { cors: ['*'], hostWhitelist: ['*'] },
+    pprof: true,
+    gateway: true,
+    v2: { traffic: { received: () => new Map(), sent: () => new Map() }, leaders: { count: 0, sinceMs: 0 } },
+    maxRequestBytes: 1000,
+    console: { mode: 'on', cluster: { read: async () => ({}) }, urls: [] },
+    onBug: (error: Error) => expect(error).toBeUndefined(),
+  } as unknown as ClientAppOptions;
+  const app = clientApp(options);
+  const paths = [...new Set(app.routes.map(({ path }) => path))];
+  let mostRead = 0;
+  let waited = 0;
+  const at = (path: string, query = '') => `http://localhost${path.replace(/\*$/, 'x')}${query}`;
+
+  it.each(paths)('%s reads no body without an end', async (path) => {
+    for (const method of ['POST', 'PUT']) {
+      const { body, read } = endless();
+      const headers = { 'content-type': 'application/x-www-form-urlencoded' };
+      const request = new Request(at(path), { method, body, headers, duplex: 'half' } as RequestInit);
+      const response = await app.fetch(request, {});
+      await response.body?.cancel();
+      expect(read()).toBeLessThanOrEqual(BODY_BYTES_MAX);
+      mostRead = Math.max(mostRead, read());
+    }
+  });
+
+  it.each(paths)('%s answers little while the memory for reads is used up', async (path) => {
+    for (const query of ['', '?prefix', '?prefix&sort=value', '?children', '?recursive=true']) {
+      const target = at(path, query).replace(/\/x(\?|$)/, '/$1');
+      const leave = new AbortController();
+      const answer = Promise.resolve(app.fetch(new Request(target, { signal: leave.signal }), {}));
+      const response = await Promise.race([answer, r.rest().then(() => undefined)]);
+      if (response === undefined) waited++;
+      else expect((await response.arrayBuffer()).byteLength).toBeLessThan(2 * SMALL_READ_BYTES);
+      leave.abort();
+    }
+  });
+
+  it.each(['/default', '-default.json', '/default/1?useDefaultLabel'])(
+    '/config/APP%s needs that memory',
+    async (form) => {
+      const [response] = await Promise.all([app.fetch(new Request(at(`/config/${APP}${form}`)), {}), r.rest()]);
+      expect(response.status).toBe(429);
+      expect(await response.text()).toContain('needs more than 1 MiB of memory');
+    },
+  );
+
+  it('does both, as far as these tests ask', () => {
+    expect(mostRead).toBeGreaterThan(DISCARDED_BYTES_MAX);
+    // Two lists and the children of plain HTTP, at least.
+    expect(waited).toBeGreaterThanOrEqual(3);
+  });
+});
+
+describe("the agent's server for gRPC clients", () => {
+  let catalog: Catalog;
+  let server: XdsServer;
+  const usage = new Usage();
+  beforeAll(async () => {
+    catalog = await fixedCatalog([json('web', 'a')]);
+    server = await serveXds({ host: '127.0.0.1', port: 0 }, { catalog, log: silentLogger, usage });
+  });
+  afterAll(async () => {
+    await server.close();
+    await catalog.close();
+  });
+
+  /** Resolves with the status of a stream that asks for these names. */
+  async function refusalOf(names: readonly string[]): Promise<string> {
+    const client = new AdsClient(server.port);
+    client.send({ type_url: ENDPOINTS, resource_names: [...names] });
+    const end = await eventually('the end', () => client.end);
+    client.close();
+    return `${end.code} ${end.details}`;
+  }
+
+  it('refuses long requests, more streams than it may have, and more names', async () => {
+    const tooLong = 'x'.repeat(REQUEST_BYTES_MAX);
+    expect(await refusalOf([tooLong])).toMatch(/^8 .*larger than max/);
+    usage.clients = STREAMS_MAX;
+    expect(await refusalOf(['web'])).toBe('8 this agent has reached the limit of 10000 xDS clients');
+    usage.clients = 0;
+    for (let i = 0; i < ALL_NAMES_MAX; i++) usage.addName();
+    expect(await refusalOf(['web'])).toBe('8 this agent has reached its limit on xDS service subscriptions');
+    for (let i = 0; i < ALL_NAMES_MAX; i++) usage.removeName();
+    expect(usage.clients).toBe(0);
+    expect(usage.addName()).toBe(true);
+  });
+});
+
+it('limits the connections of every server', () => {
+  const root = fileURLToPath(new URL('../..', import.meta.url));
+  // A server without options and listeners only looks for a free port.
+  const others: Readonly<Record<string, string>> = {
+    'server/api/listeners/client-listeners.ts': 'never listens; http2/listener.ts passes connections to it',
+    'server/programs/dev/demo-service.ts': 'part of the demo',
+    'server/transport/tls/tls-server.ts': 'limits handshakes; its owners limit connections',
+  };
+  const unlimited = ['server', 'registrator', 'confd', 'lib']
+    .flatMap((folder) =>
+      readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' }).map((name) => join(folder, name)),
+    )
+    .filter((name) => name.endsWith('.ts'))
+    .filter((name) => {
+      const text = readFileSync(join(root, name), 'utf8');
+      return (
+        /\b(?:createServer|createNetServer|createAdaptorServer)\((?!\))/.test(text) &&
+        !/maxConnections|connectionsMax|UNDECIDED_MAX/.test(text)
+      );
+    });
+  expect(unlimited.sort()).toEqual(Object.keys(others).sort());
+});

@@ -1,0 +1,584 @@
+import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { dirname, join, relative, resolve } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { describe, expect, it } from 'vitest';
+
+/** Imports run one way (docs/architecture.md, "Layout"). This test reads every import statement and holds them to it. */
+
+const root = fileURLToPath(new URL('../..', import.meta.url));
+
+/**
+ * The floors of the server, from the ground up. A room imports rooms of its own floor and of those below.
+ */
+const serverFloors = [
+  ['server/config'],
+  ['server/transport'],
+  ['server/storage'],
+  ['server/member'],
+  ['server/api', 'server/console'],
+  ['server/programs'],
+  ['server/main.ts'],
+];
+
+/** Room -> rooms it may import (itself always). A room is the longest prefix that matches. */
+const allowed: Record<string, readonly string[]> = {
+  'core/util': [],
+  'core/errors.ts': [],
+  'core/wire': ['core/util', 'core/errors.ts'],
+  'core/raft': ['core/wire', 'core/util', 'core/errors.ts'],
+  'core/log': ['core/wire', 'core/util', 'core/errors.ts'],
+  'core/mvcc': ['core/wire', 'core/util', 'core/errors.ts'],
+  'core/watch': ['core/mvcc', 'core/wire', 'core/util', 'core/errors.ts'],
+  'core/lease': ['core/mvcc', 'core/wire', 'core/util', 'core/errors.ts'],
+  'core/v2': ['core/lease', 'core/mvcc', 'core/wire', 'core/util', 'core/errors.ts'],
+  'core/membership': ['core/mvcc', 'core/raft', 'core/wire', 'core/util', 'core/errors.ts'],
+  'core/auth': ['core/mvcc', 'core/wire', 'core/util', 'core/errors.ts'],
+  // The contract between the node and the state machine that it drives.
+  'core/machine/machine.ts': ['core/raft', 'core/v2', 'core/wire', 'core/util', 'core/errors.ts'],
+  // What is known of each RPC, for all who serve or call it.
+  'core/rpc': ['core/auth', 'core/wire', 'core/util', 'core/errors.ts'],
+  'core/apply': [
+    'core/machine/machine.ts',
+    'core/rpc',
+    'core/auth',
+    'core/raft',
+    'core/membership',
+    'core/lease',
+    'core/watch',
+    'core/v2',
+    'core/mvcc',
+    'core/wire',
+    'core/util',
+    'core/errors.ts',
+  ],
+  'core/node': [
+    'core/machine/machine.ts',
+    'core/apply',
+    'core/raft',
+    'core/log',
+    'core/wire',
+    'core/util',
+    'core/errors.ts',
+  ],
+
+  // The machine that a program runs on.
+  'lib/host': ['core/util', 'core/errors.ts'],
+  'lib/host/docker': ['lib/host'],
+  // Runs, signals and stops child processes.
+  'lib/process': ['lib/host'],
+  // Flags, environment variables and connection settings of all programs.
+  'lib/flags': ['lib/host', 'core/util'],
+  // The HTTP listener of the agent and the renderer.
+  'lib/http': ['lib/host'],
+  // Text that may hold any bytes, and Go's rules for it.
+  'lib/text': ['core/util'],
+  'lib/go-template': ['lib/text', 'core/util'],
+  // What people write: YAML, TOML and JSON, for all programs.
+  'lib/formats': ['lib/text', 'lib/host', 'core/util'],
+  'lib/formats/schema': ['lib/formats', 'core/util'],
+  // What one program writes to the store and another reads. The console's pages do, too.
+  model: [],
+
+  // Shared by the client and the server.
+  'lib/grpc/framing': ['core/errors.ts'],
+  // A gRPC server that knows no store.
+  'lib/grpc/http2': ['core/util'],
+  'lib/grpc/call': ['core'],
+  'lib/grpc/server': ['lib/grpc/framing', 'lib/grpc/call', 'lib/grpc/http2', 'core'],
+
+  // Runs in a browser.
+  'client/browser': ['client/options'],
+  'client/options': ['core/util'],
+  client: [
+    'client/options',
+    'model',
+    'lib/flags/duration.ts',
+    'lib/formats/schema',
+    'lib/grpc/framing',
+    'lib/host',
+    'core/rpc',
+    'core/wire',
+    'core/util',
+    'core/errors.ts',
+  ],
+
+  'server/config': ['lib/flags', 'lib/formats', 'core/util', 'core/errors.ts'],
+
+  'server/transport/listen': ['server/transport/tls', 'server/config', 'lib/grpc/http2', 'lib/host/listen.ts'],
+  'server/transport/tls': ['server/config', 'lib/host', 'core/errors.ts'],
+  'server/transport/upstream': ['client', 'lib/host', 'core/rpc', 'core/errors.ts'],
+
+  // The file format alone: what the buckets mean is the business of the snapshots.
+  'server/storage/bbolt': ['core/util', 'core/errors.ts'],
+  'server/storage/disk': ['server/config', 'lib/host', 'core'],
+  'server/storage/memory': ['core'],
+  'server/storage/etcd': [
+    'server/storage/snapshot',
+    'server/storage/bbolt',
+    'server/storage/disk',
+    'server/config',
+    'core',
+  ],
+  'server/storage/snapshot': ['server/storage/bbolt', 'server/storage/disk', 'server/config', 'core'],
+
+  'server/member/measurements': ['core'],
+  'server/member/problems': ['server/transport/tls', 'server/config', 'core'],
+  'server/member/peer': [
+    'server/member/measurements',
+    'server/transport/listen',
+    'server/transport/tls',
+    'server/config',
+    'core',
+  ],
+  'server/member/start': [
+    'model/production-settings.ts',
+    'server/member/problems',
+    'server/member/measurements',
+    'server/storage/disk',
+    'server/storage/etcd',
+    'server/storage/memory',
+    'server/config',
+    'lib/host',
+    'core',
+  ],
+  'server/member/discovery': [
+    'server/member/start',
+    'server/transport/upstream',
+    'server/config',
+    'client',
+    'lib/flags',
+    'lib/host',
+    'core',
+  ],
+  'server/member/upkeep': ['server/storage/disk', 'server/config', 'lib/host', 'core'],
+
+  'server/api/threads': [],
+  'server/api/security': [
+    'server/storage/disk/marker.ts',
+    'server/api/threads',
+    'server/config',
+    'lib/flags',
+    'lib/host',
+    'core',
+  ],
+  'server/api/schemas': ['server/api/threads', 'server/config', 'lib/formats', 'model', 'core'],
+  'server/api/rpc': [
+    'model/records/authors.ts',
+    'lib/grpc/call',
+    'server/api/schemas',
+    'server/api/security',
+    'server/member/upkeep',
+    'server/storage/snapshot',
+    'server/config',
+    'core',
+  ],
+  'server/api/http': ['lib/flags', 'lib/grpc/call', 'lib/grpc/server', 'lib/grpc/http2', 'server/config', 'core'],
+  'server/api/monitoring': [
+    'model/backup-report.ts',
+    'model/production-settings.ts',
+    'model/releases/report.ts',
+    'model/rollouts',
+    'lib/host',
+    'lib/grpc/call',
+    'server/api/rpc',
+    'server/member/measurements',
+    'server/member/peer',
+    'server/member/problems',
+    'server/config',
+    'core',
+  ],
+  'server/api/gateway': [
+    'lib/grpc/framing',
+    'lib/grpc/call',
+    'lib/grpc/server',
+    'server/api/http',
+    'server/api/rpc',
+    'core',
+  ],
+  'server/api/kv': [
+    'lib/formats/schema',
+    'lib/grpc/call',
+    'server/api/gateway',
+    'server/api/http',
+    'server/api/rpc',
+    'server/config',
+    'core',
+  ],
+  'server/api/spring': [
+    'model',
+    'lib/formats',
+    'lib/grpc/call',
+    'server/api/http',
+    'server/api/kv',
+    'server/api/rpc',
+    'core',
+  ],
+  'server/api/v2': [
+    'lib/text',
+    'lib/formats/schema',
+    'lib/grpc/call',
+    'server/api/http',
+    'server/api/monitoring',
+    'server/api/rpc',
+    'server/member/measurements',
+    'lib/grpc/http2',
+    'core',
+  ],
+  'server/api/listeners': [
+    'lib/grpc/call',
+    'server/api/gateway',
+    'lib/grpc/server',
+    'server/api/rpc',
+    'lib/grpc/http2',
+    'server/transport/listen',
+    'server/transport/tls',
+    'server/config',
+    'core',
+  ],
+  'server/console': [
+    'model',
+    'server/api',
+    'server/member/measurements',
+    'server/member/peer',
+    'server/config',
+    'lib/grpc/call',
+    'core',
+  ],
+  // The pages run in a browser.
+  console: ['model', 'core/util/shell-words.ts', 'lib/formats/toml.ts', 'lib/formats/schema'],
+
+  'server/programs/service-manager': [],
+  // Shared by the commands that set up a host.
+  'server/programs/setup': ['lib/host', 'server/storage', 'server/config', 'lib/flags', 'core'],
+  'server/programs/tls': ['server/programs/setup', 'server/transport/tls', 'lib/flags', 'core'],
+  'server/programs/init': [
+    'lib/host/log.ts',
+    'server/storage/disk',
+    'server/programs/setup',
+    'server/config',
+    'lib/flags',
+    'core',
+  ],
+  'server/programs/join': [
+    'lib/host',
+    'server/programs/setup',
+    'server/member/peer',
+    'server/transport/tls',
+    'server/config',
+    'client',
+    'lib/flags',
+    'core',
+  ],
+  'server/programs/serve': [
+    'server/console',
+    'server/api',
+    'server/member',
+    'server/transport/tls',
+    'server/config',
+    'core',
+    'lib/grpc/call',
+  ],
+  'server/programs/dev': [
+    'server/programs/serve',
+    'server/config',
+    'registrator',
+    'confd',
+    'client',
+    'model',
+    'lib/grpc',
+    'lib/host',
+    'core',
+  ],
+  'server/programs/embedded': ['server/programs/serve', 'server/config', 'client', 'lib/host/listen.ts', 'core'],
+  'server/programs/start': ['server/config', 'lib/host', 'core/util'],
+  'server/programs/tcp-gateway': [
+    'server/programs/start',
+    'server/member/discovery',
+    'server/config',
+    'lib/host',
+    'lib/flags',
+    'core',
+  ],
+  'server/programs/grpc-proxy': [
+    'model/json.ts',
+    'server/programs/start',
+    'server/programs/tcp-gateway',
+    'lib/flags',
+    'lib/grpc/call',
+    'server/api/listeners',
+    'server/api/monitoring',
+    'server/api/rpc',
+    'server/member/discovery',
+    'server/transport/tls',
+    'server/transport/upstream',
+    'server/config',
+    'lib/host',
+    'client',
+    'core',
+  ],
+  // Commands of one file, which work on the files of a stopped member.
+  'server/programs': [
+    'lib/host',
+    'server/api/security',
+    'server/member/start',
+    'server/storage',
+    'server/config',
+    'lib/flags',
+    'core',
+  ],
+  'server/main.ts': ['server/programs', 'server/config', 'registrator', 'confd', 'lib/host', 'lib/process', 'core'],
+
+  // Snapshot files and data directories without a server: `rosterctl snapshot` is `roster snapshot`.
+  ctl: [
+    'core/auth/permit.ts',
+    'server/programs/snapshot',
+    'server/storage',
+    'server/config',
+    'client',
+    'lib/flags',
+    'lib/formats',
+    'model',
+    'lib/text',
+    'lib/host',
+    'lib/process',
+    'lib/http',
+    'core/rpc',
+    'core/wire',
+    'core/util',
+    'core/errors.ts',
+  ],
+
+  // Templates in a container's settings are Go's, as registrator's are.
+  registrator: [
+    'model',
+    'client',
+    'lib/text',
+    'lib/flags',
+    'lib/formats',
+    'lib/go-template',
+    'lib/host',
+    'lib/process',
+    'lib/http',
+    'lib/grpc',
+    'core/rpc',
+    'core/wire',
+    'core/util',
+    'core/errors.ts',
+  ],
+
+  // What the renderer tells others while it works.
+  'confd/events.ts': [],
+  'confd/keys': ['model', 'client', 'lib/formats', 'lib/text', 'lib/host', 'core/wire', 'core/util', 'core/errors.ts'],
+  'confd/services': [
+    'confd/keys',
+    'model',
+    'client',
+    'lib/go-template',
+    'lib/text',
+    'lib/host',
+    'core/wire',
+    'core/util',
+    'core/errors.ts',
+  ],
+  'confd/templates': ['confd/keys', 'lib/go-template', 'lib/text', 'lib/host', 'core/util'],
+  'confd/reload': ['confd/events.ts', 'lib/host', 'lib/process'],
+  'confd/resources': [
+    'confd/reload',
+    'confd/templates',
+    'confd/keys',
+    'model',
+    'lib/flags',
+    'lib/formats',
+    'lib/host',
+    'lib/process',
+    'core/util',
+  ],
+  'confd/targets': ['confd/resources', 'confd/reload', 'confd/keys', 'model', 'lib/formats', 'lib/host', 'lib/process'],
+  'confd/render': [
+    'confd/events.ts',
+    'confd/targets',
+    'confd/resources',
+    'confd/reload',
+    'confd/templates',
+    'confd/services',
+    'confd/keys',
+    'client/holds',
+    'client/kv/api.ts',
+    'client/mirror',
+    'client/rollout',
+    'client/sealed',
+    'model',
+    'lib/text',
+    'core/util',
+    'lib/host',
+    'lib/process',
+  ],
+  'confd/program': [
+    'confd',
+    'model',
+    'client',
+    'lib/flags',
+    'lib/formats',
+    'lib/host',
+    'lib/http',
+    'core/util',
+    'core/errors.ts',
+  ],
+
+  bench: [
+    'core',
+    'client',
+    'ctl',
+    'model',
+    'lib/grpc',
+    'registrator',
+    'server/programs/setup',
+    'server/transport/listen',
+    'lib/host',
+  ],
+};
+const rooms = Object.keys(allowed).sort((a, b) => b.length - a.length);
+
+const bannedInCore: readonly [RegExp, string][] = [
+  [/\bDate\b/, 'Date: time comes in as ticks'],
+  [/\bMath\.random\b/, 'Math.random: randomness comes in as a seeded Prng'],
+  [/\b(?:setTimeout|setInterval|setImmediate|queueMicrotask)\b/, 'a timer'],
+  [/\bprocess\./, 'process'],
+  [/\bconsole\./, 'console'],
+  [/\b(?:async|await)\b/, 'async: core calls back'],
+  [/\bPromise\b/, 'Promise: core calls back'],
+];
+
+function sources(folder: string): string[] {
+  return readdirSync(folder).flatMap((name) => {
+    const path = join(folder, name);
+    if (statSync(path).isDirectory()) return sources(path);
+    return /\.tsx?$/.test(name) ? [path] : [];
+  });
+}
+
+function importsOf(text: string): string[] {
+  return [...text.matchAll(/(?:\bfrom\s+|\bimport\s*\(\s*|^import\s+)'([^']+)'/gm)].map((match) => match[1]!);
+}
+
+function isWithin(path: string, place: string): boolean {
+  return path === place || path.startsWith(`${place}/`);
+}
+
+function roomOf(path: string): string | undefined {
+  return rooms.find((room) => isWithin(path, room));
+}
+
+/** The rooms that the table lets `room` import, those within a folder included. */
+function importedRooms(room: string): string[] {
+  return allowed[room]!.flatMap((name) => {
+    const inside = rooms.filter((other) => isWithin(other, name));
+    return inside.length > 0 ? inside : [roomOf(name)!];
+  }).filter((other) => other !== room);
+}
+
+const files = ['core', 'lib', 'model', 'server', 'console', 'client', 'ctl', 'registrator', 'confd', 'bench']
+  .flatMap((folder) => sources(join(root, folder)))
+  .map((path) => relative(root, path));
+
+describe('layering', () => {
+  it('finds the sources it is meant to check', () => {
+    expect(files.length).toBeGreaterThan(20);
+  });
+
+  it('imports run one way', () => {
+    const wrong: string[] = [];
+    for (const file of files) {
+      const room = roomOf(file);
+      if (room === undefined) {
+        wrong.push(`${file}: belongs to no room of the table`);
+        continue;
+      }
+      for (const name of importsOf(readFileSync(join(root, file), 'utf8'))) {
+        if (!name.startsWith('.')) continue;
+        const target = relative(root, resolve(join(root, dirname(file)), name));
+        const targetRoom = roomOf(target);
+        const ok = targetRoom === room || allowed[room]!.some((other) => isWithin(target, other));
+        if (!ok) wrong.push(`${file} must not import ${target}`);
+      }
+    }
+    expect(wrong).toEqual([]);
+  });
+
+  it('no rooms import each other, not even through others', () => {
+    const seen = new Set<string>();
+    const circles: string[] = [];
+    const visit = (room: string, way: readonly string[]): void => {
+      if (way.includes(room)) circles.push([...way.slice(way.indexOf(room)), room].join(' -> '));
+      if (seen.has(room)) return;
+      seen.add(room);
+      for (const other of importedRooms(room)) visit(other, [...way, room]);
+    };
+    for (const room of rooms) visit(room, []);
+    expect(circles).toEqual([]);
+  });
+
+  it('no files of core import each other in a circle', () => {
+    const open = new Set<string>();
+    const done = new Set<string>();
+    const circles: string[] = [];
+    const visit = (file: string): void => {
+      if (open.has(file)) circles.push([...open, file].join(' -> '));
+      if (open.has(file) || done.has(file)) return;
+      open.add(file);
+      for (const name of importsOf(readFileSync(join(root, file), 'utf8')))
+        visit(relative(root, resolve(join(root, dirname(file)), name)));
+      open.delete(file);
+      done.add(file);
+    };
+    for (const file of files.filter((path) => path.startsWith('core/'))) visit(file);
+    expect(circles).toEqual([]);
+  });
+
+  it('lib/ imports neither the model nor a product', () => {
+    const imported = rooms.filter((room) => isWithin(room, 'lib')).flatMap(importedRooms);
+    expect(imported.filter((room) => !isWithin(room, 'lib') && !isWithin(room, 'core'))).toEqual([]);
+  });
+
+  it('a floor of the server imports no floor above it', () => {
+    const heightOf = (room: string) => serverFloors.findIndex((floor) => floor.some((name) => isWithin(room, name)));
+    const wrong = rooms
+      .filter((room) => room.startsWith('server/'))
+      .flatMap((room) =>
+        importedRooms(room)
+          .filter((other) => heightOf(other) > heightOf(room))
+          .map((other) => `${room} must not import ${other}`),
+      );
+    expect(wrong).toEqual([]);
+  });
+
+  it('lib/formats/ alone reads YAML and TOML, because it adds limits and better messages', () => {
+    const readers = files.filter((path) =>
+      /(?:from |\()'(?:yaml|smol-toml)'/.test(readFileSync(join(root, path), 'utf8')),
+    );
+    expect(readers).toEqual([
+      'lib/formats/toml.ts',
+      'lib/formats/yaml-package.browser.ts',
+      'lib/formats/yaml-package.ts',
+      'lib/formats/yaml.ts',
+    ]);
+  });
+
+  it('core knows no clock, no chance, no process, no package', () => {
+    const wrong: string[] = [];
+    for (const file of files.filter((path) => path.startsWith('core/'))) {
+      const text = readFileSync(join(root, file), 'utf8');
+      for (const name of importsOf(text)) {
+        if (!name.startsWith('.')) wrong.push(`${file} imports ${name}`);
+      }
+      const code = text
+        .replace(/\/\*[\s\S]*?\*\//g, '')
+        .replace(/\/\/.*$/gm, '')
+        .replace(/'(?:[^'\\\n]|\\.)*'/g, "''");
+      for (const [pattern, what] of bannedInCore) if (pattern.test(code)) wrong.push(`${file} uses ${what}`);
+      if (/\bBuffer\b/.test(code) && file !== 'core/util/bytes.ts')
+        wrong.push(`${file} uses Buffer: only core/util/bytes.ts may`);
+    }
+    expect(wrong).toEqual([]);
+  });
+});

@@ -1,0 +1,66 @@
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import * as rosterd from '../../../client/index.ts';
+import * as embedded from '../../../server/programs/embedded/embedded.ts';
+
+/** Callers in JavaScript have no compiler: each missing or wrong argument is a RosterError that names it, and no wait. */
+
+let node: embedded.EmbeddedNode;
+let client: rosterd.RosterClient<rosterd.Client>;
+beforeAll(async () => {
+  node = await embedded.startNode();
+  client = rosterd.connect(node.endpoint);
+});
+afterAll(async () => {
+  client?.close();
+  await node?.stop();
+});
+
+type AnyFunction = (...args: unknown[]) => unknown;
+/** The error of a call, also of the first step of a generator. */
+const errorOf = async (call: () => unknown): Promise<unknown> => {
+  try {
+    const result = await call();
+    const { next } = (result ?? {}) as { next?: () => unknown };
+    return next === undefined ? 'accepted' : await Promise.resolve(next.call(result)).then(() => 'accepted');
+  } catch (error) {
+    return error;
+  }
+};
+const refused = (text = '') => ({ name: 'RosterError', kind: 'refused', message: expect.stringContaining(text) });
+const isClass = (value: unknown) => /^class\b/.test(String(value));
+
+it('every exported function refuses missing arguments', async () => {
+  /** They need none, or are helpers for bytes with one obvious argument. */
+  const free = ['connect', 'byteStringToUtf8', 'fromByteString'];
+  for (const [name, value] of Object.entries(rosterd)) {
+    if (typeof value !== 'function' || isClass(value) || free.includes(name)) continue;
+    const call = value as AnyFunction;
+    expect([name, await errorOf(() => call())]).toEqual([name, expect.objectContaining(refused())]);
+    if (call.length < 2) continue;
+    expect([name, await errorOf(() => call(client))]).toEqual([name, expect.objectContaining(refused())]);
+  }
+});
+
+it('every method of the client refuses missing arguments', async () => {
+  for (const name of Object.getOwnPropertyNames(rosterd.RosterClient.prototype)) {
+    if (name === 'constructor' || name === 'close') continue;
+    const call = (Reflect.get(client, name) as AnyFunction).bind(client);
+    expect([name, await errorOf(() => call())]).toEqual([name, expect.objectContaining(refused())]);
+  }
+});
+
+it.each<[string, (any: Record<string, AnyFunction>, client: rosterd.RosterClient) => unknown]>([
+  ['client must be a client returned by connect(), not "x"', ({ acquireLock }) => acquireLock!('x')],
+  ['name must be a string, not undefined', ({ acquireLock }, own) => acquireLock!(own)],
+  ['work must be a function, not undefined', ({ withLock }, own) => withLock!(own, 'x')],
+  ['signal must be an AbortSignal, not undefined', ({ subscribe }, own) => subscribe!(own, 'x')],
+  ['size must be the number of participants, not undefined', ({ meet }, own) => meet!(own, 'x')],
+  ['client must be a client returned by connect()', () => new rosterd.WorkQueue(undefined as never, 'x')],
+  ['do[0] must be an operation like', (_, own) => own.transaction({ do: ['a'] as never })],
+  ['if[0] must be a condition like', (_, own) => own.transaction({ if: [rosterd.key('a').get()] as never })],
+  ['port must be an integer from 1 to 65535', (_, own) => own.register('web', undefined as never)],
+  ['the options must be an object, not 60', (_, own) => own.put('a', '1', 60 as never)],
+  ['size must be a positive integer, not 0', () => embedded.startCluster({ size: 0 })],
+])('%s', async (text, call) => {
+  expect(await errorOf(() => call(rosterd as never, client))).toMatchObject(refused(text));
+});

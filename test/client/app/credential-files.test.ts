@@ -1,0 +1,96 @@
+import { execFileSync, spawn } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { readPasswordFile, readTlsFiles } from '../../../client/index.ts';
+import * as hostFiles from '../../../lib/host/credential-files.ts';
+import { locateEngine } from '../../../lib/host/docker/locate.ts';
+import { pem } from '../../server/member/peer/certificates.ts';
+
+let directory: string;
+let problems: string[];
+beforeEach(() => {
+  directory = mkdtempSync(join(tmpdir(), 'roster-credentials-'));
+  problems = [];
+});
+afterEach(() => rmSync(directory, { recursive: true, force: true }));
+
+const onProblem = (message: string) => void problems.push(message);
+function write(name: string, content: string | Buffer): string {
+  writeFileSync(join(directory, name), content);
+  return join(directory, name);
+}
+
+it('keeps the previous pair during a renewal, and reports each problem once', () => {
+  const paths = { cert: write('cert', pem.member.cert), key: write('key', pem.member.key) };
+  const { reload } = readTlsFiles(paths, { onProblem });
+  const current = () => ({ cert: String(reload!().cert), key: String(reload!().key) });
+
+  write('cert', pem.guest.cert);
+  expect(current()).toEqual(pem.member);
+  rmSync(paths.key);
+  expect(current()).toEqual(pem.member);
+  write('key', pem.guest.key);
+  expect(current()).toEqual(pem.guest);
+  expect(problems).toEqual([
+    'still using the previous TLS files: the private key does not belong to the client certificate',
+    expect.stringMatching(/^still using the previous TLS files: cannot read the private key: ENOENT/),
+  ]);
+});
+
+it("keeps the previous pair if the caller's check rejects the renewed one", () => {
+  const paths = { cert: write('cert', pem.member.cert), key: write('key', pem.member.key) };
+  const check = () => {
+    throw new Error('it has a common name');
+  };
+  const { reload } = hostFiles.readTlsFiles(paths, { check, onProblem });
+  write('cert', pem.guest.cert);
+  write('key', pem.guest.key);
+  expect(String(reload!().cert)).toBe(pem.member.cert);
+  expect(problems).toEqual(['still using the previous TLS files: it has a common name']);
+});
+
+it('rejects a misspelled name, and a key in place of its path without quoting it', () => {
+  expect(() => readTlsFiles({ cacert: write('ca', pem.ca) } as never)).toThrow('only properties are ca, cert and key');
+  expect(() => readTlsFiles({ key: pem.member.key })).toThrow(/^expected a file path for the private key$/);
+});
+
+it('reads a pipe only once', () => {
+  const pipe = join(directory, 'pipe');
+  execFileSync('mkfifo', [pipe]);
+  spawn('cp', [write('ca', pem.ca), pipe]);
+  const { reload } = readTlsFiles({ ca: pipe }, { onProblem });
+  expect(String(reload!().ca)).toBe(pem.ca);
+  expect(problems).toEqual([]);
+});
+
+it("reloads Docker's certificates", () => {
+  write('ca.pem', pem.ca);
+  write('cert.pem', pem.member.cert);
+  write('key.pem', pem.member.key);
+  const { tls } = locateEngine({ DOCKER_HOST: 'tcp://127.0.0.1', DOCKER_TLS_VERIFY: '1', DOCKER_CERT_PATH: directory });
+  write('ca.pem', pem.other.cert);
+  expect(String(tls!.reload!().ca)).toBe(pem.other.cert);
+});
+
+it.each([
+  ['no line break', ' pä ss#'],
+  ['LF', ' pä ss#\n'],
+  ['CRLF and a byte-order mark', '\ufeff pä ss#\r\n'],
+  ['a blank last line', ' pä ss#\n\n'],
+  ['UTF-16', Buffer.from('\ufeff pä ss#\r\n', 'utf16le')],
+])('reads a password file with %s', (_, content) => {
+  expect(readPasswordFile(write('password', content))()).toBe(' pä ss#');
+});
+
+it('rejects an unusable password file at first, and keeps the previous password later', () => {
+  expect(() => readPasswordFile(write('password', '\n'))).toThrow(/password file .*: the file is empty$/);
+  expect(() => readPasswordFile(write('password', 'a\nb\n'))).toThrow(/: the file has more than one line$/);
+  const password = readPasswordFile(write('password', 'old'), { onProblem });
+  write('password', '');
+  expect(password()).toBe('old');
+  write('password', 'new');
+  expect(password()).toBe('new');
+  expect(problems).toHaveLength(1);
+});

@@ -1,0 +1,243 @@
+import { fileURLToPath } from 'node:url';
+import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
+import * as browser from '../../../client/browser/index.ts';
+import * as rosterd from '../../../client/index.ts';
+import * as embedded from '../../../server/programs/embedded/embedded.ts';
+
+/**
+ * Every exported function and method is in this table: with a call that passes `options`, or with the reason why it has
+ * none. A new one fails the test until it is here, so its options cannot be left unchecked.
+ */
+type Call = (options: object) => unknown;
+const NONE = 'takes no options';
+/** For bytes, with etcd's own messages: used by Roster's programs, and typed by the messages. */
+const BYTES = 'belongs to the client for bytes';
+
+let node: embedded.EmbeddedNode;
+let client: rosterd.RosterClient<rosterd.Client>;
+let page: browser.BrowserClient;
+const warnings: string[] = [];
+
+beforeAll(async () => {
+  node = await embedded.startNode();
+  client = rosterd.connect(node.endpoint);
+  page = browser.connect(`http://${node.endpoint}`);
+  vi.spyOn(process, 'emitWarning').mockImplementation((text) => void warnings.push(String(text)));
+});
+afterEach(() => void warnings.splice(0));
+afterAll(async () => {
+  vi.restoreAllMocks();
+  client?.close();
+  await node?.stop();
+});
+
+const job = async () => {
+  const queue = new rosterd.WorkQueue(client, 'jobs');
+  await queue.put('a');
+  return queue.take();
+};
+const ONE_LINE_FILE = fileURLToPath(new URL('password.txt', import.meta.url));
+const fill = { port: 1, address: '10.0.0.1', id: 'a' };
+
+const exported: Record<string, Call | string> = {
+  byteStringToUtf8: NONE,
+  fromByteString: NONE,
+  keyBytes: NONE,
+  prefixRange: NONE,
+  Client: BYTES,
+  RosterError: NONE,
+  RosterClient: NONE,
+  connect: (options) => rosterd.connect({ ...options }).close(),
+  key: (options) => rosterd.key('a').put('1', options),
+  prefix: NONE,
+  readTlsFiles: (options) => rosterd.readTlsFiles({}, options),
+  readPasswordFile: (options) => rosterd.readPasswordFile(ONE_LINE_FILE, options),
+  acquireLock: (options) => rosterd.acquireLock(client, 'a', options).then((lock) => lock.release()),
+  acquireReadLock: (options) => rosterd.acquireReadLock(client, 'a', options).then((lock) => lock.release()),
+  acquireWriteLock: (options) => rosterd.acquireWriteLock(client, 'a', options).then((lock) => lock.release()),
+  tryLock: (options) => rosterd.tryLock(client, 'a', options).then((lock) => lock?.release()),
+  withLock: (options) => rosterd.withLock(client, 'a', async () => {}, options),
+  campaign: (options) => rosterd.campaign(client, 'b', 'c', options).then((office) => office.resign()),
+  lead: (options) => rosterd.lead(client, 'b', 'c', async () => {}, options),
+  leaderOf: (options) => rosterd.leaderOf(client, 'b', options),
+  observe: NONE,
+  meet: (options) => rosterd.meet(client, 'd', 1, options).then((participant) => participant.leave()),
+  atomically: (options) => rosterd.atomically(client, async () => {}, options),
+  publish: (options) => rosterd.publish(client, 'e', 'f', options),
+  subscribe: NONE,
+  'Gate.shut': (options) => new rosterd.Gate(client, 'g').shut(options),
+  'Gate.open': (options) => new rosterd.Gate(client, 'g').open(options),
+  'Gate.pass': (options) => new rosterd.Gate(client, 'h').pass(options),
+  'Counter.add': (options) => new rosterd.Counter(client, 'i').add(1, options),
+  'Counter.get': (options) => new rosterd.Counter(client, 'i').get(options),
+  'Queue.put': (options) => new rosterd.Queue(client, 'j').put('k', options),
+  'Queue.take': (options) => new rosterd.Queue(client, 'j').take(options),
+  'Queue.size': (options) => new rosterd.Queue(client, 'j').size(options),
+  WorkQueue: (options) => new rosterd.WorkQueue(client, 'l', options),
+  'WorkQueue.put': (options) => new rosterd.WorkQueue(client, 'l').put('m', options),
+  'WorkQueue.take': async (options) => (await new rosterd.WorkQueue(client, 'l').take(options)).done(),
+  'WorkQueue.size': (options) => new rosterd.WorkQueue(client, 'l').size(options),
+  'WorkQueue.close': NONE,
+  'RosterClient.get': (options) => client.get('a', options),
+  'RosterClient.getBytes': (options) => client.getBytes('a', options),
+  'RosterClient.getEntry': (options) => client.getEntry('a', options),
+  'RosterClient.put': (options) => client.put('a', '1', options),
+  'RosterClient.delete': (options) => client.delete('a', options),
+  'RosterClient.list': (options) => client.list('a', options).toArray(),
+  'RosterClient.transaction': (options) => client.transaction({ ...options }, options),
+  'RosterClient.history': (options) => client.history('a', options).next(),
+  'RosterClient.watch': (options) => client.watch('a', options).return(),
+  'RosterClient.config': async (options) => (await client.config('a', options)).close(),
+  'RosterClient.resolve': async (options) => {
+    const service = await client.resolve('a', options);
+    service.close();
+    expect(() => service.pick(options)).toThrow('no available instances');
+  },
+  'RosterClient.register': async (options) => {
+    const registration = await client.register('a', { ...fill, ...options });
+    await registration.update(options);
+    await registration.close();
+  },
+  'RosterClient.keep': async (options) => (await client.keep('n', 'o', options)).close(),
+  'RosterClient.lease': async (options) => (await client.lease(5, options)).revoke(),
+  'RosterClient.namespace': NONE,
+  'RosterClient.close': NONE,
+  'proclaim and resign': async (options) => {
+    const office = await rosterd.campaign(client, 'p', 'q');
+    await office.proclaim('r', options);
+    await office.resign();
+  },
+  'done and release': async (options) => {
+    await (await job()).release(options);
+    await (await job()).done(options);
+  },
+};
+const inBrowser: Record<string, Call | string> = {
+  StoreError: NONE,
+  BrowserClient: NONE,
+  connect: (options) => browser.connect({ ...options }),
+  'BrowserClient.get': (options) => page.get('a', options),
+  'BrowserClient.getEntry': (options) => page.getEntry('a', options),
+  'BrowserClient.put': (options) => page.put('a', '1', options),
+  'BrowserClient.delete': (options) => page.delete('a', options),
+  'BrowserClient.list': (options) => page.list('a', options).next(),
+  'BrowserClient.history': (options) => page.history('a', options).next(),
+  'BrowserClient.watch': (options) => page.watch('a', options).return(undefined),
+};
+const embeddedCalls: Record<string, Call | string> = {
+  startNode: async (options) => (await embedded.startNode(options)).stop(),
+  startCluster: async (options) => (await embedded.startCluster({ size: 1, ...options })).stop(),
+};
+
+/** The functions of a module, and the methods of its classes except those of the client for bytes. */
+function functionsOf(module: object): string[] {
+  return Object.entries(module).flatMap(([name, value]) => {
+    if (typeof value !== 'function') return [];
+    if (name === 'Client' || !/^class\b/.test(String(value))) return [name];
+    const methods = Object.getOwnPropertyNames(value.prototype).filter((method) => method !== 'constructor');
+    return methods
+      .filter((method) => typeof Reflect.get(value.prototype, method) === 'function')
+      .map((method) => `${name}.${method}`);
+  });
+}
+
+describe.each([
+  ['rosterd', rosterd, exported],
+  ['rosterd/browser', browser, inBrowser],
+  ['rosterd/embedded', embedded, embeddedCalls],
+] as const)('the options of %s', (_, module, table) => {
+  it('are known for every function and method', () => {
+    const errors = ['RosterError.kind'];
+    expect(functionsOf(module).filter((name) => !(name in table) && !errors.includes(name))).toEqual([]);
+  });
+
+  const calls = Object.entries(table).filter((entry): entry is [string, Call] => typeof entry[1] === 'function');
+  it.each(calls)('%s works with a name that it does not know, and warns', async (name, call) => {
+    await call({ [`harmless ${name}`]: true, signal: undefined });
+    expect(warnings.join('\n')).toContain(`ignores the unknown option "harmless ${name}"`);
+  });
+});
+
+describe('a name that was meant for another one', () => {
+  const refused = async (work: () => unknown, text: string) => {
+    const error = await Promise.resolve()
+      .then(work)
+      .catch((reason: unknown) => reason);
+    expect(error).toMatchObject({ kind: 'refused', message: text });
+  };
+  const put = (options: object) => () => client.put('x', '1', options);
+
+  it('is refused if data would be written wrongly', async () => {
+    await refused(put({ ttlSeconds: 5 }), 'put has no option "ttlSeconds"; use ttl');
+    await refused(put({ leaseId: 5n }), 'put has no option "leaseId"; use lease');
+    await refused(put({ ifrevision: 0 }), 'put has no option "ifrevision"; use ifRevision');
+    await refused(() => client.delete('x', { prefx: true } as object), 'delete has no option "prefx"; use prefix');
+    const then = Object.fromEntries([['then', [rosterd.key('x').put('1')]]]);
+    await refused(() => client.transaction(then), 'transaction has no option "then"; use do');
+    await refused(
+      () => rosterd.connect({ endpoint: 'a:1' } as object),
+      'connect has no option "endpoint"; use endpoints',
+    );
+    await refused(() => page.put('x', '1', { expires: 5, lease: 1n } as object), 'put has no option "lease"; use ttl');
+    const bytes = client.etcd;
+    await refused(() => bytes.put('x', '1', { ttl: 5 } as object), 'put has no option "ttl"; use lease');
+    await refused(() => bytes.put('x', '1', { ifRevision: 0 } as object), 'put has no option "ifRevision"; use txn');
+    expect(await client.get('x')).toBeUndefined();
+  });
+
+  it('only causes a warning elsewhere, once', async () => {
+    for (let i = 0; i < 2; i++) await rosterd.withLock(client, 'y', async () => {}, { ttl: 3 } as object);
+    expect(warnings).toEqual(['acquireLock ignores the unknown option "ttl"; use ttlSeconds']);
+  });
+});
+
+describe('a put', () => {
+  it('has a time to live, a condition and a lease, as in the browser', async () => {
+    const leases = async () => (await client.etcd.leases()).leases.length;
+    await client.put('ttl', '1', { ttl: 60 });
+    const before = await leases();
+    const { lease } = (await client.getEntry('ttl'))!;
+    expect((await client.etcd.leaseTimeToLive(lease!)).grantedTTL).toBe(60);
+    const first = await client.put('once', '1', { ifRevision: 0 });
+    const failed = { code: 'ConditionFailed', kind: 'refused' };
+    await expect(client.put('once', '2', { ifRevision: 0, ttl: 60 })).rejects.toMatchObject({
+      ...failed,
+      message: `condition not met: once is at revision ${first} (expected revision 0); read the key again and retry`,
+    });
+    expect(await leases()).toBe(before);
+    await client.put('once', '2', { ifRevision: first });
+    await expect(client.delete('once', { ifRevision: first })).rejects.toMatchObject(failed);
+    const kept = client.lease(60);
+    await client.put('promised', '1', { lease: kept });
+    const { id } = await kept;
+    for (const form of [id, await kept, id.toString(16), `0x${id.toString(16)}`]) {
+      await client.put('leased', '1', { lease: form });
+      expect((await client.getEntry('leased'))?.lease).toBe(id);
+    }
+    await (await kept).revoke();
+    expect(await client.get('promised')).toBeUndefined();
+    await expect(client.put('a', '1', { ttl: 5, lease: id })).rejects.toThrow('ttl and lease cannot be used together');
+    await expect(client.put('a', '1', { ttl: 0 })).rejects.toThrow('ttl must be a positive whole number of seconds');
+    await expect(client.put('a', '1', { lease: '1234567890123456' })).rejects.toThrow('use 0x1234567890123456');
+    expect(() => rosterd.key('a').put('1', { lease: client.lease(1) as never })).toThrow('await it first');
+    expect(
+      await client
+        .namespace('once')
+        .put('', '3', { ttl: 60 })
+        .catch(({ kind }) => kind),
+    ).toBe('refused');
+    expect(
+      await client
+        .namespace('on')
+        .put('ce', '3', { ttl: 60, ifRevision: 0 })
+        .catch(({ code }) => code),
+    ).toBe('ConditionFailed');
+  });
+
+  it('goes to the store of `url`', async () => {
+    const other = rosterd.connect({ url: `http://${node.endpoint}` });
+    await other.put('url', '1');
+    expect(await client.get('url')).toBe('1');
+    other.close();
+  });
+});

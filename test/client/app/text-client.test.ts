@@ -1,0 +1,7 @@
+import { describe } from 'vitest';
+import { startNode } from '../../../server/programs/embedded/embedded.ts';
+import { textClientSuite } from '../../conformance/text-client.ts';
+
+describe('the text client', () => {
+  textClientSuite(() => startNode());
+});

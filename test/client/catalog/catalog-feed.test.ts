@@ -1,0 +1,522 @@
+/** `resolve`, the agent and the renderer must treat lagging watches and denied layouts alike. */
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import type { CatalogStorage } from '../../../client/catalog/catalog-storage.ts';
+import { Service } from '../../../client/catalog/service.ts';
+import { Client } from '../../../client/index.ts';
+import type { WatchItem } from '../../../client/kv/api.ts';
+import type { KeyCalls } from '../../../client/kv/key-calls.ts';
+import type { Freshness } from '../../../client/mirror/freshness.ts';
+import { KeyTree } from '../../../confd/keys/key-tree.ts';
+import { Reader } from '../../../confd/keys/reader.ts';
+import { ServiceCatalog } from '../../../confd/services/service-catalog.ts';
+import { ServiceReader } from '../../../confd/services/service-reader.ts';
+import { compileTemplate } from '../../../confd/templates/template-engine.ts';
+import { silentLogger } from '../../../lib/host/log.ts';
+import { aborted } from '../../../lib/host/wait.ts';
+import { ALL_SERVICES } from '../../../model/holds/hold-records.ts';
+import { isUsable } from '../../../model/services/catalog.ts';
+import { MARKERS_PREFIX, writeMarker } from '../../../model/services/hold-marker.ts';
+import type { Instance } from '../../../model/services/instance.ts';
+import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
+import { Catalog } from '../../../registrator/catalog/catalog.ts';
+import { NodeDirectory } from '../../../registrator/catalog/nodes.ts';
+import { defaultLayouts } from '../../../registrator/layouts/layouts.ts';
+import { catalogRoutes } from '../../../registrator/serve/consul/catalog/routes.ts';
+import { Waits } from '../../../registrator/serve/consul/protocol/waits.ts';
+import { Zone } from '../../../registrator/serve/dns/zone.ts';
+import { prometheusTargets } from '../../../registrator/serve/prometheus/targets.ts';
+import { rosterctl } from '../../ctl/run-ctl.ts';
+import { startRoster } from '../../support/roster.ts';
+
+const [ADDRESS, JSON_LAYOUT] = ['/services/', '/catalog/'];
+const FILTERED_BY_ACLS = 'x-consul-results-filtered-by-acls';
+const REJECTED = { cause: 'rejected' };
+const poll = <T>(read: () => T) => expect.poll(read, { timeout: 30_000, interval: 10 });
+
+let store: Awaited<ReturnType<typeof startRoster>>;
+let root: Client;
+let name = '';
+let lease = 0n;
+let count = 0;
+
+async function ctl(command: string): Promise<void> {
+  const args = ['--endpoints', store.endpoint, '--user', 'root:pw', ...command.split(' ')];
+  expect(await rosterctl(args)).toMatchObject({ code: 0 });
+}
+
+beforeAll(async () => {
+  store = await startRoster();
+  for (const command of ['user add root:pw', 'user grant-role root root', 'auth enable'])
+    await rosterctl(['--endpoints', store.endpoint, ...command.split(' ')]);
+  root = new Client({ endpoints: [store.endpoint], user: 'root', password: 'pw' });
+});
+beforeEach(async () => {
+  name = `web${++count}`;
+  lease = (await root.leaseGrant(600)).ID;
+});
+afterAll(async () => {
+  root.close();
+  await store.stop();
+});
+
+const addressOf = (id: string) => ({ ip: `10.0.${count}.1`, port: id.charCodeAt(0) });
+const putAddress = (id: string) =>
+  root.put(`${ADDRESS}${name}/${id}`, Object.values(addressOf(id)).join(':'), { lease });
+const putDocument = (id: string, state = 'up') =>
+  root.put(`${JSON_LAYOUT}${name}/${id}`, JSON.stringify({ ...addressOf(id), state, tags: ['blue'] }), { lease });
+const remove = (prefix: string, id: string) => root.delete(`${prefix}${name}/${id}`);
+
+async function register(...ids: string[]): Promise<void> {
+  const leases = { [ADDRESS]: lease.toString(16), [JSON_LAYOUT]: lease.toString(16) };
+  for (const id of ids) {
+    await putDocument(id);
+    await putAddress(id);
+    await root.put(`${MARKERS_PREFIX}${name}/${id}`, writeMarker({ leases, writer: 'h1', writtenMs: 1 }));
+  }
+}
+
+async function withdraw(id: string, state = 'draining'): Promise<void> {
+  await remove(MARKERS_PREFIX, id);
+  await remove(ADDRESS, id);
+  await putDocument(id, state);
+}
+
+/** A client whose watches can be paused by prefix, and made to lose their events. */
+function createLaggingClient() {
+  const paused = new Map<string, Promise<unknown>>();
+  const compacted = new Set<string>();
+  const calls: string[] = [];
+  const prefixOf = (key: unknown) =>
+    [ADDRESS, JSON_LAYOUT, MARKERS_PREFIX, OVERRIDES_PREFIX].find((prefix) => String(key).startsWith(prefix)) ?? '';
+  async function* watch(...[key, options]: Parameters<Client['watch']>): AsyncGenerator<WatchItem> {
+    calls.push(`watch ${prefixOf(key)}`);
+    for await (const item of root.watch(key, options)) {
+      await Promise.race([paused.get(prefixOf(key)), aborted(options!.signal!)]);
+      if (compacted.delete(prefixOf(key))) return yield { kind: 'compacted', compactRevision: 1 };
+      yield item;
+    }
+  }
+  const range: Client['range'] = async (request, options) => {
+    calls.push(`range ${prefixOf(request.key)}`);
+    await paused.get(`list ${prefixOf(request.key)}`);
+    return root.range(request, options);
+  };
+  const pause = (what: string): (() => void) => {
+    let resume = () => {};
+    paused.set(what, new Promise<void>((resolve) => (resume = resolve)));
+    onTestFinished(resume);
+    return resume;
+  };
+  return { client: { range, watch, closed: root.closed } as unknown as KeyCalls, pause, compacted, calls };
+}
+
+async function connectWith(...prefixes: string[]): Promise<Client> {
+  for (const command of [`user add ${name}:pw`, `role add ${name}`, `user grant-role ${name} ${name}`])
+    await ctl(command);
+  for (const prefix of ['/_roster/', ...prefixes]) await grant(prefix);
+  const client = new Client({ endpoints: [store.endpoint], user: name, password: 'pw' });
+  onTestFinished(() => client.close());
+  return client;
+}
+const grant = (prefix: string) => ctl(`role grant-permission ${name} read ${prefix} --prefix`);
+const revoke = (prefix: string) => ctl(`role revoke-permission ${name} ${prefix} --prefix`);
+
+/** `show` gets every list. A reader that does not know the service shows nothing. */
+type Output = (client: KeyCalls, show: (list: readonly Instance[]) => void) => Promise<() => Freshness | undefined>;
+
+const OUTPUTS: Record<string, Output> = {
+  async resolve(client, show) {
+    const service = new Service(client, name, { probe: false });
+    onTestFinished(() => service.close());
+    service.on('change', show).on('problem', () => {});
+    show((await service.start()).value);
+    return () => service.freshness;
+  },
+  async agent(client, show) {
+    const catalog = new Catalog(client, defaultLayouts(), silentLogger, { hold: { probe: false } });
+    onTestFinished(() => catalog.close());
+    catalog.subscribe(name, () => show(catalog.instancesOf(name)));
+    catalog.start();
+    return () => catalog.freshness;
+  },
+  async renderer(client, show) {
+    const onTouch = (): void => void (catalog.isReady(name) && show(catalog.select(name)));
+    const catalog = new ServiceCatalog({ client, hold: { probe: false } }, silentLogger, { onTouch, onChange() {} });
+    onTestFinished(() => catalog.close());
+    catalog.request(name);
+    await catalog.load(new AbortController().signal);
+    return () => catalog.freshness;
+  },
+};
+
+describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
+  /** Records each distinct list of usable instances. An instance with tags is in uppercase. */
+  function read(client: KeyCalls) {
+    const lists: string[] = [];
+    const opening = open(client, (instances) => {
+      const ids = instances.filter(isUsable).map(({ id, tags }) => (tags.length > 0 ? id.toUpperCase() : id));
+      const list = ids.sort().join('');
+      if (list !== lists.at(-1)) lists.push(list);
+    });
+    const shows = (list: string) => poll(() => lists.at(-1)).toBe(list);
+    const isRejected = async () => {
+      const freshness = await opening;
+      await poll(freshness).toMatchObject(REJECTED);
+    };
+    return { lists, shows, opening, isRejected };
+  }
+
+  it.each([
+    [ADDRESS, 'draining'],
+    [ADDRESS, 'failing'],
+    [MARKERS_PREFIX, 'draining'],
+    [OVERRIDES_PREFIX, 'draining'],
+  ])('does not list an instance again while the watch of %s lags (%s)', async (prefix, state) => {
+    const { client, pause } = createLaggingClient();
+    await register('a', 'b');
+    const { lists, shows } = read(client);
+    await shows('AB');
+    const resume = pause(prefix);
+    await root.put(`${OVERRIDES_PREFIX}${name}/a`, '{"state":"draining"}');
+    await withdraw('a', state);
+    await shows('B');
+    await remove(JSON_LAYOUT, 'a');
+    await putDocument('c');
+    await shows('BC');
+    resume();
+    await putAddress('d');
+    await shows('BCd');
+    expect(lists).toEqual(['AB', 'B', 'BC', 'BCd']);
+  });
+
+  it('does not list an instance again when its document arrives after the drain', async () => {
+    const { client, pause } = createLaggingClient();
+    await register('b');
+    const { lists, shows } = read(client);
+    await shows('B');
+    const resume = pause(JSON_LAYOUT);
+    await register('a');
+    await shows('Ba');
+    await withdraw('a');
+    await shows('B');
+    resume();
+    await putDocument('c');
+    await shows('BC');
+    expect(lists).toEqual(['B', 'Ba', 'B', 'BC']);
+  });
+
+  it('does not list an instance again when a new list lacks its document', async () => {
+    const { client, pause, compacted } = createLaggingClient();
+    await register('a', 'b');
+    const { lists, shows } = read(client);
+    await shows('AB');
+    pause(ADDRESS);
+    await withdraw('a');
+    await shows('B');
+    compacted.add(JSON_LAYOUT);
+    await remove(JSON_LAYOUT, 'a');
+    await putDocument('c');
+    await shows('BC');
+    expect(lists).toEqual(['AB', 'B', 'BC']);
+  });
+
+  it('does not start with an instance that was drained between its two lists', async () => {
+    const { client, pause, calls } = createLaggingClient();
+    await register('a', 'b');
+    pause(ADDRESS);
+    const resume = pause(`list ${JSON_LAYOUT}`);
+    const { lists, shows } = read(client);
+    await poll(() => calls).toContain(`range ${JSON_LAYOUT}`);
+    await withdraw('a');
+    await remove(JSON_LAYOUT, 'a');
+    resume();
+    await shows('B');
+    expect(lists).toEqual(['B']);
+  });
+
+  it('lists an address that outlives its document, although its watch is silent', async () => {
+    await register('b');
+    await putAddress('a');
+    await putDocument('a', 'failing');
+    const { shows } = read(root);
+    await shows('B');
+    await remove(JSON_LAYOUT, 'a');
+    await shows('Ba');
+  });
+
+  it('holds an instance that expired twice while the watch of the addresses lagged', async () => {
+    const { client, pause } = createLaggingClient();
+    await register('a');
+    const { shows, lists } = read(client);
+    await shows('A');
+    const resume = pause(ADDRESS);
+    for (const _round of [1, 2]) {
+      lease = (await root.leaseGrant(600)).ID;
+      await register('a');
+      await root.leaseRevoke(lease);
+    }
+    lease = (await root.leaseGrant(600)).ID;
+    await root.put(`${JSON_LAYOUT}${name}/b`, JSON.stringify({ ...addressOf('b'), weight: 0, tags: ['blue'] }));
+    await poll(() => lists.at(-1)).toContain('B');
+    resume();
+    await root.put(`${ADDRESS}${name}/c`, Object.values(addressOf('c')).join(':'));
+    await poll(() => lists.at(-1)).toContain('c');
+    await remove(ADDRESS, 'c');
+    await poll(() => lists.at(-1)?.toUpperCase()).toBe('AB');
+  });
+
+  it('needs one list and one watch per layout for a drain', async () => {
+    const { client, calls } = createLaggingClient();
+    await register('a', 'b');
+    const { shows } = read(client);
+    await shows('AB');
+    await withdraw('a');
+    await putAddress('c');
+    await shows('Bc');
+    await remove(JSON_LAYOUT, 'a');
+    await putDocument('c');
+    await shows('BC');
+    for (const prefix of [ADDRESS, JSON_LAYOUT])
+      expect(calls.filter((call) => call.endsWith(prefix))).toEqual([`range ${prefix}`, `watch ${prefix}`]);
+  });
+
+  it('keeps its list when the documents are revoked, and still follows the addresses', async () => {
+    await register('a', 'b', 'c');
+    await withdraw('c');
+    await putDocument('d');
+    const { lists, shows, isRejected } = read(await connectWith(ADDRESS, JSON_LAYOUT));
+    await shows('ABD');
+    await revoke(JSON_LAYOUT);
+    await isRejected();
+    await withdraw('a');
+    await shows('BD');
+    await register('c');
+    await shows('BDc');
+    await grant(JSON_LAYOUT);
+    await shows('BCD');
+    expect(lists).toEqual(['ABD', 'BD', 'BDc', 'BCD']);
+  });
+
+  it('keeps the details of an instance whose address was deleted and restored before a revocation', async () => {
+    // With a marker, it would keep its details for a grace period in any case.
+    await putDocument('a');
+    await putAddress('a');
+    const { lists, shows, isRejected } = read(await connectWith(ADDRESS, JSON_LAYOUT));
+    await shows('A');
+    await remove(ADDRESS, 'a');
+    await putAddress('a');
+    await putAddress('b');
+    await shows('Ab');
+    await revoke(JSON_LAYOUT);
+    await isRejected();
+    await putAddress('c');
+    await shows('Abc');
+    expect(lists).toEqual(['A', 'Ab', 'Abc']);
+  });
+
+  it('follows the documents again after a grant, although none has changed', async () => {
+    await putDocument('a');
+    await putAddress('a');
+    const { shows, isRejected, opening } = read(await connectWith(ADDRESS, JSON_LAYOUT));
+    await shows('A');
+    await revoke(JSON_LAYOUT);
+    await isRejected();
+    await grant(JSON_LAYOUT);
+    await poll(await opening).toMatchObject({ state: 'current' });
+    await remove(ADDRESS, 'a');
+    await putAddress('b');
+    await shows('Ab');
+  });
+
+  it('keeps its list when both layouts are revoked', async () => {
+    await register('a');
+    const { lists, shows, isRejected } = read(await connectWith(ADDRESS, JSON_LAYOUT));
+    await shows('A');
+    for (const prefix of [ADDRESS, JSON_LAYOUT]) await revoke(prefix);
+    await isRejected();
+    await putDocument('b');
+    for (const prefix of [ADDRESS, JSON_LAYOUT]) await grant(prefix);
+    await shows('AB');
+    expect(lists).toEqual(['A', 'AB']);
+  });
+
+  if (output === 'resolve') return;
+  it('lists the addresses without permission on the documents', async () => {
+    await register('a');
+    const { shows, opening } = read(await connectWith(ADDRESS));
+    await shows('a');
+    expect((await opening)()).toMatchObject({ state: 'current' });
+  });
+
+  if (output !== 'agent') return;
+  it('has the details soon after the addresses if both were denied at startup', async () => {
+    await register('a');
+    const { shows, isRejected } = read(await connectWith());
+    await isRejected();
+    for (const prefix of [JSON_LAYOUT, ADDRESS]) await grant(prefix);
+    await shows('A');
+  });
+});
+
+function startCatalog(client: KeyCalls, storage?: CatalogStorage): Catalog {
+  const catalog = new Catalog(client, defaultLayouts(), silentLogger, { hold: { probe: false, storage } });
+  onTestFinished(() => catalog.close());
+  catalog.start();
+  return catalog;
+}
+
+function serveConsul(catalog: Catalog, client: Client) {
+  const nodes = new NodeDirectory(catalog, { client, log: silentLogger });
+  onTestFinished(() => nodes.close());
+  return catalogRoutes({ catalog, nodes, waits: new Waits(), callers: { async checkLocal() {} } });
+}
+
+describe('an agent that restarts with a saved catalog', () => {
+  const saved = new Map<string, unknown>();
+  const storage = {
+    load: async () => saved.get(name),
+    save: async (catalog: unknown) => void saved.set(name, catalog),
+  };
+
+  it('keeps its documents if it has no permission at all', async () => {
+    // Without a marker, an instance has no grace period for its details.
+    await putDocument('a');
+    await putAddress('a');
+    await putAddress('z');
+    const first = startCatalog(root, storage);
+    await first.listed();
+    await first.close();
+    const second = startCatalog(await connectWith(), storage);
+    await poll(() => [second.freshness, second.instancesOf(name).length]).toMatchObject([REJECTED, 2]);
+    expect(second.instancesOf(name)).toMatchObject([{ id: 'a', tags: ['blue'] }, { id: 'z' }]);
+    expect(second.hidesDetails(name)).toBe(false);
+  });
+
+  it('does not know the tags if it has never been allowed to read them', async () => {
+    await register('a');
+    const client = await connectWith(ADDRESS);
+    const first = startCatalog(client, storage);
+    await first.listed();
+    const consul = serveConsul(first, client);
+    const statuses = ['', '?tag=blue', '?filter=Service.Meta.zone==a', '?filter=blue in Service.Tags'].map(
+      async (query) => (await consul.request(`/v1/health/service/${name}${query}`)).status,
+    );
+    expect(await Promise.all(statuses)).toEqual([200, 500, 500, 500]);
+    expect((await consul.request('/v1/catalog/services')).headers.get(FILTERED_BY_ACLS)).toBe('true');
+    await first.close();
+    await revoke(ADDRESS);
+    const second = startCatalog(client, storage);
+    await second.listed();
+    expect(second.hidesDetails(name)).toBe(true);
+  });
+
+  it('holds nothing if it may not read the markers, which could have been deleted', async () => {
+    await register('a');
+    const first = startCatalog(root, storage);
+    await first.listed();
+    await root.leaseRevoke(lease);
+    await poll(() => first.instancesOf(name)).toMatchObject([{ held: true }]);
+    await first.close();
+    const client = await connectWith(ADDRESS, JSON_LAYOUT);
+    await revoke('/_roster/');
+    const second = startCatalog(client, storage);
+    await second.listed();
+    await poll(() => second.instancesOf(name)).toEqual([]);
+  });
+});
+
+const ADDRESS_TEMPLATES = [
+  ['a.tmpl', '{{range service "NAME"}}{{.Endpoint}} {{.Weight}};{{end}}'],
+  ['a.ctmpl', '{{range services}}{{if eq .Name "NAME"}}{{range service .Name}}{{.Address}};{{end}}{{end}}{{end}}'],
+  ['a.hbs', '{{#service "NAME"}}{{endpoint}};{{/service}}'],
+] as const;
+const DETAIL_TEMPLATES = [
+  ['a.tmpl', '{{range service "blue.NAME"}};{{end}}'],
+  ['a.tmpl', '{{range service "NAME"}}{{if eq .Zone "a"}};{{end}}{{end}}'],
+  ['a.tmpl', '{{range service "NAME"}}{{.Attrs.version}}{{end}}'],
+  ['a.tmpl', '{{service "NAME"}}'],
+  ['a.ctmpl', '{{range service "NAME"}}{{if in .Tags "blue"}};{{end}}{{end}}'],
+  ['a.ctmpl', '{{range service "NAME" | byTag}};{{end}}'],
+  ['a.ctmpl', '{{range service "NAME" | byMeta "version"}};{{end}}'],
+  ['a.ctmpl', '{{service "NAME" | toJSON}}'],
+  ['a.ctmpl', '{{range services}}{{.Tags}}{{end}}'],
+  ['a.hbs', '{{#service "NAME"}}{{#each tags}};{{/each}}{{/service}}'],
+  ['a.hbs', '{{#service "NAME"}}{{zone}}{{/service}}'],
+  ['a.hbs', '{{#service "NAME"}}{{#each attrs}};{{/each}}{{/service}}'],
+] as const;
+
+async function startRenderer(client: Client) {
+  const catalog = new ServiceCatalog({ client }, silentLogger, { onTouch() {}, onChange() {} });
+  onTestFinished(() => catalog.close());
+  for (const each of [name, ALL_SERVICES]) catalog.request(each);
+  await catalog.load(new AbortController().signal);
+  const render = ([file, text]: readonly [string, string]) => {
+    const keys = new Reader(new KeyTree(), '', []);
+    const services = new ServiceReader(catalog, keys, true);
+    const moment = { names: { addresses: () => [], services: () => [] }, now: new Date(), services };
+    return compileTemplate(file, Buffer.from(text.replaceAll('NAME', name)))
+      .render(keys, moment)
+      .toString();
+  };
+  const expectOnlyAddresses = (count: number) => {
+    for (const template of ADDRESS_TEMPLATES) expect(render(template).match(/;/g), template[1]).toHaveLength(count);
+    for (const template of DETAIL_TEMPLATES) expect(() => render(template), template[1]).toThrow(/permission denied/);
+  };
+  return { catalog, render, expectOnlyAddresses };
+}
+
+it('a renderer that starts without permission on the documents fails only the templates that need them', async () => {
+  await register('a');
+  const { expectOnlyAddresses } = await startRenderer(await connectWith(ADDRESS));
+  expectOnlyAddresses(1);
+});
+
+it('outputs list an instance that is newer than a revocation, but never filter by its unknown tags', async () => {
+  await putAddress('z');
+  await register('a');
+  const client = await connectWith(ADDRESS, JSON_LAYOUT);
+  const catalog = startCatalog(client);
+  const { catalog: renderer, render, expectOnlyAddresses } = await startRenderer(client);
+  await catalog.listed();
+  const zone = new Zone({ domain: 'roster', catalog, ownAddress: () => undefined });
+  const consul = serveConsul(catalog, client);
+  const ask = async (tag?: string) => {
+    const query = tag === undefined ? '' : `&tag=${tag}`;
+    return [
+      zone.answer({ name: [tag, name, 'service.roster'].filter(Boolean).join('.'), type: 'A' }).rcode,
+      (await consul.request(`/v1/health/service/${name}?passing${query}`)).status,
+      (await prometheusTargets(catalog).request(`/sd/prometheus?service=${name}${query}`)).status,
+    ];
+  };
+  const renderAll = () => [...ADDRESS_TEMPLATES, ...DETAIL_TEMPLATES].map(render);
+  const readPartialFlag = async (path: string) => (await consul.request(path)).headers.get(FILTERED_BY_ACLS);
+
+  await revoke(JSON_LAYOUT);
+  await poll(() => [catalog.freshness, renderer.freshness]).toMatchObject([REJECTED, REJECTED]);
+  expect(await ask('blue')).toEqual(['NOERROR', 200, 200]);
+  expect(renderAll).not.toThrow();
+  expect(await readPartialFlag(`/v1/health/service/${name}`)).toBeNull();
+
+  await register('b');
+  await poll(() => [catalog.instancesOf(name).length, renderer.select(name).length]).toEqual([3, 3]);
+  expect([await ask('blue'), await ask()]).toEqual([
+    ['SERVFAIL', 500, 503],
+    ['NOERROR', 200, 200],
+  ]);
+  for (const path of ['/v1/catalog/services', `/v1/health/service/${name}`])
+    expect(await readPartialFlag(path)).toBe('true');
+  expect(zone.answer({ name: `_${name}._udp.service.roster`, type: 'SRV' }).rcode).toBe('SERVFAIL');
+  expectOnlyAddresses(3);
+
+  await grant(JSON_LAYOUT);
+  await poll(() => ask('blue')).toEqual(['NOERROR', 200, 200]);
+  await poll(renderAll).toBeDefined();
+});
+
+it('resolve requires permission on each of its prefixes', async () => {
+  await register('a');
+  const client = await connectWith(ADDRESS);
+  await expect(new Service(client, name, {}).start()).rejects.toMatchObject({ code: 'PermissionDenied' });
+  using service = await new Service(client, name, { prefix: ADDRESS }).start();
+  expect(service.value).toMatchObject([{ id: 'a' }]);
+});

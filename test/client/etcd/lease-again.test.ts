@@ -1,0 +1,158 @@
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import {
+  acquireLock,
+  campaign,
+  connect,
+  type Leadership,
+  lead,
+  meet,
+  type RosterClient,
+  tryLock,
+  WorkQueue,
+} from '../../../client/index.ts';
+import { type EmbeddedNode, startNode } from '../../../server/programs/embedded/embedded.ts';
+import { type SlowLine, slowLine } from '../../support/slow-line.ts';
+
+/** What clients do that hold something by a lease, or wait for it, when the store is away for longer than the lease. */
+
+let store: EmbeddedNode;
+let relay: SlowLine;
+const clients: RosterClient[] = [];
+const open = (endpoint: string) => {
+  const client = connect({ endpoints: [endpoint], timeoutMs: 30_000, dialTimeoutMs: 20_000 });
+  clients.push(client);
+  return client;
+};
+const far = () => open(relay.endpoint);
+const near = () => open(store.endpoint);
+const countUnder = async (prefix: string) => (await near().list(prefix).toArray()).length;
+const cut = () => {
+  relay.refuses = true;
+  relay.cut();
+};
+
+beforeAll(async () => {
+  store = await startNode();
+  relay = await slowLine(store.endpoint);
+});
+afterEach(() => {
+  relay.refuses = false;
+  for (const client of clients.splice(0)) client.close();
+});
+afterAll(async () => {
+  await relay?.close();
+  await store?.stop();
+});
+
+const TTL = { ttlSeconds: 2 };
+
+describe('a lease that is lost during an outage', () => {
+  it('leaves those who wait for a lock, an election or a meeting waiting', async () => {
+    const client = far();
+    const lock = await acquireLock(near(), 'lock');
+    const office = await campaign(near(), 'office', 'near');
+    const waiting = Promise.all([
+      acquireLock(client, 'lock', TTL),
+      campaign(client, 'office', 'far', TTL),
+      meet(client, 'meeting', 2, TTL),
+    ]);
+    const places = async () => [
+      await countUnder('lock/'),
+      await countUnder('office/'),
+      await countUnder('meeting/waiting/'),
+    ];
+    await expect.poll(places).toEqual([2, 2, 1]);
+    cut();
+    await expect.poll(places).toEqual([1, 1, 0]);
+    relay.refuses = false;
+    await expect.poll(places).toEqual([2, 2, 1]);
+    await lock.release();
+    await office.resign();
+    const other = meet(near(), 'meeting', 2);
+    const [later, led] = await waiting;
+    expect([later.lost.aborted, led.lost.aborted]).toEqual([false, false]);
+    await other;
+  });
+
+  it('ends a lock for good, and `lead` stands for election again', async () => {
+    const client = far();
+    const lock = await acquireLock(client, 'held', TTL);
+    const terms: Leadership[] = [];
+    const leading = lead(
+      client,
+      'terms',
+      'far',
+      async (leadership, signal) => {
+        terms.push(leadership);
+        if (terms.length === 2) return 'done';
+        await new Promise((resolve) => signal.addEventListener('abort', resolve));
+        return signal.throwIfAborted();
+      },
+      TTL,
+    );
+    await expect.poll(() => terms.length).toBe(1);
+    cut();
+    await expect.poll(() => countUnder('terms/')).toBe(0);
+    await expect.poll(() => lock.lost.aborted).toBe(true);
+    relay.refuses = false;
+    expect(await leading).toBe('done');
+    expect(terms[0]!.lost.aborted).toBe(true);
+    expect(terms[1]!.revision).toBeGreaterThan(terms[0]!.revision);
+    expect([await countUnder('terms/'), await countUnder('held/')]).toEqual([0, 0]);
+  });
+
+  it('lets a worker take its items again', async () => {
+    const queue = new WorkQueue(far(), 'work', TTL);
+    await queue.put('item');
+    const first = await queue.take();
+    cut();
+    await expect.poll(() => countUnder('work/claims/')).toBe(0);
+    await expect.poll(() => first.lost.aborted).toBe(true);
+    relay.refuses = false;
+    const again = await queue.take();
+    expect(again.id).toBe(first.id);
+    await again.done();
+    expect(await queue.size()).toBe(0);
+  });
+});
+
+describe('`lead`', () => {
+  it('ends with the error of its work, and with its signal', async () => {
+    const client = near();
+    const fails = lead(client, 'fails', 'a', () => Promise.reject(new Error('broken')));
+    await expect(fails).rejects.toThrow('broken');
+    const holder = await campaign(client, 'fails', 'b');
+    const stop = new AbortController();
+    const waiting = lead(client, 'fails', 'a', () => Promise.resolve(), { signal: stop.signal });
+    await expect.poll(() => countUnder('fails/')).toBe(2);
+    stop.abort(new Error('given up'));
+    await expect(waiting).rejects.toThrow('given up');
+    await holder.resign();
+  });
+});
+
+describe('a client that is closed before what it holds', () => {
+  it('still releases its lock, leadership and items', async () => {
+    const other = near();
+    const client = near();
+    {
+      await using _lock = await acquireLock(client, 'closed/lock', { ttlSeconds: 600 });
+      const office = await campaign(client, 'closed/office', 'a', { ttlSeconds: 600 });
+      await using queue = new WorkQueue(client, 'closed/work', { ttlSeconds: 600 });
+      await queue.put('item');
+      await queue.take();
+      client.close();
+      await office.resign();
+    }
+    expect(await tryLock(other, 'closed/lock')).toBeDefined();
+    expect([await countUnder('closed/office/'), await countUnder('closed/work/claims/')]).toEqual([0, 0]);
+  });
+
+  it('reports the end of a lock that nobody has released', async () => {
+    const client = near();
+    const lock = await acquireLock(client, 'closed/kept', TTL);
+    client.close();
+    expect(lock.lost.aborted).toBe(false);
+    await expect.poll(() => lock.lost.aborted).toBe(true);
+  });
+});

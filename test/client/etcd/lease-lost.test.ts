@@ -1,0 +1,131 @@
+import { type ChildProcess, spawn } from 'node:child_process';
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { LeaseKeeper } from '../../../client/etcd/lease-keeper.ts';
+import { acquireLock, Client, campaign } from '../../../client/index.ts';
+import { lostOr } from '../../../client/kv/checked-signal.ts';
+import { EndpointSet } from '../../../client/transport/endpoint-set.ts';
+import { SleepAwareClock } from '../../../lib/host/sleep-aware-clock.ts';
+import { type RunningRoster, startRoster } from '../../support/roster.ts';
+import { type SlowLine, slowLine } from '../../support/slow-line.ts';
+
+let store: RunningRoster;
+const clients: Client[] = [];
+const lines: SlowLine[] = [];
+const children: ChildProcess[] = [];
+beforeAll(async () => {
+  store = await startRoster();
+});
+afterEach(async () => {
+  for (const client of clients.splice(0)) client.close();
+  for (const line of lines.splice(0)) await line.close();
+  for (const child of children.splice(0)) child.kill('SIGKILL');
+});
+afterAll(() => store?.stop());
+
+const connect = (...endpoints: string[]): Client => {
+  const client = new Client({ endpoints, timeoutMs: 30_000, dialTimeoutMs: 10_000 });
+  clients.push(client);
+  return client;
+};
+const line = async (): Promise<SlowLine> => {
+  const made = await slowLine(store.endpoint);
+  lines.push(made);
+  return made;
+};
+
+describe('the holder of a lease', () => {
+  it('learns over a slow connection that its lock is lost before another client gets it', async () => {
+    const slow = await line();
+    const far = connect(slow.endpoint);
+    const near = connect(store.endpoint);
+    const lock = await acquireLock(far, 'slow/lock', { ttlSeconds: 3 });
+    const office = await campaign(far, 'slow/office', 'far', { ttlSeconds: 3 });
+    const next = Promise.all([
+      acquireLock(near, 'slow/lock').then(() => lock.lost.aborted),
+      campaign(near, 'slow/office', 'near').then(() => office.lost.aborted),
+    ]);
+    slow.answerDelayMs = 900;
+    // A renewal is answered late, and the next one never.
+    const { answers } = slow;
+    await expect.poll(() => slow.answers, { timeout: 20_000, interval: 10 }).toBeGreaterThan(answers);
+    slow.silent = true;
+    expect(await next).toEqual([true, true]);
+  });
+
+  it('keeps the lease if one of its endpoints stops answering', async () => {
+    const first = await line();
+    const client = connect(first.endpoint, store.endpoint);
+    const near = connect(store.endpoint);
+    const lease = await client.keepLease(6);
+    first.silent = true;
+    const left = async () => (await near.leaseTimeToLive(lease.id)).TTL;
+    // The remaining time falls while the renewals get lost, and rises when one reaches the other endpoint.
+    await expect.poll(left, { timeout: 10_000 }).toBeLessThanOrEqual(3);
+    await expect.poll(left, { timeout: 10_000 }).toBeGreaterThan(3);
+    expect(lease.lost.aborted).toBe(false);
+  });
+
+  it('sees the loss in the first statement after its process was suspended', async () => {
+    // Works every 5 ms while it holds the lock, so this is the first timer that is due after the pause.
+    const script = `
+      const { acquireLock, Client } = await import(process.argv[1]);
+      const client = new Client({ endpoints: [process.argv[2]] });
+      const { lost } = await acquireLock(client, 'stopped', { ttlSeconds: 2 });
+      setInterval(() => {
+        // Read the time first, because the process may be suspended at any point.
+        const at = Date.now();
+        const over = lost.aborted;
+        console.log(over ? 'lost' : 'works', at);
+        if (over) process.exit();
+      }, 5);`;
+    const clientModule = new URL('../../../dist/client/index.js', import.meta.url).href;
+    const holder = spawn(process.execPath, ['--input-type=module', '-e', script, clientModule, store.endpoint], {
+      stdio: ['ignore', 'pipe', 'inherit'],
+    });
+    children.push(holder);
+    let said = '';
+    holder.stdout.setEncoding('utf8').on('data', (text: string) => {
+      said += text;
+    });
+    await expect.poll(() => said, { timeout: 20_000 }).toContain('works');
+    holder.kill('SIGSTOP');
+    await acquireLock(connect(store.endpoint), 'stopped');
+    const ended = new Promise((resolve) => holder.once('close', resolve));
+    const continuedAt = Date.now();
+    holder.kill('SIGCONT');
+    await ended;
+    const later = said.split('\n').filter((line) => Number(line.split(' ')[1]) >= continuedAt);
+    expect(later).toEqual([expect.stringMatching(/^lost /)]);
+  });
+});
+
+describe('a lease after the machine has slept', () => {
+  it('has expired by a clock that includes the sleep, and reports it at once', () => {
+    const time = { awake: 1_000, wall: 5_000_000, boot: 70_000 };
+    const clock = new SleepAwareClock({
+      awake: () => time.awake,
+      wall: () => time.wall,
+      sinceBoot: () => time.boot,
+    });
+    const pass = (ms: number) => {
+      for (const name of ['awake', 'wall', 'boot'] as const) time[name] += ms;
+    };
+    const endpoints = new EndpointSet(['127.0.0.1:1'], undefined);
+    const keeper = new LeaseKeeper(endpoints, () => Promise.resolve(), clock);
+    const lease = keeper.keep(1n, 10, clock.nowMs());
+    const either = lostOr(lease.lost, new AbortController().signal);
+    pass(4_000);
+    // A change of the wall clock does not affect the lease.
+    time.wall += 3_600_000;
+    expect({ now: clock.nowMs(), lost: either.aborted }).toEqual({ now: 5_000, lost: false });
+    // The machine sleeps, and the monotonic clock stands still.
+    time.wall += 6_000;
+    time.boot += 6_000;
+    expect(clock.nowMs()).toBe(11_000);
+    expect(() => either.throwIfAborted()).toThrow('not renewed within its TTL of 10 s');
+    expect(lease.lost.reason).toMatchObject({ code: 'LeaseNotFound' });
+    expect(lease.lost.aborted).toBe(true);
+    keeper.close();
+    endpoints.close();
+  });
+});

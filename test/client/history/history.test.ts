@@ -1,0 +1,131 @@
+import { hostname, userInfo } from 'node:os';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { agentName, ownName } from '../../../client/etcd/author-name.ts';
+import { type Client, connect, type PastChange, type RosterClient } from '../../../client/index.ts';
+import { authorshipHeaders } from '../../../client/options/authorship.ts';
+import { AUTHOR_BYTES_MAX, AUTHOR_HEADER, REASON_BYTES_MAX, REASON_HEADER } from '../../../core/wire/history.ts';
+import { type Store, stores } from '../../ctl/stores.ts';
+
+const all = async <T>(items: AsyncIterable<T>): Promise<T[]> => {
+  const list: T[] = [];
+  for await (const item of items) list.push(item);
+  return list;
+};
+const short = ({ type, key, created, author: { name, kind, reason } }: PastChange) =>
+  [type, key, created, kind, name, reason].join(' ').trim();
+
+describe('the name of a program', () => {
+  it('is user@host, and with sudo that of the user who called it', () => {
+    expect(ownName({})).toBe(`${userInfo().username}@${hostname()}`);
+    expect(ownName({ SUDO_USER: 'ann' })).toBe(`ann@${hostname()}`);
+    expect(ownName({ SUDO_USER: 'é'.repeat(200) })).toHaveLength(AUTHOR_BYTES_MAX);
+    expect(agentName('registrator')).toBe(`registrator@${hostname()}`);
+  });
+
+  it('and the reason are sent as the store expects them', () => {
+    const refuse = (text: string) => new Error(text);
+    const longest = { author: 'n'.repeat(AUTHOR_BYTES_MAX), reason: 'é'.repeat(REASON_BYTES_MAX / 2) };
+    expect(authorshipHeaders(longest, refuse)).toEqual({
+      [AUTHOR_HEADER]: longest.author,
+      [REASON_HEADER]: encodeURIComponent(longest.reason),
+    });
+    expect(authorshipHeaders({ author: '', reason: '' }, refuse)).toEqual({});
+    expect(() => authorshipHeaders({ author: `${longest.author}n` }, refuse)).toThrow(
+      'author is too long: 129 bytes (the limit is 128)',
+    );
+    expect(() => authorshipHeaders({ reason: 'two\nlines' }, refuse)).toThrow('reason must be a single line of text');
+    expect(() => authorshipHeaders({ reason: 5 as never }, refuse)).toThrow('reason must be a string, not number');
+  });
+});
+
+describe.each(stores)('the past of keys on %s', (name, start) => {
+  const isRoster = name === 'Roster';
+  let store: Store;
+  let client: RosterClient;
+  beforeAll(async () => {
+    store = await start();
+    client = connect({ endpoints: [store.endpoint], author: 'ann@pc' });
+  });
+  afterAll(async () => {
+    client?.close();
+    await store?.stop();
+  });
+
+  it('is listed newest first, with who and why', async () => {
+    await client.put('/h/a', '1', { reason: 'first try' });
+    await client.put('/h/b', '1', { ifRevision: 0, reason: 'größer' });
+    await client.put('/h/a', '2');
+    await client.delete('/h/a', { reason: 'not needed' });
+    await client.put('/_roster/x', '1');
+    const lines = (
+      isRoster
+        ? ['claimed ann@pc not needed', 'claimed ann@pc', 'claimed ann@pc größer', 'claimed ann@pc first try']
+        : Array(4).fill('unknown')
+    ) as string[];
+    const wanted = ['delete /h/a false', 'put /h/a false', 'put /h/b true', 'put /h/a true'].map(
+      (text, i) => `${text} ${lines[i]}`,
+    );
+    const prefix = { prefix: true };
+    expect((await all(client.history('/h/', prefix))).map(short)).toEqual(wanted);
+    expect((await all(client.history('/h/', { ...prefix, pageSize: 1 }))).map(short)).toEqual(wanted);
+    expect((await all(client.history('/h/a'))).map(short)).toEqual(wanted.filter((line) => line.includes('/h/a')));
+    expect((await all(client.namespace('/h').history('/b'))).map(short)).toEqual([wanted[2]!.replace('/h/b', '/b')]);
+    expect(await all(client.history('/', prefix))).toHaveLength(4);
+    expect(await all(client.history('/', { ...prefix, own: true }))).toHaveLength(5);
+    expect(await all(client.history('/_roster/', prefix))).toHaveLength(1);
+    expect(await all(client.history('/none'))).toEqual([]);
+    await client.put('/_roster/overrides/shop/a', '{"state":"draining"}', { reason: 'new disk' });
+    expect(await all(client.history('/', prefix))).toHaveLength(5);
+    await client.delete('/_roster/overrides/shop/a');
+  });
+
+  it('keeps the last change of a living key after a compaction', async () => {
+    for (const value of ['1', '2']) await client.put('/c/old', value);
+    await client.put('/c/gone', '1');
+    await client.delete('/c/gone');
+    const revision = await client.put('/c/new', '1');
+    await (client.etcd as Client).compact(revision);
+    await client.put('/c/new', '2');
+    const found = (await all(client.history('/c/', { prefix: true }))).map(({ key, created }) => `${key} ${created}`);
+    expect(found).toEqual(['/c/new false', '/c/new true', '/c/old false']);
+    expect(await all(client.history('/c/old'))).toHaveLength(1);
+    expect(await all(client.history('/c/gone'))).toEqual([]);
+  });
+
+  it('comes with entries and changes on request', async () => {
+    const author = isRoster
+      ? { time: expect.any(Date), name: 'ann@pc', kind: 'claimed', reason: 'why' }
+      : { time: undefined, name: undefined, kind: 'unknown', reason: undefined };
+    const changes = client.watch('/e', { authors: true });
+    await changes.started;
+    await client.put('/e', '1', { reason: 'why' });
+    await client.delete('/e', { reason: 'why' });
+    await client.put('/e', '2', { reason: 'why' });
+    for (const type of ['put', 'delete', 'put']) {
+      expect((await changes.next()).value).toMatchObject({ type, author });
+    }
+    await changes.return();
+    expect((await client.getEntry('/e', { authors: true }))!.author).toEqual(author);
+    expect(await client.getEntry('/e')).not.toHaveProperty('author');
+    expect((await client.list('/e', { authors: true }).toArray())[0]!.author).toEqual(author);
+    expect((await client.namespace('/').getEntry('e', { authors: true }))!.author).toEqual(author);
+  });
+
+  it('can be read at a time', async () => {
+    await client.put('/t', 'before');
+    if (!isRoster) {
+      await expect(client.get('/t', { at: new Date() })).rejects.toThrow('this cluster does not record timestamps');
+      return;
+    }
+    const { time } = (await client.getEntry('/t', { authors: true }))!.author!;
+    while (Date.now() <= time!.getTime()) await new Promise((resolve) => setTimeout(resolve, 1));
+    await client.put('/t', 'after');
+    expect(await client.get('/t', { at: time! })).toBe('before');
+    expect(await client.get('/t', { at: new Date() })).toBe('after');
+    expect((await client.list('/t', { at: time! }).toArray()).map(({ value }) => value)).toEqual(['before']);
+    await expect(client.get('/t', { at: new Date(0) })).rejects.toThrow(
+      /^no history is available for 1970-01-01T00:00:00.000Z: timestamped history starts at 20/,
+    );
+    await expect(client.get('/t', { at: 'yesterday' as never })).rejects.toThrow('at must be a valid Date');
+  });
+});

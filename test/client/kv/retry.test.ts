@@ -1,0 +1,95 @@
+import { pino } from 'pino';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { untilAnswered } from '../../../client/kv/until-answered.ts';
+import { persist } from '../../../confd/program/persist.ts';
+import { rosterError } from '../../../core/errors.ts';
+import { defaults } from '../../../core/wire/binary.ts';
+import { KeyValue } from '../../../core/wire/messages.ts';
+import { patiently } from '../../../ctl/commands/migrate/retry.ts';
+import { silentLogger } from '../../../lib/host/log.ts';
+import { retry } from '../../../lib/host/retry.ts';
+import { sleep } from '../../../lib/host/wait.ts';
+import { Registry, type RegistryOptions } from '../../../server/member/discovery/registry.ts';
+
+type Call = () => Promise<void>;
+
+const overload = rosterError('RequestTooManyRequests');
+const timeout = rosterError('Timeout');
+const { signal } = new AbortController();
+
+beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] }));
+afterEach(() => void vi.useRealTimers());
+
+/** Resolves with the error of `work`, or with `done`. */
+async function settle(work: Promise<unknown>): Promise<unknown> {
+  const outcome = work.then(
+    () => 'done',
+    (error: unknown) => error,
+  );
+  await vi.runAllTimersAsync();
+  return outcome;
+}
+
+function failWith(...errors: Error[]): Call {
+  return () => (errors.length > 0 ? Promise.reject(errors.shift()!) : Promise.resolve());
+}
+
+/** Founds a cluster of one, and runs `before` ahead of each request. */
+function discover(before: Call): Promise<string> {
+  const urls = 'a=http://127.0.0.1:2380';
+  const call = async (_method: unknown, { key }: { key: string }) => {
+    await before();
+    const pair = key.endsWith('/size')
+      ? { key, value: Buffer.from('1') }
+      : { key: `${key}1`, value: Buffer.from(urls) };
+    return { kvs: [{ ...defaults(KeyValue), ...pair }] };
+  };
+  const upstream = { call } as unknown as RegistryOptions['upstream'];
+  const log = pino({ enabled: false });
+  const options = { upstream, token: 't', user: '', password: '', requestTimeoutMs: 1_000, log };
+  return new Registry(options).join({ id: 1n, urls }, signal);
+}
+
+describe('retry', () => {
+  it('makes its last attempt at the time limit', async () => {
+    const startMs = performance.now();
+    const failing = retry(() => Promise.reject(timeout), { signal, isRetryable: () => true, limitMs: 10_000 });
+    expect(await settle(failing)).toBe(timeout);
+    expect(performance.now() - startMs).toBe(10_000);
+  });
+
+  it('rejects with the last error when the signal fires during a delay', async () => {
+    const stop = new AbortController();
+    const failing = retry(failWith(timeout), { signal: stop.signal, isRetryable: () => true });
+    setTimeout(() => stop.abort(), 1);
+    expect(await settle(failing)).toBe(timeout);
+  });
+});
+
+describe.each<[string, (call: Call) => Promise<unknown>]>([
+  ['the client', (call) => untilAnswered(signal, call)],
+  ['the renderer', (call) => persist(call, 60_000, signal, silentLogger)],
+  ['a migration', (call) => patiently(signal, call)],
+  ['cluster discovery', discover],
+])('%s', (_name, run) => {
+  it('retries while the store is unreachable or overloaded', async () => {
+    expect(await settle(run(failWith(timeout, overload)))).toBe('done');
+  });
+
+  it.each([rosterError('PermissionDenied'), new TypeError('a bug')])('does not retry after %s', async (error) => {
+    expect(await settle(run(failWith(error)))).toBe(error);
+  });
+});
+
+describe('a migration', () => {
+  it('gives up after a minute of failures', async () => {
+    const startMs = performance.now();
+    expect(await settle(patiently(signal, () => Promise.reject(timeout)))).toBe(timeout);
+    expect(performance.now() - startMs).toBeGreaterThan(60_000);
+  });
+
+  it('starts the minute over after a long call', async () => {
+    const call = failWith(timeout, timeout, timeout);
+    expect(await settle(patiently(signal, () => sleep(90_000).then(call)))).toBe('done');
+  });
+});

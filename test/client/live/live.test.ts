@@ -1,0 +1,18 @@
+import { describe } from 'vitest';
+import { liveSuite } from '../../conformance/live.ts';
+import { startEtcd } from '../../support/etcd.ts';
+import { findPeer } from '../../support/peers.ts';
+import { startRoster } from '../../support/roster.ts';
+
+const etcd = findPeer('etcd');
+
+describe('configurations and services on Roster', () => {
+  liveSuite(() => startRoster());
+});
+
+describe.skipIf(etcd === undefined)(
+  "configurations and services on Debian's etcd (apt-get install etcd-server)",
+  () => {
+    liveSuite(() => startEtcd(etcd));
+  },
+);

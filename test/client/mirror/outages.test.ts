@@ -1,0 +1,141 @@
+import { spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { mkdir, rename } from 'node:fs/promises';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { parse } from 'yaml';
+import { Client } from '../../../client/etcd/client.ts';
+import { rpcs } from '../../../core/rpc/table.ts';
+import { backupFiles } from '../../../server/storage/snapshot/backup-folder.ts';
+import { type RunningCluster, rosterMain, startCluster } from '../../support/roster.ts';
+import { type SlowLine, slowLine } from '../../support/slow-line.ts';
+import { each, PASSWORD, PROGRAM_READERS, READERS, type Readers, startReaders, summarize, USERS } from './readers.ts';
+
+const STALE_WITHIN_MS = 15_000;
+
+describe('every long-running reader', () => {
+  let cluster: RunningCluster;
+  let line: SlowLine;
+  let root: Client;
+  let readers: Readers;
+  const addresses: string[] = [];
+
+  const register = async () => {
+    const address = `10.0.0.${addresses.length + 1}:80`;
+    await vi.waitFor(() => root.put(`/services/web/${address}`, address), { timeout: 45_000 });
+    addresses.push(address);
+    return address;
+  };
+  const setPasswords = async (password: string) => {
+    for (const name of USERS) await root.call(rpcs.userChangePassword, { name, password });
+  };
+
+  beforeAll(async () => {
+    // Without its peer, the first member keeps its connections and loses its quorum.
+    cluster = await startCluster(2);
+    const [endpoint] = cluster.endpoints as [string];
+    root = new Client({ endpoints: [endpoint], user: 'root', password: PASSWORD });
+    for (const name of ['root', ...USERS]) {
+      await root.call(rpcs.userAdd, { name, password: PASSWORD });
+      await root.call(rpcs.userGrantRole, { user: name, role: 'root' });
+    }
+    await root.call(rpcs.authEnable, {});
+    await register();
+    line = await slowLine(endpoint);
+    readers = await startReaders(line.endpoint, { hasAuth: true });
+    await readers.ready();
+  });
+  afterAll(async () => {
+    root?.close();
+    await readers?.stop();
+    await line?.close();
+    await cluster?.stop();
+  });
+
+  it.each<{ fault: string; cause: string; begin(): unknown; end(): unknown }>([
+    {
+      fault: 'is unreachable',
+      cause: 'unreachable',
+      begin: () => Object.assign(line, { refuses: true }).cut(),
+      end: () => Object.assign(line, { refuses: false }),
+    },
+    {
+      fault: 'is silent',
+      cause: 'unreachable',
+      begin: () => cluster.members[0]!.pause(),
+      end: () => cluster.members[0]!.resume(),
+    },
+    {
+      fault: 'has no leader',
+      cause: 'no-leader',
+      begin: () => cluster.members[1]!.kill(),
+      end: () => cluster.members[1]!.start(),
+    },
+    {
+      fault: 'rejects its credentials',
+      cause: 'rejected',
+      begin: () => setPasswords('changed'),
+      end: () => setPasswords(PASSWORD),
+    },
+    {
+      fault: 'revokes its permissions',
+      cause: 'rejected',
+      begin: () => Promise.all(USERS.map((name) => root.call(rpcs.userRevokeRole, { name, role: 'root' }))),
+      end: () => Promise.all(USERS.map((user) => root.call(rpcs.userGrantRole, { user, role: 'root' }))),
+    },
+  ])('is stale while the store $fault, and then recovers', async ({ cause, begin, end }) => {
+    const logged = Object.values(readers.programs).map(({ errors }) => errors.length);
+    const before = new Date();
+    await begin();
+    try {
+      const states = async () => summarize(await readers.freshness());
+      await expect.poll(states, { timeout: STALE_WITHIN_MS }).toEqual(each(READERS, cause));
+      for (const { confirmedAt } of Object.values(await readers.freshness())) {
+        expect(before.getTime() - new Date(confirmedAt!).getTime()).toBeLessThan(STALE_WITHIN_MS);
+      }
+      expect(await readers.metrics()).toEqual(each(PROGRAM_READERS, 1));
+      for (const [i, program] of Object.values(readers.programs).entries()) {
+        await expect.poll(() => program.errors.slice(logged[i])).toContain('is stale: ');
+      }
+      const args = [rosterMain, 'confd', 'status', '--listen', readers.at.renderer];
+      const { status, stdout } = spawnSync(process.execPath, args, { encoding: 'utf8' });
+      expect({ status, stdout }).toEqual({
+        status: 1,
+        stdout: expect.stringMatching(/upstreams +stale .*renderer is stale/s),
+      });
+    } finally {
+      await end();
+    }
+
+    // An application's watch ends with the store's rejection, as in 0.2.0.
+    const hasEnded = cause === 'rejected';
+    if (hasEnded) expect(await readers.watching).toMatchObject({ kind: 'refused' });
+    const running = (names: string[]) => names.filter((name) => name !== 'watch' || !hasEnded);
+    const address = await register();
+    await expect
+      .poll(async () => summarize(await readers.freshness()))
+      .toMatchObject(each(running(READERS), 'current'));
+    expect(await readers.metrics()).toEqual(each(PROGRAM_READERS, 0));
+    const showing = running(Object.keys(await readers.addresses()));
+    await expect.poll(() => readers.addresses()).toMatchObject(each(showing, addresses));
+    await expect.poll(() => readers.archived()).toContain(address);
+  });
+
+  it('is stale while it cannot pass the changes on', async () => {
+    const { target, backups } = readers;
+    const states = async () => summarize(await readers.freshness());
+    await target.kill();
+    await rename(backups, `${backups}.moved`);
+    await register();
+    await expect.poll(states, { timeout: STALE_WITHIN_MS }).toMatchObject({ migration: 'lagging', archiver: 'failed' });
+    await target.start();
+    await mkdir(backups);
+    await expect.poll(states).toMatchObject({ migration: 'current', archiver: 'current' });
+    await expect.poll(() => backupFiles(backups, 'snapshot')).toHaveLength(1);
+  });
+
+  it('is covered by a packaged alert rule', async () => {
+    const rules = JSON.stringify(parse(readFileSync('packaging/monitoring/roster-rules.yaml', 'utf8')));
+    expect(rules).toContain('"expr":"roster_reader_stale == 1"');
+    expect(Object.keys(await readers.metrics()).sort()).toEqual(PROGRAM_READERS.toSorted());
+  });
+});

@@ -1,0 +1,186 @@
+/** Every long-running reader, each in its own process or client, on one store. */
+import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, vi } from 'vitest';
+import { connect, type Freshness } from '../../../client/index.ts';
+import { isReport } from '../../../model/records/system-keys.ts';
+import { backupFiles } from '../../../server/storage/snapshot/backup-folder.ts';
+import { archivedChanges } from '../../../server/storage/snapshot/change-archive.ts';
+import { Actor } from '../../e2e/discovery/stage.ts';
+import { freePort } from '../../support/ports.ts';
+import { rosterctlMain, rosterMain, startRoster } from '../../support/roster.ts';
+
+/** Each has its own user, because the store throttles failed logins per user. */
+export const USERS = ['renderer', 'agent', 'archiver', 'migration', 'application'] as const;
+export const PASSWORD = 'secret';
+export const PROGRAM_READERS = [
+  'renderer',
+  'catalog',
+  'overrides',
+  'consul-kv',
+  'consul-locks',
+  'archiver',
+  'migration',
+];
+export const READERS = [...PROGRAM_READERS, 'config', 'resolve', 'watch'];
+
+export type Readers = Awaited<ReturnType<typeof startReaders>>;
+
+/** The readers show the keys under `/services/web/`, whose values are addresses. */
+export async function startReaders(endpoint: string, { hasAuth = false, migrateFlags = [] as string[] } = {}) {
+  const folder = await mkdtemp(join(tmpdir(), 'roster-readers-'));
+  const [file, backups] = [join(folder, 'upstreams'), join(folder, 'backups')];
+  for (const name of ['conf.d', 'templates']) await mkdir(join(folder, name));
+  await writeFile(
+    join(folder, 'conf.d/a.toml'),
+    `[template]\nsrc = "a.tmpl"\ndest = "${file}"\nkeys = ["/services/web"]\n`,
+  );
+  await writeFile(join(folder, 'templates/a.tmpl'), '{{range gets "/services/web/*"}}{{.Value}}\n{{end}}');
+  const target = await startRoster();
+  const address = async () => `127.0.0.1:${await freePort()}`;
+  const at = {
+    renderer: await address(),
+    agent: await address(),
+    archiver: await address(),
+    migration: await address(),
+  };
+  const start = (user: (typeof USERS)[number], main: string, line: string) => {
+    const env = hasAuth && user !== 'migration' ? { ETCDCTL_USER: `${user}:${PASSWORD}` } : {};
+    return new Actor(process.execPath, [main, ...line.trim().split(/\s+/)], env);
+  };
+  const migrate = `migrate --from ${endpoint} --to ${target.endpoint} --prefix /services/ --follow ${migrateFlags.join(' ')}`;
+  const login = hasAuth ? `--from-user migration:${PASSWORD}` : '';
+  const programs = {
+    renderer: start(
+      'renderer',
+      rosterMain,
+      `confd --watch --confdir ${folder} --node ${endpoint} --listen ${at.renderer}`,
+    ),
+    agent: start(
+      'agent',
+      rosterMain,
+      `registrator --endpoints ${endpoint} --no-docker --api ${at.agent} --consul-kv /services`,
+    ),
+    archiver: start(
+      'archiver',
+      rosterctlMain,
+      `--endpoints ${endpoint} backup ${backups} --every 1d --archive --listen ${at.archiver}`,
+    ),
+    migration: start('migration', rosterctlMain, `${migrate} --listen ${at.migration} ${login}`),
+  };
+  const archiverOutput: string[] = [];
+  programs.archiver.child.stdout!.on('data', (text) => archiverOutput.push(text));
+  let migrationOutput = '';
+  programs.migration.child.stdout!.on('data', (text) => {
+    migrationOutput += text;
+  });
+
+  const client = connect({ endpoints: [endpoint], ...(hasAuth && { user: 'application', password: PASSWORD }) });
+  const targetClient = connect(target.endpoint);
+  const config = await client.config('/services/web/');
+  const service = await client.resolve('web', { prefix: '/services', keepMs: 0 });
+  for (const live of [config, service]) live.on('problem', () => {});
+  const watch = client.watch('/services/web/', { prefix: true, initial: true });
+  const watched = new Map<string, string>();
+  const watching = (async () => {
+    for await (const change of watch) {
+      if (change.type === 'put') watched.set(change.key, change.value);
+      else watched.delete(change.key);
+    }
+  })().catch((error: unknown) => error);
+
+  const get = (host: string, path: string) => fetch(`http://${host}${path}`, { signal: AbortSignal.timeout(10_000) });
+  const stop = new AbortController();
+  let blocking = Promise.resolve();
+  /** What a Consul client knows that reads only when its blocking query returns. */
+  let consulValues: string[] = [];
+  const block = async () => {
+    for (let index = '0'; !stop.signal.aborted; ) {
+      try {
+        const response = await fetch(`http://${at.agent}/v1/kv/web/?recurse&index=${index}`, { signal: stop.signal });
+        if (response.status >= 500) throw new Error(await response.text());
+        const pairs = response.ok ? ((await response.json()) as { Value: string }[]) : [];
+        consulValues = pairs.map(({ Value }) => atob(Value));
+        index = response.headers.get('x-consul-index')!;
+      } catch {
+        await new Promise((resolve) => setTimeout(resolve, 200));
+      }
+    }
+  };
+
+  const readers = {
+    programs,
+    target,
+    countSnapshots: () => archiverOutput.join('').split('saved snapshot').length - 1,
+    at,
+    file,
+    backups,
+    /** Resolves with the error that has ended `client.watch`. */
+    watching,
+    /** By reader. */
+    async freshness(): Promise<Record<string, Freshness>> {
+      const reports = await Promise.all(
+        Object.values(at).map(
+          async (host) => ((await (await get(host, '/health?verbose')).json()) as { readers: object }).readers,
+        ),
+      );
+      return Object.assign(
+        { config: config.freshness, resolve: service.freshness, watch: watch.freshness },
+        ...reports,
+      );
+    },
+    /** The series of the alert rule's metric, by reader. */
+    async metrics(): Promise<Record<string, number>> {
+      const texts = await Promise.all(Object.values(at).map(async (host) => (await get(host, '/metrics')).text()));
+      const series = texts.join('').matchAll(/^roster_reader_stale\{reader="(.+)"\} (\d)$/gm);
+      return Object.fromEntries([...series].map(([, reader, value]) => [reader, Number(value)]));
+    },
+    /** The sorted addresses that each reader shows. */
+    async addresses() {
+      const catalog = (await (await get(at.agent, '/v1/catalog/service/web')).json()) as Record<string, string>[];
+      const copied = await targetClient.list('/services/web/').toArray();
+      const found = {
+        renderer: (await readFile(file, 'utf8')).split('\n').filter(Boolean),
+        catalog: catalog.map(({ ServiceAddress, ServicePort }) => `${ServiceAddress}:${ServicePort}`),
+        'consul-kv': [...consulValues],
+        migration: copied.map(({ value }) => value),
+        config: Object.values(config.value) as string[],
+        resolve: service.value.map(({ address }) => address),
+        watch: [...watched.values()],
+      };
+      for (const list of Object.values(found)) list.sort();
+      return found;
+    },
+    /** The values that a restore would replay on top of the latest snapshot. */
+    async archived(): Promise<string[]> {
+      const values: string[] = [];
+      const { revision } = (await backupFiles(backups, 'snapshot')).at(-1)!;
+      for await (const { events } of archivedChanges(backups, revision, Number.POSITIVE_INFINITY)) {
+        for (const { kv } of events) if (!isReport(kv!.key)) values.push(Buffer.from(kv!.value).toString());
+      }
+      return values;
+    },
+    async ready() {
+      const until = (check: () => unknown) => vi.waitFor(check, { timeout: 60_000, interval: 100 });
+      await until(async () => expect((await get(at.agent, '/v1/catalog/service/web')).status).toBe(200));
+      blocking = block();
+      await until(() => expect(migrationOutput + programs.migration.errors).toContain('until interrupted'));
+      await until(async () => expect(await backupFiles(backups, 'snapshot')).toHaveLength(1));
+      await until(async () => expect(summarize(await readers.freshness())).toEqual(each(READERS, 'current')));
+    },
+    async stop() {
+      stop.abort();
+      for (const one of [client, targetClient]) one.close();
+      await Promise.all([blocking, target.stop(), ...Object.values(programs).map((program) => program.end('SIGKILL'))]);
+      await rm(folder, { recursive: true, force: true });
+    },
+  };
+  return readers;
+}
+
+export const summarize = (all: Record<string, Freshness>): Record<string, string> =>
+  Object.fromEntries(Object.entries(all).map(([name, one]) => [name, one.state === 'stale' ? one.cause : one.state]));
+
+export const each = <T>(names: readonly string[], value: T): Record<string, T> =>
+  Object.fromEntries(names.map((name) => [name, value]));

@@ -1,0 +1,102 @@
+import { execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { readdir, rm } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { Client } from '../../../client/etcd/client.ts';
+import { backupFiles } from '../../../server/storage/snapshot/backup-folder.ts';
+import { readMetric } from '../../support/metrics.ts';
+import { rosterctlMain, startRoster } from '../../support/roster.ts';
+import { slowLine } from '../../support/slow-line.ts';
+import { each, startReaders } from './readers.ts';
+
+const [A, B, C, D] = [1, 2, 3, 4].map((host) => `10.0.0.${host}:80`) as [string, string, string, string];
+
+async function setUp(migrateFlags: string[]) {
+  const store = await startRoster();
+  const client = new Client({ endpoints: [store.endpoint] });
+  const line = await slowLine(store.endpoint);
+  const register = (address: string) => client.put(`/services/web/${address}`, address);
+  await register(A);
+  const readers = await startReaders(line.endpoint, { migrateFlags });
+  onTestFinished(async () => {
+    client.close();
+    await Promise.all([readers.stop(), line.close(), store.stop()]);
+  });
+  await readers.ready();
+  const all = Object.keys(await readers.addresses());
+  /** The readers stay disconnected until `fill` has finished. */
+  const replaceStore = async (prepare: () => void, fill: () => Promise<void>) => {
+    line.refuses = true;
+    await store.kill();
+    await rm(store.dataDir, { recursive: true });
+    prepare();
+    await store.start();
+    await fill();
+    line.refuses = false;
+  };
+  return { store, client, readers, all, register, replaceStore };
+}
+
+const ctl = (...args: string[]) => execFileSync(process.execPath, [rosterctlMain, ...args], { stdio: 'pipe' });
+
+it('all readers notice a restore, also when the revision has passed the old one', async () => {
+  const { store, client, readers, all, register, replaceStore } = await setUp(['--overwrite']);
+  const snapshot = join(dirname(store.dataDir), 'old.db');
+  ctl('--endpoints', store.endpoint, 'snapshot', 'save', snapshot);
+  await register(B);
+  await expect.poll(() => readers.addresses()).toEqual(each(all, [A, B]));
+  await expect.poll(() => readers.archived()).toEqual([B]);
+
+  await replaceStore(
+    () => ctl('snapshot', 'restore', snapshot, '--data-dir', store.dataDir),
+    async () => {
+      await register(C);
+      for (let i = 0; i < 5; i++) await client.put('/other', `${i}`);
+    },
+  );
+  // The renderer gives the agent of B time to register again.
+  await expect.poll(() => readers.addresses()).toEqual({ ...each(all, [A, C]), renderer: [A, B, C] });
+  expect(await readMetric(readers.at.renderer, 'roster_confd_retained_keys')).toBe(1);
+  expect(readers.programs.renderer.errors).toContain('the store was restored or rebuilt');
+
+  // Blocking queries with an index of the old history: one that the store has passed, and one that it has not.
+  for (const index of [3, 1_000]) {
+    const response = await fetch(`http://${readers.at.agent}/v1/kv/web/${A}?raw&index=${index}&wait=10m`);
+    expect(await response.text()).toBe(A);
+  }
+
+  await expect.poll(() => readers.programs.archiver.errors).toContain('moved the earlier backups');
+  await expect.poll(async () => (await backupFiles(readers.backups, 'snapshot')).length).toBe(1);
+  await register(D);
+  await expect.poll(() => readers.archived()).toEqual([D]);
+  const earlier = (await readdir(readers.backups)).filter((name) => name.startsWith('before-reset-'));
+  expect(earlier).toHaveLength(1);
+  const restored = join(dirname(store.dataDir), 'earlier');
+  expect(String(ctl('snapshot', 'restore', join(readers.backups, earlier[0]!), '--data-dir', restored))).toMatch(
+    /replayed [1-9]\d* archived revision/,
+  );
+});
+
+it('a rebuilt store empties neither a rendered file nor the target of a migration', async () => {
+  const { readers, all, register, replaceStore } = await setUp([]);
+  await register(B);
+  await expect.poll(() => readers.addresses()).toEqual(each(all, [A, B]));
+
+  await replaceStore(
+    () => {},
+    async () => {},
+  );
+  expect(await readers.programs.migration.gone).toBe(1);
+  expect(readers.programs.migration.errors).toMatch(/was restored or rebuilt.*--overwrite/s);
+  await expect.poll(() => readMetric(readers.at.renderer, 'roster_confd_retained_keys')).toBe(2);
+  await expect.poll(() => readers.addresses()).toEqual({ ...each(all, []), renderer: [A, B], migration: [A, B] });
+
+  await expect.poll(() => readers.countSnapshots()).toBe(2);
+
+  for (const address of [A, B, C]) await register(address);
+  await expect.poll(() => readers.addresses()).toEqual({ ...each(all, [A, B, C]), migration: [A, B] });
+  expect(readFileSync(readers.file, 'utf8')).toBe(`${A}\n${B}\n${C}\n`);
+  expect(await readMetric(readers.at.renderer, 'roster_confd_retained_keys')).toBe(0);
+  expect(readers.countSnapshots()).toBe(2);
+});

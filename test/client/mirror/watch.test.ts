@@ -1,0 +1,227 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { rm } from 'node:fs/promises';
+import { connect as connectHttp2, createServer, type ServerHttp2Stream } from 'node:http2';
+import type { AddressInfo } from 'node:net';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { WebSocket } from 'ws';
+import { connect as connectBrowser } from '../../../client/browser/index.ts';
+import { Client } from '../../../client/etcd/client.ts';
+import { NamespacedClient } from '../../../client/etcd/namespaced-client.ts';
+import type { WatchItem, WatchOptions } from '../../../client/kv/api.ts';
+import { prefixRange } from '../../../client/kv/key.ts';
+import type { KeyCalls } from '../../../client/kv/key-calls.ts';
+import { FreshnessTracker } from '../../../client/mirror/freshness.ts';
+import { mirror } from '../../../client/mirror/mirror.ts';
+import { Actor } from '../../e2e/discovery/stage.ts';
+import { proxyOf } from '../../server/programs/grpc-proxy/start.ts';
+import { startEtcd } from '../../support/etcd.ts';
+import { readMetric } from '../../support/metrics.ts';
+import { findPeer } from '../../support/peers.ts';
+import { freePort } from '../../support/ports.ts';
+import { rosterctlMain, startRoster } from '../../support/roster.ts';
+import { slowLine } from '../../support/slow-line.ts';
+
+function open(endpoint: string): Client {
+  const client = new Client({ endpoints: [endpoint] });
+  onTestFinished(() => client.close());
+  return client;
+}
+
+function collect<T>(items: AsyncIterable<T>): T[] {
+  const all: T[] = [];
+  void (async () => {
+    for await (const item of items) all.push(item);
+  })();
+  return all;
+}
+
+/** Watches `/w/` with a fast heartbeat. */
+function monitor(client: KeyCalls, options: WatchOptions = {}) {
+  const state = { confirmations: 0, doubts: [] as string[] };
+  const heartbeat = {
+    intervalMs: 50,
+    onConfirmed: () => void state.confirmations++,
+    onUnconfirmed: ({ message }: Error) => void state.doubts.push(message),
+  };
+  const items = collect(client.watch('/w/', { prefix: true, heartbeat, ...options }));
+  const confirmed = async () => {
+    const goal = state.confirmations + 3;
+    await expect.poll(() => state.confirmations).toBeGreaterThanOrEqual(goal);
+  };
+  return { state, items, confirmed };
+}
+
+const summarize = (items: WatchItem[]) => items.map((item) => (item.kind === 'events' ? item.revision : item));
+
+/** A layer 7 proxy. Its connection stays healthy while its streams stall or its upstream is replaced. */
+async function startProxy(target: string) {
+  let upstream = connectHttp2(`http://${target}`).on('error', () => {});
+  const stalled = new Set<ServerHttp2Stream>();
+  const watches = new Set<ServerHttp2Stream>();
+  const server = createServer().on('stream', (stream: ServerHttp2Stream, headers) => {
+    if (headers[':path']!.endsWith('/Watch')) watches.add(stream);
+    const request = upstream.request(headers).on('error', () => {});
+    const trailers = {};
+    stream.on('error', () => {}).pipe(request);
+    stream.on('close', () => request.close()).on('wantTrailers', () => stream.sendTrailers(trailers));
+    request.on(
+      'response',
+      (response) => stream.destroyed || stream.respond(response, { waitForTrailers: !('grpc-status' in response) }),
+    );
+    request.on('data', (chunk) => stalled.has(stream) || stream.destroyed || stream.write(chunk));
+    request
+      .on('trailers', (received) => Object.assign(trailers, received))
+      .on('end', () => stalled.has(stream) || stream.end());
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => {
+    upstream.destroy();
+    server.close();
+  });
+  const stall = () => {
+    for (const stream of watches) stalled.add(stream);
+  };
+  const retarget = (other: string) => {
+    stall();
+    const old = upstream;
+    upstream = connectHttp2(`http://${other}`).on('error', () => {});
+    onTestFinished(() => old.destroy());
+  };
+  return { endpoint: `127.0.0.1:${(server.address() as AddressInfo).port}`, stall, retarget };
+}
+
+const etcd = findPeer('etcd');
+
+describe.each([
+  { name: 'Roster', start: () => startRoster(), isMissing: false },
+  { name: 'etcd', start: () => startEtcd(etcd), isMissing: etcd === undefined },
+])('a watch on $name', ({ start, isMissing }) => {
+  const startStore = async () => {
+    const store = await start();
+    onTestFinished(() => store.stop());
+    return { endpoint: store.endpoint, client: open(store.endpoint) };
+  };
+
+  it.skipIf(isMissing)(
+    'is confirmed on a busy store, next to a future watch, and leaves no probes behind',
+    async () => {
+      const { endpoint, client } = await startStore();
+      const future = collect(client.watch('/future', { start_revision: 1_000_000 }));
+      const { state, items, confirmed } = monitor(client);
+      for (let i = 0; i < 3; i++) {
+        await client.put('/other', `${i}`);
+        await confirmed();
+      }
+      expect({ doubts: state.doubts, items, future }).toEqual({ doubts: [], items: [], future: [] });
+      await expect.poll(() => readMetric(endpoint, 'etcd_debugging_mvcc_watcher_total')).toBe(2);
+    },
+  );
+
+  it.skipIf(isMissing)('replaces a stream that stalls while reads still work', async () => {
+    const { endpoint, client } = await startStore();
+    const proxy = await startProxy(endpoint);
+    const { state, items, confirmed } = monitor(open(proxy.endpoint));
+    await confirmed();
+    proxy.stall();
+    await client.put('/w/a', '1');
+    await expect.poll(() => summarize(items)).toEqual([2]);
+    await confirmed();
+    expect(state.doubts).toContain('the watch stream is not responding');
+  });
+
+  it.skipIf(isMissing)('ends with a reset when a proxy hides that the store was replaced', async () => {
+    const [old, rebuilt] = await Promise.all([startStore(), startStore()]);
+    const proxy = await startProxy(old.endpoint);
+    const { items, confirmed } = monitor(open(proxy.endpoint));
+    await confirmed();
+    await old.client.put('/w/a', '1');
+    await expect.poll(() => items.length).toBe(1);
+    proxy.retarget(rebuilt.endpoint);
+    await expect.poll(() => summarize(items)).toEqual([2, { kind: 'compacted', compactRevision: 1, reset: true }]);
+  });
+
+  it.skipIf(isMissing)('reports no reset after reconnects, with filters, a future start or a namespace', async () => {
+    const { endpoint, client } = await startStore();
+    const line = await slowLine(endpoint);
+    onTestFinished(() => line.close());
+    const far = open(line.endpoint);
+    const plain = monitor(far, { start_revision: 1 });
+    const filtered = monitor(far, { start_revision: 1, filters: [0] });
+    const future = monitor(far, { start_revision: 5 });
+    const stop = new AbortController();
+    onTestFinished(() => stop.abort());
+    const options = { signal: stop.signal, tracker: new FreshnessTracker() };
+    const updates = collect(mirror(new NamespacedClient(far, '/w/'), prefixRange(''), options));
+    await expect.poll(() => updates.length).toBe(1);
+    const writes = [() => client.put('/w/a', '1'), () => client.delete('/w/a'), () => client.put('/w/a', '2')];
+    for (const write of [...writes, () => client.put('/w/b', '1')]) {
+      await write();
+      await plain.confirmed();
+      line.cut();
+      for (const watch of [plain, filtered, future]) await watch.confirmed();
+    }
+    expect([plain, filtered, future].map(({ items }) => summarize(items))).toEqual([[2, 3, 4, 5], [3], [5]]);
+    expect(updates.map(({ kind }) => kind)).toEqual(['list', 'events', 'events', 'events', 'events']);
+  });
+});
+
+it.skipIf(etcd === undefined)("is confirmed through etcd's gRPC proxy, which has no progress requests", async () => {
+  const store = await startEtcd(etcd);
+  const endpoint = `127.0.0.1:${await freePort()}`;
+  const proxy = spawn(etcd!, ['grpc-proxy', 'start', '--endpoints', store.endpoint, '--listen-addr', endpoint], {
+    stdio: 'ignore',
+  });
+  onTestFinished(async () => {
+    proxy.kill('SIGKILL');
+    await store.stop();
+  });
+  const client = open(endpoint);
+  await expect.poll(() => client.put('/other', '0')).toBeDefined();
+  const watches = [monitor(client, { start_revision: 3 }), monitor(open(endpoint), { start_revision: 3 })];
+  for (let i = 0; i < 3; i++) {
+    await client.put('/other', `${i}`);
+    for (const { confirmed } of watches) await confirmed();
+  }
+  expect(watches.map(({ state }) => state.doubts)).toEqual([[], []]);
+});
+
+it("notices a rebuild through Roster's gRPC proxy, in a browser and in rosterctl", async () => {
+  const store = await startRoster();
+  const line = await slowLine(store.endpoint);
+  const proxy = await proxyOf(line.endpoint);
+  const ctl = new Actor(process.execPath, [rosterctlMain, '--endpoints', line.endpoint, 'watch', '/w/a', '--rev', '1']);
+  const stop = new AbortController();
+  vi.stubGlobal('WebSocket', WebSocket);
+  onTestFinished(async () => {
+    stop.abort();
+    vi.unstubAllGlobals();
+    await Promise.all([ctl.end('SIGKILL'), proxy.close()]);
+    await Promise.all([line.close(), store.stop()]);
+  });
+  const [client, proxied] = [open(store.endpoint), open(proxy.endpoint)];
+  for (const key of ['/other', '/other', '/w/a']) await client.put(key, 'old');
+  const { items } = monitor(proxied, { start_revision: 1 });
+  const options = { prefix: true, initial: true, signal: stop.signal };
+  const changes = collect(connectBrowser(`http://${line.endpoint}`).watch('/w/', options));
+  await ctl.listening;
+  await expect.poll(() => [items.length, changes.length]).toEqual([1, 1]);
+
+  line.refuses = true;
+  await store.kill();
+  await rm(store.dataDir, { recursive: true });
+  await store.start();
+  await client.put('/w/b', 'new');
+  line.refuses = false;
+  await expect.poll(() => summarize(items)).toEqual([4, { kind: 'compacted', compactRevision: 2, reset: true }]);
+  await expect
+    .poll(() => changes.map(({ type, key }) => `${type} ${key}`))
+    .toEqual(['put /w/a', 'put /w/b', 'delete /w/a']);
+  await ctl.says('the store was restored or rebuilt');
+
+  const again = monitor(proxied);
+  await again.confirmed();
+  await client.put('/w/c', 'new');
+  await expect.poll(() => summarize(again.items)).toEqual([3]);
+  expect(again.state.doubts).toEqual([]);
+});

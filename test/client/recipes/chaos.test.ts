@@ -1,0 +1,149 @@
+import { type ChildProcess, fork } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { connect, type RosterClient, WorkQueue } from '../../../client/index.ts';
+import { type RunningRoster, startRoster } from '../../support/roster.ts';
+import { byTier, runs, setting } from '../../support/tier.ts';
+
+/**
+ * Locks and queues while the processes that use them are paused and killed. `ROSTER_CHAOS_CONTENDERS`,
+ * `ROSTER_CHAOS_WRITES`, `ROSTER_CHAOS_WORKERS`, `ROSTER_CHAOS_ITEMS` and `ROSTER_CHAOS_FAULTS` make them larger.
+ */
+const sizeOf = (name: string, fallback: number) => setting(`ROSTER_CHAOS_${name}`, fallback);
+const CONTENDERS = sizeOf('CONTENDERS', 6);
+const WRITES = sizeOf('WRITES', runs(60));
+const WORKERS = sizeOf('WORKERS', 3);
+const ITEMS = sizeOf('ITEMS', runs(60));
+const FAULTS = sizeOf('FAULTS', runs(4));
+/** Each process has several contenders. */
+const PER_PROCESS = 2;
+const LIMIT_MS = byTier({ ci: 120_000, soak: 1_800_000 });
+
+const worker = fileURLToPath(new URL('./chaos-worker.mjs', import.meta.url));
+const clientModule = new URL('../../../dist/client/index.js', import.meta.url).href;
+
+interface Message {
+  question: number;
+  read?: true;
+  write?: number;
+  token?: number;
+  took?: string;
+  done?: string;
+}
+
+let store: RunningRoster;
+let client: RosterClient;
+const processes = new Set<ChildProcess>();
+beforeAll(async () => {
+  store = await startRoster();
+  client = connect({ endpoints: [store.endpoint], timeoutMs: 60_000 });
+});
+afterEach(() => {
+  for (const child of processes) child.kill('SIGKILL');
+  processes.clear();
+});
+afterAll(async () => {
+  client?.close();
+  await store?.stop();
+});
+
+/** Starts a process, which gets the result of `answer` for each of its messages. */
+function start(role: string, count: number, answer: (message: Message, child: ChildProcess) => object): void {
+  const child = fork(worker, [clientModule, store.endpoint, role, String(count)]);
+  processes.add(child);
+  child.on('message', (message: Message) => {
+    const reply = { question: message.question, ...answer(message, child) };
+    // It may have been killed meanwhile.
+    if (child.connected) child.send(reply, () => {});
+  });
+}
+
+function replace(child: ChildProcess, restart: () => void): void {
+  child.kill('SIGKILL');
+  processes.delete(child);
+  restart();
+}
+
+describe('under pauses and kills', () => {
+  it('a lock with fencing tokens lets no two holders change a register at once', { timeout: LIMIT_MS }, async () => {
+    const register = { value: 0, token: 0 };
+    const written: number[] = [];
+    let refused = 0;
+    /** Called when a holder has read the register and not written it yet. */
+    let onRead: ((holder: ChildProcess) => void) | undefined;
+    const answer = ({ read, write, token = 0 }: Message, child: ChildProcess) => {
+      if (token < register.token) {
+        refused++;
+        return {};
+      }
+      register.token = token;
+      if (read) {
+        onRead?.(child);
+        return { value: register.value };
+      }
+      register.value = write!;
+      written.push(write!);
+      return {};
+    };
+    const begin = () => start('lock', PER_PROCESS, answer);
+    for (let i = 0; i < CONTENDERS; i += PER_PROCESS) begin();
+    for (let fault = 1; fault <= FAULTS; fault++) {
+      const due = Math.floor((WRITES * fault) / (FAULTS + 1));
+      await expect.poll(() => written.length, { timeout: LIMIT_MS, interval: 5 }).toBeGreaterThanOrEqual(due);
+      const pauses = fault % 2 === 1;
+      const victim = await new Promise<ChildProcess>((resolve) => {
+        onRead = (holder) => {
+          onRead = undefined;
+          if (pauses) holder.kill('SIGSTOP');
+          else replace(holder, begin);
+          resolve(holder);
+        };
+      });
+      if (!pauses) continue;
+      const before = { ...register, refused };
+      // Until others have had the lock. The paused one then writes what it has calculated before.
+      await expect.poll(() => register.token, { timeout: LIMIT_MS }).toBeGreaterThan(before.token);
+      victim.kill('SIGCONT');
+      await expect.poll(() => refused, { timeout: LIMIT_MS }).toBeGreaterThan(before.refused);
+    }
+    await expect.poll(() => written.length, { timeout: LIMIT_MS }).toBeGreaterThanOrEqual(WRITES);
+    // Two holders at once would have written the same number.
+    const doubles = written.filter((value, i) => value !== i + 1).length;
+    console.log(
+      `${CONTENDERS} contenders, ${written.length} writes, ${FAULTS} faults, ${refused} stale requests refused`,
+    );
+    expect({ doubleHoldersAccepted: doubles }).toEqual({ doubleHoldersAccepted: 0 });
+  });
+
+  it('a work queue loses no item, and none is done twice', { timeout: LIMIT_MS }, async () => {
+    const queue = new WorkQueue(client, 'chaos/queue');
+    const items = Array.from({ length: ITEMS }, (_, i) => `item ${i}`);
+    for (let i = 0; i < ITEMS; i += 50) await Promise.all(items.slice(i, i + 50).map((item) => queue.put(item)));
+    const took = new Set<string>();
+    const done: string[] = [];
+    let latest: ChildProcess | undefined;
+    const answer = (message: Message, child: ChildProcess) => {
+      latest = child;
+      if (message.took !== undefined) took.add(message.took);
+      if (message.done !== undefined) done.push(message.done);
+      return {};
+    };
+    const begin = () => start('queue', 1, answer);
+    for (let i = 0; i < WORKERS; i++) begin();
+    for (let fault = 1; fault <= FAULTS; fault++) {
+      const due = Math.floor((ITEMS * fault) / (FAULTS + 1));
+      await expect.poll(() => took.size, { timeout: LIMIT_MS, interval: 5 }).toBeGreaterThanOrEqual(due);
+      replace(latest!, begin);
+    }
+    await expect.poll(() => queue.size(), { timeout: LIMIT_MS }).toBe(0);
+    // The last acknowledgements are still on their way.
+    for (const child of processes) child.kill('SIGTERM');
+    console.log(
+      `${ITEMS} items, ${WORKERS} workers, ${FAULTS} kills, ${ITEMS - done.length} acknowledged by a killed worker`,
+    );
+    expect({ lost: items.filter((item) => !took.has(item)), doneTwice: done.length - new Set(done).size }).toEqual({
+      lost: [],
+      doneTwice: 0,
+    });
+  });
+});

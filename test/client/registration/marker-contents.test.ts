@@ -1,0 +1,42 @@
+import { isDeepStrictEqual } from 'node:util';
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import { type Content, type MarkedInstance, MarkerContents } from '../../../client/registration/marker-contents.ts';
+import { runs } from '../../support/tier.ts';
+
+const BASE: MarkedInstance = { ip: '10.0.0.1', port: 80, protocol: 'tcp', attrs: {}, leases: new Map([['/a/', 1n]]) };
+const edit = fc.constantFrom<Partial<MarkedInstance> | undefined>(
+  undefined,
+  BASE,
+  { ip: '10.0.0.2' },
+  { port: 0 },
+  { port: 81 },
+  { protocol: 'udp' },
+  { attrs: { hold: '5s' } },
+  { attrs: { zone: 'a' } },
+  { leases: new Map([['/a/', 2n]]) },
+  { leases: new Map([...BASE.leases, ['/b/', 1n]]) },
+);
+
+it('equals a derivation from scratch after any edits, and lists exactly the keys that differ', () => {
+  const batches = fc.array(fc.array(fc.tuple(fc.constantFrom('web/a', 'web/b', 'db/a'), edit), { maxLength: 3 }));
+  const property = fc.property(batches, (all) => {
+    const instances = new Map<string, MarkedInstance>();
+    const contents = new MarkerContents();
+    let stored = new Map<string, { content: Content }>();
+    for (const batch of all) {
+      for (const [name, fields] of batch) {
+        if (fields === undefined) instances.delete(name);
+        else instances.set(name, { ...BASE, ...instances.get(name), ...fields });
+      }
+      const fresh = new MarkerContents();
+      for (const each of [contents, fresh]) each.update(instances);
+      const wanted = fresh.listChanged(new Map());
+      const differing = wanted.filter(([key, content]) => !isDeepStrictEqual(stored.get(key)?.content, content));
+      expect(new Map(contents.listChanged(new Map()))).toEqual(new Map(wanted));
+      expect(new Map(contents.listChanged(stored))).toEqual(new Map(differing));
+      stored = new Map(wanted.map(([key, content]) => [key, { content }]));
+    }
+  });
+  fc.assert(property, { numRuns: runs(300) });
+});

@@ -1,0 +1,166 @@
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { type ClientOptions, connect, type RegisterOptions, type RosterClient } from '../../../client/index.ts';
+import { type InstanceRecord, readInstance } from '../../../model/services/layout.ts';
+import { parseLayout } from '../../../registrator/layouts/layouts.ts';
+import { type EmbeddedNode, startNode } from '../../../server/programs/embedded/embedded.ts';
+import { freePort } from '../../support/ports.ts';
+import { type SlowLine, slowLine } from '../../support/slow-line.ts';
+
+let store: EmbeddedNode;
+const clients: RosterClient[] = [];
+const closers: (() => Promise<unknown>)[] = [];
+const open = (endpoint = store.endpoint, options: Partial<ClientOptions> = {}) => {
+  const client = connect({ endpoints: [endpoint], timeoutMs: 30_000, dialTimeoutMs: 20_000, ...options });
+  clients.push(client);
+  return client;
+};
+const line = async (): Promise<SlowLine> => {
+  const made = await slowLine(store.endpoint);
+  closers.push(() => made.close());
+  return made;
+};
+const keysOf = async (client: RosterClient, service: string) => {
+  const all = [...(await client.list(`/services/${service}/`).toArray())];
+  all.push(...(await client.list(`/catalog/${service}/`).toArray()));
+  return all.map(({ key }) => key);
+};
+const at = (port: number, more: Partial<RegisterOptions> = {}): RegisterOptions => ({
+  port,
+  address: '10.0.0.7',
+  id: 'one',
+  ttlSeconds: 2,
+  ...more,
+});
+
+beforeAll(async () => {
+  store = await startNode();
+});
+afterEach(async () => {
+  for (const client of clients.splice(0)) client.close();
+  for (const close of closers.splice(0)) await close();
+});
+afterAll(() => store?.stop());
+
+describe('a program that registers itself', () => {
+  it('is found by resolve with its details, changes them, and is withdrawn at once', async () => {
+    const client = open();
+    const registration = await client.register('web', at(8080, { tags: ['blue'], attrs: { zone: 'a' }, weight: 3 }));
+    const web = await open().resolve('web');
+    expect(web.pick()).toMatchObject({ id: 'one', address: '10.0.0.7:8080', weight: 3, tags: ['blue'] });
+    expect(web.pick().attrs).toEqual({ zone: 'a', weight: '3' });
+    await registration.update({ attrs: { zone: 'b', shard: 7 } });
+    await expect.poll(() => web.value[0]?.attrs).toEqual({ zone: 'b', shard: '7', weight: '3' });
+    await registration.update({ weight: 0, tags: [] });
+    await expect.poll(() => [web.value[0]?.weight, web.value[0]?.tags]).toEqual([0, []]);
+    await registration.close();
+    expect(await keysOf(client, 'web')).toEqual([]);
+    // The last instance of a service that disappears without a word would be kept for a minute.
+    await expect.poll(() => web.value).toEqual([]);
+  });
+
+  it('writes what the registrator writes for the same service', async () => {
+    const client = open();
+    const registration = await client.register('same', at(8080, { tags: ['blue'], attrs: { zone: 'a' } }));
+    for (const layout of [parseLayout('address'), parseLayout('json')]) {
+      const [entry] = await client.list(`${layout.root}same/`).toArray();
+      const { instance } = readInstance(entry!.key.slice(layout.root.length), entry!.value) as InstanceRecord;
+      const origin = layout.root === '/services/' ? '' : JSON.parse(entry!.value).origin;
+      const { weight: _, addresses: __, ...service } = instance;
+      expect({ key: entry!.key, value: entry!.value }).toEqual(layout.pair({ ...service, origin }));
+    }
+    await registration.close();
+  });
+
+  it('is listed again after the store was away for longer than its lease', async () => {
+    const near = open();
+    const relay = await line();
+    const far = open(relay.endpoint, { dialTimeoutMs: 200 });
+    const registration = await far.register('outage', at(1));
+    const problems: string[] = [];
+    registration.on('problem', ({ message }) => problems.push(message));
+    const presence = await far.keep('alive/worker-1', 'up', { ttlSeconds: 2 });
+    presence.on('problem', () => {});
+    const both = ['/services/outage/one', '/catalog/outage/one'];
+    await expect.poll(() => keysOf(near, 'outage')).toEqual(both);
+    relay.refuses = true;
+    relay.cut();
+    await expect.poll(() => keysOf(near, 'outage')).toEqual([]);
+    await expect.poll(() => near.get('alive/worker-1')).toBeUndefined();
+    await expect.poll(() => registration.problem?.message).toContain('cannot register service outage (one)');
+    relay.refuses = false;
+    await expect.poll(() => keysOf(near, 'outage')).toEqual(both);
+    await expect.poll(() => near.get('alive/worker-1')).toBe('up');
+    await expect.poll(() => registration.problem).toBeUndefined();
+    expect(problems.length).toBeGreaterThan(0);
+  });
+
+  it('is listed in a store that has lost everything, and in one that was away when the program began', async () => {
+    const port = await freePort();
+    const client = open(`127.0.0.1:${port}`, { dialTimeoutMs: 200 });
+    const registration = await client.register('restored', at(1));
+    registration.on('problem', () => {});
+    expect(registration.problem).toMatchObject({ kind: 'unreachable' });
+    for (let start = 0; start < 2; start++) {
+      const node = await startNode({ port });
+      await expect.poll(() => keysOf(client, 'restored').catch(() => [])).toHaveLength(2);
+      await node.stop();
+    }
+    await registration.close();
+  });
+
+  it('comes back when somebody deletes its keys or revokes its lease', async () => {
+    const [client, other] = [open(), open()];
+    await client.register('deleted', at(1));
+    await other.delete('/services/deleted/one');
+    await expect.poll(() => keysOf(other, 'deleted')).toHaveLength(2);
+    const { lease } = (await other.getEntry('/catalog/deleted/one'))!;
+    await other.etcd.leaseRevoke(lease!);
+    await expect.poll(() => keysOf(other, 'deleted')).toHaveLength(2);
+  });
+
+  it('leaves its id to a later program with the same one, until that is gone', async () => {
+    const [client, other] = [open(), open()];
+    const first = await client.register('twice', at(1));
+    first.on('problem', () => {});
+    const second = await other.register('twice', at(2));
+    const value = () => open().get('/services/twice/one');
+    await expect.poll(() => first.problem?.message).toContain('is held by another client');
+    expect([await value(), second.problem]).toEqual(['10.0.0.7:2', undefined]);
+    await second.close();
+    await expect.poll(value).toBe('10.0.0.7:1');
+    await expect.poll(() => first.problem).toBeUndefined();
+  });
+
+  it('is withdrawn when its signal fires or its client is closed', async () => {
+    const [client, other] = [open(), open()];
+    const stop = new AbortController();
+    await client.register('signal', at(1, { signal: stop.signal, ttlSeconds: 600 }));
+    stop.abort();
+    await expect.poll(() => keysOf(other, 'signal')).toEqual([]);
+    await client.register('closed', at(1, { ttlSeconds: 600 }));
+    client.close();
+    await expect.poll(() => keysOf(other, 'closed')).toEqual([]);
+  });
+
+  it('has the address and the id that the registrator would choose, and writes the layouts that are asked for', async () => {
+    const registration = await open().register('own', { port: 80, address: '::1', layouts: ['address:/prod'] });
+    expect([registration.address, registration.id]).toEqual(['[::1]:80', expect.stringMatching(/^[^:]+:own:80$/)]);
+    expect(await open().get(`/prod/own/${registration.id}`)).toBe('[::1]:80');
+    expect(await keysOf(open(), 'own')).toEqual([]);
+  });
+
+  it('rejects when the store refuses the keys or an argument is wrong', async () => {
+    const client = open();
+    const refused = (name: string, options: object) =>
+      expect(client.register(name, options as RegisterOptions)).rejects;
+    await refused('a/b', at(1)).toThrow('name must be a non-empty string without "/"');
+    await refused('a', {}).toThrow('port must be an integer from 1 to 65535, not undefined');
+    await refused('a', at(1, { address: 'localhost' })).toThrow(
+      'address must be an IP address without a zone, not "localhost"',
+    );
+    await refused('a', at(1, { weight: -1 })).toThrow('weight must be a non-negative integer');
+    await refused('a', at(1, { layouts: ['consul'] })).toThrow('layouts must be');
+    await refused('a', at(1, { attrs: { text: 'x'.repeat(2_000_000) } })).toMatchObject({ kind: 'refused' });
+    expect(await keysOf(client, 'a')).toEqual([]);
+  });
+});

@@ -1,0 +1,311 @@
+import { chmod, chown, mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { inspect } from 'node:util';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { z } from 'zod';
+import { connect, type RosterClient } from '../../../client/index.ts';
+import { addSecretKey, keysChanged, readSecretKeys, stampOf } from '../../../client/secrets/key-file.ts';
+import { SecretKeys } from '../../../client/secrets/secret-keys.ts';
+import { temporaryFolders } from '../../ctl/folders.ts';
+import { rosterctl } from '../../ctl/run-ctl.ts';
+import { TestMember } from '../../server/api/security/member.ts';
+import { SPRING, SPRING_VALUES } from '../../support/spring-values.ts';
+
+let folder: string;
+let file: string;
+beforeAll(async () => {
+  folder = await mkdtemp(join(tmpdir(), 'roster-sealed-'));
+  file = join(folder, 'team.key');
+});
+afterAll(() => rm(folder, { recursive: true, force: true }));
+
+const seal = (stdin: string, ...args: string[]) =>
+  rosterctl(['config', 'seal', '--secret-key-file', file, ...args], { stdin });
+
+describe('a sealed text', () => {
+  const one = SecretKeys.newLine('k1');
+  const two = SecretKeys.newLine('k2');
+  const old = SecretKeys.parse(one, 'team.key');
+
+  it('is opened wherever it stands, and has another form each time', () => {
+    const sealed = old.seal('pä ss');
+    expect(sealed).toMatch(/^sealed\(k1\.[\w-]+\)$/);
+    expect(old.seal('pä ss')).not.toBe(sealed);
+    expect(old.open(`postgres://web:${sealed}@db1/${sealed}`)).toBe('postgres://web:pä ss@db1/pä ss');
+    expect(old.open('sealed(nothing)')).toBe('sealed(nothing)');
+  });
+
+  it('is opened with every key of the file, and sealed with the first', () => {
+    const both = SecretKeys.parse(`\ufeff# new\r\n${two}\r\n  ${one}`, 'team.key');
+    const sealed = old.seal('secret');
+    const renewed = both.renew(`a ${sealed} b`);
+    expect(renewed).toMatch(/^a sealed\(k2\..*\) b$/);
+    expect([both.open(sealed), both.open(renewed)]).toEqual(['secret', 'a secret b']);
+    expect(() => old.open(renewed)).toThrow('encrypted with key k2, which is not in team.key');
+  });
+
+  it('cannot be changed, or moved to another key with the same name', () => {
+    const sealed = old.seal('secret');
+    const other = SecretKeys.parse(SecretKeys.newLine('k1'), 'other.key');
+    const changed = sealed.replace(/\.(.)/, (_, first) => `.${first === 'A' ? 'B' : 'A'}`);
+    for (const open of [() => other.open(sealed), () => old.open(changed), () => old.open('sealed(k1.AAAA)')]) {
+      expect(open).toThrow(/cannot decrypt with key k1 in (?:other|team)\.key/);
+    }
+  });
+
+  it.each([
+    ['', 'team.key contains no keys'],
+    ['k1', 'team.key, line 1: expected a name and a key'],
+    [`\n${one}k2 c2VjcmV0`, 'team.key, line 3: expected a name and a key'],
+    ['cipher a\ncipher-salt c2VjcmV0', "team.key, line 2: expected Spring's encrypt.salt in hexadecimal"],
+    [one + one, 'team.key, line 2: duplicate key name k1'],
+  ])('needs a complete key file, unlike %j', (text, message) => {
+    let error = '';
+    try {
+      SecretKeys.parse(text, 'team.key');
+    } catch (thrown) {
+      error = (thrown as Error).message;
+    }
+    expect(error).toContain(message);
+    expect(error).not.toContain('c2VjcmV0');
+  });
+});
+
+describe('a {cipher} text of Spring', () => {
+  const keys = SecretKeys.parse(`${SPRING.lines}\r\n${SecretKeys.newLine('k1')}`, 'team.key');
+
+  it.each(SPRING_VALUES)('is opened to $secret', ({ lines, value, secret }) => {
+    expect(SecretKeys.parse(lines, 'team.key').open(`a: '${value}'`)).toBe(`a: '${secret}'`);
+  });
+
+  it('stays as it is without the password, in a renewal, and inside a secret', () => {
+    expect(SecretKeys.parse(SecretKeys.newLine('k1'), 'team.key').open(SPRING.value)).toBe(SPRING.value);
+    expect(keys.renew(SPRING.value)).toBe(SPRING.value);
+    expect(keys.open(keys.seal(SPRING.value))).toBe(SPRING.value);
+  });
+
+  // The second one happens to give a valid padding.
+  it.each(['wrong', '347'])('is refused with the password %s', (password) => {
+    const wrong = SecretKeys.parse(`cipher ${password}`, 'team.key');
+    expect(() => wrong.open(SPRING.value)).toThrow('the password or salt in team.key does not match');
+  });
+
+  it.each([SPRING.value.slice(0, -1), '{cipher}AQBz+k/9==', '{cipher}{key:a}00'])('is refused as %s', (value) => {
+    expect(() => keys.open(value)).toThrow('truncated or requires a keystore or RSA');
+  });
+
+  it('has a line that does not seal', () => {
+    expect(keys.seal('a')).toMatch(/^sealed\(k1\./);
+    expect(() => SecretKeys.parse(SPRING.lines, 'team.key').seal('a')).toThrow('no encryption key');
+    expect(() => SecretKeys.newLine('cipher')).toThrow('reserved');
+  });
+});
+
+describe('a key file', () => {
+  const newFolder = temporaryFolders();
+  const newPath = async () => join(await newFolder({}), 'team.key');
+
+  it('changes when it appears, and not before', async () => {
+    const path = await newPath();
+    const stamp = await stampOf(path);
+    const changed = keysChanged(path, stamp, new AbortController().signal).then(() => readSecretKeys(path));
+    expect(await stampOf(path)).toBe(stamp);
+    await addSecretKey(path, 'k1');
+    expect((await changed).names).toEqual(['k1']);
+  });
+
+  it.each(['utf8', 'utf16le'] as const)('may come from Windows, as %s', async (encoding) => {
+    const path = await newPath();
+    await writeFile(path, `\ufeff${SecretKeys.newLine('k1').trim()}\r\n`, { mode: 0o600, encoding });
+    await addSecretKey(path, 'k2');
+    expect((await readSecretKeys(path)).names).toEqual(['k2', 'k1']);
+  });
+
+  it('gets a new key through a link', async () => {
+    const path = await newPath();
+    await addSecretKey(path, 'k1');
+    await symlink(path, `${path}.link`);
+    await addSecretKey(`${path}.link`, 'k2');
+    expect((await readSecretKeys(path)).names).toEqual(['k2', 'k1']);
+  });
+
+  describe.runIf(process.geteuid?.() === 0)('with other owners and modes', () => {
+    async function create(path: string, uid: number, mode: number): Promise<string> {
+      await addSecretKey(path, 'k1');
+      await chown(path, uid, 10001);
+      await chmod(path, mode);
+      return path;
+    }
+
+    /** The layout of a Secret volume. */
+    async function mount(mode: number): Promise<string> {
+      const path = await newPath();
+      const version = '..2026_01_31_12_00_00.123456789';
+      await mkdir(join(dirname(path), version));
+      await create(join(dirname(path), version, 'team.key'), 0, mode);
+      await symlink(version, join(dirname(path), '..data'));
+      await symlink('..data/team.key', path);
+      return path;
+    }
+
+    it.each(['400', '440', '640', '444', '644'])('is accepted in a Kubernetes Secret with mode %s', async (mode) => {
+      expect((await readSecretKeys(await mount(Number.parseInt(mode, 8)))).names).toEqual(['k1']);
+    });
+
+    it('is accepted as a systemd credential', async () => {
+      expect((await readSecretKeys(await create(await newPath(), 0, 0o440))).names).toEqual(['k1']);
+    });
+
+    it.each([
+      [0, '0644', 'fsGroup'],
+      [0, '0660', 'chmod 640'],
+      [10001, '0640', 'chmod 600'],
+    ])('is rejected with owner %i and mode %s', async (uid, mode, advice) => {
+      const path = await create(await newPath(), uid, Number.parseInt(mode, 8));
+      await expect(readSecretKeys(path)).rejects.toThrow(new RegExp(`mode ${mode}.*${advice}`));
+    });
+
+    it('is rejected in a Kubernetes Secret if others can write it', async () => {
+      await expect(readSecretKeys(await mount(0o666))).rejects.toThrow('mode 0666');
+    });
+
+    it('stays readable for its group when root adds a key', async () => {
+      const path = await create(await newPath(), 0, 0o640);
+      await addSecretKey(path, 'k2');
+      expect(await stat(path)).toMatchObject({ uid: 0, gid: 10001, mode: 0o100640 });
+    });
+  });
+
+  it('is refused with the reason if it is missing or a folder', async () => {
+    await expect(readSecretKeys(await newPath())).rejects.toThrow('team.key: no such file');
+    await expect(readSecretKeys(folder)).rejects.toThrow('it is a directory');
+    await expect(addSecretKey(join(folder, 'no/team.key'), 'k1')).rejects.toThrow('cannot write the key file');
+  });
+
+  it('is not quoted if its content is given as its path', async () => {
+    await expect(readSecretKeys(SecretKeys.newLine('k1'))).rejects.toThrow(/^expected the path .*, not its contents$/);
+  });
+});
+
+describe('rosterctl config seal', () => {
+  it('makes keys, and seals, opens and renews texts', async () => {
+    expect((await seal('', '--new-key', 'k1')).stdout).toContain(`Wrote ${file}.`);
+    expect((await stat(file)).mode & 0o777).toBe(0o600);
+    const sealed = (await seal('p4ss\n')).stdout.trimEnd();
+    expect(await seal(`a ${sealed}\n`, '--open')).toMatchObject({ code: 0, stdout: 'a p4ss\n' });
+    const certificate = (await seal('line 1\nline 2\n')).stdout;
+    expect((await seal(certificate, '--open')).stdout).toBe('line 1\nline 2\n\n');
+    await seal('', '--new-key', 'k2');
+    expect((await seal(sealed, '--renew')).stdout).toMatch(/^sealed\(k2\./);
+    expect((await readFile(file, 'utf8')).split('\n')).toHaveLength(3);
+    expect(await readdir(folder)).toEqual(['team.key']);
+  });
+
+  it('refuses what cannot be meant', async () => {
+    expect(await seal('', '--new-key', 'k1')).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('already has'),
+    });
+    expect(await seal('\n')).toMatchObject({ code: 1, stderr: expect.stringContaining('the input is empty') });
+    expect((await seal((await seal('once')).stdout)).stderr).toContain('already encrypted');
+    expect((await seal(SPRING.value, '--open')).stderr).toContain('add a line "cipher PASSWORD"');
+    expect(await seal('plain\n', '--open')).toMatchObject({ code: 1, stderr: expect.stringContaining('no encrypted') });
+    expect((await rosterctl(['config', 'seal'])).code).toBe(128);
+    await chmod(file, 0o644);
+    const open = await seal('x');
+    await chmod(file, 0o600);
+    expect(open).toMatchObject({ code: 1, stderr: expect.stringContaining('chmod 600') });
+  });
+});
+
+describe('client.config with a key file', () => {
+  let member: TestMember;
+  let client: RosterClient;
+  beforeAll(async () => {
+    member = await TestMember.start();
+    client = connect({ endpoints: [member.endpoint] });
+  });
+  afterAll(async () => {
+    client.close();
+    await member.stop();
+  });
+
+  it('opens secrets, and keeps them out of its snapshot and its errors', async () => {
+    await client.put('/config/web/password', (await seal('p4ss')).stdout.trimEnd());
+    const snapshot = join(folder, 'web.json');
+    const strict = {
+      '~standard': {
+        version: 1,
+        vendor: 'test',
+        validate: (value: unknown) => {
+          const { password } = value as { password: string };
+          const issues = [{ message: `${password} is too short`, path: ['password'] }];
+          return password.length < 4 ? { issues } : { value };
+        },
+      },
+    } as const;
+    const config = await client.config('/config/web/', { secretKeyFile: file, snapshot, schema: strict as never });
+    expect(config.value).toEqual({ password: 'p4ss' });
+    const problem = new Promise<Error>((resolve) => config.once('problem', resolve));
+    await client.put('/config/web/password', (await seal('abc')).stdout.trimEnd());
+    expect((await problem).message).toContain('/config/web/password: the reason is hidden');
+    config.close();
+    await expect.poll(() => readFile(snapshot, 'utf8').catch(() => '')).toContain('sealed(');
+    expect(await readFile(snapshot, 'utf8')).not.toContain('p4ss');
+    expect((await client.config('/config/web/')).value).toEqual({ password: expect.stringMatching(/^sealed\(/) });
+  });
+
+  const failing = (issue: (secret: string) => { message: string; path?: string[] }) =>
+    z.string().superRefine((text, context) => {
+      if (!text.startsWith('[')) context.addIssue({ code: 'custom', ...issue(text) });
+    });
+  it.each([
+    [
+      'an exception',
+      z.string().transform((text) => JSON.parse(text)),
+      'the schema threw an error; the reason is hidden',
+    ],
+    ['a part', failing((text) => ({ message: text.slice(0, 7) })), '/token: the reason is hidden'],
+    ['an encoding', failing((text) => ({ message: btoa(text) })), '/token: the reason is hidden'],
+    ['a path', failing((text) => ({ message: 'unknown', path: [text] })), '/token: the reason is hidden'],
+    ['a fixed message', failing(() => ({ message: 'expected a list' })), '/token: expected a list'],
+  ])('reports no decrypted text when the schema fails with %s', async (name, token, expected) => {
+    const instance = name.replaceAll(' ', '-');
+    const prefix = `/config/${instance}/`;
+    await client.put(`${prefix}token`, (await seal('["first"]')).stdout.trimEnd());
+    const config = await client.config(prefix, { secretKeyFile: file, instance, schema: z.object({ token }) });
+    const problem = new Promise<Error>((resolve) => config.once('problem', resolve));
+    await client.put(`${prefix}token`, (await seal('hunter2-Xq7')).stdout.trimEnd());
+    const report = () => client.get(`/_roster/programs/${instance}`);
+    await expect.poll(report).toContain(expected);
+    expect(`${inspect(await problem)} ${await report()}`).not.toMatch(/hunter2|aHVudGVy/);
+    config.close();
+  });
+
+  it("opens Spring's values, and goes on when the mode of the file is mended", async () => {
+    const secretKeyFile = join(folder, 'spring.key');
+    await writeFile(secretKeyFile, SPRING.lines, { mode: 0o600 });
+    const config = await client.config('/config/spring/', { secretKeyFile });
+    const problem = new Promise<Error>((resolve) => config.once('problem', resolve));
+    await chmod(secretKeyFile, 0o644);
+    await client.put('/config/spring/password', SPRING.value);
+    expect((await problem).message).toContain('chmod 600');
+    await chmod(secretKeyFile, 0o600);
+    await expect.poll(() => config.value).toEqual({ password: SPRING.secret });
+    config.close();
+  });
+
+  it('names the key that is missing, and goes on when the file has it', async () => {
+    const config = await client.config('/config/app/', { secretKeyFile: file });
+    const problem = new Promise<Error>((resolve) => config.once('problem', resolve));
+    const newer = SecretKeys.newLine('k3');
+    const sealed = SecretKeys.parse(newer, file).seal('new');
+    await client.put('/config/app/token', sealed);
+    expect((await problem).message).toContain('/config/app/token: encrypted with key k3, which is not in');
+    const changed = new Promise((resolve) => config.once('change', resolve));
+    await writeFile(file, newer);
+    expect(await changed).toEqual({ token: 'new' });
+    config.close();
+  });
+});

@@ -1,0 +1,29 @@
+import { describe } from 'vitest';
+import { brokenLinesSuite } from '../../conformance/broken-lines.ts';
+import { clientSuite } from '../../conformance/client.ts';
+import { textClientSuite } from '../../conformance/text-client.ts';
+import { startEtcd } from '../../support/etcd.ts';
+import { findPeer } from '../../support/peers.ts';
+import { startRoster } from '../../support/roster.ts';
+import { farAway } from '../../support/stores.ts';
+import { TIER } from '../../support/tier.ts';
+
+const etcd = findPeer('etcd');
+
+describe('a client of Roster behind a bad proxy', () => {
+  brokenLinesSuite(() => startRoster());
+  // CI runs the other suites behind a proxy only with three members.
+  if (TIER !== 'soak') return;
+  clientSuite(async () => farAway(await startRoster()));
+  textClientSuite(async () => farAway(await startRoster()));
+});
+
+describe.skipIf(etcd === undefined)(
+  "a client of Debian's etcd behind a bad proxy (apt-get install etcd-server)",
+  () => {
+    brokenLinesSuite(() => startEtcd(etcd));
+    if (TIER !== 'soak') return;
+    clientSuite(async () => farAway(await startEtcd(etcd)));
+    textClientSuite(async () => farAway(await startEtcd(etcd)));
+  },
+);

@@ -1,0 +1,341 @@
+import { createServer as createHttpServer } from 'node:http';
+import {
+  createServer as createHttp2Server,
+  type IncomingHttpHeaders,
+  type OutgoingHttpHeaders,
+  type ServerHttp2Stream,
+} from 'node:http2';
+import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
+import fc from 'fast-check';
+import { afterEach, describe, expect, it } from 'vitest';
+import { Channel, type ChannelOptions } from '../../../client/transport/grpc/channel.ts';
+import { GrpcError } from '../../../client/transport/grpc/grpc-error.ts';
+import { MessageStream } from '../../../client/transport/grpc/message-stream.ts';
+import { proxyFor } from '../../../client/transport/grpc/proxy.ts';
+import { MessageReader } from '../../../lib/grpc/framing/message-reader.ts';
+import { addPrefix } from '../../../lib/grpc/framing/prefix.ts';
+import { freePort } from '../../support/ports.ts';
+import { slowLine } from '../../support/slow-line.ts';
+
+const closing: (() => unknown)[] = [];
+
+type Answer = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => void;
+afterEach(async () => {
+  for (const close of closing.splice(0).reverse()) await close();
+});
+
+/** Starts `server` on a free port of the loopback address, and stops it with all its connections after the test. */
+async function listening(server: Server): Promise<number> {
+  const sockets = new Set<Socket>();
+  server.on('connection', (socket: Socket) => {
+    sockets.add(socket);
+    socket.on('error', () => {});
+    socket.once('close', () => sockets.delete(socket));
+  });
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  closing.push(() => {
+    for (const socket of sockets) socket.destroy();
+    return new Promise((resolve) => server.close(resolve));
+  });
+  return (server.address() as AddressInfo).port;
+}
+
+/** A server on which `answer(stream, headers)` handles every call. */
+function grpcServer(answer: Answer) {
+  const server = createHttp2Server();
+  server.on('stream', (stream, headers) => {
+    stream.on('error', () => {});
+    answer(stream, headers);
+  });
+  server.on('session', (session) => session.on('error', () => {}));
+  return server;
+}
+
+/** Answers a call with `messages` and the status of `trailers`. */
+function respond(
+  stream: ServerHttp2Stream,
+  messages: readonly string[],
+  trailers: OutgoingHttpHeaders = { 'grpc-status': '0' },
+) {
+  stream.respond({ ':status': 200, 'content-type': 'application/grpc' }, { waitForTrailers: true });
+  stream.on('wantTrailers', () => stream.sendTrailers(trailers));
+  for (const message of messages) stream.write(addPrefix(Buffer.from(message)));
+  stream.end();
+}
+
+async function channelTo(port: number, options: Partial<ChannelOptions> = {}) {
+  const channel = new Channel({ address: { host: '127.0.0.1', port }, authority: 'test', ...options });
+  closing.push(() => channel.close());
+  expect({ connected: await channel.connect(Date.now() + 60_000), reason: channel.reason }).toEqual({
+    connected: true,
+    reason: '',
+  });
+  return channel;
+}
+
+const request = { path: '/test.Test/Call', metadata: {} };
+const outcome = (promise: Promise<Buffer>) =>
+  promise.then(
+    (bytes) => ({ answer: bytes.toString() }),
+    ({ status, message, unhandled }: GrpcError) => ({ status, message, unhandled }),
+  );
+
+describe('messages of a response', () => {
+  it('are complete, however their bytes are cut', () => {
+    const property = fc.property(
+      fc.array(fc.uint8Array({ maxLength: 40 })),
+      fc.array(fc.integer({ min: 1, max: 12 }), { minLength: 1 }),
+      (messages, cuts) => {
+        const bytes = Buffer.concat(messages.map(addPrefix));
+        const read: number[][] = [];
+        const reader = new MessageReader(
+          { message: (all, start, end) => read.push([...all.subarray(start, end)]) > 0 },
+          100,
+        );
+        for (let at = 0, i = 0; at < bytes.length; i++) {
+          const end = Math.min(bytes.length, at + cuts[i % cuts.length]!);
+          reader.push(bytes, at, end);
+          at = end;
+        }
+        expect(read).toEqual(messages.map((message) => [...message]));
+      },
+    );
+    fc.assert(property);
+  });
+
+  it('are refused if they are too long or compressed', () => {
+    const read = (bytes: Buffer) => () => new MessageReader({ message: () => true }, 10).push(bytes, 0, bytes.length);
+    expect(read(addPrefix(Buffer.alloc(10)))).not.toThrow();
+    expect(read(addPrefix(Buffer.alloc(11)))).toThrow('grpc: received message larger than max (11 vs. 10)');
+    expect(read(Buffer.from([1, 0, 0, 0, 0]))).toThrow('compressed flag set with identity or empty encoding');
+  });
+});
+
+describe('the outcome of a call', () => {
+  const call = async (answer: Answer, options?: Partial<ChannelOptions>) => {
+    const channel = await channelTo(await listening(grpcServer(answer)), options);
+    return outcome(channel.unary(request, Buffer.from('question')));
+  };
+
+  it('is the response, or the status and text of the server', async () => {
+    expect(await call((stream) => respond(stream, ['answer']))).toEqual({ answer: 'answer' });
+    const trailers = { 'grpc-status': '9', 'grpc-message': 'caf%C3%A9 100%25' };
+    expect(await call((stream) => respond(stream, [], trailers))).toEqual({
+      status: 9,
+      message: 'café 100%',
+      unhandled: false,
+    });
+    const alone = { ':status': 200, 'content-type': 'application/grpc', 'grpc-status': '5', 'grpc-message': 'no 100%' };
+    expect(await call((stream) => stream.respond(alone, { endStream: true }))).toEqual({
+      status: 5,
+      message: 'no 100%',
+      unhandled: false,
+    });
+  });
+
+  it('names the answer of a server that is no gRPC server', async () => {
+    expect(await call((stream) => stream.respond({ ':status': 503 }, { endStream: true }))).toMatchObject({
+      status: 14,
+      message: 'the server responded with HTTP status 503',
+    });
+    const page = { ':status': 200, 'content-type': 'text/html' };
+    expect(
+      await call((stream) => {
+        stream.respond(page);
+        stream.end('<html>');
+      }),
+    ).toMatchObject({ status: 2, message: 'the server responded with text/html instead of gRPC' });
+  });
+
+  it('says whether the server may have handled the call', async () => {
+    const refusedStream = 7;
+    const cancel = 8;
+    expect(await call((stream) => stream.close(refusedStream))).toMatchObject({ status: 14, unhandled: true });
+    expect(await call((stream) => stream.close(cancel))).toMatchObject({ status: 1, unhandled: false });
+    expect(await call((stream) => stream.session!.destroy())).toMatchObject({ status: 14, unhandled: false });
+  });
+
+  it('is an error if the request or the response is too large', async () => {
+    const answer: Answer = (stream) => respond(stream, ['x'.repeat(100)]);
+    expect(await call(answer, { sendBytesMax: 7 })).toMatchObject({
+      status: 8,
+      message: 'grpc: trying to send message larger than max (8 vs. 7)',
+    });
+    expect(await call(answer, { receiveBytesMax: 99 })).toMatchObject({
+      status: 8,
+      message: 'grpc: received message larger than max (100 vs. 99)',
+    });
+  });
+
+  it('is a passed deadline, which the server is told as well', async () => {
+    const seen: IncomingHttpHeaders[] = [];
+    const channel = await channelTo(await listening(grpcServer((_stream, headers) => seen.push(headers))));
+    const deadline = Date.now() + 200;
+    const late = await outcome(channel.unary({ ...request, deadline }, Buffer.alloc(0)));
+    expect(late).toMatchObject({ status: 4, message: expect.stringMatching(/^no response within \d+\.\d{3} s$/) });
+    expect(seen[0]!['grpc-timeout']).toMatch(/^\d{1,3}m$/);
+  });
+});
+
+describe('a stream', () => {
+  const text = { encode: (one: string) => Buffer.from(one), decode: (bytes: Buffer) => bytes.toString() };
+  const open = (channel: Channel) => new MessageStream(text, (events) => channel.call(request, events));
+
+  it('holds responses back during a pause, and ends after them', async () => {
+    const channel = await channelTo(await listening(grpcServer((stream) => respond(stream, ['a', 'b', 'c']))));
+    const stream = open(channel);
+    const seen: string[] = [];
+    const ended = new Promise<void>((resolve) => stream.once('end', resolve));
+    await new Promise<void>((resolve) => {
+      stream.on('data', (one) => {
+        seen.push(one);
+        if (seen.length > 1) return;
+        stream.pause();
+        resolve();
+      });
+    });
+    expect(seen).toEqual(['a']);
+    stream.resume();
+    await ended;
+    expect(seen).toEqual(['a', 'b', 'c']);
+  });
+
+  it('can be read in a loop, which cancels it when it is left', async () => {
+    const closed: Promise<number>[] = [];
+    const server = grpcServer((stream) => {
+      closed.push(new Promise((resolve) => stream.once('close', () => resolve(stream.rstCode ?? 0))));
+      stream.respond({ ':status': 200, 'content-type': 'application/grpc' });
+      for (const one of ['a', 'b', 'c']) stream.write(addPrefix(Buffer.from(one)));
+    });
+    const channel = await channelTo(await listening(server));
+    const seen: string[] = [];
+    for await (const one of open(channel)) if (seen.push(one) === 2) break;
+    expect(seen).toEqual(['a', 'b']);
+    expect(await closed[0]).toBe(8);
+  });
+
+  it('reports an error after its responses, and that there is no connection', async () => {
+    const trailers = { 'grpc-status': '14', 'grpc-message': 'stopped' };
+    const channel = await channelTo(await listening(grpcServer((stream) => respond(stream, ['a'], trailers))));
+    const seen: string[] = [];
+    const read = async () => {
+      for await (const one of open(channel)) seen.push(one);
+    };
+    await expect(read()).rejects.toMatchObject({ status: 14, message: 'stopped' });
+    expect(seen).toEqual(['a']);
+    channel.close();
+    await expect(read()).rejects.toBeInstanceOf(GrpcError);
+  });
+});
+
+describe('the connection', () => {
+  it('is closed when the server does not answer a ping', async () => {
+    // Passes everything on until it is told to swallow it.
+    const target = await listening(grpcServer(() => {}));
+    let silent = false;
+    const line = createServer((client) => {
+      const server = connect(target, '127.0.0.1');
+      for (const socket of [client, server]) socket.on('error', () => {});
+      client.on('data', (chunk) => silent || server.write(chunk));
+      server.on('data', (chunk) => silent || client.write(chunk));
+      client.once('close', () => server.destroy());
+    });
+    const channel = await channelTo(await listening(line), { keepalive: { timeMs: 50, timeoutMs: 500 } });
+    const answer = outcome(channel.unary(request, Buffer.alloc(0)));
+    silent = true;
+    expect(await answer).toEqual({
+      status: 14,
+      message: 'no response to a keepalive ping within 0.5 s',
+      unhandled: false,
+    });
+  });
+});
+
+it('sets up TLS only for a server that accepts the connection', async () => {
+  const tls = () => {
+    throw new Error('TLS was set up');
+  };
+  for (const [port, reason] of [
+    [await freePort(), 'ECONNREFUSED'],
+    [await listening(createServer()), 'TLS was set up'],
+  ] as const) {
+    const channel = new Channel({ address: { host: '127.0.0.1', port }, authority: 'test', tls });
+    expect(await channel.connect(Date.now() + 60_000)).toBe(false);
+    expect(channel.reason).toContain(reason);
+  }
+});
+
+describe('a connection that has gone silent', () => {
+  it('is replaced even if every call on it ends before a ping is due', async () => {
+    const target = await listening(grpcServer((stream) => respond(stream, ['answer'])));
+    const line = await slowLine(`127.0.0.1:${target}`);
+    closing.push(() => line.close());
+    const port = Number(line.endpoint.split(':')[1]);
+    const channel = await channelTo(port, { keepalive: { timeMs: 1_000, timeoutMs: 200 } });
+    const call = async () => {
+      await channel.connect(Date.now() + 60_000);
+      return outcome(channel.unary({ ...request, deadline: Date.now() + 200 }, Buffer.alloc(0)));
+    };
+    line.silent = true;
+    expect(await call()).toMatchObject({ status: 4 });
+    // From now on, only a new connection works.
+    line.silent = false;
+    await expect.poll(call).toEqual({ answer: 'answer' });
+  });
+});
+
+describe('a proxy in the environment', () => {
+  it.each([
+    [{}, 'db', undefined],
+    [{ http_proxy: 'http://a:3128' }, 'db', 'a:3128'],
+    [{ http_proxy: 'http://a:3128', https_proxy: 'http://b', grpc_proxy: 'http://[::1]:1' }, 'db', '::1:1'],
+    [{ https_proxy: 'http://b' }, 'db', 'b:80'],
+    [{ http_proxy: 'socks5://a:1' }, 'db', undefined],
+    [{ http_proxy: 'a proxy' }, 'db', undefined],
+    [{ http_proxy: 'http://a:1', no_proxy: 'other, .example.org' }, 'db.example.org', undefined],
+    [{ http_proxy: 'http://a:1', no_proxy: 'other,' }, 'db.example.org', 'a:1'],
+    [{ http_proxy: 'http://a:1', no_proxy: '*' }, 'db', undefined],
+    [{ http_proxy: 'http://a:1', no_proxy: '10.0.0.0/8' }, '10.1.2.3', undefined],
+    [{ http_proxy: 'http://a:1', no_proxy: '10.0.0.0/8' }, '11.1.2.3', 'a:1'],
+    [{ http_proxy: 'http://a:1', no_proxy: '0.1' }, '10.0.0.1', 'a:1'],
+  ])('with %j, %s is reached through %s', (env, host, expected) => {
+    const proxy = proxyFor(host, env);
+    expect(proxy && `${proxy.host}:${proxy.port}`).toBe(expected);
+  });
+
+  it('carries the calls, or is named with its reason', async () => {
+    const asked: { url: string; login: string | undefined }[] = [];
+    const proxy = createHttpServer();
+    proxy.on('connect', ({ url = '', headers }, client) => {
+      asked.push({ url, login: headers['proxy-authorization'] });
+      client.on('error', () => {});
+      if (asked.length > 1) {
+        client.end('HTTP/1.1 403 Forbidden\r\n\r\n');
+        return;
+      }
+      const server = connect(Number(url.split(':')[1]), '127.0.0.1', () => {
+        client.write('HTTP/1.1 200 OK\r\n\r\n');
+        server.pipe(client).pipe(server);
+      });
+      server.on('error', () => {});
+    });
+    const port = await listening(proxy);
+    const target = await listening(grpcServer((stream) => respond(stream, ['answer'])));
+    const names = ['grpc_proxy', 'no_proxy', 'no_grpc_proxy'];
+    const before = names.map((name) => process.env[name]);
+    closing.push(() => {
+      for (const [i, name] of names.entries()) {
+        if (before[i] === undefined) delete process.env[name];
+        else process.env[name] = before[i];
+      }
+    });
+    for (const name of names) delete process.env[name];
+    process.env.grpc_proxy = `http://u:p@127.0.0.1:${port}`;
+    const channel = await channelTo(target);
+    expect(await outcome(channel.unary(request, Buffer.alloc(0)))).toEqual({ answer: 'answer' });
+    const refused = new Channel({ address: { host: '127.0.0.1', port: target }, authority: 'test' });
+    expect(await refused.connect(Date.now() + 60_000)).toBe(false);
+    expect(refused.reason).toBe(`cannot connect through proxy 127.0.0.1:${port}: status 403`);
+    expect(asked[0]).toEqual({ url: `127.0.0.1:${target}`, login: 'Basic dTpw' });
+  });
+});

@@ -1,0 +1,34 @@
+import { once } from 'node:events';
+import { createServer as createHttp2Server } from 'node:http2';
+import { type AddressInfo, createServer, type Socket } from 'node:net';
+import { expect, it, onTestFinished } from 'vitest';
+import { EndpointSet } from '../../../client/transport/endpoint-set.ts';
+
+/** Accepts connections, and answers none by itself. */
+async function silentServer() {
+  const sockets: Socket[] = [];
+  const server = createServer((socket) => sockets.push(socket.on('error', () => {}))).listen(0, '127.0.0.1');
+  onTestFinished(() => {
+    server.close();
+    for (const socket of sockets) socket.destroy();
+  });
+  await once(server, 'listening');
+  return { name: `127.0.0.1:${(server.address() as AddressInfo).port}`, server, sockets };
+}
+
+it('uses a slow connection that succeeds while the next endpoint is tried, and ends that attempt', async () => {
+  const servers = await Promise.all([silentServer(), silentServer(), silentServer()]);
+  const [slow, next, last] = servers;
+  const endpoints = new EndpointSet(
+    servers.map(({ name }) => name),
+    undefined,
+  );
+  onTestFinished(() => endpoints.close());
+  const calls = [9_000, 60_000].map((ms) => endpoints.connected(Date.now() + ms));
+  const [loser] = await once(next.server, 'connection');
+  createHttp2Server().emit('connection', slow.sockets[0]);
+  await new Promise((resolve) => loser.resume().once('close', resolve));
+  calls.push(endpoints.connected(Date.now()));
+  expect((await Promise.all(calls)).map(({ name }) => name)).toEqual(Array(3).fill(slow.name));
+  expect(last.sockets).toEqual([]);
+});

@@ -1,0 +1,208 @@
+import { X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { createSecureServer } from 'node:http2';
+import { type AddressInfo, createServer, type Socket } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import nodeTls from 'node:tls';
+import * as grpc from '@grpc/grpc-js';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { Client, type ClientOptions } from '../../../client/etcd/client.ts';
+import { connectionOptions } from '../../../client/transport/tls.ts';
+
+// Made for this test and valid for 127.0.0.1 from 2020 to 2120. It protects nothing.
+const key = `-----BEGIN PRIVATE KEY-----
+MIGHAgEAMBMGByqGSM49AgEGCCqGSM49AwEHBG0wawIBAQQgaxw6Y4j0fXklhoLp
+e3rugj9BYOyWiiCK56aZ7qCzD/uhRANCAATE64wb9t9yBTqwxxJlJ74i/u/HroyQ
+cpwMz8LDq23UEgOTEIxL4HpyzK5Z92alVSAD/DIazpYBJrp9HgpCdHJA
+-----END PRIVATE KEY-----`;
+const cert = `-----BEGIN CERTIFICATE-----
+MIIBazCCARGgAwIBAgIBATAKBggqhkjOPQQDAjAWMRQwEgYDVQQDDAtyb3N0ZXIg
+dGVzdDAgFw0yMDAxMDEwMDAwMDBaGA8yMTIwMDEwMTAwMDAwMFowFjEUMBIGA1UE
+AwwLcm9zdGVyIHRlc3QwWTATBgcqhkjOPQIBBggqhkjOPQMBBwNCAATE64wb9t9y
+BTqwxxJlJ74i/u/HroyQcpwMz8LDq23UEgOTEIxL4HpyzK5Z92alVSAD/DIazpYB
+Jrp9HgpCdHJAo04wTDAaBgNVHREEEzARhwR/AAABgglsb2NhbGhvc3QwDwYDVR0T
+AQH/BAUwAwEB/zAdBgNVHQ4EFgQU0mlPGgf3p/vZ2w/mqSeRlcH4XBgwCgYIKoZI
+zj0EAwIDSAAwRQIgZUQraZ8okNrVr7jTTQow1oSv/MogohdOcpv4/9jF9Q4CIQDC
+wCJcsXSY3Dn54dCD5TYel2CU08kCq3NvDFmtgx4mMg==
+-----END CERTIFICATE-----`;
+
+// Has the same key, but is not valid for the address 127.0.0.1. It is valid for the address 127.0.0.2 and for the names
+// `localhost`, `127.0.0.1` (as a name) and `ip-address.invalid`.
+const certOfAnother = `-----BEGIN CERTIFICATE-----
+MIIBhjCCASygAwIBAgIBAjAKBggqhkjOPQQDAjAUMRIwEAYDVQQDDAkxMjcuMC4w
+LjEwIBcNMjAwMTAxMDAwMDAwWhgPMjEyMDAxMDEwMDAwMDBaMBQxEjAQBgNVBAMM
+CTEyNy4wLjAuMTBZMBMGByqGSM49AgEGCCqGSM49AwEHA0IABMTrjBv233IFOrDH
+EmUnviL+78eujJBynAzPwsOrbdQSA5MQjEvgenLMrln3ZqVVIAP8MhrOlgEmun0e
+CkJ0ckCjbTBrMDkGA1UdEQQyMDCCCTEyNy4wLjAuMYIJbG9jYWxob3N0ghJpcC1h
+ZGRyZXNzLmludmFsaWSHBH8AAAIwDwYDVR0TAQH/BAUwAwEB/zAdBgNVHQ4EFgQU
+0mlPGgf3p/vZ2w/mqSeRlcH4XBgwCgYIKoZIzj0EAwIDSAAwRQIhAKTLGloTqXMi
+3C5Zc0WRqin2KTFnEgy5cUVzwHJJGu3TAiAkY5Xxn/6hP3wLBukPPiaY7WTDFoTe
+3PKDqef6xiVTXw==
+-----END CERTIFICATE-----`;
+
+const identity = (bytes: Buffer): Buffer => bytes;
+
+const servers: grpc.Server[] = [];
+afterAll(() => {
+  for (const server of servers) server.forceShutdown();
+});
+/** The `:authority` of every request, in order. */
+const authorities: string[] = [];
+
+/**
+ * Starts a server with `certificate` that requires the client certificate `cert`, or a server without TLS for ''.
+ * Resolves with its port.
+ */
+async function serve(certificate: string, address = '127.0.0.1:0'): Promise<number> {
+  const server = new grpc.Server();
+  servers.push(server);
+  server.addService(
+    {
+      Range: {
+        path: '/etcdserverpb.KV/Range',
+        requestStream: false,
+        responseStream: false,
+        requestSerialize: identity,
+        requestDeserialize: identity,
+        responseSerialize: identity,
+        responseDeserialize: identity,
+      },
+    },
+    {
+      Range: (call: grpc.ServerUnaryCall<Buffer, Buffer>, done: grpc.sendUnaryData<Buffer>) => {
+        authorities.push(call.getHost());
+        done(null, Buffer.alloc(0));
+      },
+    },
+  );
+  const pair = { private_key: Buffer.from(key), cert_chain: Buffer.from(certificate) };
+  const credentials =
+    certificate === ''
+      ? grpc.ServerCredentials.createInsecure()
+      : grpc.ServerCredentials.createSsl(Buffer.from(cert), [pair], true);
+  return new Promise<number>((resolve, reject) => {
+    server.bindAsync(address, credentials, (error, bound) => (error === null ? resolve(bound) : reject(error)));
+  });
+}
+
+async function get(endpoint: string, tls?: ClientOptions['tls']): Promise<unknown> {
+  const client = new Client({ endpoints: [endpoint], dialTimeoutMs: 2_000, ...(tls && { tls }) });
+  try {
+    return await client.get('a').catch((error: unknown) => String(error));
+  } finally {
+    client.close();
+  }
+}
+
+describe('TLS', () => {
+  let port = 0;
+  let portOfAnother = 0;
+  beforeAll(async () => {
+    port = await serve(cert);
+    portOfAnother = await serve(certOfAnother);
+  });
+  it('is used for https:// and, if configured, for host:port, with certificates on both sides', async () => {
+    expect(await get(`https://127.0.0.1:${port}`, { ca: cert, cert, key })).toBeUndefined();
+    expect(await get(`127.0.0.1:${port}`, { ca: Buffer.from(cert), cert, key })).toBeUndefined();
+  });
+
+  it('rejects a server certificate that no trusted authority has signed, and names the cause', async () => {
+    expect(await get(`https://127.0.0.1:${port}`)).toMatch(/self-signed certificate/);
+  });
+
+  it('sends the endpoint as the authority, for addresses and names', async () => {
+    authorities.length = 0;
+    expect(await get(`https://127.0.0.1:${port}`, { ca: cert, cert, key })).toBeUndefined();
+    expect(await get(`https://localhost:${port}`, { ca: cert, cert, key })).toBeUndefined();
+    expect(authorities).toEqual([`127.0.0.1:${port}`, `localhost:${port}`]);
+  });
+
+  it('rejects a certificate that is not valid for the address, whatever names it contains', async () => {
+    const known = new X509Certificate(certOfAnother);
+    expect({ name: known.checkHost('localhost'), address: known.checkIP('127.0.0.2') }).toEqual({
+      name: 'localhost',
+      address: '127.0.0.2',
+    });
+    const tls = { ca: certOfAnother, cert, key };
+    expect(await get(`https://127.0.0.1:${portOfAnother}`, tls)).toMatch(/IP: 127\.0\.0\.1 is not in the cert's list/);
+    // The same certificate is valid for localhost.
+    expect(await get(`https://localhost:${portOfAnother}`, tls)).toBeUndefined();
+  });
+
+  it('names the cause if only the client or only the server uses it', async () => {
+    const plain = await serve('');
+    expect(await get(`http://127.0.0.1:${port}`, { ca: cert, cert, key })).toBe(
+      `RosterError: http://127.0.0.1:${port}: the server expects TLS on this port, but the client connected without TLS`,
+    );
+    expect(await get(`https://127.0.0.1:${plain}`, { ca: cert })).toBe(
+      `RosterError: https://127.0.0.1:${plain}: the server does not use TLS on this port`,
+    );
+    expect(await get(`http://127.0.0.1:${plain}`, { ca: cert, cert, key })).toBeUndefined();
+  });
+});
+
+describe('a Unix socket', () => {
+  const folder = mkdtempSync(join(tmpdir(), 'roster-socket-'));
+  afterAll(() => rmSync(folder, { recursive: true }));
+
+  it('can be an endpoint, with and without TLS', async () => {
+    const [plain, secure] = [join(folder, 'plain.sock'), join(folder, 'secure.sock')];
+    await serve('', `unix:${plain}`);
+    await serve(cert, `unix:${secure}`);
+    expect(await get(`unix://${plain}`)).toBeUndefined();
+    expect(await get(`unix:${plain}`)).toBeUndefined();
+    expect(await get(`unixs://${secure}`, { ca: cert, cert, key })).toBeUndefined();
+    expect(await get(`unix://${secure}`)).toMatch(/expects TLS/);
+    expect(await get(`unix://${folder}/none.sock`)).toMatch(/none\.sock: connect ENOENT/);
+  });
+});
+
+it.each([
+  ['auto', 'ffdhe2048', true],
+  ['P-384', 'P-384', true],
+  ['P-384', 'P-256', false],
+])('with the default group %s and a server that has only %s, connects: %s', async (group, ecdhCurve, expected) => {
+  const server = nodeTls.createServer({ key, cert, ecdhCurve }, (socket) => socket.on('error', () => {}).resume());
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const original = nodeTls.DEFAULT_ECDH_CURVE;
+  onTestFinished(() => {
+    nodeTls.DEFAULT_ECDH_CURVE = original;
+    server.close();
+  });
+  nodeTls.DEFAULT_ECDH_CURVE = group;
+  const socket = nodeTls.connect(
+    (server.address() as AddressInfo).port,
+    '127.0.0.1',
+    connectionOptions('127.0.0.1', { ca: cert }),
+  );
+  const isConnected = await once(socket, 'secureConnect').then(
+    () => true,
+    () => false,
+  );
+  socket.destroy();
+  expect(isConnected).toBe(expected);
+});
+
+it('waits for a queued handshake unless it has a dial timeout, also if the server has only X25519', async () => {
+  const server = createSecureServer({ key, cert, ecdhCurve: 'X25519' }).on('stream', (stream) => {
+    const headers = { 'content-type': 'application/grpc', 'grpc-status': 3, 'grpc-message': 'answered' };
+    stream.on('error', () => {}).respond(headers, { endStream: true });
+  });
+  const queued: Socket[] = [];
+  const listener = createServer({ pauseOnConnect: true }, (socket) => queued.push(socket.on('error', () => {})));
+  await once(listener.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void listener.close());
+  const call = (options: Partial<ClientOptions>) => {
+    const endpoints = [`127.0.0.1:${(listener.address() as AddressInfo).port}`];
+    const client = new Client({ endpoints, tls: { ca: cert }, timeoutMs: 60_000, ...options });
+    onTestFinished(() => client.close());
+    return client.get('a').catch((error: Error) => error.message);
+  };
+  const patient = call({});
+  expect(await call({ dialTimeoutMs: 2_500 })).toContain('no response');
+  for (const socket of queued) server.emit('connection', socket);
+  expect(await patient).toBe('answered');
+  expect(queued).toHaveLength(2);
+});

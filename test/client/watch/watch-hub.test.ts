@@ -1,0 +1,108 @@
+import * as grpc from '@grpc/grpc-js';
+import { afterEach, describe, expect, it } from 'vitest';
+import { Client } from '../../../client/etcd/client.ts';
+import { decode, defaults, encode } from '../../../core/wire/binary.ts';
+import { WatchRequest, WatchResponse } from '../../../core/wire/messages.ts';
+
+type Call = grpc.ServerDuplexStream<WatchRequest, WatchResponse>;
+
+const servers: grpc.Server[] = [];
+const clients: Client[] = [];
+afterEach(() => {
+  for (const client of clients.splice(0)) client.close();
+  for (const server of servers.splice(0)) server.forceShutdown();
+});
+
+/**
+ * A watch server that records its requests in `asked`: `+key` for a creation, `-id` for a cancellation. Like etcd, it
+ * confirms both; ids start at 1. The test sends all other responses with `send`.
+ */
+async function watchServer() {
+  const asked: string[] = [];
+  const calls: Call[] = [];
+  const server = new grpc.Server();
+  const send = (part: Partial<WatchResponse>) => calls.at(-1)!.write({ ...defaults(WatchResponse), ...part });
+  let lastId = 0n;
+  server.addService(
+    {
+      Watch: {
+        path: '/etcdserverpb.Watch/Watch',
+        requestStream: true,
+        responseStream: true,
+        requestSerialize: (message: WatchRequest) => Buffer.from(encode(WatchRequest, message)),
+        requestDeserialize: (bytes: Buffer) => decode(WatchRequest, bytes),
+        responseSerialize: (message: WatchResponse) => Buffer.from(encode(WatchResponse, message)),
+        responseDeserialize: (bytes: Buffer) => decode(WatchResponse, bytes),
+      },
+    },
+    {
+      Watch: (call: Call) => {
+        calls.push(call);
+        call.on('data', ({ create_request: create, cancel_request: cancel }: WatchRequest) => {
+          if (create !== undefined) {
+            asked.push(`+${create.key}`);
+            send({ created: true, watch_id: ++lastId });
+          }
+          if (cancel !== undefined) {
+            asked.push(`-${cancel.watch_id}`);
+            send({ canceled: true, watch_id: cancel.watch_id });
+          }
+        });
+      },
+    },
+  );
+  const port = await new Promise<number>((resolve, reject) => {
+    server.bindAsync('127.0.0.1:0', grpc.ServerCredentials.createInsecure(), (error, bound) =>
+      error === null ? resolve(bound) : reject(error),
+    );
+  });
+  servers.push(server);
+  const client = new Client({ endpoints: [`127.0.0.1:${port}`] });
+  clients.push(client);
+  const watch = async (key: string) => {
+    let onCreated = () => {};
+    const created = new Promise<void>((resolve) => {
+      onCreated = resolve;
+    });
+    const made = client.watch(key, { onCreated: () => onCreated() });
+    await created;
+    return made;
+  };
+  return { asked, calls, send, watch };
+}
+
+describe('a watch that the server ends', () => {
+  it('is also cancelled by the client if it was compacted, because etcd sends no progress before that', async () => {
+    const { asked, calls, send, watch } = await watchServer();
+    const overtaken = await watch('a');
+    const other = await watch('b');
+    send({ canceled: true, watch_id: 1n, compact_revision: 7 });
+    expect((await overtaken.next()).value).toEqual({ kind: 'compacted', compactRevision: 7 });
+    expect((await overtaken.next()).done).toBe(true);
+    await watch('c');
+    expect(asked).toEqual(['+a', '+b', '-1', '+c']);
+    // The client ignores the answer to the cancellation, and the stream stays open.
+    send({ watch_id: 2n, header: { cluster_id: 0n, member_id: 0n, revision: 9, raft_term: 0 } });
+    expect((await other.next()).value).toEqual({ kind: 'progress', revision: 9 });
+    expect(calls).toHaveLength(1);
+  });
+
+  it('is not cancelled again if the server ended it for another reason', async () => {
+    const { asked, send, watch } = await watchServer();
+    const refused = await watch('a');
+    await watch('b');
+    send({ canceled: true, watch_id: 1n, cancel_reason: 'etcdserver: permission denied' });
+    await expect(refused.next()).rejects.toMatchObject({ code: 'PermissionDenied' });
+    await watch('c');
+    expect(asked).toEqual(['+a', '+b', '+c']);
+  });
+
+  it('closes the stream if it was the last watch', async () => {
+    const { calls, send, watch } = await watchServer();
+    const overtaken = await watch('a');
+    const cancelled = new Promise((resolve) => calls[0]!.once('cancelled', resolve));
+    send({ canceled: true, watch_id: 1n, compact_revision: 7 });
+    expect((await overtaken.next()).value).toEqual({ kind: 'compacted', compactRevision: 7 });
+    await cancelled;
+  });
+});

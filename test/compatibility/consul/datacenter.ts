@@ -1,0 +1,155 @@
+/** Two agents of Consul or of Roster, as real processes with equivalent settings. The first one is the server. */
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Actor } from '../../e2e/discovery/stage.ts';
+import { eventually } from '../../registrator/wait.ts';
+import { freePort } from '../../support/ports.ts';
+import { rosterMain } from '../../support/roster.ts';
+
+export const DATACENTER = 'east';
+export const NODES = ['h1', 'h2'] as const;
+export type NodeName = (typeof NODES)[number];
+export const ADDRESSES = { h1: '127.0.0.11', h2: '127.0.0.12' } as const;
+
+const REQUEST_TIMEOUT_MS = 40_000;
+
+export interface Agent {
+  readonly node: NodeName;
+  readonly dir: string;
+  /** The directory of service definitions. */
+  readonly files: string;
+  readonly ports: Readonly<Record<'http' | 'dns' | 'serf_lan' | 'server', number>>;
+}
+
+interface Product {
+  launch(agent: Agent, peer: Agent): Promise<Actor>;
+  /** Stops the agent without deregistering its node. */
+  readonly restartSignal: NodeJS.Signals;
+  readonly readyPath: string;
+}
+
+export function consul(program: string): Product {
+  const launch = async ({ node, dir, files, ports }: Agent, peer: Agent): Promise<Actor> => {
+    const config = {
+      node_name: node,
+      node_meta: { Rack: node },
+      datacenter: DATACENTER,
+      server: node === 'h1',
+      bootstrap: node === 'h1',
+      data_dir: join(dir, 'state'),
+      bind_addr: ADDRESSES[node],
+      client_addr: '127.0.0.1',
+      ports: { ...ports, serf_wan: -1 },
+      retry_join: [`${ADDRESSES[peer.node]}:${peer.ports.serf_lan}`],
+      retry_interval: '100ms',
+      disable_update_check: true,
+      performance: { raft_multiplier: 1 },
+      // A slow restart must not count as a node failure.
+      gossip_lan: { probe_interval: '1h' },
+      log_level: 'warn',
+    };
+    const file = join(dir, 'agent.json');
+    await writeFile(file, JSON.stringify(config));
+    return new Actor(program, ['agent', '-config-file', file, '-config-dir', files]);
+  };
+  return { launch, restartSignal: 'SIGKILL', readyPath: '/v1/agent/self' };
+}
+
+export function roster(endpoint: string): Product {
+  const launch = async ({ node, dir, files, ports }: Agent): Promise<Actor> =>
+    new Actor(process.execPath, [
+      rosterMain,
+      'registrator',
+      '--no-docker',
+      '--endpoints',
+      endpoint,
+      '--layout',
+      'json',
+      '--hostname',
+      node,
+      '--ip',
+      ADDRESSES[node],
+      '--allow-loopback',
+      '--node-meta',
+      `Rack:${node}`,
+      '--datacenter',
+      DATACENTER,
+      ...(node === 'h1' ? ['--consul-server'] : []),
+      '--state-dir',
+      join(dir, 'state'),
+      '--files',
+      files,
+      '--files-format',
+      'consul',
+      '--api',
+      `127.0.0.1:${ports.http}`,
+      '--consul-kv',
+      '/kv',
+      '--consul-kv-writes',
+      '--dns-listen',
+      `127.0.0.1:${ports.dns}`,
+      '--dns-domain',
+      'consul',
+    ]);
+  return { launch, restartSignal: 'SIGUSR2', readyPath: '/ready' };
+}
+
+export class Datacenter {
+  readonly agents: Readonly<Record<NodeName, Agent>>;
+  readonly #product: Product;
+  readonly #processes = new Map<NodeName, Actor>();
+
+  private constructor(product: Product, agents: Record<NodeName, Agent>) {
+    this.#product = product;
+    this.agents = agents;
+  }
+
+  static async create(product: Product): Promise<Datacenter> {
+    return new Datacenter(product, { h1: await createAgent('h1'), h2: await createAgent('h2') });
+  }
+
+  /** Starts the agents, or restarts them if they are running. */
+  async start(nodes: readonly NodeName[] = NODES): Promise<void> {
+    for (const node of nodes) {
+      await this.#processes.get(node)?.end(this.#product.restartSignal);
+      const actor = await this.#product.launch(this.agents[node], this.agents[node === 'h1' ? 'h2' : 'h1']);
+      actor.child.stdout!.resume();
+      this.#processes.set(node, actor);
+    }
+    for (const node of NODES) await eventually(`${node} is ready`, () => this.#isReady(node));
+  }
+
+  async stop(): Promise<void> {
+    for (const node of NODES) {
+      await this.#processes.get(node)?.end('SIGKILL');
+      await rm(this.agents[node].dir, { recursive: true });
+    }
+  }
+
+  fetch(node: NodeName, path: string, init?: RequestInit): Promise<Response> {
+    return fetch(`http://127.0.0.1:${this.agents[node].ports.http}${path}`, {
+      ...init,
+      signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
+    });
+  }
+
+  async #isReady(node: NodeName): Promise<boolean> {
+    const { child, errors } = this.#processes.get(node)!;
+    if (child.exitCode !== null) throw new Error(`${node} has exited:\n${errors}`);
+    for (const path of [this.#product.readyPath, '/v1/session/list?consistent']) {
+      const response = await this.fetch(node, path).catch(() => undefined);
+      await response?.arrayBuffer();
+      if (!response?.ok) return false;
+    }
+    return true;
+  }
+}
+
+async function createAgent(node: NodeName): Promise<Agent> {
+  const dir = await mkdtemp(join(tmpdir(), 'roster-consul-'));
+  const files = join(dir, 'consul.d');
+  await mkdir(files);
+  const ports = { http: await freePort(), dns: await freePort(), serf_lan: await freePort(), server: await freePort() };
+  return { node, dir, files, ports };
+}

@@ -1,0 +1,59 @@
+/** Runs the requests of a client program on Roster and, if it is installed, on Debian's etcd. */
+import { afterAll, beforeAll, describe, expect } from 'vitest';
+import { startEtcd } from '../../support/etcd.ts';
+import { findPeer } from '../../support/peers.ts';
+import { startRoster } from '../../support/roster.ts';
+import { HttpClient } from './http.ts';
+
+const etcd = findPeer('etcd');
+
+export interface TestedServer {
+  readonly name: 'etcd' | 'roster';
+  readonly client: HttpClient;
+}
+
+/** Runs `body` for each server. What it passes to `record` must be equal on all of them. */
+export function onEveryServer(
+  name: string,
+  body: (server: TestedServer, record: (what: string, seen: unknown) => void) => void,
+): void {
+  const records = new Map<string, Map<string, unknown>>();
+  const servers = [
+    ...(etcd === undefined ? [] : [['etcd', () => startEtcd(etcd)] as const]),
+    ['roster', () => startRoster()] as const,
+  ];
+  describe.each(servers)(`${name} on %s`, (serverName, start) => {
+    const server = { name: serverName, client: undefined as unknown as HttpClient };
+    let stop: () => Promise<void> = async () => {};
+    beforeAll(async () => {
+      const running = await start();
+      stop = () => running.stop();
+      server.client = new HttpClient(`http://${running.endpoint}`);
+    });
+    afterAll(async () => {
+      server.client?.close();
+      await stop();
+    });
+    body(server, (what, seen) => {
+      const byServer = records.get(what) ?? new Map<string, unknown>();
+      records.set(what, byServer.set(serverName, seen));
+      const theirs = byServer.get('etcd');
+      if (serverName === 'roster' && theirs !== undefined) expect(seen, what).toEqual(theirs);
+    });
+  });
+}
+
+/** An answer without the values that each server chooses itself, such as ids and tokens. */
+export function plain(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(plain);
+  if (typeof value !== 'object' || value === null) return value;
+  const fields = Object.entries(value).filter(([name]) => !['http_status'].includes(name));
+  return Object.fromEntries(
+    fields.map(([name, field]) =>
+      ['cluster_id', 'member_id', 'raft_term', 'ID', 'lease', 'token', 'version'].includes(name) &&
+      typeof field === 'string'
+        ? [name, name === 'version' && /^\d+$/.test(field) ? field : 'set']
+        : [name, plain(field)],
+    ),
+  );
+}

@@ -1,0 +1,43 @@
+/** One watch stream on each server, with its watches, and a way to wait for both. */
+import type * as m from '../../../core/wire/messages.ts';
+import type { Side, WatchRecorder } from './side.ts';
+import type { Watch } from './watch-log.ts';
+
+export class StreamPair {
+  readonly etcd: WatchRecorder;
+  readonly roster: WatchRecorder;
+  /** Watches that were not cancelled, by id. */
+  readonly live = new Map<bigint, Watch>();
+  /** All watches that were created, in order. */
+  readonly all: Watch[] = [];
+  /** Progress responses that were requested. */
+  progress = 0;
+
+  /** `token` returns the token for a server. */
+  constructor(etcd: Side, roster: Side, token: (side: Side) => string | undefined) {
+    this.etcd = etcd.watch(token(etcd));
+    this.roster = roster.watch(token(roster));
+  }
+
+  get recorders(): readonly WatchRecorder[] {
+    return [this.etcd, this.roster];
+  }
+
+  /** Sends `message` on both streams and waits until `condition` holds on both. */
+  async both(
+    what: string,
+    message: m.WatchRequest | undefined,
+    condition: (recorder: WatchRecorder) => boolean,
+  ): Promise<void> {
+    const arrivals = this.recorders.map(async (recorder) => {
+      if (message !== undefined) recorder.send(message);
+      if (await recorder.until(() => condition(recorder))) return;
+      throw new Error(`${recorder.side} has not sent ${what}: ${recorder.failure?.message ?? 'silence'}`);
+    });
+    await Promise.all(arrivals);
+  }
+
+  close(): void {
+    for (const recorder of this.recorders) recorder.close();
+  }
+}

@@ -1,0 +1,209 @@
+import { readFileSync } from 'node:fs';
+import { Redis } from 'ioredis';
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { ListedKeys } from '../../../confd/keys/backends/listed-keys.ts';
+import { RECONCILE_MS, RedisBackend, STRING_BYTES_MAX } from '../../../confd/keys/backends/redis.ts';
+import { openBackends, redisNode } from '../../../confd/program/open-keys.ts';
+import { readSettings } from '../../../confd/program/settings.ts';
+import { silentLogger } from '../../../lib/host/log.ts';
+import { redisPlace, storePlace } from '../../confd/keys/backends/places.ts';
+import { keySourceConformance } from '../../conformance/key-source.ts';
+import { Authority, hasOpenssl } from '../../server/transport/tls/authority.ts';
+import { type RunningEtcd, startEtcd } from '../../support/etcd.ts';
+import { findPeer } from '../../support/peers.ts';
+import { freePort } from '../../support/ports.ts';
+import { type RunningRedis, startRedis } from '../../support/redis.ts';
+
+const etcdPath = findPeer('etcd');
+const redisPath = findPeer('redis-server');
+/** The rights that docs/confd.md names. */
+const MANUAL = readFileSync(new URL('../../../docs/confd.md', import.meta.url), 'utf8');
+const RIGHTS = [...MANUAL.matchAll(/`(\+(?:ping|psubscribe) [^`]+)`/g)].map(([, rights]) => rights).join(' ');
+
+describe.skipIf(etcdPath === undefined)("Debian's etcd", () => {
+  let etcd: RunningEtcd;
+  beforeAll(async () => {
+    etcd = await startEtcd(etcdPath);
+  });
+  afterAll(() => etcd?.stop());
+  keySourceConformance('etcd', () => storePlace(etcd.endpoint));
+});
+
+describe.skipIf(redisPath === undefined)('the Redis backend with a real server', () => {
+  const soon = { timeout: 60_000 };
+  const never = new AbortController().signal;
+  let redis: RunningRedis;
+  let admin: Redis;
+  let source: ListedKeys | undefined;
+  const connect = (options: object) => new Redis({ lazyConnect: true, retryStrategy: () => null, ...options });
+  const options = (nodes: readonly string[], separator = '/', more = {}) => ({
+    nodes: nodes.map((node) => redisNode(node, more)),
+    separator,
+    connect,
+  });
+
+  beforeAll(async () => {
+    redis = await startRedis(redisPath!, ['--notify-keyspace-events', 'KA']);
+    admin = new Redis(redis.port);
+  });
+  afterAll(async () => {
+    admin?.disconnect();
+    await redis?.stop();
+  });
+  afterEach(async () => {
+    await source?.close();
+    source = undefined;
+    await admin.flushall();
+  });
+
+  function open(nodes: readonly string[], scopes: readonly string[], separator?: string, more = {}): ListedKeys {
+    source = new ListedKeys(new RedisBackend(options(nodes, separator, more), silentLogger), silentLogger, {
+      watch: true,
+    });
+    source.setScopes(scopes);
+    return source;
+  }
+  const content = () =>
+    Object.fromEntries([...source!.tree.keysUnder('')].sort().map((key) => [key, source!.tree.node(key)?.value]));
+  const loaded = (scopes: readonly string[]) => source!.snapshot(scopes, never, content);
+
+  keySourceConformance('Redis', async () => redisPlace(new Redis(redis.port), options([redis.endpoint])));
+
+  it("reads the strings and hashes of confd's layout, and follows changes of both", async () => {
+    await admin.set('/key', 'foobar');
+    await admin.hset('/prefix/database', { host: '127.0.0.1', 'deep/er': 'x' });
+    await admin.rpush('/prefix/list', 'no text');
+    open([redis.endpoint], ['/key', '/prefix']);
+    expect(await loaded(['/key', '/prefix'])).toEqual({
+      '/key': 'foobar',
+      '/prefix/database/host': '127.0.0.1',
+      '/prefix/database/deep/er': 'x',
+    });
+    await admin.hset('/prefix/database', 'host', '10.0.0.1');
+    await admin.hdel('/prefix/database', 'deep/er');
+    await admin.append('/key', '!');
+    await expect.poll(content, soon).toEqual({ '/key': 'foobar!', '/prefix/database/host': '10.0.0.1' });
+    // A string hides a hash field of the same name until it is deleted.
+    await admin.set('/prefix/database/host', 'own');
+    await expect.poll(content, soon).toMatchObject({ '/prefix/database/host': 'own' });
+    await admin.rename('/key', '/moved');
+    await admin.del('/prefix/database/host');
+    await expect.poll(content, soon).toEqual({ '/prefix/database/host': '10.0.0.1' });
+    await admin.set('/key', 'short', 'PX', 50);
+    await expect.poll(() => admin.exists('/key'), soon).toBe(0);
+    await expect.poll(content, soon).toEqual({ '/prefix/database/host': '10.0.0.1' });
+  });
+
+  it('supports a database number, another separator, and names with special characters', async () => {
+    const second = new Redis(redis.port, { db: 2 });
+    await second.set('app:a*b:host', 'x');
+    await second.set('app:a_b:host', 'other');
+    await second.set('app', 'self');
+    open([`${redis.endpoint}/2`], ['/app/a*b', '/app'], ':');
+    expect(await loaded(['/app/a*b'])).toEqual({ '/app': 'self', '/app/a*b/host': 'x', '/app/a_b/host': 'other' });
+    await second.set('app:a*b:host', 'y');
+    await expect.poll(content, soon).toMatchObject({ '/app/a*b/host': 'y' });
+    second.disconnect();
+  });
+
+  it('polls all keys if Redis sends no notifications', async () => {
+    await admin.config('SET', 'notify-keyspace-events', '');
+    await admin.set('/a/b', '1');
+    open([redis.endpoint], ['/a']);
+    expect(await loaded(['/a'])).toEqual({ '/a/b': '1' });
+    await admin.set('/a/b', '2');
+    await expect.poll(content, soon).toEqual({ '/a/b': '2' });
+    await admin.config('SET', 'notify-keyspace-events', 'KA');
+  });
+
+  it.each([
+    [
+      'no right to listen',
+      '+ping +select +scan +type +strlen +mget +hscan',
+      /cannot subscribe to keyspace notifications/,
+    ],
+    ['no right to CONFIG GET', '+@read +@connection +psubscribe &*', /cannot determine whether .* CONFIG GET/],
+    ['all rights in the manual', RIGHTS, /^Redis keyspace notifications are enabled$/],
+  ])('works with a read-only user: %s', async (_, rights, told) => {
+    await admin.call('ACL', 'SETUSER', 'reader', 'reset', 'on', '>secret', '~/a*', ...rights.split(' '));
+    await admin.set('/a/b', '1');
+    await admin.hset('/a/c', 'd', '1');
+    const lines: string[] = [];
+    const log = { ...silentLogger, info: (_fields: object, message: string) => void lines.push(message) };
+    const settings = (await readSettings(
+      ['--backend', 'redis', '--node', redis.endpoint, '--username', 'reader', '--password', 'secret'],
+      {},
+    ))!;
+    const opened = await openBackends(settings, { environment: {}, resolveSrv: async () => [] });
+    source = opened.open(log, { watch: true }) as ListedKeys;
+    source.setScopes(['/a']);
+    expect(await loaded(['/a'])).toEqual({ '/a/b': '1', '/a/c/d': '1' });
+    await admin.set('/a/b', '2');
+    await expect.poll(content, soon).toEqual({ '/a/b': '2', '/a/c/d': '1' });
+    expect(lines).toEqual([expect.stringMatching(told)]);
+  });
+
+  it('notices FLUSHALL, which Redis does not report', async () => {
+    await admin.set('/a/b', '1');
+    open([redis.endpoint], ['/a']);
+    expect(await loaded(['/a'])).toEqual({ '/a/b': '1' });
+    await admin.flushall();
+    await expect.poll(content, { timeout: RECONCILE_MS / 2 }).toEqual({});
+  });
+
+  it('keeps its keys while Redis is down, and catches up afterwards', async () => {
+    await admin.set('/a/b', '1');
+    open([`127.0.0.1:${await freePort()}`, redis.endpoint], ['/a']);
+    expect(await loaded(['/a'])).toEqual({ '/a/b': '1' });
+    await redis.kill();
+    expect(content()).toEqual({ '/a/b': '1' });
+    await redis.start();
+    await admin.set('/a/c', '2');
+    await expect.poll(content, soon).toEqual({ '/a/c': '2' });
+  });
+
+  it('names the server, the key and the cause in its errors', async () => {
+    const read = async (node: string, more = {}) => {
+      const backend = new RedisBackend(options([node], '/', more), silentLogger);
+      try {
+        return await backend.read(['/a'], never).then(
+          () => 'no error',
+          (error: Error) => error.message,
+        );
+      } finally {
+        await backend.close();
+      }
+    };
+    const nobody = `127.0.0.1:${await freePort()}`;
+    expect(await read(nobody)).toContain(`cannot reach any Redis server: ${nobody}: connect ECONNREFUSED`);
+    await admin.setrange('/a/large', STRING_BYTES_MAX, 'x');
+    expect(await read(redis.endpoint)).toBe(
+      `redis ${redis.endpoint}: the value of /a/large exceeds the limit of 16 MiB`,
+    );
+    await admin.config('SET', 'requirepass', 'secret');
+    expect(await read(redis.endpoint)).toContain('NOAUTH');
+    expect(await read(redis.endpoint, { password: 'wrong' })).toContain('WRONGPASS');
+    await admin.del('/a/large');
+    expect(await read(redis.endpoint, { password: 'secret' })).toBe('no error');
+    expect(await read(`redis://:secret@${redis.endpoint}`)).toBe('no error');
+    await admin.config('SET', 'requirepass', '');
+  });
+
+  it.skipIf(!hasOpenssl)('connects over TLS', async () => {
+    const authority = new Authority('redis');
+    const { cert, key } = authority.issue('redis', { names: 'IP:127.0.0.1' });
+    const secure = await startRedis(redisPath!, [], { cert, key, ca: authority.cert });
+    const tls = { ca: authority.cert, cert, key };
+    try {
+      const backend = new RedisBackend(options([`rediss://${secure.endpoint}`], '/', { tls }), silentLogger);
+      expect(await backend.read([''], never)).toEqual({ whole: true, pairs: new Map() });
+      await backend.close();
+      const stranger = new RedisBackend(options([`rediss://${secure.endpoint}`]), silentLogger);
+      await expect(stranger.read([''], never)).rejects.toThrow('certificate');
+      await stranger.close();
+    } finally {
+      await secure.stop();
+      authority.remove();
+    }
+  });
+});

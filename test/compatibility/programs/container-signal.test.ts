@@ -1,0 +1,45 @@
+import { constants } from 'node:os';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { Workshop } from '../../confd/workshop.ts';
+import { dockerObstacle, type RunningDocker, startDocker } from '../../support/docker.ts';
+import { findPeer } from '../../support/peers.ts';
+
+const dockerd = findPeer('dockerd');
+const busybox = findPeer('busybox');
+
+describe.skipIf(dockerd === undefined || busybox === undefined || dockerObstacle() !== undefined)(
+  'a service in a container',
+  () => {
+    const shop = new Workshop();
+    const before = process.env.DOCKER_HOST;
+    let docker: RunningDocker;
+
+    beforeAll(async () => {
+      docker = await startDocker(dockerd, busybox);
+      process.env.DOCKER_HOST = docker.host;
+    });
+    afterAll(async () => {
+      if (before === undefined) delete process.env.DOCKER_HOST;
+      else process.env.DOCKER_HOST = before;
+      await docker?.stop();
+    });
+
+    it('is reloaded by a signal through the engine', async () => {
+      // It exits with status 7 on the signal, or is ended by the signal itself if that arrives before the trap is set.
+      const command = ['/bin/sh', '-c', 'trap "exit 7" USR1; while :; do /bin/busybox sleep 0.1; done'];
+      await shop.put({ '/app/a': '1' });
+      await shop.template('x', '{{getv "/app/a"}}');
+      await shop.resource(
+        'x',
+        '[template]\nsrc = "x"\ndest = "OUT/x"\nkeys = ["/app"]\nreload_container = "proxy"\nreload_signal = "USR1"',
+      );
+      const renderer = shop.start();
+      await expect.poll(() => renderer.status()[0]?.error?.message).toMatch(/^SIGUSR1 to container proxy: status 404/);
+      await docker.start('proxy', { command, network: 'none' });
+      const state = async () =>
+        ((await docker.api('GET', '/containers/proxy/json')) as { State: { ExitCode: number } }).State.ExitCode;
+      await expect.poll(async () => [7, 128 + constants.signals.SIGUSR1].includes(await state())).toBe(true);
+      await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
+    });
+  },
+);

@@ -1,0 +1,271 @@
+import { execFileSync } from 'node:child_process';
+import { mkdir, mkdtemp, rename, rm, symlink, utimes, writeFile } from 'node:fs/promises';
+import { type AddressInfo, createServer, type Socket } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join, relative } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { Redis } from 'ioredis';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { KEYS_MAX, PairList, VALUE_BYTES_MAX } from '../../../../confd/keys/backends/backend.ts';
+import { keyOfVariable } from '../../../../confd/keys/backends/environment.ts';
+import { FILE_BYTES_MAX, FILES_MAX, FilesBackend } from '../../../../confd/keys/backends/files.ts';
+import { ListedKeys } from '../../../../confd/keys/backends/listed-keys.ts';
+import { RedisBackend } from '../../../../confd/keys/backends/redis.ts';
+import { redisNode } from '../../../../confd/program/open-keys.ts';
+import { DEPTH_MAX } from '../../../../lib/formats/depth.ts';
+import { parseValues } from '../../../../lib/formats/value-file.ts';
+import { silentLogger } from '../../../../lib/host/log.ts';
+import { SETTLE_MS, settled } from '../../../../lib/host/settled.ts';
+import { flattenTree } from '../../../../model/config/tree.ts';
+
+const values = (text: string | Buffer, name = 'values.yaml') =>
+  Object.fromEntries(flattenTree(parseValues(name, typeof text === 'string' ? Buffer.from(text) : text)));
+
+describe('a file of values', () => {
+  it('has the same keys and values as in confd for YAML', () => {
+    const text = `key: foobar
+database: {host: 127.0.0.1, port: "3306", replicas: 3, ratio: 1.50, debug: yes, empty: , none: {}}
+upstream:
+  - 10.0.1.10:8080
+  - name: b
+    at: 12:30
+since: 2020-01-02
+mode: 0644
+id: 12345678901234567890
+big: 1e21
+bytes: !!binary /w==
+a/b/: joined
+7: number
+on: {<<: {x: merged}, y: 1}
+`;
+    const { '/bytes': bytes, ...texts } = values(text);
+    expect(Buffer.from(bytes as Uint8Array)).toEqual(Buffer.of(0xff));
+    expect(texts).toEqual({
+      '/key': 'foobar',
+      '/database/host': '127.0.0.1',
+      '/database/port': '3306',
+      '/database/replicas': '3',
+      '/database/ratio': '1.5',
+      '/database/debug': 'true',
+      '/upstream/0': '10.0.1.10:8080',
+      '/upstream/1/name': 'b',
+      '/upstream/1/at': '12:30',
+      '/since': '2020-01-02',
+      '/mode': '420',
+      '/id': '12345678901234567890',
+      '/big': '1000000000000000000000',
+      '/a/b': 'joined',
+      '/7': 'number',
+      '/on/x': 'merged',
+      '/on/y': '1',
+    });
+  });
+
+  it('can be JSON or TOML', () => {
+    const json = '{"a": {"b": [1, 2.50, true, null, "x"]}, "id": 12345678901234567890, "a/c": "\\u00e9"}';
+    expect(values(json, 'v.json')).toEqual({
+      '/a/b/0': '1',
+      '/a/b/1': '2.5',
+      '/a/b/2': 'true',
+      '/a/b/4': 'x',
+      '/id': '12345678901234567890',
+      '/a/c': 'é',
+    });
+    const toml = 'id = 9007199254740993\nday = 2020-01-02\n[a]\nb = ["x", 1.5]\n';
+    expect(values(toml, 'v.toml')).toEqual({
+      '/id': '9007199254740993',
+      '/day': '2020-01-02',
+      '/a/b/0': 'x',
+      '/a/b/1': '1.5',
+    });
+  });
+
+  it('can have a byte order mark, CRLF line ends or UTF-16 text, and can be empty', () => {
+    const text = 'a: é\r\nb: |\r\n  one\r\n  two\r\n';
+    const expected = { '/a': 'é', '/b': 'one\ntwo\n' };
+    expect(values(`\ufeff${text}`)).toEqual(expected);
+    expect(values(Buffer.from(`\ufeff${text}`, 'utf16le'))).toEqual(expected);
+    expect(values('')).toEqual({});
+    expect(values('# nothing yet\n')).toEqual({});
+  });
+
+  it.each([
+    ['v.yaml', 'a: [1', 'v.yaml: '],
+    ['v.json', '{"a": }', 'v.json: '],
+    ['v.toml', 'a = ', 'v.toml: '],
+    ['v.yaml', '- a\n- b\n', 'v.yaml: expected key-value pairs at the top level'],
+    ['v.yaml', Buffer.from('a: caf\xe9\n', 'latin1'), 'v.yaml: line 1 is not valid UTF-8'],
+    ['v.yaml', Buffer.from('a: "#caf\xe9"\n', 'latin1'), 'v.yaml: the value of /a is not valid UTF-8'],
+    ['v.json', `${'{"a":'.repeat(DEPTH_MAX + 1)}1${'}'.repeat(DEPTH_MAX + 1)}`, 'levels of nested maps'],
+  ])('%s with %j is refused', (name, text, message) => {
+    expect(() => values(text, name)).toThrow(message);
+  });
+});
+
+describe('files as a backend', () => {
+  let folder: string;
+  beforeEach(async () => {
+    folder = await mkdtemp(join(tmpdir(), 'roster-values-'));
+  });
+  afterEach(() => rm(folder, { recursive: true, force: true }));
+  const read = async (paths: string[], filter = '*') => {
+    const { pairs } = await new FilesBackend({ paths, filter }, silentLogger).read();
+    return Object.fromEntries(pairs);
+  };
+
+  it('are read in order, folders with their subfolders, and the last value wins', async () => {
+    await mkdir(join(folder, 'sub'));
+    await writeFile(join(folder, 'b.yaml'), 'x: b\ny: b\n');
+    await writeFile(join(folder, 'a.json'), '{"x": "a"}');
+    await writeFile(join(folder, 'sub/c.toml'), 'z = "c"');
+    for (const name of ['.b.yaml.swp', 'b.yaml~']) await writeFile(join(folder, name), 'x: [');
+    await writeFile(join(folder, 'sub/last.yaml'), 'y: last\n');
+    expect(await read([folder])).toEqual({ '/x': 'b', '/y': 'last', '/z': 'c' });
+    expect(await read([folder, join(folder, 'a.json')], '*.yaml')).toEqual({ '/x': 'a', '/y': 'last' });
+  });
+
+  it('are rejected if they are missing, too large or too many', async () => {
+    const large = join(folder, 'large.yaml');
+    await writeFile(large, 'a'.repeat(FILE_BYTES_MAX + 1));
+    await expect(read([large])).rejects.toThrow(
+      `${large} is too large: ${FILE_BYTES_MAX + 1} bytes (the limit is ${FILE_BYTES_MAX})`,
+    );
+    await expect(read([join(folder, 'none.yaml')])).rejects.toThrow(`cannot read ${folder}/none.yaml: ENOENT`);
+    const many = join(folder, 'many');
+    await mkdir(many);
+    for (let i = 0; i <= FILES_MAX; i++) await writeFile(join(many, `${i}.yaml`), '');
+    await expect(read([many])).rejects.toThrow(`more than ${FILES_MAX} files`);
+    const list = new PairList('x');
+    for (let i = 0; i < KEYS_MAX; i++) list.set(`/${i}`, '');
+    expect(() => list.set('/more', '')).toThrow(`x: too many keys; the limit is ${KEYS_MAX}`);
+    expect(() => new PairList('x').set('/a', new Uint8Array(VALUE_BYTES_MAX + 1))).toThrow(
+      'exceeds the limit of 256 MiB',
+    );
+  });
+
+  it('follow a mounted ConfigMap, and keep the last valid values if a file becomes invalid', async () => {
+    const put = async (version: string, text: string) => {
+      await mkdir(join(folder, version));
+      await writeFile(join(folder, version, 'values.yaml'), text);
+      await symlink(version, join(folder, '..next'));
+      await rename(join(folder, '..next'), join(folder, '..data'));
+    };
+    await put('..1', 'a: one\n');
+    await symlink('..data/values.yaml', join(folder, 'values.yaml'));
+    for (const path of [`${folder}/`, `./${relative(process.cwd(), join(folder, 'values.yaml'))}`]) {
+      const errors: object[] = [];
+      const log = { ...silentLogger, warn: (fields: object) => void errors.push(fields) };
+      const source = new ListedKeys(new FilesBackend({ paths: [path], filter: '*' }, log), log, { watch: true });
+      const content = () =>
+        Object.fromEntries([...source.tree.keysUnder('')].map((key) => [key, source.tree.node(key)?.value]));
+      source.setScopes(['']);
+      const round = path.endsWith('/') ? 'folder' : 'file';
+      const soon = { timeout: 30_000 };
+      await expect.poll(content, soon).toHaveProperty('/a');
+      await put(`..2${round}`, `a: two ${round}\n`);
+      await expect.poll(content, soon).toEqual({ '/a': `two ${round}` });
+      await put(`..3${round}`, 'a: [\n');
+      await expect.poll(() => errors.length, soon).toBeGreaterThan(0);
+      expect(content()).toEqual({ '/a': `two ${round}` });
+      await put(`..4${round}`, 'b: three\n');
+      await expect.poll(content, soon).toEqual({ '/b': 'three' });
+      await put(`..5${round}`, 'a: one\n');
+      await source.close();
+    }
+  }, 120_000);
+});
+
+describe('a file that is being written', () => {
+  let folder: string;
+  beforeEach(async () => {
+    folder = await mkdtemp(join(tmpdir(), 'roster-settled-'));
+  });
+  afterEach(() => rm(folder, { recursive: true, force: true }));
+
+  it('keeps its last values while it has no content', async () => {
+    const path = join(folder, 'values.yaml');
+    const backend = new FilesBackend({ paths: [path], filter: '*' }, silentLogger);
+    const read = async () => Object.fromEntries((await backend.read()).pairs);
+    await writeFile(path, '');
+    expect(await read()).toEqual({});
+    await writeFile(path, 'a: 1\n');
+    expect(await read()).toEqual({ '/a': '1' });
+    await writeFile(path, '');
+    await expect(read()).rejects.toThrow(`${path}: the file is now empty; if this is intentional, add a blank line`);
+    await writeFile(path, '\n');
+    expect(await read()).toEqual({});
+  });
+
+  it('is read when it has not changed for a moment', async () => {
+    const path = join(folder, 'values.yaml');
+    await writeFile(path, 'a: 1\n');
+    const { mtimeMs } = await settled(path);
+    expect(Date.now() - mtimeMs).toBeGreaterThanOrEqual(SETTLE_MS);
+    // The clock of a file server may be ahead.
+    await utimes(path, new Date(), new Date(Date.now() + 3_600_000));
+    expect((await settled(path)).size).toBe(5);
+    await expect(settled(join(folder, 'none'))).rejects.toThrow('ENOENT');
+  });
+});
+
+describe('the environment as a backend', () => {
+  it('names keys like confd, and maps a double underscore to an underscore', () => {
+    expect(['KEY', 'DATABASE_HOST', 'Max__Conns_A'].map(keyOfVariable)).toEqual([
+      '/key',
+      '/database/host',
+      '/max_conns/a',
+    ]);
+  });
+
+  it('keeps the bytes of a variable', () => {
+    const module = fileURLToPath(new URL('../../../../dist/confd/keys/backends/environment.js', import.meta.url));
+    const script = `import(${JSON.stringify(module)}).then(async ({ EnvironmentBackend }) => {
+      const { pairs } = await new EnvironmentBackend(process.env).read();
+      console.log(Buffer.from(pairs.get('/a/b')).toString('hex'));
+    })`;
+    const command = `A_B=$(printf 'x\\377') exec "$0" -e "$1"`;
+    expect(execFileSync('/bin/sh', ['-c', command, process.execPath, script], { encoding: 'utf8' })).toBe('78ff\n');
+  });
+});
+
+describe('a Redis address', () => {
+  it.each([
+    ['r', { host: 'r', port: 6379, db: 0 }],
+    ['r:1/2', { host: 'r', port: 1, db: 2, label: 'r:1/2' }],
+    ['[::1]:7', { host: '::1', port: 7, db: 0 }],
+    ['/run/redis.sock', { path: '/run/redis.sock' }],
+    ['/run/redis.sock/3', { path: '/run/redis.sock', db: 3 }],
+    ['redis://u:p%40@r:1/2', { username: 'u', password: 'p@', label: 'r:1/2' }],
+    ['rediss://r', { host: 'r', tls: {} }],
+  ])('is parsed: %s', (node, expected) => {
+    expect(redisNode(node, {})).toMatchObject(expected);
+  });
+
+  it('is rejected if it is invalid', () => {
+    expect(() => redisNode('r:1/x', {})).toThrow('--node: r:1/x is not a valid Redis address');
+  });
+});
+
+it('the Redis backend gives up a server that does not answer when it is told to stop', async () => {
+  const sockets = new Set<Socket>();
+  const server = createServer((socket) => void sockets.add(socket));
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  const label = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const connect = (node: object) =>
+    new Redis({ ...node, lazyConnect: true, enableReadyCheck: false, retryStrategy: () => null });
+  const nodes = [redisNode(label, {}), redisNode(label, {})];
+  const backend = new RedisBackend({ nodes, separator: '/', connect }, silentLogger);
+  const stop = new AbortController();
+  try {
+    const reading = backend.read(['/a'], stop.signal);
+    const refused = expect(reading).rejects.toThrow('cannot reach any Redis server');
+    await expect.poll(() => sockets.size).toBe(1);
+    stop.abort();
+    await refused;
+    expect(sockets.size).toBe(1);
+  } finally {
+    await backend.close();
+    for (const socket of sockets) socket.destroy();
+    server.close();
+  }
+});

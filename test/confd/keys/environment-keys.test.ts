@@ -1,0 +1,65 @@
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { runConfd } from '../../../confd/program/cli.ts';
+import { silentLogger } from '../../../lib/host/log.ts';
+
+const environment = { DB_HOST: 'h', MAX__CONNS: '9', PROD_DB_HOST: 'p' };
+
+describe('`keys` with the environment as a source', () => {
+  let folder: string;
+  const warnings: string[] = [];
+  beforeEach(async () => {
+    folder = await mkdtemp(join(tmpdir(), 'roster-environment-'));
+    await mkdir(join(folder, 'conf.d'));
+    await mkdir(join(folder, 'templates'));
+    warnings.length = 0;
+  });
+  afterEach(() => rm(folder, { recursive: true, force: true }));
+
+  const render = async (template: string, fields: string, ...argv: string[]) => {
+    await writeFile(join(folder, 'templates/t'), template);
+    await writeFile(join(folder, 'conf.d/r.toml'), `[template]\nsrc = "t"\ndest = "${folder}/out"\n${fields}`);
+    const printed: string[] = [];
+    const code = await runConfd(
+      ['--confdir', folder, '--backend', 'env', ...(argv.length === 0 ? ['--stdout'] : argv)],
+      new AbortController().signal,
+      {
+        environment,
+        log: { ...silentLogger, warn: (_, message) => void warnings.push(message) },
+        print: (text) => void printed.push(text),
+        printBytes: (bytes) => void printed.push(Buffer.from(bytes).toString()),
+      },
+    );
+    return `${code} ${printed.join('')}`;
+  };
+
+  it.each(['DB_HOST', '/db_host', '/DB_HOST', '/db/host', '/db', 'db', '/d', '/Db_Ho', '/'])(
+    'includes the variable DB_HOST by the beginning of its name, as in confd: %s',
+    async (key) => {
+      expect(await render('{{getv "/db/host"}}', `keys = ["${key}"]\nmin_keys = 1`)).toBe('0 h');
+      expect(warnings).toEqual([]);
+    },
+  );
+
+  it.each(['/host', '/db/host/x', '/db_host_x', '/max'])('does not include it: %s', async (key) => {
+    expect(await render('{{getv "/db/host"}}', `keys = ["${key}"]`)).toBe('1 ');
+  });
+
+  it('includes names with an underscore, and takes off a prefix', async () => {
+    expect(await render('{{getv "/max_conns"}}', 'keys = ["MAX_CONNS", "/max_conns"]')).toBe('0 9');
+    expect(await render('{{getv "/db/host"}}', 'keys = ["DB_HOST"]\nprefix = "/prod"')).toBe('0 p');
+    expect(await render('{{range gets "/*/*"}}{{.Key}}{{end}}', 'keys = ["DB_HOST"]')).toBe('0 /db/host');
+  });
+
+  it('has no complaint about a variable that is not set', async () => {
+    const template = '{{getv "/db/port" "5432"}}{{range gets "/db/replicas/*"}}{{end}}';
+    const fields = 'keys = ["DB_HOST", "DB_PORT", "DB_REPLICAS_A"]';
+    expect(await render(template, fields)).toBe('0 5432');
+    expect(await render(template, fields, '--check-config')).toBe('0 1 template: no errors found\n');
+    expect(warnings).toEqual([]);
+    expect(await render('{{getv "/port" "5432"}}', fields)).toBe('0 5432');
+    expect(warnings).toEqual([expect.stringContaining('add "/port" to "keys"')]);
+  });
+});

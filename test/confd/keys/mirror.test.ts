@@ -1,0 +1,264 @@
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { Client } from '../../../client/etcd/client.ts';
+import { PAGE_PAIRS } from '../../../client/kv/pages.ts';
+import type { Change } from '../../../confd/keys/key-tree.ts';
+import { Mirror } from '../../../confd/keys/mirror.ts';
+import { GrpcStatus, otherError } from '../../../core/errors.ts';
+import { silentLogger } from '../../../lib/host/log.ts';
+import { type RunningRoster, startRoster } from '../../support/roster.ts';
+import { type StallingClient, stalling } from '../stalling-client.ts';
+
+describe('the mirror, on a real store', () => {
+  let store: RunningRoster;
+  let client: Client;
+  let network: StallingClient;
+  let mirror: Mirror;
+  const seen: Change[] = [];
+  const never = new AbortController().signal;
+
+  beforeAll(async () => {
+    store = await startRoster();
+    client = new Client({ endpoints: [store.endpoint] });
+  });
+  afterAll(async () => {
+    client?.close();
+    await store?.stop();
+  });
+  afterEach(async () => {
+    network.release();
+    await mirror.close();
+    await client.delete('/', { prefix: true });
+  });
+
+  function begin(scopes: string[], watch = true): Mirror {
+    network = stalling(client);
+    mirror = new Mirror(network, silentLogger, { watch });
+    seen.length = 0;
+    mirror.onChange((changes) => seen.push(...changes));
+    mirror.setScopes(scopes);
+    return mirror;
+  }
+  const content = () =>
+    Object.fromEntries([...mirror.tree.keysUnder('')].sort().map((key) => [key, mirror.tree.node(key)?.value]));
+  const loaded = (scopes: string[]) => mirror.snapshot(scopes, never, () => content());
+
+  it('lists keys, follows changes, and reports only keys that really changed', async () => {
+    await client.put('/a/1', 'x');
+    begin(['/a']);
+    expect(await loaded(['/a'])).toEqual({ '/a/1': 'x' });
+    seen.length = 0;
+    await client.put('/a/1', 'x');
+    await client.put('/a/2', 'y');
+    await client.delete('/a/1');
+    await client.put('/a', 'self');
+    await expect.poll(content).toEqual({ '/a': 'self', '/a/2': 'y' });
+    expect(seen.map((change) => change.key)).toEqual(['/a/2', '/a/1', '/a']);
+  });
+
+  it('lists many scopes at one revision, and keeps those that stay', async () => {
+    const scopes = Array.from({ length: 50 }, (_, i) => `/s${i}`);
+    const pairs = (names: string[]) => Object.fromEntries(names.map((scope) => [`${scope}/k`, scope]));
+    await Promise.all(scopes.map((scope) => client.put(`${scope}/k`, scope)));
+    begin(scopes.slice(0, 40));
+    expect(await loaded(scopes)).toEqual(pairs(scopes.slice(0, 40)));
+    mirror.setScopes(scopes.slice(20));
+    expect(mirror.revisionOf(scopes.slice(20, 40))).toBeGreaterThan(0);
+    expect(await loaded(scopes)).toEqual(pairs(scopes.slice(20)));
+  });
+
+  it.each([
+    ['together', false, 2],
+    ['separately if the store rejects the transaction', true, 33],
+  ])('lists small ranges %s, at the revision of the first', async (_name, isRejected, reads) => {
+    const scopes = Array.from({ length: 33 }, (_, i) => `/s${10 + i}`);
+    const keys = [...scopes.map((scope) => `${scope}/k`), ...Array.from({ length: 100 }, (_, i) => `/s20/${i}`)];
+    await Promise.all(keys.map((key) => client.put(key, 'old')));
+    begin(scopes, false);
+    network.txn = async ({ success = [] }) => {
+      await client.put('/s40/k', 'new');
+      return client.txn({ success: isRejected ? Array(10).fill(success).flat() : success });
+    };
+    await mirror.refresh(never);
+    expect(content()).toEqual(Object.fromEntries(keys.map((key) => [key, 'old'])));
+    expect(network.ranges).toBe(reads);
+  });
+
+  it('ignores keys that only start with the same characters', async () => {
+    begin(['/foo']);
+    await loaded(['/foo']);
+    for (const key of ['/foobar/x', '/foo-bar', '/foo.d/x', '/fo', '/foo/', '/foo//x', '/foo/../x'])
+      await client.put(key, '1');
+    await client.put('/foo/end', '1');
+    await expect.poll(() => seen.map((change) => change.key)).toEqual(['/foo/end']);
+    expect(content()).toEqual({ '/foo/end': '1' });
+  });
+
+  it('keeps unusual keys and binary values unchanged', async () => {
+    const keys = ['/h/__proto__', '/h/constructor/prototype', '/h/é😀', '/h/{{x}}'];
+    for (const key of keys) await client.put(key, `v${key}`);
+    await client.put('/h/bytes', Uint8Array.of(0xff, 0));
+    await client.put(Buffer.from('/h/\xff', 'latin1'), 'no text');
+    begin(['/h']);
+    const all = await loaded(['/h']);
+    expect(Object.keys(all)).toHaveLength(5);
+    for (const key of keys) expect(mirror.tree.node(key)?.value).toBe(`v${key}`);
+    expect(mirror.tree.node('/h/bytes')?.value).toEqual(Uint8Array.of(0xff, 0));
+  });
+
+  it('lists in pages, and uses smaller ones if the store rejects their size', async () => {
+    const total = PAGE_PAIRS + 1;
+    for (let at = 0; at < total; at += 100) {
+      await Promise.all(Array.from({ length: Math.min(100, total - at) }, (_, i) => client.put(`/p/${at + i}`, 'x')));
+    }
+    begin(['/p'], false);
+    await mirror.refresh(never);
+    expect(mirror.tree.size).toBe(total);
+    await mirror.close();
+    begin(['/p'], false);
+    const limits: number[] = [];
+    const { range } = network;
+    network.range = (request, options) => {
+      limits.push(request.limit!);
+      if (request.limit! > 300) return Promise.reject(otherError(GrpcStatus.RESOURCE_EXHAUSTED, 'too large'));
+      return range(request, options);
+    };
+    await mirror.refresh(never);
+    expect(mirror.tree.size).toBe(total);
+    expect(limits.slice(0, 2)).toEqual([1_000, 250]);
+  });
+
+  it('lists again after a compaction, and reports only the differences', async () => {
+    await client.put('/c/stays', '1');
+    await client.put('/c/goes', '1');
+    await client.put('/c/changes', '1');
+    begin(['/c']);
+    // Holds back the watch after the list, until its start revision has been compacted.
+    const { watch } = network;
+    let reconnect = () => {};
+    const connected = new Promise<void>((resolve) => {
+      reconnect = resolve;
+    });
+    let watches = 0;
+    network.watch = (key, options) => {
+      watches++;
+      return (async function* () {
+        await connected;
+        yield* watch(key, options);
+      })();
+    };
+    await loaded(['/c']);
+    seen.length = 0;
+    await client.put('/c/changes', 'lost');
+    await client.delete('/c/goes');
+    await client.put('/c/changes', '2');
+    const { header } = await client.put('/c/new', '1');
+    await client.compact(header!.revision);
+    reconnect();
+    await expect.poll(content).toEqual({ '/c/stays': '1', '/c/changes': '2', '/c/new': '1' });
+    expect(seen.map((change) => change.key).sort()).toEqual(['/c/changes', '/c/goes', '/c/new']);
+    await client.put('/c/last', '1');
+    await expect.poll(() => mirror.tree.node('/c/last')?.value).toBe('1');
+    expect(watches).toBe(2);
+  });
+
+  it('shows several ranges at one revision, even if a watch lags behind', async () => {
+    begin(['/a', '/z']);
+    await loaded(['/a', '/z']);
+    const put = (key: string, value: string) => ({
+      request_put: {
+        key,
+        value: Buffer.from(value),
+        lease: 0n,
+        prev_kv: false,
+        ignore_value: false,
+        ignore_lease: false,
+      },
+    });
+    let writing = true;
+    const writer = (async () => {
+      for (let n = 1; writing; n++) {
+        if (n % 3 === 0) network.hold(n % 2 === 0 ? '/a' : '/z');
+        else network.release();
+        await client.txn({ compare: [], success: [put('/a/n', `${n}`), put('/z/n', `${n}`)], failure: [] });
+      }
+    })();
+    const pairs = new Map<string, unknown[]>();
+    while (pairs.size < 20) {
+      await new Promise(setImmediate);
+      const pair = await mirror.snapshot(['/a', '/z'], never, (tree) =>
+        ['/a/n', '/z/n'].map((n) => tree.node(n)?.value),
+      );
+      pairs.set(pair.join(), pair);
+    }
+    writing = false;
+    await writer;
+    for (const [a, z] of pairs.values()) expect(a).toBe(z);
+  });
+
+  it('does not wait forever for a stuck watch', async () => {
+    begin(['/a', '/z']);
+    await loaded(['/a', '/z']);
+    network.hold('/z');
+    await client.put('/z/n', '1');
+    await client.put('/z/n', '2');
+    await client.put('/a/n', '1');
+    await expect.poll(() => mirror.tree.node('/a/n')?.value).toBe('1');
+    expect(await loaded(['/a', '/z'])).toEqual({ '/a/n': '1', '/z/n': '2' });
+    // The events that arrive late are already part of the list.
+    seen.length = 0;
+    network.release();
+    await client.put('/z/end', '1');
+    await expect.poll(() => seen.map((change) => change.key)).toEqual(['/z/end']);
+  });
+
+  it('sends no further requests for a single range', async () => {
+    begin(['/a']);
+    await loaded(['/a']);
+    const before = network.ranges;
+    for (let i = 0; i < 5; i++) await client.put('/a/n', `${i}`);
+    await expect.poll(content).toEqual({ '/a/n': '4' });
+    await loaded(['/a']);
+    expect(network.ranges).toBe(before);
+  });
+
+  it('adds and drops scopes while it runs', async () => {
+    for (const key of ['/a/1', '/b/1', '/b/sub/1', '/c/1']) await client.put(key, 'x');
+    begin(['/a', '/b']);
+    await loaded(['/a', '/b']);
+    seen.length = 0;
+    mirror.setScopes(['/b/sub', '/c']);
+    expect(await loaded(['/b/sub', '/c'])).toEqual({ '/b/sub/1': 'x', '/c/1': 'x' });
+    expect(seen.map((change) => change.key).sort()).toEqual(['/a/1', '/b/1', '/c/1']);
+    mirror.setScopes(['']);
+    expect(Object.keys(await loaded(['']))).toHaveLength(4);
+    await client.put('/d', 'x');
+    await expect.poll(() => mirror.tree.node('/d')?.value).toBe('x');
+  });
+
+  it('retries until the store answers or the caller stops', async () => {
+    await client.put('/a/1', 'x');
+    network = stalling(client);
+    network.failRanges(2);
+    mirror = new Mirror(network, silentLogger, { watch: true });
+    mirror.setScopes(['/a']);
+    expect(await loaded(['/a'])).toEqual({ '/a/1': 'x' });
+    const stop = new AbortController();
+    mirror.setScopes(['/a', '/later']);
+    network.failRanges(1_000);
+    const waiting = mirror.snapshot(['/later'], stop.signal, () => 0);
+    stop.abort(new Error('enough'));
+    await expect(waiting).rejects.toThrow('enough');
+  });
+
+  it('warns once, with the path, when it holds very many keys', async () => {
+    for (const key of ['/many/1', '/many/2', '/few/1']) await client.put(key, 'x');
+    network = stalling(client);
+    const warnings: string[] = [];
+    const log = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };
+    mirror = new Mirror(network, log, { watch: false, manyKeys: 1 });
+    mirror.setScopes(['/few', '/many']);
+    await mirror.refresh(never);
+    await mirror.refresh(never);
+    expect(warnings).toEqual([expect.stringMatching(/^more than 1 keys under \/many: each key uses about 1 KB/)]);
+  });
+});

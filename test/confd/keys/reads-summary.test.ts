@@ -1,0 +1,41 @@
+import { describe, expect, it } from 'vitest';
+import { KeyTree } from '../../../confd/keys/key-tree.ts';
+import { Reader } from '../../../confd/keys/reader.ts';
+import { summaryOf } from '../../../confd/keys/reads-summary.ts';
+
+describe('what a template has read', () => {
+  const tree = new KeyTree();
+  for (const key of ['/config/a', '/config/b', '/services/geo/1', '/services/geo/2']) tree.set(key, 'x');
+  const reads = (use: (reader: Reader) => void) => {
+    const reader = new Reader(tree, '', ['']);
+    use(reader);
+    return reader.reads;
+  };
+
+  it('are keys, and folders for lists and globs', () => {
+    const first = reads((reader) => {
+      reader.value('/config/a');
+      reader.value('/config/missing');
+      for (const name of reader.list('/services/geo')) reader.value(`/services/geo/${name}`);
+    });
+    const second = reads((reader) => reader.glob('/services/web/*'));
+    expect(summaryOf([first, second], 9)).toEqual(['/config/a', '/config/missing', '/services/geo/', '/services/web/']);
+    expect(summaryOf([reads((reader) => reader.list('/')), first], 9)).toEqual(['/']);
+    expect(summaryOf([], 9)).toEqual([]);
+  });
+
+  it('are folders if there are too many, from the deepest level up', () => {
+    const many = reads((reader) => {
+      reader.value('/config/a');
+      for (let i = 0; i < 50_000; i++) reader.value(`/config/${i % 7}/${i}`);
+    });
+    expect(summaryOf([many], 8)).toEqual(
+      ['/config/0/', '/config/1/', '/config/2/', '/config/3/', '/config/4/'].concat([
+        '/config/5/',
+        '/config/6/',
+        '/config/a',
+      ]),
+    );
+    expect(summaryOf([many], 3)).toEqual(['/config/']);
+  });
+});

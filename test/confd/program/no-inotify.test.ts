@@ -1,0 +1,75 @@
+import { execFileSync } from 'node:child_process';
+import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { Client } from '../../../client/etcd/client.ts';
+import { Actor } from '../../e2e/discovery/stage.ts';
+import { rosterMain, startRoster } from '../../support/roster.ts';
+
+/**
+ * Sets the limit on inotify instances to zero, in a separate user namespace, because all processes of a user share it.
+ */
+const WITHOUT_INOTIFY = 'echo 0 > /proc/sys/user/max_inotify_instances && exec "$0" "$@"';
+
+function namespacesAllowed(): boolean {
+  try {
+    execFileSync('unshare', ['-Ur', 'sh', '-c', WITHOUT_INOTIFY, 'true'], { stdio: 'ignore' });
+    return true;
+  } catch {
+    process.stderr.write('skipping a test: unshare may not make user namespaces here\n');
+    return false;
+  }
+}
+
+it.skipIf(!namespacesAllowed())(
+  'the renderer and the agent notice changed files if no inotify instance is available',
+  async () => {
+    const folder = await mkdtemp(join(tmpdir(), 'roster-inotify-'));
+    const store = await startRoster();
+    const client = new Client({ endpoints: [store.endpoint] });
+    const template = join(folder, 'templates', 'a.tmpl');
+    const service = (port: number) =>
+      writeFile(join(folder, 'web.json'), `{"service":[{"name":"web","port":${port}}]}`);
+    await mkdir(join(folder, 'conf.d'));
+    await mkdir(join(folder, 'templates'));
+    await writeFile(
+      join(folder, 'conf.d', 'a.toml'),
+      `[template]\nsrc = "a.tmpl"\ndest = "${folder}/out"\nkeys = ["/a"]\n`,
+    );
+    await writeFile(template, 'first');
+    await service(1);
+    const run = (...args: string[]) =>
+      new Actor('unshare', ['-Ur', 'sh', '-c', WITHOUT_INOTIFY, process.execPath, rosterMain, ...args]);
+    const renderer = run('confd', '--watch', '--confdir', folder, '--node', store.endpoint);
+    const agent = run(
+      'registrator',
+      '--no-docker',
+      '--files',
+      folder,
+      '--endpoints',
+      store.endpoint,
+      '--ip',
+      '10.0.0.1',
+    );
+    const soon = { timeout: 20_000 };
+    const published = async () =>
+      (await client.getPrefix('/services/web/')).kvs.map(({ value }) => Buffer.from(value).toString());
+    try {
+      await expect.poll(() => readFile(join(folder, 'out'), 'utf8').catch(String), soon).toBe('first');
+      await expect.poll(published, soon).toEqual(['10.0.0.1:1']);
+      await writeFile(template, 'second');
+      await service(2);
+      await expect.poll(() => readFile(join(folder, 'out'), 'utf8'), soon).toBe('second');
+      await expect.poll(published, soon).toEqual(['10.0.0.1:2']);
+      for (const { errors } of [renderer, agent])
+        expect(errors.match(/inotify instance limit reached/g)).toHaveLength(1);
+    } finally {
+      for (const actor of [renderer, agent]) await actor.end('SIGTERM');
+      client.close();
+      await store.stop();
+      await rm(folder, { recursive: true, force: true });
+    }
+  },
+  90_000,
+);

@@ -1,0 +1,75 @@
+import { existsSync } from 'node:fs';
+import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
+import { type AddressInfo, createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { runConfd } from '../../../confd/program/cli.ts';
+import { silentLogger } from '../../../lib/host/log.ts';
+
+/** The configuration of a server, read on a laptop that has nothing of what only writing needs. */
+it('previews work without users, folders, programs, sockets and certificates of the server', async () => {
+  const folder = await mkdtemp(join(tmpdir(), 'roster-previews-'));
+  const busy = createServer();
+  await new Promise<void>((resolve) => busy.listen(0, '127.0.0.1', resolve));
+  try {
+    for (const name of ['conf.d', 'templates']) await mkdir(join(folder, name));
+    const address = `127.0.0.1:${(busy.address() as AddressInfo).port}`;
+    await writeFile(
+      join(folder, 'confd.toml'),
+      `client_cert = "/nowhere/cert.pem"\nclient_key = "/nowhere/key.pem"\nclient_cakeys = "/nowhere/ca.pem"\nlisten = "${address}"\n`,
+    );
+    await writeFile(join(folder, 'templates/t'), 'x {{getv "/a"}}\n');
+    await writeFile(join(folder, 'v.yaml'), 'a: "1"\n');
+    await writeFile(
+      join(folder, 'conf.d/t.toml'),
+      `[template]
+src = "t"
+dest = "${folder}/etc/nginx/nginx.conf"
+keys = ["/a"]
+owner = "nginx-of-the-server"
+group = "nginx-of-the-server"
+mode = "0640"
+create_dest_dirs = false
+backup = 3
+check_cmd = "/nowhere/nginx -t -c {{src}}"
+exec_cmd = "/nowhere/haproxy"
+haproxy_socket = "/nowhere/admin.sock"
+probe_cmd = "/nowhere/probe"
+rollback = true
+`,
+    );
+    const warnings: string[] = [];
+    const log = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };
+    const preview = async (...argv: string[]) => {
+      const printed: string[] = [];
+      const code = await runConfd(['--confdir', folder, ...argv], new AbortController().signal, {
+        environment: {},
+        log,
+        print: (text) => void printed.push(text),
+        printBytes: (bytes) => void printed.push(Buffer.from(bytes).toString()),
+        complain: (text) => void printed.push(text),
+      });
+      return { code, printed: printed.join('') };
+    };
+    const values = ['--backend', 'file', '--file', join(folder, 'v.yaml')];
+    const missing = ['owner: unknown user', 'group: unknown group'].map(
+      (reason) => `${reason} "nginx-of-the-server" on this host`,
+    );
+    const warned = missing.map((warning) => `warning: ${folder}/conf.d/t.toml: ${warning}\n`).join('');
+    expect(await preview('--check-config')).toEqual({ code: 0, printed: `${warned}1 template: no errors found\n` });
+    expect(await preview('--stdout', ...values)).toEqual({ code: 0, printed: 'x 1\n' });
+    const { code, printed } = await preview('--onetime', '--noop', ...values);
+    expect({ code, printed }).toEqual({ code: 0, printed: expect.stringContaining('+x 1\n') });
+    expect(warnings).toEqual([...missing, ...missing]);
+    expect((await readdir(folder)).sort()).toEqual(['conf.d', 'confd.toml', 'templates', 'v.yaml']);
+
+    // Without a preview, the missing user is an error.
+    await writeFile(join(folder, 'confd.toml'), '');
+    expect((await preview('--onetime', ...values)).code).toBe(1);
+    expect(existsSync(join(folder, 'etc'))).toBe(false);
+  } finally {
+    busy.close();
+    await rm(folder, { recursive: true, force: true });
+  }
+});

@@ -1,0 +1,345 @@
+import { writeFile } from 'node:fs/promises';
+import { hostname } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, it, vi } from 'vitest';
+import { Client } from '../../../client/etcd/client.ts';
+import { type ConfdIo, runConfd } from '../../../confd/program/cli.ts';
+import { Publisher } from '../../../confd/program/publisher.ts';
+import { keptOutput } from '../../../confd/targets/target-history.ts';
+import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
+import { OUTPUT_BYTES_MAX, PUBLISHED_PREFIX, type PublishedTemplate } from '../../../model/renderer-report.ts';
+import { rosterctl } from '../../ctl/run-ctl.ts';
+import { recordingLog, startStore } from '../../registrator/store.ts';
+import { Workshop } from '../workshop.ts';
+
+describe('--publish', () => {
+  const shop = new Workshop();
+  const time = expect.stringMatching(/^\d{4}-\d\d-\d\dT[\d:.]+Z$/);
+
+  const published = async (client = shop.client) => {
+    const { kvs } = await client.getPrefix(PUBLISHED_PREFIX);
+    return Object.fromEntries(
+      kvs.map(({ key, value }) => [
+        byteStringToUtf8(key).slice(PUBLISHED_PREFIX.length),
+        JSON.parse(Buffer.from(value).toString()) as PublishedTemplate,
+      ]),
+    );
+  };
+
+  /** Runs `roster confd` until the returned function is called. */
+  const run = (argv: readonly string[], io: ConfdIo = {}) => {
+    const stop = new AbortController();
+    const all = ['-watch', '-confdir', shop.folder, ...argv];
+    const code = runConfd(all, stop.signal, { environment: {}, client: shop.client, ...io });
+    return async () => {
+      stop.abort();
+      expect(await code).toBe(0);
+    };
+  };
+
+  const simple = async (name: string, template: string, more = '') => {
+    await shop.template(`${name}.hbs`, template);
+    await shop.resource(name, `[template]\nsrc = "${name}.hbs"\ndest = "OUT/${name}"\nkeys = ["/app"]\n${more}`);
+  };
+
+  it('tells the state and the output of a template while the renderer runs', async () => {
+    await shop.put({ '/app/a': '1' });
+    await simple('x', 'a={{getv "/app/a"}}', 'check_cmd = "! grep bad {{src}}"\nreload_cmd = "true"\n');
+    const stop = run(['-publish', 'output', '-node-name', 'rack 1/a']);
+    const good = {
+      resource: 'x.toml',
+      template: join(shop.folder, 'templates/x.hbs'),
+      dest: shop.out('x'),
+      engine: 'handlebars',
+      prefixes: ['/app'],
+      reads: ['/app/a'],
+      services: {},
+      state: 'ok',
+      revision: expect.any(Number),
+      renderedAt: time,
+      writtenAt: time,
+      checkedAt: time,
+      reload: 'true',
+      reloadConfirmed: false,
+      reloadedAt: time,
+      reloads: 1,
+      onDisk: 'same',
+      output: 'a=1',
+    };
+    await expect.poll(() => published()).toEqual({ 'rack%201%2Fa/x.toml': good });
+    await shop.put({ '/app/a': 'bad' });
+    await expect
+      .poll(() => published())
+      .toEqual({
+        'rack%201%2Fa/x.toml': {
+          ...good,
+          state: 'failed',
+          error: expect.stringMatching(/^check: ! grep bad .*: exit status 1: a=bad$/),
+          failedAt: time,
+          nextRetry: time,
+          onDisk: 'differs',
+          output: 'a=bad',
+          current: 'a=1',
+        },
+      });
+    const refused = Object.values(await published())[0]!;
+    await expect.poll(async () => Object.values(await published())[0]!.nextRetry).not.toBe(refused.nextRetry);
+    const { failedAt, writtenAt } = refused;
+    expect(Object.values(await published())[0]).toMatchObject({ failedAt, writtenAt });
+    expect(failedAt! > writtenAt!).toBe(true);
+    const told = await rosterctl(['--endpoints', shop.endpoint, 'failing']);
+    expect(told).toMatchObject({
+      code: 1,
+      stdout: expect.stringContaining(`${shop.out('x')} on rack 1/a since ${failedAt}\n  check: `),
+    });
+    await shop.put({ '/app/a': '2' });
+    await expect.poll(() => published()).toEqual({ 'rack%201%2Fa/x.toml': { ...good, reloads: 2, output: 'a=2' } });
+    await stop();
+    expect(await published()).toEqual({});
+  });
+
+  it('writes nothing while nothing changes, even if a template reads every key', async () => {
+    const reports = { '/_roster/failures/shop/a': '{}', '/_roster/reads/shop/a': '{}', '/_roster/programs/a': '{}' };
+    await shop.put({ '/app/a': '1', ...reports });
+    await simple('x', '{{#each (ls "/")}}{{this}} {{/each}}{{#gets "/*/*/*/*"}}{{key}}{{/gets}}', '');
+    await shop.resource('x', '[template]\nsrc = "x.hbs"\ndest = "OUT/x"\nkeys = ["/"]\n');
+    let runs = 0;
+    const onRun = () => void runs++;
+    const stop = run(['-publish', 'state', '-interval', '50ms'], { hooks: { onRun } });
+    await expect.poll(() => published()).toMatchObject({ [`${hostname()}/x.toml`]: { state: 'ok', prefixes: ['/'] } });
+    // The first report may be completed by a second one.
+    const isQuiet = async () => {
+      const { revision } = await shop.client.getPrefix('/');
+      const before = runs;
+      await expect.poll(() => runs).toBeGreaterThan(before + 40);
+      return (await shop.client.getPrefix('/')).revision === revision;
+    };
+    expect((await isQuiet()) || (await isQuiet())).toBe(true);
+    expect(shop.read('x')).toBe('app ');
+    await stop();
+  });
+
+  it('is off by default, and has no effect without a store', async () => {
+    await shop.put({ '/app/a': '1' });
+    await simple('x', 'a={{getv "/app/a"}}');
+    const stop = run([]);
+    await expect.poll(() => shop.read('x')).toBe('a=1');
+    await stop();
+    const { revision, kvs } = await shop.client.getPrefix('/');
+    expect({ keys: kvs.length, revision }).toEqual({ keys: 1, revision: kvs[0]!.mod_revision });
+    const log = recordingLog();
+    const values = join(shop.folder, 'values.yaml');
+    await writeFile(values, 'app: {a: 2}\n');
+    const stopFile = run(['-publish', 'state', '-backend', 'file', '-file', values], { log });
+    await expect.poll(() => shop.read('x')).toBe('a=2');
+    await stopFile();
+    expect(log.lines).toContain('warn --publish has no effect without --backend etcdv3');
+    const complaints: string[] = [];
+    const complain = (text: string) => void complaints.push(text);
+    const options = { environment: {}, complain };
+    expect(await runConfd(['-publish', 'all'], new AbortController().signal, options)).toBe(2);
+    expect(complaints.join()).toContain('"all" for flag --publish: must be one of none, state, output');
+  });
+
+  it('publishes again after its lease is lost', async () => {
+    await shop.put({ '/app/a': '1' });
+    await simple('x', 'a={{getv "/app/a"}}');
+    const stop = run(['-publish', 'state']);
+    const lease = async () => (await shop.client.getPrefix(PUBLISHED_PREFIX)).kvs[0]?.lease;
+    await expect.poll(lease).toBeTypeOf('bigint');
+    const first = await lease();
+    await shop.client.leaseRevoke(first!);
+    await expect.poll(async () => ![undefined, first].includes(await lease())).toBe(true);
+    await stop();
+  });
+
+  it('restores a report that was deleted or overwritten', async () => {
+    await shop.put({ '/app/a': '1' });
+    await simple('x', 'a={{getv "/app/a"}}');
+    const stop = run(['-publish', 'state', '-node-name', 'n']);
+    const restored = { 'n/x.toml': { state: 'ok' } };
+    await expect.poll(() => published()).toMatchObject(restored);
+    await shop.client.delete(PUBLISHED_PREFIX, { prefix: true });
+    await expect.poll(() => published()).toMatchObject(restored);
+    await shop.client.put(`${PUBLISHED_PREFIX}n/x.toml`, '{}');
+    await expect.poll(() => published()).toMatchObject(restored);
+    await stop();
+  });
+
+  it('publishes more reports than one transaction holds, with one watch, and rewrites only what changes', async () => {
+    const client = new Client({ endpoints: [shop.endpoint] });
+    const watch = vi.spyOn(client, 'watch');
+    const publisher = new Publisher(client, { node: 'n', withOutput: true, log: recordingLog() });
+    const reports = Array.from({ length: 150 }, (_, index): PublishedTemplate => {
+      const output = 'x'.repeat(index < 40 ? OUTPUT_BYTES_MAX : 1);
+      return { resource: `r${index}`, prefixes: [], reloads: 0, state: 'ok', output };
+    });
+    const versions = async () =>
+      (await client.getPrefix(PUBLISHED_PREFIX, { keysOnly: true })).kvs.map(({ version }) => version).sort();
+    try {
+      publisher.update(() => reports);
+      await expect.poll(versions).toEqual(Array(150).fill(1));
+      publisher.update(() => [{ ...reports[0]!, reloads: 1 }, ...reports.slice(2)]);
+      await expect.poll(versions).toEqual([...Array(148).fill(1), 2]);
+      expect(new Set(watch.mock.calls.map(([key]) => key))).toEqual(new Set([`${PUBLISHED_PREFIX}n/`]));
+    } finally {
+      await publisher.close();
+      client.close();
+    }
+  });
+
+  it('keeps the keys when the settings are read again', async () => {
+    await shop.put({ '/app/a': '1' });
+    await simple('x', 'a={{getv "/app/a"}}');
+    let reload = () => {};
+    const onReload = (start: () => void) => {
+      reload = start;
+    };
+    const stop = run(['-publish', 'state'], { onReload });
+    await expect.poll(() => published()).not.toEqual({});
+    const [first] = (await shop.client.getPrefix(PUBLISHED_PREFIX)).kvs;
+    reload();
+    const current = async () => (await shop.client.getPrefix(PUBLISHED_PREFIX)).kvs[0];
+    await expect.poll(async () => (await current())?.lease !== first!.lease).toBe(true);
+    expect(await current()).toMatchObject({ create_revision: first!.create_revision });
+    await stop();
+  });
+
+  it('describes several templates in one file, one file per key, and invalid files', async () => {
+    await shop.put({ '/app/a': '1', '/app/b': '2' });
+    await shop.template('each.tmpl', '{{$v := .Value}}{{$v}}\n');
+    await shop.template('two.tmpl', '{{$v := getv "/app/c"}}{{$v}}');
+    await shop.resource(
+      'all',
+      `[[template]]
+src = "each.tmpl"
+dest = "OUT/{{name}}"
+for_each = "/app"
+[[template]]
+src = "two.tmpl"
+dest = "OUT/two"
+keys = ["/app"]
+`,
+    );
+    await shop.resource('bad', '[template]\nsrc = "x"\n');
+    const stop = run(['-publish', 'output', '-node-name', 'n']);
+    const each = {
+      engine: 'go',
+      dest: shop.out('{{name}}'),
+      state: 'ok',
+      onDisk: 'same',
+      output: `==> ${shop.out('a')} <==\n1\n==> ${shop.out('b')} <==\n2\n`,
+    };
+    await expect
+      .poll(() => published())
+      .toMatchObject({
+        'n/all.toml': each,
+        'n/all.toml%232': { state: 'failed', error: expect.stringContaining('key does not exist: /app/c') },
+        'n/bad.toml': { resource: 'bad.toml', state: 'failed', error: expect.stringContaining('template.dest') },
+      });
+    await shop.resource('all', 'x = ');
+    await expect
+      .poll(() => published())
+      .toMatchObject({ 'n/all.toml': { ...each, state: 'failed', error: expect.stringContaining('line 1') } });
+    await stop();
+  });
+
+  it('warns once if the store refuses the keys, and goes on rendering', async () => {
+    const store = await startStore();
+    const access = ['--endpoints', store.endpoint, '--user', 'root:pw'];
+    const ctl = async (command: string, flags = access) => {
+      const { code, stderr } = await rosterctl([...flags, ...command.split(' ')]);
+      expect({ code, stderr }).toMatchObject({ code: 0 });
+    };
+    const client = new Client({ endpoints: [store.endpoint], user: 'reader', password: 'pw' });
+    const root = new Client({ endpoints: [store.endpoint], user: 'root', password: 'pw' });
+    try {
+      const open = access.slice(0, 2);
+      for (const command of ['user add root:pw', 'user grant-role root root', 'user add reader:pw', 'role add reader'])
+        await ctl(command, open);
+      await ctl('role grant-permission reader read /app --prefix', open);
+      await ctl('user grant-role reader reader', open);
+      await ctl('put /app/a 1', open);
+      await ctl('auth enable', open);
+      await simple('x', 'a={{getv "/app/a"}}');
+      const log = recordingLog();
+      const stop = run(['-publish', 'state'], { client, log });
+      const warnings = () => log.lines.filter((line) => line.startsWith('warn'));
+      const refused = () => log.lines.filter((line) => line.includes('cannot publish')).length;
+      await expect.poll(refused).toBeGreaterThan(1);
+      await expect
+        .poll(() => warnings().sort())
+        .toEqual([
+          'warn cannot publish template status; rendering continues',
+          'warn cannot report this node; rosterctl node list will not show its status',
+        ]);
+      await ctl('put /app/a 2');
+      await expect.poll(() => shop.read('x')).toBe('a=2');
+      // Write permission is enough.
+      await ctl(`role grant-permission reader write ${PUBLISHED_PREFIX} --prefix`);
+      await expect.poll(() => published(root)).toMatchObject({ [`${hostname()}/x.toml`]: { state: 'ok' } });
+      await stop();
+    } finally {
+      client.close();
+      root.close();
+      await store.stop();
+    }
+  });
+});
+
+describe('a template that goes on failing', () => {
+  const shop = new Workshop();
+
+  it('is written again only when something else fails', async () => {
+    const publisher = new Publisher(shop.client, { node: 'n', withOutput: false, log: recordingLog(), steadyMs: 1 });
+    const time = (n: number) => new Date(n).toISOString();
+    const failing = (n: number, error: string): PublishedTemplate => ({
+      resource: 'x',
+      prefixes: [],
+      reloads: 0,
+      state: 'failed',
+      error,
+      checkedAt: time(n),
+      nextRetry: time(n + 1),
+    });
+    const stored = async () =>
+      (await shop.client.getPrefix(PUBLISHED_PREFIX)).kvs.find(({ key }) => key.endsWith('/x'));
+    const told = async () => JSON.parse(Buffer.from((await stored())?.value ?? '{}').toString()) as PublishedTemplate;
+    let reads = 0;
+    const update = async (one: () => PublishedTemplate) => {
+      const before = reads;
+      publisher.update(() => {
+        reads++;
+        return [one()];
+      });
+      await expect.poll(() => reads).toBeGreaterThan(before);
+    };
+    const attempt = () => failing(reads, `check: attempt ${reads}`);
+    try {
+      await update(attempt);
+      // Once it has failed for long enough, the time of the next attempt is left out.
+      await update(attempt);
+      await expect.poll(told).toMatchObject({ error: 'check: attempt 1' });
+      await expect.poll(told).not.toHaveProperty('nextRetry');
+      const before = await stored();
+      for (let i = 0; i < 2; i++) await update(attempt);
+      await update(() => failing(9, 'reload: refused'));
+      await expect.poll(told).toMatchObject({ error: 'reload: refused', checkedAt: time(9) });
+      expect((await stored())!.version).toBe(before!.version + 1);
+      await update(() => ({ ...failing(10, 'reload: refused again'), renderedAt: time(10) }));
+      await expect.poll(told).toMatchObject({ error: 'reload: refused again' });
+    } finally {
+      await publisher.close();
+    }
+  });
+});
+
+it('published output ends before a character that does not fit', () => {
+  const { text, truncated } = keptOutput(Buffer.from(`a${'é'.repeat(OUTPUT_BYTES_MAX / 2)}`));
+  expect({ length: Buffer.byteLength(text), last: text.at(-1), truncated }).toEqual({
+    length: OUTPUT_BYTES_MAX - 1,
+    last: 'é',
+    truncated: true,
+  });
+  expect(keptOutput(Buffer.from('é'))).toEqual({ text: 'é', truncated: false });
+});

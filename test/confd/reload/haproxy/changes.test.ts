@@ -1,0 +1,119 @@
+import { describe, expect, it } from 'vitest';
+import { planChanges } from '../../../../confd/reload/haproxy/changes.ts';
+import { formatServer } from '../../../../confd/reload/haproxy/server.ts';
+
+const A = 'server a 10.0.0.1:80';
+const B = 'server b 10.0.0.2:80';
+const C = 'server c 10.0.0.3:80';
+const WEB = 'global\nbackend web\n';
+const RELOAD = expect.any(String);
+
+/** Plans the change from one list of lines to another, both after `head`. */
+function plan(head: string, before: string, after: string): string[] | string {
+  const changes = planChanges(`${head}\n${before}\n`, `${head}\n${after}\n`);
+  return typeof changes === 'string' ? changes : changes.map(({ kind, id }) => `${kind} ${id}`);
+}
+
+/** The arguments with which a server is added, apart from the defaults that every server gets. */
+function added(head: string, options = ''): string {
+  const changes = planChanges(head, `${head}\n${A} ${options}`);
+  if (typeof changes === 'string') throw new Error(changes);
+  return formatServer(changes[0]!.server).replace(/^.*pool-purge-delay 5s /, '');
+}
+
+describe('a change of an HAProxy configuration', () => {
+  it('becomes additions, moves, new weights and removals', () => {
+    const after = 'server d [::1]:80 # new\n\nserver b 10.0.0.2:80 weight 7\nserver a 10.0.0.9:81';
+    expect(plan(WEB, `${A}\n${B}\n${C}`, after)).toEqual(['add web/d', 'weigh web/b', 'move web/a', 'remove web/c']);
+    expect(plan(WEB, A, A)).toEqual([]);
+  });
+
+  it.each([
+    ['named defaults', 'defaults x\ndefault-server rise 5\ndefaults y\nbackend web from x', '', 'rise 5 weight 1'],
+    [
+      'a chain',
+      'defaults x\ndefault-server rise 5\ndefaults from x\ndefault-server fall 4\nlisten web',
+      '',
+      'rise 5 fall 4 weight 1',
+    ],
+    ['no earlier defaults', 'defaults\ndefault-server rise 5\ndefaults\nbackend web', '', 'weight 1'],
+    ['no other backend', 'defaults\nbackend db\ndefault-server rise 5\nbackend web', '', 'weight 1'],
+    ['the last weight', `${WEB}default-server weight 9`, 'weight 2 weight 3', 'weight 3'],
+    ['overrides', `${WEB}default-server check ssl backup`, 'no-check no-ssl no-backup', 'weight 1'],
+    [
+      'the transport for checks',
+      WEB,
+      'ssl send-proxy check',
+      'ssl send-proxy check weight 1 check-ssl check-send-proxy',
+    ],
+    ['no transport for a check port', WEB, 'ssl check port 81', 'ssl check port 81 weight 1'],
+    ['a fixed connection limit', WEB, 'maxconn 9', 'maxconn 9 weight 1 minconn 9'],
+    ['no resolver', `${WEB}default-server resolvers dns init-addr none`, '', 'weight 1'],
+  ])('gives an added server %s', (_what, head, options, expected) => {
+    expect(added(head, options)).toBe(expected);
+  });
+
+  it('keeps the inherited weight of a server that loses its own', () => {
+    const head = `${WEB}default-server weight 50\n`;
+    expect(planChanges(`${head}${A} weight 2`, `${head}${A}`)).toMatchObject([{ server: { weight: '50' } }]);
+  });
+
+  it.each([
+    ['a conditional', 'global\n.if defined(X)\n.endif\nbackend web'],
+    ['a quoted keyword', `${WEB}"backend" db`],
+    ['a variable name', 'global\nbackend "$NAME"'],
+    ['an unknown section', `${WEB}novel section`],
+    ['an unknown inherited directive', 'defaults\nnovel on\nbackend web'],
+    ['an unknown option', `${WEB}option novel`],
+    ['a section with other servers', 'global\npeers mesh'],
+    ['defaults in another file', 'backend web'],
+    ['unknown named defaults', 'defaults\nbackend web from x'],
+    ['late TLS defaults', 'defaults\nglobal\nssl-default-server-ciphers AES\nbackend web'],
+    ['a variable in default-server', `${WEB}default-server maxconn "$MAX"`],
+    ['a state file', 'defaults\nload-server-state-from-file global\nbackend web'],
+    ['a server template', `${WEB}server-template t 3 web.example:80`],
+    ['dynamic cookies', `${WEB}dynamic-cookie-key secret`],
+    ['persistence in maintenance', `${WEB}option persist`],
+    ['consistent hashing', `${WEB}balance source\nhash-type consistent`],
+    ['an ordered algorithm', 'defaults\nbalance first\nbackend web'],
+    ['rules on numeric IDs', `${WEB}http-response deny if { srv_id 1 }`],
+  ])('needs a reload in a file with %s', (_what, head) => {
+    expect(plan(head, A, `${A}\n${B}`)).toEqual(RELOAD);
+  });
+
+  it.each([
+    ['a new directive', A, `${A}\noption httpchk`],
+    ['a new option', A, `${A} ssl`],
+    ['a server that passes default-server', `${A}\ndefault-server check`, `default-server check\n${A}`],
+    ['a duplicate name', A, `${A}\n${A}`],
+    ['a host name', '', 'server a web.example:80'],
+    ['a host name for checks', '', `${A} check addr web.example`],
+    ['a missing port', '', 'server a 10.0.0.1'],
+    ['a command separator', '', `${A} sni a;b`],
+    ['a quoted option', '', `${A} sni "str(x)"`],
+    ...['disabled', 'track db/a', 'id 7', 'cookie a', 'slowstart 9s', 'proto h2', 'rise'].map((option) => [
+      `a new server with ${option}`,
+      '',
+      `${A} ${option}`,
+    ]),
+    ['a removal that would close connections', `${A} on-marked-down shutdown-sessions`, ''],
+    ['a new weight under an agent', `${A} agent-check`, `${A} agent-check weight 2`],
+    ['a move under an agent', `${A} agent-check`, 'server a 10.0.0.9:80 agent-check'],
+    ['weight 0 under leastconn', 'balance leastconn', `balance leastconn\n${A} weight 0`],
+    ['a second ranked backup', `${B} backup`, `${A} backup\n${B} backup`],
+    ['reordered backups', `${A} backup\n${B} backup`, `${B} backup\n${A} backup`],
+    ['a backup before an unsupported one', 'server z z:80 backup', `${A} backup\nserver z z:80 backup`],
+  ])('needs a reload for %s', (_what, before, after) => {
+    expect(plan(WEB, before, after)).toEqual(RELOAD);
+  });
+
+  it.each([
+    ['equal backups', 'option allbackups', `${B} backup`, `${A} backup\n${B} backup`, 'add web/a'],
+    ['ranked backups', '', `${A} backup\n${B} backup\n${C} backup`, `${A} backup\n${C} backup`, 'remove web/b'],
+    ['cookies', 'cookie id insert', `${A} cookie a`, '', 'remove web/a'],
+    ['an unsupported server', 'server z z.example:80 disabled', '', A, 'add web/a'],
+    ['an unsupported backend', 'balance first\nbackend db', '', A, 'add db/a'],
+  ])('needs no reload despite %s', (_what, head, before, after, change) => {
+    expect(plan(`${WEB}${head}`, before, after)).toEqual([change]);
+  });
+});

@@ -1,0 +1,300 @@
+import { existsSync, readFileSync } from 'node:fs';
+import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { AcceptedTemplates } from '../../../confd/render/accepted-templates.ts';
+import type { Logger } from '../../../lib/host/log.ts';
+import { silentLogger } from '../../../lib/host/log.ts';
+import type { PublishedTemplate } from '../../../model/renderer-report.ts';
+import { Workshop } from '../workshop.ts';
+
+const LIST = '{{range gets "/up/*"}}server {{.Value}};\n{{end}}';
+const LIST_HBS = '{{#gets "/up/*"}}server {{value}};\n{{/gets}}';
+
+interface Case {
+  /** Templates by name; `main` belongs to the resource. */
+  good: Readonly<Record<string, string>>;
+  /** A new text for one of them, or undefined if the file is deleted. */
+  broken: readonly [name: string, text: string | undefined];
+  says: RegExp;
+}
+
+const go = { main: LIST };
+const withInclude = { main: `{{include "part"}}${LIST}`, part: '# by hand\n' };
+const withPartial = { main: `{{> part}}${LIST_HBS}`, part: '# by hand\n' };
+
+const CASES: Readonly<Record<string, Case>> = {
+  'a missing end': { good: go, broken: ['main', '{{range gets "/up/*"}}server {{.Value}};'], says: /main:1/ },
+  'an unclosed block of Handlebars': { good: { main: LIST_HBS }, broken: ['main', '{{#gets "/up/*"}}'], says: /main/ },
+  'an unknown function': { good: go, broken: ['main', `{{if plugin "x"}}{{end}}${LIST}`], says: /plugin/ },
+  'a key that does not exist': { good: go, broken: ['main', `{{getv "/up/typo"}}${LIST}`], says: /\/up\/typo/ },
+  'UTF-16 text': { good: go, broken: ['main', '{\0{\0x\0}\0}\0'], says: /UTF-16/ },
+  'a deleted file': { good: go, broken: ['main', undefined], says: /ENOENT/ },
+  'a file without content': { good: go, broken: ['main', ''], says: /main: the file is now empty/ },
+  'a broken included file': { good: withInclude, broken: ['part', '{{end}}'], says: /part:1/ },
+  'a deleted included file': { good: withInclude, broken: ['part', undefined], says: /file "part" not found/ },
+  'an included file without content': { good: withInclude, broken: ['part', ''], says: /part: the file is now empty/ },
+  'a broken partial': { good: withPartial, broken: ['part', '{{#if}}'], says: /part/ },
+  'a deleted partial': { good: withPartial, broken: ['part', undefined], says: /partial part not found/ },
+};
+
+describe('a template that turns bad', () => {
+  const shop = new Workshop();
+
+  const write = async (name: string, text: string | undefined) => {
+    if (text === undefined) await rm(join(shop.folder, 'templates', name));
+    else await shop.template(name, text);
+  };
+  const resource = (more = '') =>
+    shop.resource('r', `[template]\nsrc = "main"\ndest = "OUT/f"\nkeys = ["/up"]\n${more}`);
+  const servers = (name = 'f') => shop.lines(name).filter((line) => line.startsWith('server'));
+
+  it.each(Object.entries(CASES))('keeps its last good version: %s', async (_name, { good, broken, says }) => {
+    await shop.put({ '/up/a': '1', '/up/b': '2' });
+    for (const [name, text] of Object.entries(good)) await write(name, text);
+    await resource();
+    const renderer = shop.start();
+    await expect.poll(() => servers()).toEqual(['server 1;', 'server 2;']);
+    const [name, text] = broken;
+    await write(name, text);
+    await expect.poll(() => renderer.status()[0]?.error?.message).toMatch(says);
+    expect(renderer.status()[0]?.error?.message).toContain('still using the last working version');
+    expect(renderer.status()[0]?.state).toBe('failed');
+    await shop.client.delete('/up/b');
+    await expect.poll(() => servers()).toEqual(['server 1;']);
+    await shop.put({ '/up/c': '3' });
+    await expect.poll(() => servers()).toEqual(['server 1;', 'server 3;']);
+    await write(name, `${good[name]}# mended\n`);
+    await expect.poll(() => shop.read('f')).toContain('# mended');
+    await expect
+      .poll(() => renderer.status().map(({ state, error }) => ({ state, error })))
+      .toEqual([{ state: 'in sync', error: undefined }]);
+  });
+
+  it('keeps its last good version while its output does not pass the check', async () => {
+    const errors: string[] = [];
+    const log: Logger = { ...silentLogger, error: (fields) => void errors.push((fields as { error: string }).error) };
+    await shop.put({ '/up/a': '1', '/up/b': '2' });
+    await write('main', LIST);
+    await resource('check_cmd = "! grep bad {{src}}"\n');
+    const renderer = shop.start({ log });
+    await expect.poll(() => servers()).toEqual(['server 1;', 'server 2;']);
+    await write('main', `bad\n${LIST}`);
+    await expect.poll(() => renderer.status()[0]?.error?.stage).toBe('check');
+    expect(renderer.status()[0]?.error?.message).toContain('still using the last working version');
+    await shop.client.delete('/up/b');
+    await expect.poll(() => shop.lines('f')).toEqual(['server 1;']);
+    // Neither version passes with this value, so the file stays as it is.
+    await shop.put({ '/up/c': 'bad' });
+    await expect.poll(() => renderer.status()[0]?.error?.message).not.toContain('last working version');
+    expect(shop.lines('f')).toEqual(['server 1;']);
+    await shop.put({ '/up/c': '3' });
+    await expect.poll(() => shop.lines('f')).toEqual(['server 1;', 'server 3;']);
+    await write('main', `good\n${LIST}`);
+    await expect.poll(() => shop.lines('f')).toEqual(['good', 'server 1;', 'server 3;']);
+    await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
+    expect(errors.filter((error) => error.includes('last working version')).length).toBeLessThanOrEqual(2);
+  });
+
+  it('keeps its last good version while its output is invalid in the output_format', async () => {
+    await shop.put({ '/up/a': '1' });
+    await write('main', '{"a": {{getv "/up/a"}}}');
+    await resource('output_format = "JSON"\n');
+    const renderer = shop.start();
+    await expect.poll(() => shop.read('f')).toBe('{"a": 1}');
+    await write('main', '{"a": {{getv "/up/a"}},}');
+    await expect.poll(() => renderer.status()[0]?.error?.message).toMatch(/^the output is not valid JSON: .*line 1/);
+    await shop.put({ '/up/a': '2' });
+    await expect.poll(() => shop.read('f')).toBe('{"a": 2}');
+    await shop.put({ '/up/a': 'two words' });
+    await expect.poll(() => renderer.status()[0]?.error?.message).not.toContain('last working version');
+    expect(shop.read('f')).toBe('{"a": 2}');
+  });
+
+  it('is reported once, and as failed in the published state', async () => {
+    const errors: string[] = [];
+    const log: Logger = { ...silentLogger, error: (fields) => void errors.push((fields as { error: string }).error) };
+    await shop.put({ '/up/a': '1' });
+    await write('main', LIST);
+    await resource();
+    const states: (string | undefined)[] = [];
+    const update = (read: () => readonly { error?: string | undefined }[]) => void states.push(read()[0]?.error);
+    shop.start({ log, publisher: { withOutput: false, update } });
+    await expect.poll(() => servers()).toEqual(['server 1;']);
+    await write('main', '{{end}}');
+    await expect.poll(() => states.at(-1)).toMatch(/^render: .*main:1/);
+    for (const value of ['2', '3']) {
+      await shop.put({ '/up/a': value });
+      await expect.poll(() => servers()).toEqual([`server ${value};`]);
+    }
+    expect(errors).toHaveLength(1);
+  });
+
+  describe('and that the service cannot load', () => {
+    const lines = () => shop.lines('f');
+    /** The service refuses files with the word "bad", and nothing at all while the file "down" exists. */
+    const service = 'test ! -e OUT/down && cat OUT/* | tee -a OUT/../log | { ! grep -q bad; }';
+    const attempts = () =>
+      readFileSync(join(shop.folder, 'log'), 'utf8')
+        .split('\n')
+        .filter((line) => line === 'bad').length;
+
+    it.each(['', 'rollback = true\n'])('keeps its last good version (%j)', async (more) => {
+      await shop.put({ '/up/a': '1' });
+      await write('main', LIST);
+      await resource(`reload_cmd = "${service}"\n${more}`);
+      const renderer = shop.start();
+      await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
+      await write('main', `bad\n${LIST}`);
+      await expect.poll(() => renderer.status()[0]?.error?.message).toContain('still using the last working version');
+      expect(renderer.status()[0]?.error?.stage).toBe('reload');
+      for (const value of ['2', '3']) {
+        await shop.put({ '/up/a': value });
+        await expect.poll(lines).toEqual([`server ${value};`]);
+      }
+      expect(attempts()).toBe(1);
+      await write('main', `good\n${LIST}`);
+      await expect.poll(lines).toEqual(['good', 'server 3;']);
+      await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
+      await expect.poll(() => shop.files()).toEqual(['f']);
+    });
+
+    it('keeps its last good version for all files of for_each, new ones included', async () => {
+      await shop.put({ '/up/a': '1', '/up/b': '1' });
+      await write('main', 'server {{.Value}};');
+      await shop.resource(
+        'r',
+        `[template]\nsrc = "main"\ndest = "OUT/{{name}}"\nfor_each = "/up"\nreload_cmd = "${service}"\n`,
+      );
+      const renderer = shop.start();
+      await expect.poll(() => renderer.status().map(({ state }) => state)).toEqual(['in sync', 'in sync']);
+      await write('main', 'bad {{.Value}}');
+      await expect.poll(() => renderer.status()[0]?.error?.stage).toBe('reload');
+      await shop.put({ '/up/b': '2', '/up/c': '3' });
+      const files = () => ['a', 'b', 'c'].map((name) => shop.read(name));
+      await expect.poll(files).toEqual(['server 1;', 'server 2;', 'server 3;']);
+    });
+
+    it('stays in place while the service is down', async () => {
+      await shop.put({ '/up/a': '1' });
+      await write('main', LIST);
+      await resource(`reload_cmd = "${service}"\n`);
+      const renderer = shop.start();
+      await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
+      await writeFile(shop.out('down'), '');
+      await write('main', `new\n${LIST}`);
+      await expect.poll(() => shop.reloads.length).toBeGreaterThan(6);
+      expect(lines()).toEqual(['new', 'server 1;']);
+      await rm(shop.out('down'));
+      await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
+      expect(lines()).toEqual(['new', 'server 1;']);
+      expect(await shop.files()).toEqual(['f']);
+    });
+
+    it('tries an accepted version with bad keys once, too', async () => {
+      await shop.put({ '/up/a': '1' });
+      await write('main', LIST);
+      await resource(`reload_cmd = "${service}"\nrollback = true\n`);
+      const renderer = shop.start();
+      await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
+      await write('main', `bad\n${LIST}`);
+      await expect.poll(() => renderer.status()[0]?.error?.stage).toBe('reload');
+      await shop.put({ '/up/a': 'bad' });
+      await expect.poll(() => renderer.status()[0]?.error?.message).toContain('rolled back to the previous files');
+      const before = shop.reloads.length;
+      let passes = 0;
+      await expect.poll(() => passes++).toBeGreaterThan(10);
+      expect(shop.reloads).toHaveLength(before);
+      expect(lines()).toEqual(['server 1;']);
+      await shop.put({ '/up/a': '2' });
+      await expect.poll(lines).toEqual(['server 2;']);
+    });
+  });
+
+  it.each([
+    ['the common check', 'check_cmd = "! cat OUT/main OUT/other | grep bad"\nreload_cmd = "true"\n', ''],
+    ['its own check', 'reload_cmd = "true"\n', 'check_cmd = "! grep bad {{src}}"\n'],
+    ['the reload', 'reload_cmd = "! cat OUT/main OUT/other | grep bad"\n', ''],
+  ])('keeps the last good versions of files that change together, if %s fails', async (_name, common, own) => {
+    await shop.put({ '/up/a': '1' });
+    const table = (name: string) => `[[template]]\nsrc = "${name}"\ndest = "OUT/${name}"\nkeys = ["/up"]\n${own}`;
+    await write('main', 'old {{getv "/up/a"}}');
+    await write('other', 'old {{getv "/up/a"}}');
+    await shop.resource('r', `${common}${table('main')}${table('other')}`);
+    const renderer = shop.start();
+    const both = () => [shop.read('main'), shop.read('other')];
+    await expect.poll(() => renderer.status().map(({ state }) => state)).toEqual(['in sync', 'in sync']);
+    await write('other', 'bad {{getv "/up/a"}}');
+    await expect.poll(() => renderer.status()[1]?.error?.message).toContain('still using the last working version');
+    await write('main', 'new {{getv "/up/a"}}');
+    await shop.put({ '/up/a': '2' });
+    await expect.poll(both).toEqual(['old 2', 'old 2']);
+    await write('other', 'new {{getv "/up/a"}}');
+    await expect.poll(both).toEqual(['new 2', 'new 2']);
+    await expect.poll(() => renderer.status().map(({ state }) => state)).toEqual(['in sync', 'in sync']);
+    expect(await shop.files()).toEqual(['main', 'other']);
+  });
+
+  it('is used for new files of for_each, too', async () => {
+    await shop.put({ '/up/a': '1' });
+    await write('main', 'server {{.Value}};');
+    await shop.resource('r', '[template]\nsrc = "main"\ndest = "OUT/{{name}}"\nfor_each = "/up"');
+    const renderer = shop.start();
+    await expect.poll(() => shop.read('a')).toBe('server 1;');
+    await write('main', '{{end}}');
+    await expect.poll(() => renderer.status()[0]?.error).toBeDefined();
+    await shop.put({ '/up/b': '2' });
+    await expect.poll(() => shop.read('b')).toBe('server 2;');
+  });
+
+  it('takes the other files of its resource back to their versions', async () => {
+    await shop.put({ '/up/a': '1' });
+    await write('main', 'old {{getv "/up/a"}}');
+    await write('other', 'old {{getv "/up/a"}}');
+    const table = (name: string) => `[[template]]\nsrc = "${name}"\ndest = "OUT/${name}"\nkeys = ["/up"]\n`;
+    await shop.resource('r', `reload_cmd = "true"\n${table('main')}${table('other')}`);
+    let published: readonly PublishedTemplate[] = [];
+    let publications = 0;
+    const update = (read: () => readonly PublishedTemplate[]) => {
+      published = read();
+      publications++;
+    };
+    const renderer = shop.start({ publisher: { withOutput: true, update } });
+    await expect.poll(() => [shop.read('main'), shop.read('other')]).toEqual(['old 1', 'old 1']);
+    await write('other', '{{end}}');
+    await expect.poll(() => renderer.status()[1]?.error).toBeDefined();
+    await write('main', 'new {{getv "/up/a"}}');
+    await shop.put({ '/up/a': '2' });
+    await expect.poll(() => [shop.read('main'), shop.read('other')]).toEqual(['old 2', 'old 2']);
+    // Each retry renders the new version of the first file, too, which is no change to publish.
+    await expect.poll(() => published.map(({ output }) => output)).toEqual(['old 2', 'old 2']);
+    const [before, since] = [published, publications];
+    await expect.poll(() => publications).toBeGreaterThan(since + 3);
+    expect(published.map(({ renderedAt }) => renderedAt)).toEqual(before.map(({ renderedAt }) => renderedAt));
+    await write('other', 'new {{getv "/up/a"}}');
+    await expect.poll(() => [shop.read('main'), shop.read('other')]).toEqual(['new 2', 'new 2']);
+  });
+
+  it('survives changes of its resource and of the settings, unless other keys are read', async () => {
+    await shop.put({ '/up/a': '1', '/down/a': '9' });
+    await write('main', LIST);
+    await resource();
+    const accepted = new AcceptedTemplates();
+    const first = shop.start({ accepted });
+    await expect.poll(() => servers()).toEqual(['server 1;']);
+    await rename(join(shop.folder, 'templates/main'), join(shop.folder, 'templates/moved'));
+    await mkdir(join(shop.folder, 'templates/main'));
+    await expect.poll(() => first.status()[0]?.error?.message).toContain('EISDIR');
+    await resource('backup = true');
+    await shop.put({ '/up/a': '2' });
+    await expect.poll(() => servers()).toEqual(['server 2;']);
+    await shop.stop();
+    const second = shop.start({ accepted });
+    await shop.put({ '/up/a': '3' });
+    await expect.poll(() => servers()).toEqual(['server 3;']);
+    await shop.resource('r', '[template]\nsrc = "main"\ndest = "OUT/f"\nkeys = ["/down"]');
+    await expect.poll(() => second.status()[0]?.error?.message).not.toContain('last working version');
+    expect(servers()).toEqual(['server 3;']);
+    expect(existsSync(shop.out('f'))).toBe(true);
+  });
+});

@@ -1,0 +1,113 @@
+import { mkdir, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { runConfd } from '../../../confd/program/cli.ts';
+import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
+import { PUBLISHED_PREFIX, type PublishedTemplate } from '../../../model/renderer-report.ts';
+import { rosterctl } from '../../ctl/run-ctl.ts';
+import { Workshop } from '../workshop.ts';
+
+const P = '/config/web/';
+
+describe('a release that renderers try', () => {
+  const shop = new Workshop();
+  const ctl = (...args: string[]) => rosterctl(args, { env: { ETCDCTL_ENDPOINTS: shop.endpoint } });
+  const publish = (...args: string[]) => ctl('config', 'publish', ...args);
+  const status = async () => JSON.parse((await ctl('config', 'status', P, '-w', 'json')).stdout);
+  const told = async () => {
+    const { kvs } = await shop.client.getPrefix(PUBLISHED_PREFIX);
+    return Object.fromEntries(
+      kvs.map(({ key, value }) => {
+        const { runs, refuses } = JSON.parse(Buffer.from(value).toString()) as PublishedTemplate;
+        return [byteStringToUtf8(key).slice(PUBLISHED_PREFIX.length), { runs, refuses }];
+      }),
+    );
+  };
+
+  /** One asks for more than the configuration, the other one for parts of it. */
+  const KEYS: Readonly<Record<string, string>> = {
+    a: '["/config"]',
+    b: '["/config/web/port", "/config/web/pool"]',
+  };
+
+  /** Two hosts with the same template, whose targets are named like them. */
+  const run = async (more = '', hosts = ['a', 'b']) => {
+    const stop = new AbortController();
+    const codes = hosts.map(async (host) => {
+      const folder = join(shop.folder, host);
+      for (const name of ['conf.d', 'templates']) await mkdir(join(folder, name), { recursive: true });
+      await writeFile(join(folder, 'templates/x'), 'port {{getv "/config/web/port"}} pool {{getv "/config/web/pool"}}');
+      const resource = `[template]\nsrc = "x"\ndest = "${shop.out(host)}"\nkeys = ${KEYS[host]}\n${more.replace('DEST', shop.out(host))}`;
+      await writeFile(join(folder, 'conf.d/x.toml'), resource);
+      const argv = ['-watch', '-confdir', folder, '-publish', 'state', '-node-name', host];
+      return runConfd(argv, stop.signal, { environment: {}, client: shop.client });
+    });
+    for (const host of hosts) {
+      await expect.poll(async () => (await told())[`${host}/x.toml`]?.runs, { timeout: 30_000 }).toBeDefined();
+    }
+    return async () => {
+      stop.abort();
+      expect(new Set(await Promise.all(codes))).toEqual(new Set([0]));
+    };
+  };
+  const settled = () => expect.poll(async () => (await ctl('config', 'status', P)).code, { timeout: 30_000 }).toBe(0);
+
+  it('is shown by those that are chosen, and then by all', async () => {
+    await publish(P, 'port=1', 'pool=1', '-m', 'First');
+    const stop = await run();
+    const runs = (release: number) => ({ runs: { [P]: release }, refuses: undefined });
+    await expect.poll(told).toEqual({ 'a/x.toml': runs(1), 'b/x.toml': runs(1) });
+    const { stdout } = await publish(P, 'port=2', 'pool=2', '-m', 'Second', '--canary', 'instance=b');
+    expect(stdout).toContain('on 1 of 2 instances (b)');
+    await expect.poll(told).toEqual({ 'a/x.toml': runs(1), 'b/x.toml': runs(2) });
+    expect([shop.read('a'), shop.read('b')]).toEqual(['port 1 pool 1', 'port 2 pool 2']);
+    await shop.put({ [`${P}port`]: '9' });
+    await expect.poll(() => shop.read('a')).toBe('port 9 pool 1');
+    await expect.poll(() => shop.read('b')).toBe('port 9 pool 2');
+    await shop.put({ [`${P}port`]: '1' });
+    await publish(`${P}@2`);
+    await settled();
+    expect(await told()).toEqual({ 'a/x.toml': runs(2), 'b/x.toml': runs(2) });
+    expect([shop.read('a'), shop.read('b')]).toEqual(['port 2 pool 2', 'port 2 pool 2']);
+    await stop();
+  });
+
+  it.each([
+    ['a check', 'check_cmd = "! grep 99 {{src}}"\n', /^x\.toml: check: ! grep 99/],
+    ['its child', `exec_cmd = "! grep 99 DEST && exec sleep 60"\n`, /^x\.toml: exec_cmd exited: exit status 1/],
+    ['the reload', 'reload_cmd = "! grep 99 {{dest}}"\n', /^x\.toml: reload: /],
+    ['the reload, with a rollback', 'reload_cmd = "! grep 99 {{dest}}"\nrollback = true\n', /^x\.toml: reload: /],
+  ])('ends on the host where %s refuses it', async (_name, more, why) => {
+    await publish(P, 'port=1', 'pool=1', '-m', 'First');
+    const stop = await run(more);
+    await publish(P, 'port=2', 'pool=99', '-m', 'Second', '--canary', 'instance=b');
+    const refused = { release: 2, why: expect.stringMatching(why) };
+    await expect.poll(async () => (await told())['b/x.toml']).toEqual({ runs: { [P]: 1 }, refuses: { [P]: refused } });
+    expect(shop.read('b')).toBe('port 1 pool 1');
+    expect((await status()).programs).toEqual([
+      { name: 'a', labels: {}, runs: 1, due: 1 },
+      { name: 'b', labels: {}, runs: 1, due: 2, refuses: refused },
+    ]);
+    // The files still follow the keys.
+    await shop.put({ [`${P}pool`]: '3' });
+    await expect.poll(() => shop.read('b')).toBe('port 1 pool 3');
+    await shop.put({ [`${P}pool`]: '1' });
+    await publish(`${P}@1`);
+    await settled();
+    await stop();
+  });
+
+  it('is shown from the start by a renderer that starts during the trial', async () => {
+    await publish(P, 'port=1', 'pool=1', '-m', 'First');
+    const stopFirst = await run('', ['b']);
+    await publish(P, 'port=2', 'pool=2', '-m', 'Second', '--canary', 'instance=b');
+    await expect.poll(() => shop.read('b')).toBe('port 2 pool 2');
+    await stopFirst();
+    // Written anew, so that the check sees each version.
+    await rm(shop.out('b'));
+    const seen = shop.out('seen');
+    const stop = await run(`check_cmd = "cat {{src}} >> ${seen}"\n`, ['b']);
+    await stop();
+    expect(shop.read('seen')).toBe('port 2 pool 2');
+  });
+});

@@ -1,0 +1,553 @@
+import { existsSync, readFileSync } from 'node:fs';
+import { chmod, mkdir, mkdtemp, readdir, readFile, rename, rm, symlink, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { Client } from '../../../client/etcd/client.ts';
+import { CHANGED_KEYS_MAX, type FailureEvent, type ReloadEvent, type RenderEvent } from '../../../confd/events.ts';
+import { runConfd } from '../../../confd/program/cli.ts';
+import { Renderer, type RendererOptions } from '../../../confd/render/renderer.ts';
+import { silentLogger } from '../../../lib/host/log.ts';
+import { type RunningRoster, startRoster } from '../../support/roster.ts';
+import { runs } from '../../support/tier.ts';
+import { type StallingClient, stalling } from '../stalling-client.ts';
+
+describe('the renderer, on a real store', () => {
+  let store: RunningRoster;
+  let client: Client;
+  let network: StallingClient;
+  let folder: string;
+  let stops: { stop: AbortController; done: Promise<unknown> }[] = [];
+  const renders: RenderEvent[] = [];
+  const reloads: ReloadEvent[] = [];
+  const failures: FailureEvent[] = [];
+  const hooks = {
+    onRender: (event: RenderEvent) => void renders.push(event),
+    onReload: (event: ReloadEvent) => void reloads.push(event),
+    onFailure: (event: FailureEvent) => void failures.push(event),
+  };
+
+  beforeAll(async () => {
+    store = await startRoster();
+    client = new Client({ endpoints: [store.endpoint] });
+  });
+  afterAll(async () => {
+    client?.close();
+    await store?.stop();
+  });
+  beforeEach(async () => {
+    folder = await mkdtemp(join(tmpdir(), 'roster-renderer-'));
+    for (const name of ['conf.d', 'templates', 'out']) await mkdir(join(folder, name));
+    network = stalling(client);
+    renders.length = 0;
+    reloads.length = 0;
+    failures.length = 0;
+  });
+  afterEach(async () => {
+    network.release();
+    for (const { stop } of stops) stop.abort();
+    await Promise.all(stops.map(({ done }) => done));
+    stops = [];
+    await client.delete('/', { prefix: true });
+    await rm(folder, { recursive: true, force: true });
+  });
+
+  const out = (name: string) => join(folder, 'out', name);
+  const read = (name: string) => (existsSync(out(name)) ? readFileSync(out(name), 'utf8') : undefined);
+  const lines = (name: string) => (read(name) ?? '').split('\n').filter((line) => line !== '').length;
+
+  async function resource(name: string, template: string, more = '', keys = '"/app"'): Promise<void> {
+    await writeFile(join(folder, 'templates', `${name}.tmpl`), template);
+    const body = `[template]\nsrc = "${name}.tmpl"\ndest = "${out(name)}"\nkeys = [${keys}]\n${more}`;
+    await writeFile(join(folder, 'conf.d', `${name}.toml`), body);
+  }
+
+  function start(options: Partial<RendererOptions> = {}, intervalMs = 600_000, mode: 'watch' | 'poll' = 'watch') {
+    const renderer = new Renderer(network, {
+      confDir: folder,
+      log: silentLogger,
+      hooks,
+      ...options,
+      timing: { retryMinMs: 30, retryMaxMs: 100, ...options.timing },
+    });
+    const stop = new AbortController();
+    const done = renderer.run({ mode, intervalMs }, stop.signal);
+    stops.push({ stop, done });
+    return { renderer, stop, done };
+  }
+
+  function confd(...argv: string[]): { code: Promise<number>; stop: AbortController; printed: string[] } {
+    const stop = new AbortController();
+    const printed: string[] = [];
+    const code = runConfd(['--confdir', folder, ...argv], stop.signal, {
+      environment: {},
+      client: network,
+      log: silentLogger,
+      hooks,
+      print: (text) => printed.push(text),
+      complain: (text) => printed.push(text),
+    });
+    return { code, stop, printed };
+  }
+
+  it('renders again after each change, and reports every render and reload', async () => {
+    await client.put('/app/a', '1');
+    await resource('x', '{{#gets "/app/*"}}{{key}}={{value}}\n{{/gets}}', `reload_cmd = "echo r >> ${out('log')}"`);
+    const { renderer } = start();
+    await expect.poll(() => read('x')).toBe('/app/a=1\n');
+    const { header } = await client.put('/app/b', '2');
+    await expect.poll(() => read('x')).toBe('/app/a=1\n/app/b=2\n');
+    await client.delete('/app/a');
+    await expect.poll(() => read('x')).toBe('/app/b=2\n');
+    await expect.poll(() => reloads.length).toBe(3);
+    expect(lines('log')).toBe(3);
+    expect(renders.map((event) => event.keys)).toEqual([[], ['/app/b'], ['/app/a']]);
+    expect(renders[1]).toMatchObject({
+      dest: out('x'),
+      revision: header!.revision,
+      noop: false,
+      resource: join(folder, 'conf.d/x.toml'),
+    });
+    await expect.poll(() => renderer.status().map((unit) => unit.state)).toEqual(['in sync']);
+    expect((await readdir(join(folder, 'out'))).sort()).toEqual(['log', 'x']);
+  });
+
+  it('does not render for writes that change none of the keys it reads', async () => {
+    await client.put('/app/a', '1');
+    await resource('x', '{{getv "/app/a"}}');
+    await resource('y', '{{join (ls "/app") ","}}');
+    start();
+    await expect.poll(() => renders.length).toBe(2);
+    expect(read('y')).toBe('a');
+    const before = renders.length;
+    await client.put('/app/a', '1');
+    await client.put('/app/deep/er', '1');
+    await client.put('/appendix/a', '1');
+    await expect.poll(() => renders.length).toBeGreaterThan(before);
+    expect(read('y')).toBe('a,deep');
+    expect(renders.slice(before).map((event) => event.dest)).toEqual([out('y')]);
+  });
+
+  it('renders a Go template again only when a key that it read has changed', async () => {
+    await client.put('/app/a', '1');
+    await resource('x', '{{range gets "/app/*"}}{{.Key}}={{.Value}} {{end}}{{if exists "/app/deep/b"}}b{{end}}');
+    await resource('y', '{{$a := getv "/app/a"}}{{$a}} {{datetime}}');
+    start({}, 50);
+    await expect.poll(() => read('x')).toBe('/app/a=1 ');
+    await expect.poll(() => read('y')).toMatch(/^1 \d{4}-/);
+    const before = read('y');
+    await client.put('/app/deep/b', '1');
+    await expect.poll(() => read('x')).toBe('/app/a=1 b');
+    await client.put('/app/c', '2');
+    await expect.poll(() => read('x')).toBe('/app/a=1 /app/c=2 b');
+    // None of the keys that it reads has changed, so it is not rendered again and keeps the old time.
+    expect(read('y')).toBe(before);
+    expect(renders.filter((event) => event.dest === out('y'))).toHaveLength(1);
+  });
+
+  it('stops a Go template that loops endlessly, and still renders the others', async () => {
+    await client.put('/app/a', '1');
+    await resource('endless', '{{getv "/app/a"}}{{range 9223372036854775807}}{{end}}');
+    await resource('x', '{{$a := getv "/app/a"}}{{$a}}');
+    const { renderer } = start({ timing: { retryMinMs: 60_000, retryMaxMs: 60_000 } });
+    await expect.poll(() => read('x')).toBe('1');
+    await expect
+      .poll(() => renderer.status().find((unit) => unit.dest === out('endless'))?.error?.message)
+      .toContain(
+        'endless.tmpl:1:26: executing "endless.tmpl" at <range 9223372036854775807>: the template exceeded the limit',
+      );
+    expect(read('endless')).toBeUndefined();
+    await client.put('/app/a', '2');
+    await expect.poll(() => read('x')).toBe('2');
+  });
+
+  it('resolves the names in a Go template with DNS', async () => {
+    await client.put('/app/host', 'localhost');
+    await resource(
+      'x',
+      '{{range lookupIPV4 (getv "/app/host")}}{{.}}{{end}} {{len (lookupIP "127.0.0.2")}}{{len (lookupIP "no such name")}}',
+      'engine = "go"',
+    );
+    start();
+    await expect.poll(() => read('x')).toBe('127.0.0.1 10');
+    await expect.poll(() => renders.map((event) => event.dest)).toEqual([out('x')]);
+  });
+
+  it('reports the keys that caused a render, up to a limit', async () => {
+    await resource('x', '{{len (gets "/app/*")}}');
+    start();
+    await expect.poll(() => read('x')).toBe('0');
+    const total = CHANGED_KEYS_MAX + 1;
+    const puts = Array.from({ length: total }, (_, i) => ({
+      request_put: {
+        key: `/app/${i}`,
+        value: Buffer.from('1'),
+        lease: 0n,
+        prev_kv: false,
+        ignore_value: false,
+        ignore_lease: false,
+      },
+    }));
+    await client.txn({ compare: [], success: puts, failure: [] });
+    await expect.poll(() => read('x')).toBe(String(total));
+    await expect.poll(() => renders[1]?.keys.length).toBe(CHANGED_KEYS_MAX);
+  });
+
+  it('renders the new value even if the store fails just after an event', async () => {
+    await client.put('/app/a', '1');
+    await client.put('/other/b', '1');
+    await resource('x', '{{getv "/app/a"}}{{getv "/other/b"}}', '', '"/app", "/other"');
+    start();
+    await expect.poll(() => read('x')).toBe('11');
+    network.failRanges(1);
+    await client.put('/app/a', '2');
+    await expect.poll(() => read('x')).toBe('21');
+    expect(failures.map((event) => event.stage)).toEqual(['render']);
+  });
+
+  it('retries a failed reload until it succeeds, without writing the file again', async () => {
+    await client.put('/app/a', '1');
+    await resource(
+      'x',
+      '{{getv "/app/a"}}',
+      `reload_cmd = "echo r >> ${out('log')}; test $(wc -l < ${out('log')}) -ge 3"`,
+    );
+    const { renderer } = start();
+    await expect.poll(() => reloads.map((event) => event.ok)).toEqual([false, false, true]);
+    expect(read('x')).toBe('1');
+    expect(lines('log')).toBe(3);
+    await expect.poll(() => renderer.status()[0]).toMatchObject({ state: 'in sync', error: undefined });
+    expect(existsSync(out('.x.roster-pending'))).toBe(false);
+    expect(renders).toHaveLength(1);
+  });
+
+  it('returns to the old content after a failed reload of the new one', async () => {
+    await client.put('/app/a', '1');
+    await resource('x', '{{getv "/app/a"}}', `reload_cmd = "grep -q 1 ${out('x')}"`);
+    const { renderer } = start();
+    await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
+    await client.put('/app/a', '2');
+    await expect.poll(() => reloads.filter((event) => !event.ok).length).toBeGreaterThan(0);
+    expect(read('x')).toBe('2');
+    await client.put('/app/a', '1');
+    await expect.poll(() => read('x')).toBe('1');
+    await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
+    expect(reloads.at(-1)?.ok).toBe(true);
+  });
+
+  it('keeps the old file while the check fails, and replaces it once the check passes', async () => {
+    await client.put('/app/a', 'good');
+    await resource('x', '{{getv "/app/a"}}', `check_cmd = "grep -q good {{.src}} && test {{dest}} = ${out('x')}"`);
+    const { renderer } = start();
+    await expect.poll(() => read('x')).toBe('good');
+    await client.put('/app/a', 'bad');
+    await expect.poll(() => failures.length).toBeGreaterThan(1);
+    expect(read('x')).toBe('good');
+    expect(failures[0]).toMatchObject({ stage: 'check', dest: out('x') });
+    expect(renderer.status()[0]).toMatchObject({ state: 'failed', error: { stage: 'check' } });
+    await client.put('/app/a', 'good again');
+    await expect.poll(() => read('x')).toBe('good again');
+    await expect.poll(() => renderer.status()[0]).toMatchObject({ state: 'in sync' });
+    expect(await readdir(join(folder, 'out'))).toEqual(['x']);
+  });
+
+  it('retries a failed check, because the same file may pass later', async () => {
+    await client.put('/app/a', '1');
+    await resource('x', '{{getv "/app/a"}}', `check_cmd = "test -e ${out('permit')}"`);
+    start();
+    await expect.poll(() => failures.length).toBeGreaterThan(0);
+    await writeFile(out('permit'), '');
+    await expect.poll(() => read('x')).toBe('1');
+  });
+
+  it('kills a reload that hangs, while other resources continue', async () => {
+    await client.put('/app/a', '1');
+    await resource('stuck', '{{getv "/app/a"}}', 'reload_cmd = "sleep 300"\nreload_cmd_timeout = "400ms"');
+    await resource('free', '{{getv "/app/a"}}', `reload_cmd = "echo r >> ${out('log')}"`);
+    await resource('checked', '{{getv "/app/a"}}', 'check_cmd = "sleep 300"');
+    start();
+    await expect.poll(() => read('stuck')).toBe('1');
+    await client.put('/app/a', '2');
+    await expect.poll(() => read('free')).toBe('2');
+    await expect
+      .poll(() => reloads.filter((event) => event.command === 'sleep 300').map((event) => event.outcome))
+      .toContain('timed out after 0.4 s');
+    await expect.poll(() => lines('log')).toBe(2);
+    expect(read('checked')).toBeUndefined();
+  });
+
+  it('reloads the finished files of a group without waiting for a slow check', async () => {
+    await client.put('/app/a', '1');
+    const reload = `reload_cmd = "echo r >> ${out('log')}"`;
+    await resource('fast', '{{getv "/app/a"}}', reload);
+    await resource(
+      'slow',
+      '{{getv "/app/a"}}',
+      `${reload}\ncheck_cmd = "while ! test -e ${out('permit')}; do sleep 0.02; done"`,
+    );
+    start({ timing: { patienceMs: 50 } });
+    await expect.poll(() => lines('log')).toBe(1);
+    expect(read('slow')).toBeUndefined();
+    await client.put('/app/a', '2');
+    await expect.poll(() => read('fast')).toBe('2');
+    await expect.poll(() => lines('log')).toBe(2);
+    await writeFile(out('permit'), '');
+    await expect.poll(() => read('slow')).toBe('2');
+    await expect.poll(() => reloads.at(-1)?.dests).toContain(out('slow'));
+  });
+
+  it('combines a burst of changes into few reloads, and ends with the last value', async () => {
+    await client.put('/app/n', '0');
+    await resource('x', '{{getv "/app/n"}}', `reload_cmd = "echo r >> ${out('log')}"`);
+    start({ timing: { waitMinMs: 200, waitMaxMs: 1_000 } });
+    await expect.poll(() => read('x')).toBe('0');
+    const changes = runs(200);
+    const began = Date.now();
+    for (let n = 1; n <= changes; n++) await client.put('/app/n', `${n}`);
+    const seconds = (Date.now() - began) / 1_000;
+    await expect.poll(() => read('x'), { timeout: 10_000 }).toBe(`${changes}`);
+    await expect.poll(() => reloads.length).toBe(renders.length);
+    expect(reloads.length).toBeLessThanOrEqual(Math.ceil(seconds) + 2);
+  });
+
+  it('waits min_reload_interval between reloads, and never drops the last one', async () => {
+    await client.put('/app/a', '0');
+    const command = `reload_cmd = "cat ${out('x')} >> ${out('log')}; echo >> ${out('log')}"`;
+    await resource('x', '{{getv "/app/a"}}', `${command}\nmin_reload_interval = "1s"`);
+    const beganMs = performance.now();
+    start();
+    await expect.poll(() => lines('log')).toBe(1);
+    for (const value of ['1', '2', '3']) {
+      await client.put('/app/a', value);
+      await expect.poll(() => read('x')).toBe(value);
+    }
+    await expect.poll(() => read('log')).toMatch(/^3$/m);
+    expect((lines('log') - 1) * 1_000).toBeLessThanOrEqual(performance.now() - beganMs);
+  });
+
+  it('retries a failed request at once instead of at the next poll', async () => {
+    await client.put('/app/a', '1');
+    await resource('x', '{{getv "/app/a"}}');
+    network.failRanges(3);
+    start({}, 600_000, 'poll');
+    await expect.poll(() => read('x')).toBe('1');
+  });
+
+  it('renders again when a mounted ConfigMap changes', async () => {
+    await client.put('/app/a', '1');
+    const templates = join(folder, 'templates');
+    const mount = async (stamp: string, text: string) => {
+      await mkdir(join(templates, `..${stamp}`));
+      await writeFile(join(templates, `..${stamp}`, 'x.tmpl'), text);
+      await symlink(`..${stamp}`, join(templates, '..data_tmp'));
+      await rename(join(templates, '..data_tmp'), join(templates, '..data'));
+    };
+    await resource('x', '');
+    await rm(join(templates, 'x.tmpl'));
+    await mount('1', 'one {{getv "/app/a"}}');
+    await symlink('..data/x.tmpl', join(templates, 'x.tmpl'));
+    start();
+    await expect.poll(() => read('x')).toBe('one 1');
+    await mount('2', 'two {{getv "/app/a"}}');
+    await rm(join(templates, '..1'), { recursive: true });
+    await expect.poll(() => read('x')).toBe('two 1');
+  });
+
+  it('repairs a target that was edited or deleted', async () => {
+    await client.put('/app/a', '1');
+    await resource('x', '{{getv "/app/a"}}', `mode = "0640"\nreload_cmd = "echo r >> ${out('log')}"`);
+    start({}, 50);
+    await expect.poll(() => lines('log')).toBe(1);
+    await writeFile(out('x'), 'edited');
+    await expect.poll(() => read('x')).toBe('1');
+    await rm(out('x'));
+    await expect.poll(() => read('x')).toBe('1');
+    await expect.poll(() => lines('log')).toBe(3);
+    await chmod(out('x'), 0o600);
+    await expect.poll(() => lines('log')).toBe(4);
+  });
+
+  it('reloads once for several files with the same command, all at one revision', async () => {
+    await client.put('/app/a', '1');
+    for (const name of ['x', 'y', 'z'])
+      await resource(name, '{{getv "/app/a"}}', `reload_cmd = "echo r >> ${out('log')}"`);
+    start();
+    await expect.poll(() => lines('log')).toBe(1);
+    await client.put('/app/a', '2');
+    await expect.poll(() => lines('log')).toBe(2);
+    expect(['x', 'y', 'z'].map(read)).toEqual(['2', '2', '2']);
+    await expect.poll(() => reloads.length).toBe(2);
+    expect(new Set(renders.slice(3).map((event) => event.revision)).size).toBe(1);
+    expect(reloads[1]?.dests.length).toBe(3);
+  });
+
+  it('runs a reload that was pending when the last process ended', async () => {
+    await client.put('/app/a', '1');
+    const failing = `reload_cmd = "test -e ${out('permit')} && echo r >> ${out('log')}"`;
+    await resource('x', '{{getv "/app/a"}}', failing);
+    const first = start();
+    await expect.poll(() => reloads.length).toBeGreaterThan(0);
+    first.stop.abort();
+    await first.done;
+    // A process killed between rename and reload leaves the new file and the marker.
+    expect((await readdir(join(folder, 'out'))).sort()).toEqual(['.x.roster-pending', 'x']);
+    await writeFile(out('permit'), '');
+    start();
+    await expect.poll(() => lines('log')).toBe(1);
+    await expect.poll(() => existsSync(out('.x.roster-pending'))).toBe(false);
+    expect(renders).toHaveLength(1);
+  });
+
+  it('waits for a missing key, and names it', async () => {
+    await resource('x', '{{getv "/app/later"}}');
+    const { renderer } = start();
+    await expect.poll(() => failures.length).toBeGreaterThan(0);
+    expect(renderer.status()[0]?.error?.message).toContain('getv: key does not exist: /app/later');
+    expect(read('x')).toBeUndefined();
+    await client.put('/app/later', 'now');
+    await expect.poll(() => read('x')).toBe('now');
+  });
+
+  it('renders again when a template changes', async () => {
+    await client.put('/app/a', '1');
+    await resource('x', 'one {{getv "/app/a"}}');
+    start();
+    await expect.poll(() => read('x')).toBe('one 1');
+    await writeFile(join(folder, 'templates/x.tmpl'), '{{#broken');
+    await expect.poll(() => failures.at(-1)?.message, { timeout: 5_000 }).toContain('Parse error');
+    expect(read('x')).toBe('one 1');
+    await writeFile(join(folder, 'templates/x.tmpl'), 'two {{getv "/app/a"}}');
+    await expect.poll(() => read('x'), { timeout: 5_000 }).toBe('two 1');
+  });
+
+  it('adds, changes and removes resources while it runs, and keeps the last valid version of a resource', async () => {
+    await client.put('/app/a', '1');
+    await client.put('/new/b', '2');
+    await resource('x', '{{getv "/app/a"}}');
+    const { renderer } = start();
+    await expect.poll(() => read('x')).toBe('1');
+    await resource('y', '{{getv "/new/b"}}', '', '"/new"');
+    await expect.poll(() => read('y'), { timeout: 5_000 }).toBe('2');
+    await writeFile(join(folder, 'conf.d/x.toml'), '[template]\nsrc = 5');
+    await expect
+      .poll(() => renderer.definitionErrors.map(({ message }) => message), { timeout: 5_000 })
+      .toEqual([expect.stringContaining('conf.d/x.toml: template.src')]);
+    await client.put('/app/a', 'still');
+    await expect.poll(() => read('x')).toBe('still');
+    await resource('x', '{{getv "/app/a"}}', `reload_cmd = "touch ${out('reloaded')}"`);
+    await expect.poll(() => renderer.definitionErrors.length, { timeout: 5_000 }).toBe(0);
+    await client.put('/app/a', 'redefined');
+    await expect.poll(() => existsSync(out('reloaded'))).toBe(true);
+    await rm(join(folder, 'conf.d/y.toml'));
+    await expect.poll(() => renderer.status().length, { timeout: 5_000 }).toBe(1);
+    expect(read('y')).toBe('2');
+  });
+
+  it('polls if it does not watch', async () => {
+    await client.put('/app/a', '1');
+    await resource('x', '{{getv "/app/a"}}');
+    start({}, 50, 'poll');
+    await expect.poll(() => read('x')).toBe('1');
+    await client.put('/app/a', '2');
+    await expect.poll(() => read('x')).toBe('2');
+  });
+
+  it('lets a reload finish before it stops', async () => {
+    await client.put('/app/a', '1');
+    const command = `touch ${out('begun')}; while ! test -e ${out('permit')}; do sleep 0.02; done; touch ${out('ended')}`;
+    await resource('x', '{{getv "/app/a"}}', `reload_cmd = "${command}"`);
+    const { stop, done } = start();
+    await expect.poll(() => existsSync(out('begun'))).toBe(true);
+    stop.abort();
+    await writeFile(out('permit'), '');
+    await done;
+    expect(existsSync(out('ended'))).toBe(true);
+    expect(existsSync(out('.x.roster-pending'))).toBe(false);
+  });
+
+  it('renders once, and reports failures with its exit code', async () => {
+    await client.put('/app/a', '1');
+    await resource('x', '{{getv "/app/a"}}', `reload_cmd = "echo r >> ${out('log')}"`);
+    expect(await confd('-onetime').code).toBe(0);
+    expect(read('x')).toBe('1');
+    expect(await confd('-onetime').code).toBe(0);
+    expect(lines('log')).toBe(1);
+    await resource('y', '{{getv "/app/none"}}');
+    await client.put('/app/a', '2');
+    expect(await confd('-onetime').code).toBe(1);
+    expect(read('x')).toBe('2');
+    await rm(join(folder, 'conf.d/y.toml'));
+    await writeFile(join(folder, 'conf.d/bad.toml'), 'x');
+    await client.put('/app/a', '3');
+    expect(await confd('--onetime').code).toBe(1);
+    expect(read('x')).toBe('3');
+    await rm(join(folder, 'conf.d/bad.toml'));
+    await resource('x', '{{getv "/app/a"}}', 'reload_cmd = "exit 1"');
+    await client.put('/app/a', '4');
+    expect(await confd('--onetime').code).toBe(1);
+    network.failRanges(1);
+    expect(await confd('--onetime').code).toBe(1);
+    await rm(join(folder, 'conf.d'), { recursive: true });
+    expect(await confd('--onetime').code).toBe(1);
+    expect(await confd('--nonsense').code).toBe(2);
+  });
+
+  it('only prints what would change with --noop', async () => {
+    await client.put('/app/a', 'new');
+    await writeFile(out('x'), 'old\n');
+    await resource(
+      'x',
+      '{{getv "/app/a"}}\n',
+      `check_cmd = "touch ${out('checked')}"\nreload_cmd = "touch ${out('reloaded')}"`,
+    );
+    const { code, printed } = confd('--onetime', '--noop');
+    expect(await code).toBe(0);
+    expect(printed.join('')).toBe(`--- ${out('x')}\n+++ ${out('x')}\n@@ -1 +1 @@\n-old\n+new\n`);
+    expect(await readdir(join(folder, 'out'))).toEqual(['x']);
+    expect(read('x')).toBe('old\n');
+    expect(renders[0]?.noop).toBe(true);
+  });
+
+  it('runs no command with --sync-only, and keeps staged files with --keep-stage-file', async () => {
+    await client.put('/app/a', '1');
+    await resource('x', '{{getv "/app/a"}}', `check_cmd = "exit 1"\nreload_cmd = "touch ${out('reloaded')}"`);
+    expect(await confd('--onetime', '--keep-stage-file').code).toBe(1);
+    const kept = await readdir(join(folder, 'out'));
+    expect(kept).toEqual([expect.stringMatching(/^\.x\.[0-9a-f]{16}$/)]);
+    expect(await readFile(out(kept[0]!), 'utf8')).toBe('1');
+    expect(await confd('--onetime', '--sync-only').code).toBe(0);
+    expect(read('x')).toBe('1');
+    expect(existsSync(out('reloaded'))).toBe(false);
+  });
+
+  it('connects to --node, and reports an invalid address or a missing certificate file', async () => {
+    await client.put('/app/a', '1');
+    await resource('x', '{{getv "/app/a"}}');
+    const complaints: string[] = [];
+    const run = (...argv: string[]) =>
+      runConfd(['--onetime', '--confdir', folder, ...argv], new AbortController().signal, {
+        environment: {},
+        log: silentLogger,
+        complain: (text) => complaints.push(text),
+      });
+    expect(await run('--node', `http://${store.endpoint}`)).toBe(0);
+    expect(read('x')).toBe('1');
+    expect(await run('--node', 'ftp://x')).toBe(2);
+    expect(await run('--client-ca-keys', '/no/such.pem')).toBe(2);
+    expect(complaints.map((text) => text.split('\n')[0])).toEqual([
+      expect.stringMatching(/^roster confd: --node: /),
+      expect.stringMatching(/^roster confd: cannot read --client-ca-keys: ENOENT/),
+    ]);
+  });
+
+  it('keeps rendering with --watch until it is stopped', async () => {
+    await client.put('/prod/app/a', '1');
+    await resource('x', '{{getv "/app/a"}}', 'prefix = "/ignored"');
+    const { code, stop } = confd('--watch', '--prefix', '/prod', '--wait', '5ms');
+    await expect.poll(() => read('x')).toBe('1');
+    await client.put('/prod/app/a', '2');
+    await expect.poll(() => read('x')).toBe('2');
+    stop.abort();
+    expect(await code).toBe(0);
+  });
+});

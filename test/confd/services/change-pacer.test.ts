@@ -1,0 +1,35 @@
+import { afterEach, expect, it, vi } from 'vitest';
+import { ADDITION_INTERVAL_MS, ChangePacer } from '../../../confd/services/change-pacer.ts';
+
+afterEach(() => void vi.useRealTimers());
+
+it('batches a burst of additions, and passes on a removal at once', () => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
+  const notified: (readonly string[])[] = [];
+  const pacer = new ChangePacer((names) => notified.push(names));
+  for (let i = 0; i < 100; i++) {
+    pacer.add(['web'], false);
+    vi.advanceTimersByTime(ADDITION_INTERVAL_MS / 50);
+  }
+  expect(notified).toEqual([['web'], ['web'], ['web']]);
+  pacer.add(['api'], false);
+  expect(pacer.isPending('api')).toBe(true);
+  pacer.add(['web'], true);
+  expect(notified.slice(3)).toEqual([['api', 'web']]);
+  expect(vi.getTimerCount()).toBe(0);
+});
+
+it('does not delay an addition after a change that templates cannot see', () => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
+  const pacer = new ChangePacer(() => {});
+  pacer.add(['web'], false);
+  pacer.add(['web'], false, false);
+  vi.advanceTimersByTime(ADDITION_INTERVAL_MS);
+  pacer.add(['api'], false);
+  expect(pacer.isPending('api')).toBe(false);
+  pacer.add(['db'], false);
+  pacer.add(['web'], false, false);
+  vi.advanceTimersByTime(ADDITION_INTERVAL_MS);
+  pacer.add(['api'], false);
+  expect(pacer.isPending('api')).toBe(true);
+});

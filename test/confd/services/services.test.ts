@@ -1,0 +1,291 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, describe, expect, it } from 'vitest';
+import { catalogFile } from '../../../client/catalog/catalog-storage.ts';
+import type { Client } from '../../../client/etcd/client.ts';
+import type { MirrorClient } from '../../../client/mirror/mirror.ts';
+import type { RendererOptions } from '../../../confd/render/renderer.ts';
+import { silentLogger } from '../../../lib/host/log.ts';
+import { checkRendered } from '../../../model/fleet/rendered.ts';
+import { InvalidRecord } from '../../../model/invalid-record.ts';
+import { PUBLISHED_SERVICES_MAX, type PublishedTemplate, readPublished } from '../../../model/renderer-report.ts';
+import { MARKERS_PREFIX, writeMarker } from '../../../model/services/hold-marker.ts';
+import { readInstance } from '../../../model/services/layout.ts';
+import { Workshop } from '../workshop.ts';
+
+const shop = new Workshop();
+const IDS = '{{range service "web"}}{{.ID}}{{if .Held}}*{{end}} {{end}}';
+const document = (fields: object = {}) => JSON.stringify({ ip: '10.0.0.1', port: 80, ...fields });
+const eventually = <T>(read: () => T) => expect.poll(read, { interval: 10, timeout: 20_000 });
+const shows = (name: string, text: string) => eventually(() => shop.read(name)).toBe(text);
+
+async function define(name: string, template: string, fields = ''): Promise<void> {
+  await shop.template(name, template);
+  await shop.resource(name, `[template]\nsrc = "${name}"\ndest = "OUT/${name}"\n${fields}`);
+}
+
+const leases: bigint[] = [];
+afterEach(async () => {
+  for (const lease of leases.splice(0)) await shop.client.leaseRevoke(lease).catch(() => {});
+});
+
+/** Registers instances as an agent does. Returns a function that lets them expire. */
+async function registerMarked(instances: Record<string, object>): Promise<() => Promise<unknown>> {
+  const { ID: lease } = await shop.client.leaseGrant(600);
+  leases.push(lease);
+  for (const [port, [id, fields]] of Object.entries(instances).entries()) {
+    const hex = lease.toString(16);
+    await shop.client.put(
+      `${MARKERS_PREFIX}web/${id}`,
+      writeMarker({ leases: { '/services/': hex, '/catalog/': hex }, writer: 'a', writtenMs: 1 }),
+    );
+    const address = { ip: `10.0.1.${leases.length}`, port: port + 1 };
+    await shop.client.put(`/catalog/web/${id}`, document({ ...address, ...fields }), { lease });
+    await shop.client.put(`/services/web/${id}`, `${address.ip}:${address.port}`, { lease });
+  }
+  return () => shop.client.leaseRevoke(lease);
+}
+
+const savedIn = () => join(shop.folder, 'services.json');
+const holding = (): Partial<RendererOptions> => ({
+  services: { client: shop.client, hold: { probe: false, storage: catalogFile(savedIn()) } },
+});
+const untilMarked = (count: number) =>
+  eventually(() => readFileSync(savedIn(), 'utf8').split('"present"').length - 1).toBe(count);
+
+/** Starts a renderer, and returns the verdict on the report of a resource. */
+function startPublishing(options: Partial<RendererOptions> = {}) {
+  let read: () => readonly PublishedTemplate[] = () => [];
+  const publisher = {
+    withOutput: false,
+    update: (latest: typeof read) => {
+      read = latest;
+    },
+  };
+  shop.start({ ...options, publisher });
+  const report = (name: string) =>
+    readPublished(JSON.stringify(read().find(({ resource }) => resource === `${name}.toml`) ?? {}));
+  const verdict = async (name: string, service = 'web') => {
+    const lists = await Promise.all(
+      ['services', 'catalog'].map((root) =>
+        shop.client.range({ key: `/${root}/${service}/`, range_end: `/${root}/${service}0` }),
+      ),
+    );
+    const records = lists.flatMap(({ kvs }) =>
+      kvs.map(({ key, value }) => readInstance(key.split('/').slice(2).join('/'), Buffer.from(value).toString())),
+    );
+    const found = report(name);
+    return (
+      found &&
+      checkRendered(
+        found,
+        service,
+        records.flatMap((each) => (each instanceof InvalidRecord ? [] : each)),
+      ).state
+    );
+  };
+  return { report, verdict };
+}
+
+describe('service and services', () => {
+  it('merge the layouts, filter, and skip invalid records in both languages', async () => {
+    await shop.put({
+      '/services/web/c': '[::1]:82',
+      '/services/web/b': '10.0.0.1:80',
+      '/services/web/broken': 'nowhere',
+      '/catalog/web/b': document({ tags: ['blue'], weight: 3, node: 'n1', attrs: { zone: 'a', v: '2' } }),
+      '/catalog/web/a': document({ tags: ['blue'], state: 'failing', weight: 0, attrs: { weight: '5' } }),
+      '/catalog/web/portless': document({ port: 0 }),
+      '/services/my.db/x': '10.0.0.9:5432',
+    });
+    const queries = [
+      ['"web"', '"web"', 'b n1 10.0.0.1:80 3 a up;c ::1 [::1]:82 1  up;'],
+      ['"blue.web"', '"web" tag="blue"', 'b n1 10.0.0.1:80 3 a up;'],
+      ['"web" "zone=a" "attr=v=2"', '"web" zone="a" attr="v=2"', 'b n1 10.0.0.1:80 3 a up;'],
+      ['"web" "zone=b"', '"web" zone="b"', ''],
+      ['"web" "state=failing"', '"web" state="failing"', 'a 10.0.0.1 10.0.0.1:80 5  failing;'],
+      ['"my.db" "tag="', '"my.db" tag=""', 'x 10.0.0.9 10.0.0.9:5432 1  up;'],
+    ];
+    const go = queries.map(
+      ([q]) => `{{range service ${q}}}{{.ID}} {{.Node}} {{.Endpoint}} {{.Weight}} {{.Zone}} {{.State}};{{end}}|`,
+    );
+    const hbs = queries.map(
+      ([, q]) => `{{#service ${q}}}{{id}} {{node}} {{endpoint}} {{weight}} {{zone}} {{state}};{{/service}}|`,
+    );
+    await define('go', `${go.join('')}{{range services}}{{.}}={{len (service . "any")}} {{end}}`);
+    await define('hbs', `${hbs.join('')}{{#services}}{{this}}={{len (service this state="any")}} {{/services}}`);
+    const warnings: object[] = [];
+    const log = { ...silentLogger, warn: (fields: object) => void warnings.push(fields) };
+    expect(await shop.renderer({ log }).once(new AbortController().signal)).toBe(0);
+    const expected = `${queries.map(([, , text]) => `${text}|`).join('')}my.db=1 web=3 `;
+    expect([shop.read('go'), shop.read('hbs')]).toEqual([expected, expected]);
+    expect(warnings).toEqual([
+      expect.objectContaining({ key: '/services/web/broken' }),
+      { service: 'web', instances: ['c'] },
+    ]);
+  });
+
+  it('run only the templates that use a changed service', async () => {
+    await shop.put({ '/services/web/a': '10.0.0.1:80', '/services/db/a': '10.0.0.2:80' });
+    await define('web', IDS);
+    await define('db', IDS.replace('web', 'db'));
+    await define('names', '{{range services}}{{.Name}} {{end}}');
+    const runs = new Set<string>();
+    shop.start({ hooks: { onRun: (dest) => void runs.add(dest) } });
+    await Promise.all([shows('web', 'a '), shows('db', 'a '), shows('names', 'db web ')]);
+    runs.clear();
+    await shop.put({ '/services/web/b': '10.0.0.3:80' });
+    await shows('web', 'a b ');
+    expect([...runs]).toEqual([shop.out('web')]);
+    await shop.client.delete('/services/db/a');
+    await Promise.all([shows('db', ''), shows('names', 'web ')]);
+  });
+
+  it('stop watching a service that no template uses, and load it again on demand', async () => {
+    await shop.put({ '/services/web/a': '10.0.0.1:80' });
+    await define('web', IDS);
+    const renderer = shop.start({}, 20);
+    await shows('web', 'a ');
+    await shop.template('web', 'none');
+    await eventually(() => renderer.freshness).toBeUndefined();
+    await shop.put({ '/services/web/b': '10.0.0.2:80' });
+    await shop.template('web', IDS);
+    await shows('web', 'a b ');
+  });
+
+  it('hold expired instances for each filter and across a restart, except with hold = false', async () => {
+    const expire = await registerMarked({ a: { tags: ['blue'] }, b: { tags: ['green'] } });
+    await define('all', IDS);
+    await define('blue', IDS.replace('web', 'blue.web'));
+    await define('strict', IDS, 'hold = false');
+    shop.start(holding());
+    await untilMarked(2);
+    await shop.stop();
+    await expire();
+    const { verdict } = startPublishing(holding());
+    await Promise.all([shows('all', 'a* b* '), shows('blue', 'a* '), shows('strict', '')]);
+    await eventually(() => verdict('strict')).toBe('applied');
+    expect(await verdict('all')).toBe('pending');
+    await registerMarked({ c: { tags: ['green'] } });
+    await shows('all', 'a* c ');
+    expect(shop.read('blue')).toBe('a* ');
+    await shop.client.delete(`${MARKERS_PREFIX}web/a`);
+    await Promise.all([shows('all', 'c '), shows('blue', '')]);
+  });
+
+  it('report an instance that is held for its tag only in the files that list it', async () => {
+    const expire = await registerMarked({ a: { tags: ['blue'] } });
+    await registerMarked({ b: {}, c: {} });
+    await define('all', IDS);
+    await define('blue', IDS.replace('web', 'blue.web'));
+    const { verdict } = startPublishing(holding());
+    await untilMarked(3);
+    await expire();
+    await Promise.all([shows('all', 'b c '), shows('blue', 'a* ')]);
+    await eventually(() => verdict('all')).toBe('applied');
+    expect(await verdict('blue')).toBe('pending');
+  });
+
+  it('do not show a drained instance again while the watch of addresses is behind', async () => {
+    await shop.put({ '/services/web/a': '10.0.0.1:80', '/catalog/web/a': document(), '/catalog/web/z': document() });
+    let resume = () => {};
+    const resumed = new Promise<void>((resolve) => {
+      resume = resolve;
+    });
+    async function* delayed(items: ReturnType<Client['watch']>) {
+      for await (const item of items) {
+        await resumed;
+        yield item;
+      }
+    }
+    const client: MirrorClient = {
+      range: (...args) => shop.client.range(...args),
+      watch: (key, options) => {
+        const items = shop.client.watch(key, options);
+        return String(key).startsWith('/services/') ? (delayed(items) as unknown as typeof items) : items;
+      },
+    };
+    await define('web', IDS);
+    const seen = new Set<string | undefined>();
+    shop.start({ services: { client }, hooks: { onRender: () => void seen.add(shop.read('web')) } });
+    try {
+      await shows('web', 'a z ');
+      await shop.client.delete('/services/web/a');
+      await shop.put({ '/catalog/web/a': document({ state: 'draining' }) });
+      await shows('web', 'z ');
+      await shop.client.delete('/catalog/web/a');
+      await shop.client.delete('/catalog/web/z');
+      await shows('web', '');
+    } finally {
+      resume();
+    }
+    await shop.put({ '/services/web/b': '10.0.0.2:80', '/catalog/web/b': document({ state: 'failing' }) });
+    await shop.client.delete('/catalog/web/b');
+    await shows('web', 'b ');
+    expect([...seen].filter((text) => text?.includes('a'))).toEqual(['a z ']);
+  });
+});
+
+describe('the published services', () => {
+  it('are confirmed although the output is unchanged, however the template reads them', async () => {
+    await shop.put({ '/services/web/a': '10.0.0.1:80' });
+    const keys = 'keys = ["/services"]';
+    await define('filtered', IDS.replace('web', 'blue.web'));
+    await define('names', '{{range services}}{{.}}{{end}}');
+    await define('single', '{{getv "/services/web/a" ""}}', keys);
+    await define('directories', '{{range lsdir "/services"}}{{.}}{{end}}', keys);
+    await define('other', '{{range gets "/services/db/*"}}{{.Value}}{{end}}', keys);
+    await shop.template('each', '{{range gets (printf "%s/*" .Key)}}{{.Value}}{{end}}');
+    await shop.resource('each', '[template]\nsrc = "each"\ndest = "OUT/each-{{name}}"\nfor_each = "/services"');
+    const { verdict } = startPublishing();
+    const verdicts = () =>
+      Promise.all(['filtered', 'names', 'single', 'directories', 'each', 'other'].map((name) => verdict(name)));
+    const changes = [
+      async () => {},
+      () => shop.put({ '/services/web/b': '10.0.0.2:80' }),
+      () => shop.client.delete('/services/web/', { prefix: true }),
+    ];
+    for (const change of changes) {
+      await change();
+      await eventually(verdicts).toEqual(['applied', 'applied', 'applied', 'applied', 'applied', 'unused']);
+    }
+    expect(await shop.files()).not.toContain('each-web');
+  });
+
+  it('are not confirmed before the reload has succeeded', async () => {
+    await define('web', IDS, 'reload_cmd = "test ! -e OUT/broken"');
+    const { verdict } = startPublishing();
+    await eventually(() => verdict('web')).toBe('applied');
+    await define('broken', '');
+    await shows('broken', '');
+    await shop.put({ '/services/web/a': '10.0.0.1:80' });
+    expect(await verdict('web')).not.toBe('applied');
+    await eventually(() => verdict('web')).toBe('failed');
+    expect(shop.read('web')).toBe('a ');
+    await define('web', IDS, 'reload_cmd = "true"');
+    await eventually(() => verdict('web')).toBe('applied');
+  });
+
+  it('are not confirmed while a template that calls service has never run to its end', async () => {
+    await define('invalid', '{{range service "web"}}');
+    await define('early', `{{key "missing"}}${IDS}`);
+    await define('unrelated', '{{key "missing"}}');
+    const { verdict } = startPublishing();
+    const verdicts = () => Promise.all(['invalid', 'early', 'unrelated'].map((name) => verdict(name)));
+    await eventually(verdicts).toEqual(['failed', 'failed', 'unused']);
+  });
+
+  it('are limited to those that changed last', async () => {
+    const names = Array.from({ length: PUBLISHED_SERVICES_MAX + 20 }, (_, i) => `s${i + 100}`);
+    await Promise.all(names.map((name) => shop.client.put(`/services/${name}/a`, '10.0.0.1:80')));
+    await define('all', '{{range services}}{{len (service .Name)}}{{end}}');
+    const { report, verdict } = startPublishing();
+    await eventually(() => report('all')?.servicesTruncated).toBe(true);
+    const { services = {} } = report('all')!;
+    expect(Object.keys(services)).toHaveLength(PUBLISHED_SERVICES_MAX);
+    const omitted = names.find((name) => !(name in services))!;
+    expect(await verdict('all', omitted)).toBe('pending');
+    await shop.client.delete(`/services/${omitted}/a`);
+    await eventually(() => verdict('all', omitted)).toBe('applied');
+  });
+});

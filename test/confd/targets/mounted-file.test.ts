@@ -1,0 +1,61 @@
+/** A destination that is bind-mounted, as Docker does for single files. */
+import { chmodSync, chownSync, statSync, writeFileSync } from 'node:fs';
+import { expect, it, onTestFinished } from 'vitest';
+import { Actor } from '../../e2e/discovery/stage.ts';
+import { requireNamespaces } from '../../support/namespaces.ts';
+import { rosterMain } from '../../support/roster.ts';
+import { Workshop } from '../workshop.ts';
+
+const shop = new Workshop();
+const WARNING = /cannot change the mode or owner/g;
+
+it.for([
+  { name: 'applies the mode and owner', from: 0, to: 1234, wrapper: [], mode: 0o600, warnings: 0 },
+  {
+    name: 'warns once if it may not change the mode',
+    from: 1234,
+    to: 0,
+    wrapper: ['setpriv', '--bounding-set=-fowner,-chown'],
+    mode: 0o666,
+    warnings: 1,
+  },
+])('$name, and reloads only for changes', async ({ from, to, wrapper, mode, warnings }, context) => {
+  requireNamespaces(context, 'mount');
+  const source = shop.out('source');
+  for (const path of [source, shop.out('file')]) writeFileSync(path, '');
+  chmodSync(source, 0o666);
+  chownSync(source, from, 0);
+  await shop.put({ '/app/a': '1' });
+  await shop.template('file', '{{getv "/app/a"}}');
+  const resource = `[template]\nsrc = "file"\nkeys = ["/app"]\n`;
+  await shop.resource(
+    'file',
+    `${resource}dest = "OUT/file"\nmode = "0600"\nuid = ${to}\nreload_cmd = "echo x >> OUT/reloads"`,
+  );
+  await shop.resource('witness', `${resource}dest = "OUT/witness"`);
+  const mount = [
+    '--mount',
+    'sh',
+    '-c',
+    'mount --bind "$1" "$2" && shift 2 && exec "$@"',
+    'sh',
+    source,
+    shop.out('file'),
+  ];
+  const flags = ['--watch', '--interval', '1', '--confdir', shop.folder, '--node', shop.endpoint];
+  const renderer = new Actor('unshare', [...mount, ...wrapper, process.execPath, rosterMain, 'confd', ...flags]);
+  onTestFinished(() => renderer.end('SIGKILL'));
+  const soon = { interval: 20, timeout: 30_000 };
+  await expect.poll(() => [shop.read('witness'), shop.lines('reloads').length], soon).toEqual(['1', 1]);
+  // Only the periodic comparison restores a file. The second one starts after the first has ended.
+  for (let round = 0; round < 2; round++) {
+    writeFileSync(shop.out('witness'), 'edited');
+    await expect.poll(() => shop.read('witness'), soon).toBe('1');
+  }
+  expect(shop.lines('reloads')).toHaveLength(1);
+  await shop.put({ '/app/a': '2' });
+  await expect.poll(() => [shop.read('source'), shop.lines('reloads').length], soon).toEqual(['2', 2]);
+  await renderer.end('SIGTERM');
+  expect([statSync(source).mode & 0o777, statSync(source).uid]).toEqual([mode, 1234]);
+  expect(renderer.errors.match(WARNING) ?? []).toHaveLength(warnings);
+});

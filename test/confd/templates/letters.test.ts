@@ -1,0 +1,37 @@
+import { describe, expect, it } from 'vitest';
+import { KeyTree } from '../../../confd/keys/key-tree.ts';
+import { Reader } from '../../../confd/keys/reader.ts';
+import { compileTemplate } from '../../../confd/templates/template-engine.ts';
+import { bytesToText } from '../../../lib/text/byte-text.ts';
+
+/** Calls with the value of the key /a, the value, and what Go 1.26 prints. JavaScript's own functions differ in all of them. */
+const cases: readonly (readonly [string, string, string])[] = [
+  ['toUpper VALUE', 'straße ŉ ǆ ǰ ﬁ ᾳ ΐ ı ſ', 'STRAßE ŉ Ǆ ǰ ﬁ ᾼ ΐ I S'],
+  ['toLower VALUE', 'İI ΣΑΣ ẞ Ǆ', 'ii σασ ß ǆ'],
+  ['len VALUE', 'a\xff', '2'],
+  ['len (split VALUE "")', '😀\xff', '2'],
+  ['printf "%5s|%-3s|%.1s" VALUE VALUE VALUE', 'ßŉ', '   ßŉ|ßŉ |ß'],
+  ['printf "%q" VALUE', 'ß\u00ad\u200b\x07', '"ß\\u00ad\\u200b\\a"'],
+];
+
+function render(engine: 'go' | 'handlebars', call: string, value: string): string {
+  const tree = new KeyTree();
+  // A letter up to U+00FF at the end stands for one byte.
+  const bytes = /^(.*?)(\xff)?$/su.exec(value)!;
+  tree.set('/a', bytesToText(Buffer.concat([Buffer.from(bytes[1]!), Buffer.from(bytes[2] ?? '', 'latin1')])));
+  const moment = { names: { addresses: () => [], services: () => [] }, now: new Date(0) };
+  const template = `{{${call.replaceAll('VALUE', '(getv "/a")')}}}`;
+  return compileTemplate('t', Buffer.from(template), engine)
+    .render(new Reader(tree, '', ['']), moment)
+    .toString();
+}
+
+describe.each(['go', 'handlebars'] as const)('%s templates', (engine) => {
+  it.each(cases)('print {{%s}} for %j as Go does', (call, value, printed) => {
+    expect(render(engine, call, value)).toBe(printed);
+  });
+});
+
+it('Handlebars trims the spaces of Go', () => {
+  expect(render('handlebars', 'trim VALUE', '\u0085 \ufeffx\u00a0\n')).toBe('\ufeffx');
+});

@@ -1,0 +1,87 @@
+import { describe, expect, it } from 'vitest';
+import { KeyTree } from '../../../confd/keys/key-tree.ts';
+import { Reader } from '../../../confd/keys/reader.ts';
+import { chooseEngine } from '../../../confd/templates/engine-choice.ts';
+import { Template, TemplateError } from '../../../confd/templates/handlebars.ts';
+import { ITEMS_MAX, STEPS_MAX, TEXT_BYTES_MAX } from '../../../lib/go-template/budget.ts';
+import { TIER } from '../../support/tier.ts';
+
+function render(text: string, servers = 0): string {
+  const tree = new KeyTree();
+  tree.set('/a', 'a');
+  for (let i = 0; i < servers; i++) tree.set(`/web/${i}`, '10.0.0.1');
+  const moment = { names: { addresses: () => [], services: () => [] }, now: new Date(0) };
+  return new Template('t', text, { again: '{{> again}}{{> again}}' }).render(new Reader(tree, '', ['']), moment);
+}
+
+const loops = `the template exceeded the limit of ${STEPS_MAX} steps`;
+const growsText = `a string of more than ${TEXT_BYTES_MAX} bytes`;
+const growsList = `a list of more than ${ITEMS_MAX} items`;
+/** Doubles the variable `s` in each of 40 rounds. */
+const doubled = (by: string) => `{{set "s" "xy"}}{{#each (seq 1 40)}}{{set "s" (${by})}}{{/each}}`;
+
+describe('the limits on Handlebars templates', () => {
+  it.each([
+    ['{{#each (seq 1 3000)}}{{#each (seq 1 3000)}}{{#each (seq 1 3000)}}{{/each}}{{/each}}{{/each}}', loops],
+    ...(TIER === 'quick'
+      ? []
+      : [['{{#seq 1 100000}}{{#seq 1 100000}}{{#if (eq this 0)}}x{{/if}}{{/seq}}{{/seq}}', loops]]),
+    ['{{#each (seq 1 100000)}}{{#with (reverse (seq 1 100000))}}{{/with}}{{/each}}', loops],
+    ['{{#each (seq 1 100000)}}{{#each (gets "/*")}}{{#each (seq 1 99)}}{{/each}}{{/each}}{{/each}}', loops],
+    [`{{set "l" (list 1)}}{{#each (seq 1 40)}}{{set "l" (list (var "l") (var "l"))}}{{/each}}{{var "l"}}`, loops],
+    [
+      `{{set "l" (list 1)}}{{#each (seq 1 40)}}{{set "l" (list (var "l") (var "l"))}}{{/each}}{{toJson (var "l")}}`,
+      loops,
+    ],
+    [
+      `{{set "l" (list 1)}}{{#each (seq 1 40)}}{{set "l" (list (var "l") (var "l"))}}{{/each}}{{printf "%v" (var "l")}}`,
+      loops,
+    ],
+    [`{{#each (seq 1 100000)}}${'text '.repeat(100)}{{/each}}`, growsText],
+    [`{{set "s" (printf "%1000000d" 1)}}{{#each (seq 1 100)}}{{var "s"}}{{/each}}`, growsText],
+    [doubled('printf "%s%s" (var "s") (var "s")'), growsText],
+    [doubled('join (list (var "s") (var "s")) ""'), growsText],
+    [doubled('replace (var "s") "x" (var "s") -1'), growsText],
+    [doubled('toJson (list (var "s") (var "s"))'), growsText],
+    [`{{set "s" (join (seq 1 100000) "\n")}}{{indent 1000 (var "s")}}`, growsText],
+    [`{{set "s" (printf "%1000000d" 1)}}{{len (split (var "s") "")}}`, growsList],
+  ])('stop %s', (template, words) => {
+    expect(() => render(template)).toThrow(
+      expect.objectContaining({ name: TemplateError.name, message: expect.stringContaining(words) }),
+    );
+  });
+
+  it('stop partials that include each other without end', () => {
+    expect(() => render('{{> again}}')).toThrow(TemplateError);
+  });
+
+  it.each([
+    ['blocks', '{{#if a}}'.repeat(20_000) + '{{/if}}'.repeat(20_000)],
+    ['else if', `{{#if a}}${'{{else if a}}'.repeat(20_000)}{{/if}}`],
+    ['inverse blocks', '{{^a}}'.repeat(20_000) + '{{/a}}'.repeat(20_000)],
+    ['parentheses', `\n{{not ${'(not '.repeat(20_000)}a${')'.repeat(20_000)}}}`],
+  ])('refuse deeply nested %s before the parser recurses', (_, template) => {
+    expect(() => new Template('t', template, {})).toThrow(
+      /^t: line [12]: blocks or parentheses are nested more than 500 levels deep$/,
+    );
+    chooseEngine(template, false);
+  });
+
+  it('allow any number of blocks beside each other', () => {
+    const blocks = '{{#if (not (not 1))}}{{else if 1}}{{/if}}{{#if 0}}{{^}}y{{/if}}{{!-- {{#if}} --}}';
+    // More than may be nested.
+    expect(render(blocks.repeat(501))).toHaveLength(501);
+  });
+
+  it('allow large output, and count each render on its own', () => {
+    const lines = '{{#each (seq 1 20000)}}server {{this}} {{printf "10.0.0.%d" this}};\n{{/each}}';
+    for (let i = 0; i < 5; i++) expect(render(lines).split('\n')).toHaveLength(20_001);
+  });
+
+  if (TIER === 'quick') return;
+
+  it('allow as many keys as the renderer reads from a backend', () => {
+    const lines = '{{#gets "/web/*"}}server {{base key}} {{value}};\n{{/gets}}';
+    expect(render(lines, 499_999).split('\n')).toHaveLength(500_000);
+  });
+});

@@ -1,0 +1,69 @@
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import { CollectedPairs, KEPT_LIMIT_MAX } from '../../../core/apply/collected-pairs.ts';
+import { arranged } from '../../../core/apply/range.ts';
+import { decode, defaults, encode } from '../../../core/wire/binary.ts';
+import * as m from '../../../core/wire/messages.ts';
+import { runs } from '../../support/tier.ts';
+
+/** Collects `kvs` in slices of `slice` pairs and returns what the response has of them. */
+function collected(request: m.RangeRequest, kvs: readonly m.KeyValue[], slice: number) {
+  const pairs = new CollectedPairs(request);
+  let most = 0;
+  for (const [i, kv] of kvs.entries()) {
+    pairs.add(encode(m.KeyValue, kv));
+    if (i % slice === slice - 1) pairs.endSlice();
+    most = Math.max(most, pairs.bytes);
+  }
+  pairs.endSlice();
+  const sizes: number[] = [];
+  while (!pairs.measure(7, (bytes) => sizes.push(bytes)));
+  const taken: Uint8Array[] = [];
+  while (!pairs.take({ pairs: 5, bytes: 100 }, (pair) => taken.push(pair.slice())));
+  expect(taken.map(({ length }) => length)).toEqual(sizes);
+  return { kvs: taken.map((pair) => decode(m.KeyValue, pair)), more: pairs.more, most };
+}
+
+it('gives the same pairs in the same order as if all had been sorted at once', () => {
+  const number = fc.nat(6);
+  const pair = fc.record({
+    create_revision: number,
+    mod_revision: number,
+    version: number,
+    lease: fc.bigInt(0n, 3n),
+    value: fc.uint8Array({ maxLength: 2 }),
+  });
+  const request = fc.record({
+    sort_order: fc.constantFrom(...Object.values(m.SortOrder.values)),
+    sort_target: fc.constantFrom(...Object.values(m.SortTarget.values)),
+    limit: fc.constantFrom(0, 0, 1, 2, 5, 20, -1),
+    keys_only: fc.boolean(),
+    min_mod_revision: fc.constantFrom(0, 0, 3),
+    max_create_revision: fc.constantFrom(0, 0, 4),
+  });
+  fc.assert(
+    fc.property(fc.array(pair, { maxLength: 60 }), request, fc.integer({ min: 1, max: 20 }), (found, more, slice) => {
+      const kvs = found.map((fields, i) => ({ ...fields, key: `k${String(i).padStart(3, '0')}` }));
+      const asked = { ...defaults(m.RangeRequest), ...more };
+      const expected = arranged(asked, { kvs, count: kvs.length, revision: 1 });
+      const result = collected(asked, kvs, slice);
+      expect(result.kvs).toEqual(expected.kvs.map((kv) => decode(m.KeyValue, encode(m.KeyValue, kv))));
+      expect(result.more).toBe(expected.more);
+    }),
+    { numRuns: runs(1000) },
+  );
+});
+
+it('keeps only the best pairs of a limited response', () => {
+  const kvs = Array.from({ length: 20_000 }, (_, i) => ({
+    ...defaults(m.KeyValue),
+    key: `k${i}`,
+    mod_revision: (i * 7919) % 20_011,
+    value: new Uint8Array(100),
+  }));
+  const asked = { ...defaults(m.RangeRequest), sort_target: m.SortTarget.values.MOD, limit: 10 };
+  const { kvs: best, more, most } = collected(asked, kvs, 500);
+  expect([best.map(({ mod_revision }) => mod_revision), more]).toEqual([[0, 1, 2, 3, 4, 5, 6, 7, 8, 9], true]);
+  expect(most).toBeLessThan(50 * 200);
+  expect(collected({ ...asked, limit: KEPT_LIMIT_MAX + 1 }, kvs, 500).kvs).toHaveLength(KEPT_LIMIT_MAX + 1);
+});

@@ -1,0 +1,199 @@
+import { createStateMachine, type StateMachineLimits } from '../../../core/apply/create.ts';
+import type { StateMachine } from '../../../core/apply/state-machine.ts';
+import { RosterError } from '../../../core/errors.ts';
+import type { StatePoint, StateWriter } from '../../../core/machine/machine.ts';
+import { defaults } from '../../../core/wire/binary.ts';
+import * as m from '../../../core/wire/messages.ts';
+import { InternalRequest } from '../../../core/wire/stored.ts';
+import { MemoryBackend, MemoryDisk } from '../../../server/storage/memory/memory-backend.ts';
+import { MemoryPlace, MemoryStaging } from '../../../server/storage/memory/memory-staging.ts';
+
+/** A clock that only the test moves. */
+export class ManualClock {
+  ms = 1_000_000;
+  nowMs(): number {
+    return this.ms;
+  }
+}
+
+/** A state machine on an in-memory disk that can be reopened. Requests are applied one by one. */
+export class Harness {
+  readonly clock = new ManualClock();
+  readonly place: MemoryPlace;
+  readonly machine: StateMachine;
+  /** Backend tasks that have not run yet. */
+  readonly tasks: (() => void)[] = [];
+  #inBatch = false;
+
+  constructor(limits: Partial<StateMachineLimits> = {}, disk = new MemoryDisk()) {
+    const defer = (task: () => void) => this.tasks.push(task);
+    this.place = new MemoryPlace(disk);
+    const backend = new MemoryBackend(defer, disk);
+    const staging = new MemoryStaging(this.place, defer);
+    this.machine = createStateMachine({ backend, staging, clock: this.clock, limits });
+  }
+
+  get backend(): MemoryBackend {
+    return this.machine.backend as MemoryBackend;
+  }
+
+  /** Applies one request as the next entry. */
+  apply(request: Partial<InternalRequest>): object {
+    const index = this.machine.appliedIndex + 1;
+    const result = this.machine.apply(index, 1, { ...defaults(InternalRequest), ...request })!;
+    if (!this.#inBatch) this.machine.endBatch();
+    return result;
+  }
+
+  /** Applies the requests of `run` as one batch. */
+  batch(run: () => void): void {
+    this.#inBatch = true;
+    run();
+    this.#inBatch = false;
+    this.machine.endBatch();
+  }
+
+  put(key: string, value = '', more: Partial<m.PutRequest> = {}): m.PutResponse | RosterError {
+    return this.apply({ put: putRequest(key, value, more) }) as m.PutResponse | RosterError;
+  }
+
+  del(key: string, rangeEnd = '', more: Partial<m.DeleteRangeRequest> = {}): m.DeleteRangeResponse {
+    return this.apply({ delete_range: deleteRequest(key, rangeEnd, more) }) as m.DeleteRangeResponse;
+  }
+
+  txn(request: Partial<m.TxnRequest>): m.TxnResponse | RosterError {
+    return this.apply({ txn: { ...defaults(m.TxnRequest), ...request } }) as m.TxnResponse | RosterError;
+  }
+
+  compact(revision: number): object {
+    return this.apply({ compaction: { revision, physical: false } });
+  }
+
+  grant(id: bigint, ttl = 60n): object {
+    return this.apply({ lease_grant: { ID: id, TTL: ttl } });
+  }
+
+  revoke(id: bigint): object {
+    return this.apply({ lease_revoke: { ID: id } });
+  }
+
+  get(key: string, more: Partial<m.RangeRequest> = {}): m.RangeResponse | RosterError {
+    return this.machine.range(rangeRequest(key, more));
+  }
+
+  /** All keys with their values. */
+  dump(): Record<string, string> {
+    const { kvs } = success(this.get('\0', { range_end: '\0' }));
+    return Object.fromEntries(kvs.map((kv) => [kv.key, text(kv.value)]));
+  }
+
+  /** Runs all background work. */
+  settle(): void {
+    do this.flush();
+    while (this.machine.work() || this.tasks.length > 0);
+  }
+
+  /** Runs the pending backend tasks. */
+  flush(): void {
+    for (let task = this.tasks.shift(); task !== undefined; task = this.tasks.shift()) task();
+  }
+
+  /** Commits all applied entries. */
+  commit(): void {
+    this.machine.commit(() => {});
+    this.flush();
+  }
+
+  /**
+   * Sends this state, as of the last commit, to `other` in pieces of about `pieceBytes`. Returns the writer that
+   * received it, and its index, term and configuration.
+   */
+  sendTo(other: Harness, pieceBytes = 1000): { writer: StateWriter; point: StatePoint } {
+    const reader = this.machine.read();
+    const writer = other.machine.receive();
+    for (let from: string | undefined = ''; from !== undefined; ) {
+      const piece = reader.read(from, pieceBytes);
+      const refusal = writer.write(piece.rows);
+      if (refusal !== undefined) throw refusal;
+      from = piece.next;
+    }
+    reader.close();
+    return { writer, point: reader.point };
+  }
+
+  /**
+   * Installs the state of `other` as of its last commit, and returns when it is in use. Throws if the installation
+   * fails.
+   */
+  installFrom(other: Harness, pieceBytes?: number): void {
+    const { writer, point } = other.sendTo(this, pieceBytes);
+    let result: Error | 'installed' | undefined;
+    this.machine.install(writer, point, (error) => {
+      result = error ?? 'installed';
+    });
+    while (result === undefined) {
+      this.flush();
+      if (result === undefined) this.machine.work();
+    }
+    if (result instanceof Error) throw result;
+  }
+
+  /** Reopens the disk as a new process after a crash would: only committed data is left. */
+  reopened(limits: Partial<StateMachineLimits> = {}): Harness {
+    const next = new Harness(limits, this.place.disk);
+    for (const _ of next.machine.restore());
+    return next;
+  }
+}
+
+export function putRequest(key: string, value = '', more: Partial<m.PutRequest> = {}): m.PutRequest {
+  return { ...defaults(m.PutRequest), key, value: bytes(value), ...more };
+}
+
+export function deleteRequest(key: string, rangeEnd = '', more: Partial<m.DeleteRangeRequest> = {}) {
+  return { ...defaults(m.DeleteRangeRequest), key, range_end: rangeEnd, ...more };
+}
+
+export function rangeRequest(key: string, more: Partial<m.RangeRequest> = {}): m.RangeRequest {
+  return { ...defaults(m.RangeRequest), key, ...more };
+}
+
+export function txnRequest(more: Partial<m.TxnRequest> = {}): m.TxnRequest {
+  return { ...defaults(m.TxnRequest), ...more };
+}
+
+export function compare(more: Partial<m.Compare>): m.Compare {
+  return { ...defaults(m.Compare), ...more };
+}
+
+export const put = (key: string, value = '', more: Partial<m.PutRequest> = {}): m.RequestOp => ({
+  request_put: putRequest(key, value, more),
+});
+export const del = (key: string, rangeEnd = ''): m.RequestOp => ({
+  request_delete_range: deleteRequest(key, rangeEnd),
+});
+export const get = (key: string, more: Partial<m.RangeRequest> = {}): m.RequestOp => ({
+  request_range: rangeRequest(key, more),
+});
+export const txn = (success: m.RequestOp[], failure: m.RequestOp[] = [], compares: m.Compare[] = []): m.RequestOp => ({
+  request_txn: { compare: compares, success, failure },
+});
+
+export function bytes(value: string): Uint8Array {
+  return Buffer.from(value, 'latin1');
+}
+
+export function text(value: Uint8Array): string {
+  return Buffer.from(value).toString('latin1');
+}
+
+/** Returns `result`, or throws it if it is an error. */
+export function success<T extends object>(result: T | RosterError): T {
+  if (result instanceof RosterError) throw result;
+  return result;
+}
+
+/** The error code of `result`, or 'ok'. */
+export function codeOf(result: object | undefined): string {
+  return result instanceof RosterError ? result.code : 'ok';
+}

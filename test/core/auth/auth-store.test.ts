@@ -1,0 +1,211 @@
+import { describe, expect, it } from 'vitest';
+import { AUTH_NAME_BYTES_MAX, AuthStore } from '../../../core/auth/auth-store.ts';
+import type { UserCredentials } from '../../../core/wire/stored.ts';
+import { MemoryBackend } from '../../../server/storage/memory/memory-backend.ts';
+import { bytes, codeOf, text } from '../apply/harness.ts';
+
+const { READ, READWRITE, WRITE } = { READ: 0, WRITE: 1, READWRITE: 2 };
+const credentials = (name: string, password = 'hash', no_password = false): UserCredentials => ({
+  name,
+  password_hash: bytes(password),
+  no_password,
+});
+
+function fresh() {
+  const backend = new MemoryBackend((task) => task());
+  const auth = new AuthStore(backend);
+  auth.restore();
+  return { backend, auth };
+}
+
+/** A store with auth enabled, a root user, and user u with role r, which may read and write `a`..`c`. */
+function ready() {
+  const all = fresh();
+  const { auth } = all;
+  auth.addUser(credentials('root'));
+  auth.addRole('root');
+  auth.grantRole('root', 'root');
+  auth.addUser(credentials('u'));
+  auth.addRole('r');
+  auth.grantPermission('r', { permType: READWRITE, key: 'a', range_end: 'c' });
+  auth.grantRole('u', 'r');
+  expect(auth.enable()).toBeUndefined();
+  return all;
+}
+
+describe('enabling auth', () => {
+  it('requires the user root with the role root', () => {
+    const { auth } = fresh();
+    expect(codeOf(auth.enable())).toBe('RootUserNotExist');
+    auth.addUser(credentials('root'));
+    expect(codeOf(auth.enable())).toBe('RootRoleNotExist');
+    expect(auth.grantRole('root', 'root'), 'the role root need not exist').toBeUndefined();
+    const { revision } = auth;
+    expect(auth.enable()).toBeUndefined();
+    expect({ enabled: auth.enabled, revision: auth.revision }).toEqual({ enabled: true, revision });
+    expect(auth.enable(), 'again').toBeUndefined();
+    auth.disable();
+    expect({ enabled: auth.enabled, revision: auth.revision }).toEqual({ enabled: false, revision: revision + 1 });
+    auth.disable();
+    expect(auth.revision).toBe(revision + 1);
+  });
+
+  it('protects the user root and the role root', () => {
+    const { auth } = ready();
+    expect(codeOf(auth.deleteUser('root'))).toBe('InvalidAuthMgmt');
+    expect(codeOf(auth.deleteRole('root'))).toBe('InvalidAuthMgmt');
+    expect(codeOf(auth.revokeRole('root', 'root'))).toBe('InvalidAuthMgmt');
+    auth.disable();
+    expect(auth.revokeRole('root', 'root')).toBeUndefined();
+    expect(auth.deleteUser('root')).toBeUndefined();
+    expect(auth.deleteRole('root')).toBeUndefined();
+  });
+});
+
+describe('users', () => {
+  it('reject invalid changes with the errors of etcd', () => {
+    const { auth } = fresh();
+    const before = auth.revision;
+    expect(before).toBe(1);
+    expect(codeOf(auth.addUser(credentials('')))).toBe('UserEmpty');
+    expect(codeOf(auth.deleteUser('u'))).toBe('UserNotFound');
+    expect(codeOf(auth.changePassword(credentials('u')))).toBe('UserNotFound');
+    expect(codeOf(auth.grantRole('u', 'r'))).toBe('UserNotFound');
+    expect(codeOf(auth.revokeRole('u', 'r'))).toBe('UserNotFound');
+    expect(auth.revision, 'nothing has changed').toBe(before);
+    auth.addUser(credentials('u'));
+    expect(codeOf(auth.addUser(credentials('u')))).toBe('UserAlreadyExist');
+    expect(codeOf(auth.grantRole('u', 'r'))).toBe('RoleNotFound');
+    expect(codeOf(auth.revokeRole('u', 'r'))).toBe('RoleNotGranted');
+    expect(auth.revision).toBe(before + 1);
+  });
+
+  it('have each role once, ordered by bytes', () => {
+    const { auth } = fresh();
+    for (const role of ['b', 'a', '\u{10000}', '\uffff']) auth.addRole(role);
+    auth.addUser(credentials('u'));
+    for (const role of ['b', '\u{10000}', '\uffff', 'a']) auth.grantRole('u', role);
+    const { revision } = auth;
+    expect(auth.grantRole('u', 'a')).toBeUndefined();
+    expect(auth.revision, 'granted twice').toBe(revision);
+    expect(auth.user('u')?.roles, 'by their bytes').toEqual(['a', 'b', '\uffff', '\u{10000}']);
+    auth.deleteRole('b');
+    expect(auth.user('u')?.roles).toEqual(['a', '\uffff', '\u{10000}']);
+    expect(auth.roleNames()).toEqual(['a', '\uffff', '\u{10000}']);
+  });
+
+  it('created without a password cannot get one later', () => {
+    const { auth } = fresh();
+    auth.addUser(credentials('u', 'ignored', true));
+    auth.changePassword(credentials('u', 'new'));
+    expect(auth.user('u')?.password).toHaveLength(0);
+    expect(auth.user('u')?.options?.no_password).toBe(true);
+    auth.addUser(credentials('v', 'old'));
+    auth.changePassword(credentials('v', 'new'));
+    expect(text(auth.user('v')!.password)).toBe('new');
+  });
+
+  it('need a name that fits a key of the backend, like roles', () => {
+    const { auth } = fresh();
+    expect(auth.addUser(credentials('ü'.repeat(AUTH_NAME_BYTES_MAX / 2)))).toBeUndefined();
+    expect(codeOf(auth.addUser(credentials(`${'ü'.repeat(AUTH_NAME_BYTES_MAX / 2)}x`)))).toBe('Other');
+    expect(auth.addRole('x'.repeat(AUTH_NAME_BYTES_MAX))).toBeUndefined();
+    expect(codeOf(auth.addRole('x'.repeat(AUTH_NAME_BYTES_MAX + 1)))).toBe('Other');
+  });
+});
+
+describe('roles', () => {
+  it('reject invalid changes with the errors of etcd', () => {
+    const { auth } = fresh();
+    expect(codeOf(auth.addRole(''))).toBe('RoleEmpty');
+    expect(codeOf(auth.deleteRole('r'))).toBe('RoleNotFound');
+    expect(codeOf(auth.grantPermission('r', undefined))).toBe('PermissionNotGiven');
+    const grant = (key: string, range_end = '') =>
+      codeOf(auth.grantPermission('r', { permType: READ, key, range_end }));
+    expect(grant('')).toBe('InvalidAuthMgmt');
+    expect(grant('', '\0')).toBe('InvalidAuthMgmt');
+    expect(grant('b', 'b')).toBe('InvalidAuthMgmt');
+    expect(grant('b', 'a')).toBe('InvalidAuthMgmt');
+    expect(grant('a')).toBe('RoleNotFound');
+    expect(codeOf(auth.revokePermission('r', 'a', ''))).toBe('RoleNotFound');
+    auth.addRole('r');
+    expect(codeOf(auth.addRole('r'))).toBe('RoleAlreadyExist');
+    expect(grant('b', '\0')).toBe('ok');
+    expect(codeOf(auth.revokePermission('r', 'b', ''))).toBe('PermissionNotGranted');
+    expect(codeOf(auth.revokePermission('r', 'b', '\0'))).toBe('ok');
+  });
+
+  it('have one permission for each key and range end, ordered by key', () => {
+    const { auth } = fresh();
+    auth.addRole('r');
+    const grant = (permType: number, key: string, range_end = '') =>
+      auth.grantPermission('r', { permType, key, range_end });
+    grant(READ, 'b');
+    grant(READ, 'a', 'z');
+    grant(WRITE, 'a');
+    grant(WRITE, 'b');
+    expect(auth.role('r')?.keyPermission.map((each) => [each.permType, each.key, each.range_end])).toEqual([
+      [READ, 'a', 'z'],
+      [WRITE, 'a', ''],
+      [WRITE, 'b', ''],
+    ]);
+    expect(auth.revision).toBe(6);
+  });
+});
+
+describe('the permissions of a user', () => {
+  it('reflect every change of users and roles', () => {
+    const { auth } = ready();
+    const may = () => auth.permit('u')?.mayRead('b', '');
+    expect({ may: may(), nobody: auth.permit('nobody') }).toEqual({ may: true, nobody: undefined });
+    auth.revokePermission('r', 'a', 'c');
+    expect(may()).toBe(false);
+    auth.grantPermission('r', { permType: READ, key: 'b', range_end: '' });
+    expect({ may: may(), mayWrite: auth.permit('u')?.mayWrite('b', '') }).toEqual({ may: true, mayWrite: false });
+    auth.deleteRole('r');
+    expect(may()).toBe(false);
+    auth.grantRole('u', 'root');
+    expect(may()).toBe(true);
+    auth.deleteUser('u');
+    expect(may()).toBeUndefined();
+  });
+});
+
+describe('a restart', () => {
+  it('restores users, roles, permissions and tokens', () => {
+    const { auth, backend } = ready();
+    auth.tokens.add('t'.repeat(32), 'u', 7);
+    const again = new AuthStore(backend);
+    let changes = 0;
+    again.onChange = () => changes++;
+    again.restore();
+    expect({ enabled: again.enabled, revision: again.revision, changes }).toEqual({
+      enabled: true,
+      revision: auth.revision,
+      changes: 1,
+    });
+    expect(again.userNames()).toEqual(['root', 'u']);
+    expect(again.roleNames()).toEqual(['r', 'root']);
+    expect(text(again.user('u')!.password)).toBe('hash');
+    expect(again.user('u')?.roles).toEqual(['r']);
+    expect(again.permit('u')?.mayRead('a', 'c')).toBe(true);
+    expect(again.tokens.get('t'.repeat(32))).toMatchObject({ user: 'u', index: 7 });
+  });
+
+  it('fails if a record is damaged', () => {
+    for (const [bucket, key, value] of [
+      ['auth', 'authEnabled', ''],
+      ['auth', 'authRevision', 'x'],
+      ['auth', 'authRevision', '\0\0\0\0\0\0\0\0'],
+      ['auth', 'token/short', ''],
+      ['auth', `token/${'t'.repeat(32)}`, '\xff'],
+      ['authUsers', 'u', '\xff'],
+      ['authUsers', 'u', ''],
+      ['authRoles', 'r', '\xff'],
+    ] as const) {
+      const { backend, auth } = fresh();
+      backend.put(bucket, key, bytes(value));
+      expect(() => auth.restore(), `${bucket} ${key}`).toThrow(/damaged/);
+    }
+  });
+});

@@ -1,0 +1,154 @@
+/**
+ * Enumerates the disks that a crash can leave behind: which pending operations happened, which pages of each write
+ * reached the medium, at which sector a page was torn, and what the missing part contains.
+ */
+
+import { Prng } from '../../../core/util/prng.ts';
+import type { DiskOperation, MemoryDisk, Survives } from '../../support/memory-disk.ts';
+
+/** Up to this many pending pages and operations, all subsets are tried; beyond that, a random selection. */
+const PIECES_MAX = 8;
+export const DRAWS = 64;
+
+const SECTOR_BYTES = 512;
+
+type Write = DiskOperation & { readonly kind: 'write' };
+
+/** What a file held at an offset before it was recycled; `undefined` if it is new. */
+export type Stale = (offset: number, length: number) => Uint8Array | undefined;
+
+/** A part of an operation that happens as a whole or not at all. `from` and `to` are offsets in the file. */
+interface Piece {
+  readonly operation: DiskOperation;
+  readonly from: number;
+  readonly to: number;
+}
+
+function piecesOf(operation: DiskOperation, pageBytes: number): Piece[] {
+  if (operation.kind !== 'write') return [{ operation, from: 0, to: 0 }];
+  const end = operation.offset + operation.bytes.length;
+  const pieces: Piece[] = [];
+  for (let from = operation.offset; from < end; ) {
+    const to = Math.min(end, (Math.floor(from / pageBytes) + 1) * pageBytes);
+    pieces.push({ operation, from, to });
+    from = to;
+  }
+  return pieces;
+}
+
+/** Which pieces happened, for one subset after the other. */
+function* subsets(count: number, draws: number): Generator<boolean[]> {
+  const all = Array.from({ length: count }, (_, i) => i);
+  if (count <= PIECES_MAX) {
+    for (let mask = 0; mask < 1 << count; mask++) yield all.map((i) => ((mask >> i) & 1) === 1);
+    return;
+  }
+  for (let n = 0; n <= count; n++) yield all.map((i) => i < n);
+  for (let n = 0; n < count; n++) {
+    yield all.map((i) => i === n);
+    yield all.map((i) => i !== n);
+  }
+  const random = new Prng(count);
+  for (let n = 0; n < draws; n++) yield all.map(() => random.int(8) < 1 + (n % 7));
+}
+
+/** The disk after a crash at which only the pieces marked in `happened` had taken effect. */
+function after(disk: MemoryDisk, pieces: readonly Piece[], happened: readonly boolean[], kill: boolean): MemoryDisk {
+  const survives: Survives = (operation, sector) => {
+    const sectorFrom = operation.kind === 'write' ? Math.floor(operation.offset / SECTOR_BYTES) + sector : 0;
+    return pieces.some(
+      (piece, i) =>
+        happened[i] === true &&
+        piece.operation === operation &&
+        (operation.kind !== 'write' ||
+          (piece.from < (sectorFrom + 1) * SECTOR_BYTES && piece.to > sectorFrom * SECTOR_BYTES)),
+    );
+  };
+  return kill ? disk.afterKill(survives) : disk.afterPowerLoss(survives);
+}
+
+/** Whether the write changes these bytes. If not, they read the same whether it happened or not. */
+function changes(disk: MemoryDisk, { operation, from, to }: Piece): boolean {
+  const { name, offset, bytes } = operation as Write;
+  const now = new Uint8Array(to - from);
+  disk.read(name, from, now);
+  return Buffer.compare(now, bytes.subarray(from - offset, to - offset)) !== 0;
+}
+
+function fill(image: MemoryDisk, { operation, from, to }: Piece, bytes: Uint8Array): void {
+  if (!image.list().includes(operation.name)) return;
+  image.write(operation.name, from, bytes.subarray(0, to - from), { alone: false }, () => {});
+  image.settle();
+}
+
+/**
+ * The disk after a crash as it is, then with zeros and with stale bytes in the pages that a write would have changed.
+ */
+function* torn(
+  disk: MemoryDisk,
+  pieces: readonly Piece[],
+  happened: readonly boolean[],
+  stale: Stale,
+): Generator<MemoryDisk> {
+  yield after(disk, pieces, happened, false);
+  const missing = pieces.filter(
+    (piece, i) => happened[i] !== true && piece.operation.kind === 'write' && changes(disk, piece),
+  );
+  if (missing.length === 0) return;
+  for (const content of [zeros, stale]) {
+    const found = missing.map(({ from, to }) => content(from, to - from));
+    if (found.includes(undefined)) continue;
+    const image = after(disk, pieces, happened, false);
+    for (const [i, piece] of missing.entries()) fill(image, piece, found[i]!);
+    yield image;
+  }
+}
+
+function zeros(_offset: number, length: number): Uint8Array {
+  return new Uint8Array(length);
+}
+
+/**
+ * The disk after each crash that is possible now. `pageBytes` is 512 or 4096: pages reach the medium as a whole, except
+ * that one page of 4096 bytes may be torn between its sectors.
+ */
+export function* crashStates(
+  disk: MemoryDisk,
+  pageBytes: number,
+  stale: Stale,
+  draws: number = DRAWS,
+): Generator<MemoryDisk> {
+  const pieces = disk.pending.flatMap((operation) => piecesOf(operation, pageBytes));
+  for (const happened of subsets(pieces.length, draws)) {
+    yield* torn(disk, pieces, happened, stale);
+    yield after(disk, pieces, happened, true);
+  }
+  if (pageBytes > SECTOR_BYTES) yield* tornPages(disk, pieces, stale);
+}
+
+/**
+ * Tears one page at each of its sectors. Either its first part was written and nothing after it, or its last part and
+ * everything after it. The pages before it were written.
+ */
+function* tornPages(disk: MemoryDisk, pieces: readonly Piece[], stale: Stale): Generator<MemoryDisk> {
+  for (const [at, page] of pieces.entries()) {
+    if (page.operation.kind !== 'write') continue;
+    const sectors = piecesOf(page.operation, SECTOR_BYTES).filter(({ from, to }) => from >= page.from && to <= page.to);
+    const split = [...pieces.slice(0, at), ...sectors, ...pieces.slice(at + 1)];
+    for (let cut = 1; cut < sectors.length; cut++) {
+      const isBefore = (i: number) => i < at + cut;
+      yield* torn(
+        disk,
+        split,
+        split.map((_, i) => isBefore(i)),
+        stale,
+      );
+      yield* torn(
+        disk,
+        split,
+        split.map((_, i) => i < at || !isBefore(i)),
+        stale,
+      );
+    }
+  }
+}

@@ -1,0 +1,54 @@
+import { describe, expect, it } from 'vitest';
+import { KeyIndex } from '../../../core/mvcc/key-index.ts';
+import { CACHED_PAIR_BYTES_MAX, PairCache } from '../../../core/mvcc/pair-cache.ts';
+
+/** An encoded pair. */
+const pair = (bytes: number) => new Uint8Array(bytes);
+
+describe('PairCache', () => {
+  it('stays within its limit, and keeps recently read pairs longer', () => {
+    const cache = new PairCache(10_000);
+    const entries = Array.from({ length: 50 }, (_, i) => new KeyIndex(`k${i}`, 2, 1, false, 2, 0));
+    for (const entry of entries) {
+      cache.keep(entry, pair(700));
+      expect(cache.bytes).toBeLessThanOrEqual(10_000);
+      expect(cache.get(entries[0]!)).toBeDefined();
+    }
+    expect(cache.get(entries[49]!)).toBeDefined();
+    expect(cache.get(entries[20]!)).toBeUndefined();
+    expect(entries.filter((entry) => entry.cached !== undefined).length).toBe(9);
+  });
+
+  it('holds pairs up to exactly its limit', () => {
+    const one = new KeyIndex('a', 2, 1, false, 2, 0);
+    const other = new KeyIndex('b', 2, 1, false, 2, 0);
+    const size = 1 + 100 + 300;
+    const cache = new PairCache(2 * size);
+    cache.keep(one, pair(100));
+    cache.keep(other, pair(100));
+    expect([one.cached, other.cached]).not.toContain(undefined);
+    cache.keep(other, pair(101));
+    expect(one.cached).toBeUndefined();
+    expect(other.cached!.length).toBe(101);
+  });
+
+  it('counts its bytes correctly when pairs are replaced and forgotten', () => {
+    const cache = new PairCache(10_000);
+    const entry = new KeyIndex('a', 2, 1, false, 2, 0);
+    for (let i = 0; i < 1000; i++) cache.keep(entry, pair(i % 500));
+    cache.forget(entry);
+    cache.forget(entry);
+    expect(cache.bytes).toBe(0);
+    expect(cache.get(entry)).toBeUndefined();
+  });
+
+  it('does not keep a pair larger than the limit for one', () => {
+    const cache = new PairCache(2 * CACHED_PAIR_BYTES_MAX);
+    const entry = new KeyIndex('a', 2, 1, false, 2, 0);
+    cache.keep(entry, pair(CACHED_PAIR_BYTES_MAX - 301));
+    expect(entry.cached).toBeDefined();
+    cache.keep(entry, pair(CACHED_PAIR_BYTES_MAX - 300));
+    expect(entry.cached).toBeUndefined();
+    expect(cache.bytes).toBe(0);
+  });
+});

@@ -1,0 +1,173 @@
+/** Three nodes: what a client sees when leadership moves, and what a restart keeps. */
+import { describe, expect, it } from 'vitest';
+import { MessageType } from '../../../core/raft/messages.ts';
+import { Cluster } from './cluster.ts';
+import type { Bench } from './world.ts';
+
+describe('three members', () => {
+  it('a write is applied by all members, and only one machine acts as leader', () => {
+    const trio = new Cluster();
+    const leader = trio.elect();
+    const outcomes: string[] = [];
+    leader.put('a', outcomes);
+    trio.settle();
+    expect(outcomes).toEqual(['a']);
+    for (const { machine } of trio.benches) expect(machine.values).toEqual(['a']);
+    expect(trio.benches.filter(({ machine }) => machine.leading.at(-1) === true)).toEqual([leader]);
+  });
+
+  it('the leader sends entries to the followers while it still writes them', () => {
+    const trio = new Cluster();
+    const leader = trio.elect();
+    leader.put('a', []);
+    leader.turn();
+    expect(leader.wal.writes).toHaveLength(1);
+    expect(leader.sentRaft.filter((message) => message.type === MessageType.values.APPEND)).toHaveLength(2);
+  });
+
+  it('a follower forwards writes and reads to the leader, and answers after applying them itself', () => {
+    const trio = new Cluster();
+    const leader = trio.elect();
+    const [follower] = trio.followers;
+    const outcomes: string[] = [];
+    follower.put('a', outcomes);
+    trio.settle();
+    expect(outcomes).toEqual(['a']);
+    follower.node.linearizableRead(() => outcomes.push(...follower.machine.values));
+    trio.settle();
+    expect(outcomes).toEqual(['a', 'a']);
+    expect(follower.node.status().leader).toBe(leader.node.id);
+    for (const { machine } of trio.benches) expect(machine.values).toEqual(['a']);
+  });
+
+  it('a read waits until a majority confirms the leader; reads of one turn share the round', () => {
+    const trio = new Cluster();
+    const leader = trio.elect();
+    const outcomes: string[] = [];
+    leader.read(outcomes, 'one');
+    leader.read(outcomes, 'two');
+    leader.turn();
+    leader.read(outcomes, 'three');
+    expect(leader.sentRaft.map((message) => message.context)).toEqual([1, 1]);
+    expect(outcomes).toEqual([]);
+    trio.settle();
+    expect(outcomes).toEqual(['one', 'two', 'three']);
+  });
+
+  it('a read on a new leader with a slow disk waits until the machine acts as leader', () => {
+    const trio = new Cluster();
+    const leading: (boolean | undefined)[] = [];
+    let leader: Bench | undefined;
+    for (let round = 0; round < 500; round++) {
+      for (const bench of trio.benches) {
+        if (leader === undefined) bench.tick();
+        bench.turn();
+        if (bench !== leader) bench.wal.finish();
+      }
+      trio.carry();
+      if (leader !== undefined) continue;
+      leader = trio.benches.find(({ node }) => node.status().isLeader);
+      leader?.node.linearizableRead(() => leading.push(leader?.machine.leading.at(-1)));
+    }
+    const { commitIndex, appliedIndex } = leader!.node.status();
+    expect({ commitIndex, appliedIndex, leading }).toEqual({ commitIndex: 1, appliedIndex: 0, leading: [] });
+    leader!.wal.finish();
+    expect(leading).toEqual([true]);
+  });
+
+  it.each([
+    ['the catch-up entries', {}, false, 2],
+    ['fewer when they are large', { catchupBytesMax: 0 }, false, 0],
+    ['none while the disk has no space for more log', {}, true, 0],
+  ])('keep for followers: %s', (_, limits, lacksSpace, kept) => {
+    const trio = new Cluster({ limits: { catchupEntries: 2, commitTicks: 1, ...limits } });
+    const leader = trio.elect();
+    for (let i = 0; i < 9; i++) leader.put(`${i}`, []);
+    trio.settle();
+    leader.wal.lacksSpace = lacksSpace;
+    trio.tick(2);
+    const { appliedIndex } = leader.node.status();
+    expect({ appliedIndex, released: leader.wal.released }).toEqual({ appliedIndex: 10, released: 10 - kept });
+  });
+
+  it('a follower with a slow database accepts no more log than its memory limit', () => {
+    const trio = new Cluster({ limits: { logBytesMax: 300, catchupEntries: 0 } });
+    const leader = trio.elect();
+    const [follower] = trio.followers;
+    trio.disksFinish = (bench) => bench !== follower;
+    for (let i = 0; i < 20; i++) {
+      leader.put(`${i}`, []);
+      trio.settle();
+      trio.tick();
+    }
+    expect(follower.machine.values.length).toBeLessThan(leader.machine.values.length);
+    trio.disksFinish = () => true;
+    trio.tick(5);
+    expect(follower.machine.values).toEqual(leader.machine.values);
+  });
+
+  it('an isolated leader answers nothing; writes that its successor overwrote are applied later, once', () => {
+    const trio = new Cluster();
+    const old = trio.elect();
+    trio.cut.add(old.node.id);
+    const outcomes: string[] = [];
+    old.put('late', outcomes);
+    old.put('late too', outcomes);
+    old.read(outcomes);
+    trio.settle();
+    expect(outcomes).toEqual([]);
+    const leader = trio.elect();
+    expect(leader).not.toBe(old);
+    const kept: string[] = [];
+    leader.put('kept', kept);
+    trio.settle();
+    expect(kept).toEqual(['kept']);
+    old.node.linearizableRead(() => outcomes.push(...old.machine.values));
+    trio.heal();
+    expect(outcomes.slice().sort()).toEqual(['kept', 'late', 'late too', 'read']);
+    expect(old.machine.leading).toEqual([true, false]);
+    for (const { machine } of trio.benches) expect(machine.values).toEqual(['kept', 'late', 'late too']);
+  });
+
+  it('writes overwritten by entries of an older term are proposed again', () => {
+    const trio = new Cluster();
+    const first = trio.elect();
+    // Entries of the first term that no other member has.
+    trio.cut.add(first.node.id);
+    const outcomes: string[] = [];
+    for (const key of ['a', 'b', 'c']) first.put(key, outcomes);
+    trio.settle();
+    // Entries of the second term at the same indexes that no other member has.
+    trio.lose(({ raft }) => raft?.type === MessageType.values.APPEND && raft.from !== first.node.id);
+    const second = trio.elect();
+    trio.cut.add(second.node.id);
+    for (const key of ['x', 'y', 'z']) second.put(key, outcomes);
+    trio.settle();
+    expect(second.node.term).toBeGreaterThan(first.node.term);
+    // The third member has neither, so the first can lead again with its entries.
+    trio.cut.delete(first.node.id);
+    trio.tick(40);
+    expect(trio.leader).toBe(first);
+    expect(outcomes).toEqual(['a', 'b', 'c']);
+    trio.heal();
+    expect(outcomes).toEqual(['a', 'b', 'c', 'x', 'y', 'z']);
+    for (const { machine } of trio.benches) expect(machine.values).toEqual(['a', 'b', 'c', 'x', 'y', 'z']);
+  });
+
+  it('a leader without a majority steps down, and its requests wait until they time out', () => {
+    const trio = new Cluster();
+    const leader = trio.elect();
+    trio.cut.add(leader.node.id);
+    leader.tick(20);
+    expect({ isLeader: leader.node.status().isLeader, leading: leader.machine.leading.at(-1) }).toEqual({
+      isLeader: false,
+      leading: false,
+    });
+    const outcomes: string[] = [];
+    leader.put('a', outcomes);
+    leader.turn();
+    expect(outcomes).toEqual([]);
+    leader.tick(70);
+    expect(outcomes).toEqual(['Timeout']);
+  });
+});

@@ -1,0 +1,548 @@
+/** Requests that a follower forwards to the leader. Whatever is lost, doubled or late, each is applied at most once. */
+import { describe, expect, it } from 'vitest';
+import {
+  FORWARD_RUNS_REMEMBERED_MAX,
+  FORWARDS_REMEMBERED_MAX,
+  ForwardInbox,
+} from '../../../core/node/forward-inbox.ts';
+import { FORWARD_BYTES_MAX, FORWARDS_UNANSWERED_MAX } from '../../../core/node/forwards.ts';
+import type { Forward, PeerMessage } from '../../../core/node/peer-message.ts';
+import { ENTRY_OVERHEAD_BYTES } from '../../../core/raft/log.ts';
+import { MessageType, newMessage } from '../../../core/raft/messages.ts';
+import { Cluster, part } from './cluster.ts';
+import { type Bench, put } from './world.ts';
+
+const { APPEND, APPEND_RESPONSE, HEARTBEAT } = MessageType.values;
+
+function isForward({ forward }: PeerMessage): boolean {
+  return forward !== undefined;
+}
+
+function appendsTo(id: bigint): (message: PeerMessage) => boolean {
+  return ({ raft, to }) => raft?.type === APPEND && to === id;
+}
+
+/** Sends `bench` a message of a leader of a later term. */
+function deposeByHand(bench: Bench, by: bigint): void {
+  const raft = { ...newMessage(HEARTBEAT, bench.node.id, bench.node.term + 1), from: by };
+  bench.node.step({ from: by, to: bench.node.id, raft, snapshot: 0n });
+}
+
+function led(limits = {}): { cluster: Cluster; leader: Bench; follower: Bench; other: Bench } {
+  const cluster = new Cluster(limits);
+  const leader = cluster.elect();
+  cluster.tick();
+  const [follower, other] = cluster.followers;
+  return { cluster, leader, follower, other };
+}
+
+function valuesEverywhere(cluster: Cluster): string[] {
+  const [first, ...others] = cluster.benches;
+  for (const { machine } of others) expect(machine.values).toEqual(first!.machine.values);
+  return first!.machine.values;
+}
+
+describe('a forwarded request', () => {
+  it('shares a message with the other requests of the same turn', () => {
+    const { cluster, follower } = led();
+    const forwards = cluster.watch(isForward);
+    const outcomes: string[] = [];
+    for (const key of ['a', 'b', 'c']) follower.put(key, outcomes);
+    cluster.settle();
+    expect(forwards.map(({ forward }) => forward!.requests.length)).toEqual([3]);
+    expect(outcomes).toEqual(['a', 'b', 'c']);
+  });
+
+  it('goes into another message when one would be too large', () => {
+    const { cluster, follower } = led();
+    const forwards = cluster.watch(isForward);
+    const outcomes: string[] = [];
+    const half = 'x'.repeat(FORWARD_BYTES_MAX / 2);
+    for (const key of ['a', half, half, 'b']) follower.put(key, outcomes);
+    cluster.settle();
+    expect(forwards.map(({ forward }) => forward!.requests.length)).toEqual([2, 2]);
+    expect(outcomes).toEqual(['a', half, half, 'b']);
+  });
+
+  it('is applied once when every message arrives twice', () => {
+    const { cluster, follower } = led();
+    cluster.change(
+      () => true,
+      (message) => [message, message],
+    );
+    const outcomes: string[] = [];
+    follower.put('a', outcomes);
+    cluster.settle();
+    follower.put('b', outcomes);
+    cluster.settle();
+    expect(outcomes).toEqual(['a', 'b']);
+    expect(valuesEverywhere(cluster)).toEqual(['a', 'b']);
+  });
+
+  it('is sent again under the same number when it was lost', () => {
+    const { cluster, follower } = led();
+    const forwards: PeerMessage[] = [];
+    cluster.change(isForward, (message) => {
+      forwards.push(message);
+      return forwards.length === 1 ? [] : [message];
+    });
+    const outcomes: string[] = [];
+    follower.put('a', outcomes);
+    cluster.settle();
+    cluster.tick(2);
+    expect({ forwardsCount: forwards.length, outcomes }).toEqual({ forwardsCount: 1, outcomes: [] });
+    cluster.tick();
+    expect(outcomes).toEqual(['a']);
+    expect(forwards).toHaveLength(2);
+    expect(forwards[1]).toEqual(forwards[0]);
+    cluster.tick(10);
+    expect(forwards).toHaveLength(2);
+    expect(valuesEverywhere(cluster)).toEqual(['a']);
+  });
+
+  it('is sent again when the reply was lost, and is applied once', () => {
+    const { cluster, leader, follower } = led();
+    cluster.lose(part('forward_reply'), 1);
+    const late = cluster.hold(appendsTo(follower.node.id));
+    const forwards = cluster.watch(isForward);
+    const outcomes: string[] = [];
+    follower.put('a', outcomes);
+    cluster.settle();
+    cluster.tick(3);
+    expect({ forwardsCount: forwards.length, machine: leader.machine.values, outcomes }).toEqual({
+      forwardsCount: 2,
+      machine: ['a'],
+      outcomes: [],
+    });
+    // Another request keeps getting lost meanwhile.
+    const { batch } = forwards[0]!.forward!;
+    const end = cluster.lose(({ forward }) => forward !== undefined && forward.batch !== batch);
+    follower.put('b', []);
+    cluster.tick(10);
+    expect(forwards.filter(({ forward }) => forward!.batch === batch)).toHaveLength(2);
+    expect(forwards.length).toBeGreaterThan(3);
+    end();
+    late.end();
+    cluster.deliver(...late.messages);
+    cluster.settle();
+    expect(outcomes).toEqual(['a']);
+    cluster.tick(4);
+    expect(valuesEverywhere(cluster)).toEqual(['a', 'b']);
+  });
+
+  it('is not applied again from a late copy, before and after the leader forgets its number', () => {
+    const { cluster, follower } = led();
+    const forwards = cluster.watch(isForward);
+    const outcomes: string[] = [];
+    follower.put('a', outcomes);
+    cluster.settle();
+    cluster.deliver(forwards[0]!);
+    cluster.settle();
+    follower.put('b', outcomes);
+    cluster.settle();
+    expect(forwards[1]!.forward!.floor).toBeGreaterThan(forwards[0]!.forward!.batch);
+    cluster.deliver(forwards[0]!, forwards[1]!, forwards[0]!);
+    cluster.settle();
+    expect(outcomes).toEqual(['a', 'b']);
+    expect(valuesEverywhere(cluster)).toEqual(['a', 'b']);
+  });
+
+  it('is answered when its entry is applied, even before the leader replies', () => {
+    const { cluster, follower } = led();
+    const replies = cluster.hold(part('forward_reply'));
+    const outcomes: string[] = [];
+    follower.put('a', outcomes);
+    cluster.settle();
+    expect(outcomes).toEqual(['a']);
+    cluster.deliver(...replies.messages);
+    cluster.tick(5);
+    expect(outcomes).toEqual(['a']);
+  });
+
+  it('waits while there is no leader', () => {
+    const cluster = new Cluster();
+    const outcomes: string[] = [];
+    for (const bench of cluster.benches) bench.put(`${bench.node.id}`, outcomes);
+    cluster.settle();
+    expect(outcomes).toEqual([]);
+    cluster.elect();
+    cluster.tick();
+    expect(outcomes.sort()).toEqual(['1', '2', '3']);
+  });
+
+  it('is refused if it cannot be decoded, and does not stop the cluster', () => {
+    const { cluster, leader, follower } = led();
+    const replies = cluster.watch(part('forward_reply'));
+    const forward: Forward = {
+      term: leader.node.term,
+      batch: 1n,
+      floor: 1n,
+      run: 1n,
+      requests: [new Uint8Array([0xff])],
+    };
+    cluster.deliver({ from: follower.node.id, to: leader.node.id, forward, snapshot: 0n });
+    cluster.settle();
+    expect(replies.map(({ forward_reply }) => forward_reply?.error !== undefined)).toEqual([true]);
+    const outcomes: string[] = [];
+    follower.put('a', outcomes);
+    cluster.settle();
+    expect(outcomes).toEqual(['a']);
+  });
+});
+
+describe('a refusal', () => {
+  it('reaches the caller and applies to copies; the next attempt has a new number', () => {
+    const { cluster, leader, follower } = led({ limits: { proposalsPendingMax: 1 } });
+    const forwards = cluster.watch(isForward);
+    const [outcomes, own]: string[][] = [[], []];
+    leader.put('own', own!);
+    follower.put('a', outcomes!);
+    follower.turn();
+    cluster.carry();
+    cluster.settle();
+    expect({ outcomes, own }).toEqual({ outcomes: ['RequestTooManyRequests'], own: ['own'] });
+    // By now there is room, but the refusal stands.
+    cluster.deliver(forwards[0]!);
+    cluster.settle();
+    follower.put('a', outcomes!);
+    cluster.settle();
+    expect(outcomes).toEqual(['RequestTooManyRequests', 'a']);
+    expect(forwards[1]!.forward!.batch).not.toBe(forwards[0]!.forward!.batch);
+    expect(valuesEverywhere(cluster)).toEqual(['own', 'a']);
+  });
+
+  it('is sent when the leader cannot trim its log fast enough', () => {
+    const { cluster, leader, follower } = led({ limits: { logBytesMax: 300, catchupEntries: 0 } });
+    cluster.disksFinish = () => false;
+    const outcomes: string[] = [];
+    for (let i = 0; outcomes.at(-1) !== 'RequestTooManyRequests'; i++) {
+      expect(i).toBeLessThan(20);
+      follower.put(`${i}`, outcomes);
+      cluster.settle();
+      follower.tick();
+      if (follower.machine.commits.length > 0) follower.machine.finishCommit();
+    }
+    leader.tick();
+    leader.machine.finishCommit();
+    follower.put('later', outcomes);
+    cluster.settle();
+    expect(outcomes.at(-1)).toBe('later');
+  });
+
+  it('does not end a request of a later term', () => {
+    const { cluster, follower } = led();
+    cluster.lose(part('forward_reply'));
+    const late = cluster.hold(appendsTo(follower.node.id));
+    const forwards = cluster.watch(isForward);
+    const outcomes: string[] = [];
+    follower.put('a', outcomes);
+    cluster.settle();
+    const { batch, term } = forwards[0]!.forward!;
+    const error = { status: 2, text: 'etcdserver: too many requests' };
+    const { from, to } = forwards[0]!;
+    cluster.deliver({ from: to, to: from, forward_reply: { term: term - 1, batch, error }, snapshot: 0n });
+    late.end();
+    cluster.deliver(...late.messages);
+    cluster.settle();
+    expect(outcomes).toEqual(['a']);
+  });
+});
+
+describe('when the leader changes', () => {
+  it.each([
+    ['had the request in its log', undefined],
+    ['never received it', isForward],
+  ])('a request is proposed to the new leader once if the old one %s', (_, loses) => {
+    const { cluster, leader, follower } = led();
+    const forwards = cluster.watch(isForward);
+    if (loses !== undefined) cluster.lose(loses, 1);
+    // Nothing that the old leader appends reaches the others.
+    const end = cluster.lose(({ raft, from }) => raft?.type === APPEND && from === leader.node.id);
+    const outcomes: string[] = [];
+    follower.put('a', outcomes);
+    cluster.settle();
+    const next = cluster.depose();
+    end();
+    cluster.tick();
+    expect(outcomes).toEqual(['a']);
+    cluster.heal();
+    cluster.deliver(...forwards);
+    cluster.tick(3);
+    expect(outcomes).toEqual(['a']);
+    expect(valuesEverywhere(cluster)).toEqual(['a']);
+    if (next === follower) expect(forwards).toHaveLength(1);
+    else expect(forwards.map(({ to }) => to)).toEqual([leader.node.id, next.node.id]);
+  });
+
+  it('a request that is in the log of the new leader is not forwarded again', () => {
+    const { cluster, leader, follower, other } = led();
+    const late = cluster.hold(appendsTo(follower.node.id));
+    cluster.lose(({ raft, from }) => raft?.type === APPEND_RESPONSE && from === other.node.id);
+    const forwards = cluster.watch(isForward);
+    const outcomes: string[] = [];
+    follower.put('a', outcomes);
+    cluster.settle();
+    expect({ machine: leader.machine.values, outcomes }).toEqual({ machine: [], outcomes: [] });
+    late.end();
+    cluster.cut.add(leader.node.id);
+    // Only this follower has the entry, so only it can win the election.
+    cluster.tick(60);
+    expect(other.isLeader).toBe(true);
+    cluster.heal();
+    expect(outcomes).toEqual(['a']);
+    expect(forwards).toHaveLength(1);
+    expect(valuesEverywhere(cluster)).toEqual(['a']);
+  });
+
+  it('the old leader forwards its own requests, but not those of other members', () => {
+    const { cluster, leader, follower, other } = led();
+    const own: string[] = [];
+    leader.put('own', own);
+    leader.turn();
+    const outcomes: string[] = [];
+    follower.put('a', outcomes);
+    follower.turn();
+    cluster.carry();
+    leader.turn();
+    leader.put('too', own);
+    deposeByHand(leader, other.node.id);
+    leader.turn();
+    const passedOn = leader.sent.filter(isForward);
+    expect(passedOn.map(({ forward }) => forward!.requests.length)).toEqual([1]);
+    // The old leader must not propose them in a later term of its own.
+    cluster.tick(60);
+    expect(outcomes).toEqual(['a']);
+    expect([...valuesEverywhere(cluster)].sort()).toEqual(['a', 'own', 'too']);
+  });
+
+  it('lease revocations and checkpoints are dropped, not forwarded', () => {
+    const { cluster, leader, other } = led();
+    leader.put('busy', []);
+    leader.turn();
+    leader.machine.expired = [1n];
+    leader.machine.dueCheckpoints = [{ ID: 2n, remaining_TTL: 9 }];
+    leader.tick();
+    deposeByHand(leader, other.node.id);
+    leader.turn();
+    expect(leader.machine.expired).toEqual([]);
+    expect(leader.sent.filter(isForward)).toEqual([]);
+    cluster.tick(60);
+    for (const { machine } of cluster.benches)
+      expect({ revoked: machine.revoked, checkpointed: machine.checkpointed }).toEqual({
+        revoked: [],
+        checkpointed: [],
+      });
+    cluster.leader.machine.expired = [1n];
+    cluster.leader.machine.dueCheckpoints = [{ ID: 2n, remaining_TTL: 9 }];
+    cluster.tick();
+    for (const { machine } of cluster.benches)
+      expect({ revoked: machine.revoked, checkpointed: machine.checkpointed }).toEqual({
+        revoked: [1n],
+        checkpointed: [2n],
+      });
+  });
+
+  it('a leader that is stopping accepts no more requests, but its successor does', () => {
+    const { cluster, leader, follower } = led();
+    const late = cluster.hold(({ raft }) => raft?.type === APPEND_RESPONSE);
+    const [own, outcomes]: string[][] = [[], []];
+    leader.put('own', own!);
+    cluster.settle();
+    leader.node.stop(() => own!.push('stopped'));
+    follower.put('a', outcomes!);
+    cluster.settle();
+    late.end();
+    cluster.deliver(...late.messages);
+    cluster.settle();
+    expect({ own, outcomes }).toEqual({ own: ['own', 'stopped'], outcomes: [] });
+    cluster.cut.add(leader.node.id);
+    cluster.elect();
+    cluster.tick();
+    expect(outcomes).toEqual(['a']);
+    expect(follower.machine.values).toEqual(['own', 'a']);
+  });
+});
+
+describe('after a restart', () => {
+  it('a member can forward requests, even if its clock went back', () => {
+    const { cluster, follower } = led();
+    const outcomes: string[] = [];
+    follower.put('a', outcomes);
+    cluster.settle();
+    const again = cluster.restart(follower.node.id, 0, { nowMs: 1_000_000_000_000 });
+    cluster.tick();
+    again.put('b', outcomes);
+    cluster.settle();
+    expect(outcomes).toEqual(['a', 'b']);
+    expect(valuesEverywhere(cluster)).toEqual(['a', 'b']);
+  });
+
+  it('requests sent before the restart may still arrive, and are applied at most once', () => {
+    const { cluster, follower } = led();
+    const forwards = cluster.hold(isForward);
+    const [outcomes, later]: string[][] = [[], []];
+    follower.put('a', outcomes!);
+    cluster.settle();
+    const again = cluster.restart(follower.node.id);
+    forwards.end();
+    again.put('b', later!);
+    cluster.settle();
+    cluster.deliver(...forwards.messages, ...forwards.messages);
+    cluster.settle();
+    expect({ outcomes, later }).toEqual({ outcomes: [], later: ['b'] });
+    expect([...valuesEverywhere(cluster)].sort()).toEqual(['a', 'b']);
+  });
+});
+
+describe('a forwarded request that waits', () => {
+  it('times out once, whatever happens to it', () => {
+    const { cluster, follower } = led({ config: { requestTimeoutMs: 500 } });
+    const held = cluster.hold(isForward);
+    const outcomes: string[] = [];
+    follower.put('a', outcomes);
+    cluster.tick(4);
+    expect(outcomes).toEqual([]);
+    cluster.tick();
+    expect(outcomes).toEqual(['Timeout']);
+    held.end();
+    cluster.deliver(held.messages[0]!);
+    cluster.tick(10);
+    expect(outcomes).toEqual(['Timeout']);
+    expect(valuesEverywhere(cluster)).toEqual(['a']);
+  });
+
+  it('times out at the follower, while a leader with a slow disk keeps what it accepted', () => {
+    const { cluster, leader, follower } = led({
+      config: { requestTimeoutMs: 500 },
+      limits: { proposalsPendingMax: 2 },
+    });
+    const [own, outcomes]: string[][] = [[], []];
+    leader.put('own', own!);
+    leader.turn();
+    follower.put('a', outcomes!);
+    for (let tick = 0; tick < 20; tick++)
+      for (const bench of cluster.benches) {
+        bench.tick();
+        bench.turn();
+        if (bench !== leader) bench.wal.finish();
+        cluster.carry();
+      }
+    expect({ own, outcomes }).toEqual({ own: ['Timeout'], outcomes: ['Timeout'] });
+    cluster.tick();
+    // The leader had accepted the request, so it applies it. Otherwise the follower would wait for it until the term
+    // ends.
+    expect(valuesEverywhere(cluster)).toEqual(['own', 'a']);
+    for (const key of ['b', 'c']) follower.put(key, outcomes!);
+    cluster.settle();
+    expect(outcomes).toEqual(['Timeout', 'b', 'c']);
+  });
+
+  it('is accepted when the leader has committed enough of its log', () => {
+    const probe = led();
+    probe.follower.put('a', []);
+    probe.cluster.settle();
+    const bytes = probe.leader.wal.entries.at(-1)!.data.length;
+    // Two requests may wait, but only one fits into the log at a time.
+    const { cluster, leader, follower } = led({
+      limits: { proposalBytesPendingMax: 2 * bytes + ENTRY_OVERHEAD_BYTES },
+    });
+    const late = cluster.hold(({ raft }) => raft?.type === APPEND_RESPONSE);
+    const outcomes: string[] = [];
+    leader.put('a', outcomes);
+    cluster.settle();
+    follower.put('b', outcomes);
+    cluster.tick(3);
+    expect({ outcomes, appliedIndex: leader.node.status().appliedIndex }).toEqual({ outcomes: [], appliedIndex: 1 });
+    late.end();
+    cluster.deliver(...late.messages);
+    cluster.tick();
+    expect(outcomes).toEqual(['a', 'b']);
+  });
+
+  it('times out when a snapshot replaces its entry, because the outcome is unknown', () => {
+    const { cluster, leader, follower } = led({ limits: { catchupEntries: 0, followerBytesMax: 0 } });
+    const lost = cluster.lose(({ raft, to }) => raft?.type === APPEND && to === follower.node.id);
+    const outcomes: string[] = [];
+    follower.put('a', outcomes);
+    cluster.settle();
+    leader.put('b', []);
+    cluster.settle();
+    expect(leader.machine.values).toEqual(['a', 'b']);
+    cluster.tick(2);
+    expect(leader.wal.released).toBe(leader.node.status().appliedIndex);
+    lost();
+    cluster.tick(5);
+    expect(follower.events.filter((event) => event.startsWith('in force'))).toHaveLength(1);
+    expect(follower.machine.values).toEqual(['a', 'b']);
+    expect(outcomes).toEqual(['Timeout']);
+  });
+});
+
+describe('limits', () => {
+  it('requests beyond the limit of unanswered messages wait and share the next message', () => {
+    const { cluster, follower } = led();
+    const forwards = cluster.hold(isForward);
+    const outcomes: string[] = [];
+    for (let i = 0; i < FORWARDS_UNANSWERED_MAX + 2; i++) {
+      follower.put(`${i}`, outcomes);
+      cluster.settle();
+    }
+    expect(forwards.messages).toHaveLength(FORWARDS_UNANSWERED_MAX);
+    forwards.end();
+    const rest = cluster.watch(isForward);
+    cluster.deliver(...forwards.messages);
+    cluster.settle();
+    expect(rest.map(({ forward }) => forward!.requests.length)).toEqual([2]);
+    expect(outcomes).toHaveLength(FORWARDS_UNANSWERED_MAX + 2);
+  });
+
+  it('the leader ignores requests of a member beyond those it can remember, until some are settled', () => {
+    const inbox = new ForwardInbox();
+    const term = 3;
+    const run = 5n;
+    const look = (from: bigint, batch: number, floor = 1) =>
+      inbox.look(from, { term, run, batch: BigInt(batch), floor: BigInt(floor), requests: [] }, term);
+    let news = 0;
+    for (let batch = 1; batch <= FORWARDS_REMEMBERED_MAX; batch++) {
+      if (look(2n, batch) === 'new') news++;
+      inbox.remember(2n, { term, run, batch: BigInt(batch) }, 'taken');
+    }
+    expect({ news, look: look(2n, FORWARDS_REMEMBERED_MAX + 1) }).toEqual({
+      news: FORWARDS_REMEMBERED_MAX,
+      look: 'ignore',
+    });
+    expect(look(2n, FORWARDS_REMEMBERED_MAX)).toBe('taken');
+    expect(look(3n, 1)).toBe('new');
+    expect(look(2n, FORWARDS_REMEMBERED_MAX + 1, 2)).toBe('new');
+    expect(look(2n, 1)).toBe('ignore');
+    // A message for the leader of another term is ignored, and so is its floor.
+    for (const other of [2, 4])
+      expect(inbox.look(2n, { term: other, run, batch: 7n, floor: 9n, requests: [] }, term)).toBe('ignore');
+    expect(look(2n, 2)).toBe('taken');
+    // Another term starts with an empty memory.
+    expect(inbox.look(2n, { term: 4, run, batch: 1n, floor: 1n, requests: [] }, 4)).toBe('new');
+    expect(look(2n, 2)).toBe('new');
+  });
+
+  it('the leader remembers a limited number of runs of a member, and forgets the oldest first', () => {
+    const inbox = new ForwardInbox();
+    const look = (run: number, batch: bigint) =>
+      inbox.look(2n, { term: 3, run: BigInt(run), batch, floor: batch, requests: [] }, 3);
+    for (let run = 0; run < FORWARD_RUNS_REMEMBERED_MAX; run++) {
+      expect(look(run, 9n)).toBe('new');
+      inbox.remember(2n, { term: 3, run: BigInt(run), batch: 9n }, 'taken');
+    }
+    expect([look(0, 9n), look(0, 8n)]).toEqual(['taken', 'ignore']);
+    // With one run more, the first is forgotten.
+    expect(look(FORWARD_RUNS_REMEMBERED_MAX, 1n)).toBe('new');
+    expect([look(1, 9n), look(0, 9n)]).toEqual(['taken', 'new']);
+  });
+
+  it('requests that wait for a leader are limited in number', () => {
+    const cluster = new Cluster({ limits: { proposalsPendingMax: 3 } });
+    const { node } = cluster.bench(1);
+    const outcomes: string[] = [];
+    for (let i = 0; i < 4; i++) node.propose(put(`${i}`), (result) => outcomes.push((result as { code: string }).code));
+    expect(outcomes).toEqual(['RequestTooManyRequests']);
+  });
+});

@@ -1,0 +1,490 @@
+/**
+ * A member with a damaged log fetches it from the others (core/raft/refill.ts). Each test covers one way in which
+ * messages or votes from before the damage could do harm. The random schedules lose logs, too; testdata/refill.txt
+ * shows a refill step by step.
+ */
+import { describe, expect, it } from 'vitest';
+import { confStateOf } from '../../../core/raft/conf-change.ts';
+import { type Message, MessageType, newMessage } from '../../../core/raft/messages.ts';
+import { Raft } from '../../../core/raft/raft.ts';
+import { canRefill } from '../../../core/raft/refill.ts';
+import { Cluster, type ClusterOptions, FRESH, raftConfig, text } from './cluster.ts';
+import { confChange } from './conf-text.ts';
+
+const T = MessageType.values;
+
+function propose(cluster: Cluster, id: number, ...values: string[]): void {
+  expect(cluster.raft(id).propose(values.map(text))).toBeUndefined();
+  cluster.settle();
+}
+
+/** Three nodes, led by node 1. All of them have entries 2 and 3. */
+function calm(options: ClusterOptions = {}): Cluster {
+  const cluster = new Cluster(3, options);
+  cluster.elect(1);
+  propose(cluster, 1, 'a');
+  propose(cluster, 1, 'b');
+  return cluster;
+}
+
+/** Lets a heartbeat interval of the leader pass and delivers everything that follows. */
+function beat(cluster: Cluster, leader: number, times = 1): void {
+  for (; times > 0; times--) {
+    cluster.raft(leader).tick();
+    cluster.settle();
+  }
+}
+
+/** Removes the matching messages from the network and returns them. */
+function hold(cluster: Cluster, which: (message: Message) => boolean): Message[] {
+  const held = cluster.network.filter(which);
+  cluster.network = cluster.network.filter((message) => !which(message));
+  return held;
+}
+
+/** Runs until only messages that match `which` are left, and returns those. */
+function settleBut(cluster: Cluster, which: (message: Message) => boolean): Message[] {
+  const held: Message[] = [];
+  for (let moved = true; moved; ) {
+    moved = false;
+    for (const { id, raft } of cluster.members.values()) {
+      for (; raft.hasReady(); moved = true) cluster.ready(id);
+      while (cluster.persist(id)) moved = true;
+    }
+    held.push(...hold(cluster, which));
+    for (; cluster.network[0] !== undefined; moved = true) cluster.deliver(cluster.network[0]);
+  }
+  return held;
+}
+
+function between(from: number, to: number): (message: Message) => boolean {
+  return (message) => message.from === BigInt(from) && message.to === BigInt(to);
+}
+
+function sameLogs(cluster: Cluster, a: number, b: number): void {
+  const [one, other] = [cluster.raft(a).log, cluster.raft(b).log];
+  expect(other.lastIndex).toBe(one.lastIndex);
+  for (let index = Math.max(one.firstIndex, other.firstIndex); index <= one.lastIndex; index++)
+    expect(other.entry(index)).toEqual(one.entry(index));
+}
+
+describe('refilling a lost log', () => {
+  it('restores the log from the leader, and then the member counts again', () => {
+    const cluster = calm();
+    cluster.member(3).loseLog(7n);
+    expect({ refilling: cluster.raft(3).refilling, lastIndex: cluster.raft(3).log.lastIndex }).toEqual({
+      refilling: true,
+      lastIndex: 0,
+    });
+    beat(cluster, 1);
+    expect(cluster.raft(3).refilling).toBe(false);
+    sameLogs(cluster, 1, 3);
+    expect(cluster.raft(1).progress(3n)).toMatchObject({ match: cluster.raft(1).log.lastIndex, refilling: 0n });
+    expect(cluster.member(3).disk.restored.hardState).toMatchObject({ term: 1, vote: 1n, refilling: 0n });
+    // Node 3 counts again, so the other follower is not needed.
+    cluster.cut(2);
+    propose(cluster, 1, 'c');
+    expect(cluster.raft(1).committed).toBe(cluster.raft(1).log.lastIndex);
+    cluster.member(3).crash();
+    expect(cluster.raft(3).refilling).toBe(false);
+  });
+
+  it('begins after the saved state, which is not fetched again', () => {
+    const cluster = calm();
+    const member = cluster.member(3);
+    member.disk.save(3, member.confAt(3));
+    cluster.member(1).compact(2);
+    member.loseLog(7n);
+    expect({
+      firstIndex: member.raft.log.firstIndex,
+      lastTerm: member.raft.log.lastTerm,
+      committed: member.raft.committed,
+    }).toEqual({ firstIndex: 4, lastTerm: 1, committed: 3 });
+    cluster.raft(1).tick();
+    const snapshots = settleBut(cluster, ({ type }) => type === T.SNAPSHOT);
+    expect({
+      snapshotsCount: snapshots.length,
+      refilling: member.raft.refilling,
+      appliedIndex: member.appliedIndex,
+    }).toEqual({ snapshotsCount: 0, refilling: false, appliedIndex: 4 });
+  });
+
+  it('uses a snapshot when the leader has compacted the entries, even if the member had acknowledged them', () => {
+    const cluster = calm();
+    cluster.member(1).compact(3);
+    expect(cluster.raft(1).progress(3n)!.match).toBe(3);
+    cluster.member(3).loseLog(7n);
+    cluster.raft(1).tick();
+    const [snapshot] = settleBut(cluster, ({ type }) => type === T.SNAPSHOT);
+    expect(snapshot?.snapshot?.index).toBe(3);
+    expect(cluster.raft(1).progress(3n)).toMatchObject({ state: 'snapshotting', match: 0, refilling: 7n });
+    cluster.network.push(snapshot!);
+    cluster.settle();
+    beat(cluster, 1);
+    expect({ refilling: cluster.raft(3).refilling, appliedIndex: cluster.member(3).appliedIndex }).toEqual({
+      refilling: false,
+      appliedIndex: 4,
+    });
+  });
+
+  it('works for a member that was added just before and has received nothing yet', () => {
+    const cluster = calm();
+    cluster.add(4);
+    expect(cluster.raft(1).proposeConfChange(confChange('voter 4'))).toBeUndefined();
+    settleBut(cluster, between(1, 4));
+    cluster.member(4).loseLog(7n);
+    beat(cluster, 1, 2);
+    expect({ refilling: cluster.raft(4).refilling, confState: cluster.raft(4).confState }).toEqual({
+      refilling: false,
+      confState: confStateOf([1n, 2n, 3n, 4n]),
+    });
+  });
+
+  it('appends one fence entry, however many messages are lost and however often the member restarts', () => {
+    const cluster = calm();
+    cluster.member(3).loseLog(7n);
+    for (let i = 0; i < 3; i++) {
+      cluster.raft(1).tick();
+      settleBut(cluster, (message) => message.refill === 7n && message.type === T.APPEND);
+      expect(cluster.raft(3).refilling).toBe(true);
+      // The hard state on disk records that a refill is in progress.
+      cluster.member(3).crash();
+      expect(cluster.member(3).disk.restored.hardState!.refilling).toBe(7n);
+    }
+    beat(cluster, 1);
+    expect(cluster.raft(3).refilling).toBe(false);
+    expect(cluster.raft(1).log.lastIndex).toBe(4);
+  });
+
+  it('appends another fence when the log is lost again', () => {
+    const cluster = calm();
+    cluster.member(3).loseLog(7n);
+    cluster.raft(1).tick();
+    settleBut(cluster, (message) => message.refill === 7n && message.type === T.APPEND);
+    cluster.member(3).loseLog(8n);
+    beat(cluster, 1);
+    expect({ refilling: cluster.raft(3).refilling, lastIndex: cluster.raft(1).log.lastIndex }).toEqual({
+      refilling: false,
+      lastIndex: 5,
+    });
+    sameLogs(cluster, 1, 3);
+  });
+
+  it('starts again under a new leader, with a new fence', () => {
+    const cluster = calm();
+    cluster.member(3).loseLog(7n);
+    cluster.raft(1).tick();
+    // Everything arrives except the message that completes the refill, which is lost with its leader.
+    settleBut(cluster, (message) => message.refill === 7n && message.type === T.APPEND);
+    expect(cluster.raft(1).progress(3n)).toMatchObject({ refilling: 7n, match: 4 });
+    cluster.elect(2);
+    expect({ refilling: cluster.raft(3).refilling, lastIndex: cluster.raft(2).log.lastIndex }).toEqual({
+      refilling: false,
+      lastIndex: 6,
+    });
+    beat(cluster, 2);
+    expect({ refilling: cluster.raft(3).refilling, vote: cluster.raft(3).vote }).toEqual({
+      refilling: false,
+      vote: 2n,
+    });
+    sameLogs(cluster, 2, 3);
+  });
+});
+
+describe('a member without its log', () => {
+  it('grants no vote or pre-vote and never campaigns, not even when the leader asks it to', () => {
+    for (const preVote of [false, true]) {
+      const cluster = calm({ preVote });
+      cluster.member(3).loseLog(7n);
+      cluster.cut(1);
+      cluster.raft(2).campaign();
+      cluster.settle();
+      expect([cluster.raft(2).role === 'leader', cluster.raft(3).vote]).toEqual([false, 0n]);
+      const { raft } = cluster.member(3);
+      raft.step({ ...newMessage(T.TIMEOUT_NOW, 3n, raft.term), from: 1n });
+      for (let i = 0; i < 100; i++) raft.tick();
+      raft.campaign();
+      expect({ role: raft.role, hasReady: raft.hasReady() }).toEqual({ role: 'follower', hasReady: false });
+    }
+  });
+
+  it('does not help to elect a leader that lacks entries which the member had acknowledged', () => {
+    const cluster = calm();
+    cluster.cut(2);
+    propose(cluster, 1, 'kept by 1 and 3');
+    const { committed } = cluster.raft(1);
+    cluster.member(3).loseLog(7n);
+    cluster.heal();
+    cluster.cut(1);
+    for (let i = 0; i < 5; i++) {
+      cluster.raft(2).campaign();
+      cluster.settle();
+    }
+    expect(cluster.raft(2).role).not.toBe('leader');
+    cluster.heal();
+    cluster.raft(2).campaign();
+    cluster.settle();
+    cluster.elect(1);
+    beat(cluster, 1, 2);
+    expect(cluster.raft(2).committed).toBeGreaterThan(committed);
+    expect(cluster.raft(3).refilling).toBe(false);
+  });
+
+  it('does not count towards commits, because no other voter may have the entries', () => {
+    const cluster = calm();
+    cluster.cut(2);
+    cluster.member(3).loseLog(7n);
+    beat(cluster, 1);
+    propose(cluster, 1, 'c');
+    beat(cluster, 1, 3);
+    const { log } = cluster.raft(1);
+    expect(cluster.raft(1).progress(3n)!.match).toBe(log.lastIndex);
+    expect({ committed: log.committed, refilling: cluster.raft(3).refilling }).toEqual({
+      committed: 3,
+      refilling: true,
+    });
+    cluster.heal();
+    beat(cluster, 1, 2);
+    expect({ committed: log.committed, refilling: cluster.raft(3).refilling }).toEqual({
+      committed: log.lastIndex,
+      refilling: false,
+    });
+  });
+
+  it('does not confirm a leader for reads, because it may have elected another one', () => {
+    const cluster = calm();
+    cluster.cut(1);
+    cluster.elect(2);
+    propose(cluster, 2, 'newer');
+    cluster.member(3).loseLog(7n);
+    cluster.heal();
+    cluster.cut(2);
+    expect(cluster.raft(1).readIndex(1n)).toBeUndefined();
+    beat(cluster, 1, 3);
+    expect(cluster.raft(3).leader).toBe(1n);
+    expect({ reads: cluster.member(1).reads, refilling: cluster.raft(3).refilling }).toEqual({
+      reads: [],
+      refilling: true,
+    });
+    cluster.heal();
+    beat(cluster, 2, 2);
+    expect({ leader: cluster.raft(1).leader, refilling: cluster.raft(3).refilling }).toEqual({
+      leader: 2n,
+      refilling: false,
+    });
+  });
+
+  it('does not count towards the quorum that keeps a leader in office', () => {
+    const cluster = calm({ checkQuorum: true });
+    cluster.cut(2);
+    cluster.member(3).loseLog(7n);
+    beat(cluster, 1, 25);
+    expect(cluster.raft(1).role).toBe('follower');
+  });
+
+  it('counts as refilled only when it has all entries up to the fence', () => {
+    const cluster = calm({ appendBytesMax: 1, inflightAppendsMax: 1 });
+    cluster.member(3).loseLog(7n);
+    // Entries are sent one by one. All but the first are held back, while node 2 commits the fence.
+    const isLater = ({ type, to, index }: Message) => type === T.APPEND && to === 3n && index > 0 && index < 3;
+    for (let i = 0; i < 5; i++) {
+      cluster.raft(1).tick();
+      settleBut(cluster, isLater);
+    }
+    const { raft } = cluster.member(3);
+    expect({ committed: cluster.raft(1).committed, lastIndex: raft.log.lastIndex, refilling: raft.refilling }).toEqual({
+      committed: 4,
+      lastIndex: 1,
+      refilling: true,
+    });
+    beat(cluster, 1, 5);
+    expect(raft.refilling).toBe(false);
+  });
+
+  it('ignores a commit index that refers to its lost log', () => {
+    const cluster = calm();
+    const { raft } = cluster.member(3);
+    cluster.member(3).loseLog(7n);
+    const again = cluster.raft(3);
+    expect(again).not.toBe(raft);
+    again.step({ ...newMessage(T.HEARTBEAT, 3n, 1), from: 1n, commit: 3 });
+    expect(again.committed).toBe(0);
+    // A leader that still assumes the lost log sends entries, and another one a commit index for that log.
+    const stale = [1, 2].map((index) => ({ term: 1, index, type: 0, data: text('stale') }));
+    again.step({ ...newMessage(T.APPEND, 3n, 1), from: 1n, entries: stale });
+    again.step({ ...newMessage(T.HEARTBEAT, 3n, 2), from: 2n, commit: 2, context: 9 });
+    expect({ lastIndex: again.log.lastIndex, committed: again.committed }).toEqual({ lastIndex: 2, committed: 0 });
+  });
+
+  it('is not given leadership before it is refilled', () => {
+    const cluster = calm();
+    cluster.cut(2);
+    cluster.member(3).loseLog(7n);
+    beat(cluster, 1);
+    expect(cluster.raft(1).transferLeadership(3n)).toBeUndefined();
+    beat(cluster, 1, 5);
+    expect({ role: cluster.raft(1).role, term: cluster.raft(1).term, transferee: cluster.raft(1).transferee }).toEqual({
+      role: 'leader',
+      term: 1,
+      transferee: 3n,
+    });
+    cluster.heal();
+    beat(cluster, 1, 2);
+    expect(cluster.raft(3).role).toBe('leader');
+  });
+});
+
+describe('messages from before the loss', () => {
+  /** Five nodes. Node 2 requests votes in term 2. It gets the vote of node 5, which then loses its log. */
+  function voted(): { cluster: Cluster; requests: Message[] } {
+    const cluster = new Cluster(5);
+    cluster.elect(1);
+    cluster.raft(2).campaign();
+    cluster.ready(2n);
+    cluster.persist(2n);
+    cluster.ready(2n);
+    const requests = hold(cluster, ({ type, to }) => type === T.VOTE && to !== 5n);
+    expect(requests.map(({ to }) => to)).toEqual([1n, 3n, 4n]);
+    settleBut(cluster, () => false);
+    expect({ term: cluster.raft(5).term, vote: cluster.raft(5).vote }).toEqual({ term: 2, vote: 2n });
+    cluster.member(5).loseLog(7n);
+    return { cluster, requests };
+  }
+
+  it('a vote in a later term can be given again, because the first one cannot elect a leader any more', () => {
+    const { cluster, requests } = voted();
+    beat(cluster, 1, 2);
+    expect({ refilling: cluster.raft(5).refilling, term: cluster.raft(5).term, vote: cluster.raft(5).vote }).toEqual({
+      refilling: false,
+      term: 1,
+      vote: 1n,
+    });
+    // Node 5 votes again in term 2, for node 3. Then the old vote requests arrive.
+    cluster.elect(3);
+    expect(cluster.raft(3).term).toBe(2);
+    cluster.network.push(...requests);
+    cluster.settle();
+    expect({ raft2Role: cluster.raft(2).role, raft3Role: cluster.raft(3).role }).toEqual({
+      raft2Role: 'follower',
+      raft3Role: 'leader',
+    });
+  });
+
+  it('a vote from before the loss does not elect a candidate that lacks the fence', () => {
+    const { cluster, requests } = voted();
+    beat(cluster, 1, 2);
+    cluster.network.push(...requests);
+    cluster.settle();
+    expect(cluster.raft(2).role).not.toBe('leader');
+  });
+
+  it('if a vote from before the loss has elected a leader, the previous leader cannot complete the refill', () => {
+    const { cluster, requests } = voted();
+    cluster.network.push(requests.find(({ to }) => to === 3n)!);
+    settleBut(cluster, ({ from, to }) => from === 2n && to !== 3n);
+    expect({ role: cluster.raft(2).role, term: cluster.raft(2).term }).toEqual({ role: 'leader', term: 2 });
+    cluster.cut(2, 3);
+    beat(cluster, 1, 3);
+    expect({
+      role: cluster.raft(1).role,
+      refilling: cluster.raft(5).refilling,
+      leader: cluster.raft(5).leader,
+    }).toEqual({ role: 'leader', refilling: true, leader: 1n });
+    cluster.heal();
+    beat(cluster, 2, 3);
+    expect({ refilling: cluster.raft(5).refilling, vote: cluster.raft(5).vote, term: cluster.raft(5).term }).toEqual({
+      refilling: false,
+      vote: 2n,
+      term: 2,
+    });
+  });
+
+  it('in the term of the leader that refilled it, the member votes for no other candidate, even after a restart', () => {
+    const cluster = calm();
+    cluster.member(3).loseLog(7n);
+    beat(cluster, 1);
+    cluster.member(3).crash();
+    const { raft } = cluster.member(3);
+    raft.step({ ...newMessage(T.VOTE, 3n, 1), from: 2n, index: 100, log_term: 1 });
+    expect(raft.ready().messages).toMatchObject([{ type: T.VOTE_RESPONSE, to: 2n, reject: true }]);
+  });
+
+  it('a late acknowledgement is harmless: the refill starts again', () => {
+    const cluster = calm();
+    expect(cluster.raft(1).propose([text('c')])).toBeUndefined();
+    const late = settleBut(cluster, between(3, 1));
+    expect(late.some(({ index }) => index === 4)).toBe(true);
+    cluster.member(3).loseLog(7n);
+    cluster.raft(1).tick();
+    settleBut(cluster, (message) => message.type === T.APPEND && message.to === 3n);
+    expect(cluster.raft(1).progress(3n)).toMatchObject({ refilling: 7n, match: 0 });
+    cluster.network.push(...late);
+    settleBut(cluster, between(1, 3));
+    expect(cluster.raft(1).progress(3n)).toMatchObject({ refilling: 0n, match: 4 });
+    beat(cluster, 1, 3);
+    expect(cluster.raft(3).refilling).toBe(false);
+    sameLogs(cluster, 1, 3);
+  });
+
+  it('a late acknowledgement does not cover entries that were sent after it', () => {
+    const cluster = calm();
+    expect(cluster.raft(1).propose([text('c')])).toBeUndefined();
+    const late = settleBut(cluster, between(3, 1));
+    cluster.member(3).loseLog(7n);
+    cluster.cut(2);
+    beat(cluster, 1, 2);
+    expect(cluster.raft(1).progress(3n)).toMatchObject({ refilling: 7n, match: 5 });
+    cluster.network.push(late.find(({ index }) => index === 4)!);
+    settleBut(cluster, between(1, 3));
+    expect(cluster.raft(1).progress(3n)).toMatchObject({ refilling: 0n, match: 4 });
+    beat(cluster, 1, 5);
+    expect({ committed: cluster.raft(1).committed, refilling: cluster.raft(3).refilling }).toEqual({
+      committed: 4,
+      refilling: true,
+    });
+  });
+
+  it('entries acknowledged between two losses are kept, because the second fence comes after them', () => {
+    const cluster = calm();
+    cluster.member(3).loseLog(7n);
+    cluster.raft(1).tick();
+    // Node 3 has its log back, but none of its messages that would confirm this arrive.
+    const isWhole = (message: Message) => between(3, 1)(message) && message.refill === 0n;
+    const late = settleBut(cluster, isWhole);
+    expect(cluster.raft(3).refilling).toBe(false);
+    cluster.cut(2);
+    expect(cluster.raft(1).propose([text('kept by 1 and 3')])).toBeUndefined();
+    late.push(...settleBut(cluster, isWhole));
+    expect(cluster.raft(3).log.lastIndex).toBe(5);
+    cluster.member(3).loseLog(8n);
+    cluster.network.push(...late);
+    settleBut(cluster, between(1, 3));
+    expect(cluster.raft(1).committed).toBe(5);
+    beat(cluster, 1, 3);
+    expect(cluster.raft(3).refilling).toBe(true);
+    cluster.heal();
+    cluster.cut(1);
+    cluster.raft(2).campaign();
+    cluster.settle();
+    expect(cluster.raft(2).role).not.toBe('leader');
+  });
+});
+
+describe('conditions for a refill', () => {
+  it('the other voters must form a majority', () => {
+    const conf = (voters: bigint[], outgoing: bigint[] = []) => ({ ...confStateOf(voters), voters_outgoing: outgoing });
+    expect(canRefill(conf([1n]), 1n)).toBe(false);
+    expect(canRefill(conf([1n, 2n]), 1n)).toBe(false);
+    expect(canRefill(conf([1n, 2n, 3n]), 1n)).toBe(true);
+    expect(canRefill(conf([1n, 2n, 3n, 4n]), 1n)).toBe(true);
+    expect(canRefill(conf([1n, 2n, 3n], [1n, 2n]), 1n)).toBe(false);
+    expect(canRefill(conf([2n]), 1n)).toBe(true);
+    expect(canRefill(conf([]), 1n)).toBe(false);
+  });
+
+  it('a sole voter that needs a refill does not start', () => {
+    const hardState = { term: 1, vote: 0n, commit: 0, refilling: 7n };
+    expect(() => new Raft(raftConfig(1n, [1n]), { ...FRESH, hardState })).toThrow('no other voting member');
+    expect(new Raft(raftConfig(1n, [1n, 2n, 3n]), { ...FRESH, hardState }).refilling).toBe(true);
+  });
+});

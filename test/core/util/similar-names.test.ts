@@ -1,0 +1,16 @@
+import { describe, expect, it } from 'vitest';
+import { similarNames } from '../../../core/util/similar-names.ts';
+
+describe('similarNames()', () => {
+  it.each([
+    ['gte', ['put', 'get', 'del'], ['get']],
+    ['sevre', ['serve', 'version', 'dev'], ['serve']],
+    ['endpoint', ['endpoints', 'endpoint-x', 'cert'], ['endpoints', 'endpoint-x']],
+    ['GET', ['get'], ['get']],
+    ['def', ['defrag', 'del', 'default'], ['del', 'defrag', 'default']],
+    ['x', ['xylophone', 'put'], []],
+    ['', ['get'], []],
+    ['quota-backend-byts', ['quota-backend-bytes'], ['quota-backend-bytes']],
+    ['something-else', ['something', 'anything'], []],
+  ])('finds for %j among %j: %j', (word, known, similar) => expect(similarNames(word, known)).toEqual(similar));
+});

@@ -1,0 +1,153 @@
+import { describe, expect, it } from 'vitest';
+import { RosterError } from '../../../core/errors.ts';
+import { connect, harness, PROGRESS_MS, watch } from './fixture.ts';
+
+describe('a slow client', () => {
+  it('is sent nothing while it is blocked, without a queue, and receives everything later', () => {
+    const h = harness();
+    const { sink, stream } = connect(h);
+    const other = connect(h);
+    other.stream.create(watch('a'));
+    stream.create(watch('a'));
+    stream.create(watch('b'));
+    sink.take();
+    sink.room = 1;
+    for (let i = 2; i <= 6; i++) h.put('a', String(i));
+    h.settle();
+    expect(sink.take()).toEqual(['0@2 +a=2:2']);
+    expect(other.sink.got).toHaveLength(6);
+    // The other watch of the stream has missed no event, so it does not need to catch up.
+    expect(h.machine.hub.counts).toEqual({ streams: 2, watchers: 3, unsynced: 1 });
+    expect(h.machine.hub.waiting).toBe(false);
+    sink.room = 100;
+    stream.drained();
+    h.settle();
+    h.put('a', '7');
+    expect(sink.take()).toEqual(['0@6 +a=3:3 +a=4:4 +a=5:5 +a=6:6', '0@7 +a=7:7']);
+  });
+
+  it('gets responses to its requests while it is blocked, and is disconnected above the limit', () => {
+    const h = harness({ unreadAnswersMax: 3 });
+    const { sink, stream } = connect(h);
+    sink.room = 1;
+    expect(stream.create(watch('a'))).toBeUndefined();
+    expect(stream.create(watch('b'))).toBeUndefined();
+    expect(stream.cancel(0n)).toBeUndefined();
+    expect(stream.requestProgress()).toBeUndefined();
+    const error = stream.cancel(1n);
+    expect(error).toBeInstanceOf(RosterError);
+    expect(error?.message).toContain('is not reading');
+    expect(stream.closed).toBe(true);
+    expect(sink.take()).toEqual(['0@1 created', '1@1 created', '0@1 canceled', '-1@1']);
+    expect(h.machine.hub.counts.streams).toBe(0);
+  });
+
+  it('can make as many requests again once it has read', () => {
+    const h = harness({ unreadAnswersMax: 2 });
+    const { sink, stream } = connect(h);
+    for (let round = 0; round < 5; round++) {
+      sink.room = 1;
+      for (let i = 0; i < 3; i++) expect(stream.create(watch('a'))).toBeUndefined();
+      stream.drained();
+    }
+    expect(stream.size).toBe(15);
+  });
+});
+
+describe('progress responses', () => {
+  it('are sent once per request and stream, if all its watches are up to date', () => {
+    const h = harness();
+    const { sink, stream } = connect(h);
+    stream.requestProgress();
+    expect(sink.take()).toEqual([]);
+    h.put('a', '1');
+    stream.create(watch('b'));
+    stream.create(watch('a', { start_revision: 1 }));
+    sink.take();
+    stream.requestProgress();
+    expect(sink.take()).toEqual([]);
+    h.settle();
+    stream.requestProgress();
+    expect(sink.take()).toEqual(['1@2 +a=1:2', '-1@2']);
+  });
+
+  it('are not sent before the start revision of a watch', () => {
+    const h = harness();
+    const { sink, stream } = connect(h);
+    stream.create(watch('a', { start_revision: 3, progress_notify: true }));
+    sink.take();
+    const ask = () => {
+      stream.requestProgress();
+      h.clock.ms += PROGRESS_MS;
+      h.machine.hub.tick();
+      return sink.take();
+    };
+    expect(ask()).toEqual([]);
+    h.put('b');
+    expect(ask()).toEqual([]);
+    h.put('b');
+    expect(ask()).toEqual(['-1@3', '0@3']);
+  });
+
+  it('never precede the events of a blocked stream (etcd #15220)', () => {
+    const h = harness();
+    const { sink, stream } = connect(h);
+    stream.create(watch('a', { progress_notify: true }));
+    stream.create(watch('b', { progress_notify: true }));
+    sink.take();
+    sink.room = 1;
+    h.put('a', '1');
+    h.put('a', '2');
+    for (let i = 0; i < 3; i++) {
+      stream.requestProgress();
+      h.clock.ms += PROGRESS_MS;
+      h.machine.hub.tick();
+    }
+    expect(sink.take()).toEqual(['0@2 +a=1:2']);
+    sink.room = 100;
+    stream.drained();
+    stream.requestProgress();
+    expect(sink.take()).toEqual([]);
+    h.settle();
+    stream.requestProgress();
+    expect(sink.take()).toEqual(['0@3 +a=2:3', '-1@3']);
+  });
+
+  it('are sent after an interval without events to the watches that requested them', () => {
+    const h = harness();
+    const { sink, stream } = connect(h);
+    stream.create(watch('a', { progress_notify: true }));
+    stream.create(watch('b'));
+    sink.take();
+    const wait = (ms: number) => {
+      h.clock.ms += ms;
+      h.machine.hub.tick();
+      return sink.take();
+    };
+    expect(wait(PROGRESS_MS - 1)).toEqual([]);
+    h.put('c');
+    expect(wait(1)).toEqual(['0@2']);
+    expect(wait(PROGRESS_MS - 1)).toEqual([]);
+    h.put('a');
+    sink.take();
+    // An interval with events needs no progress response. The next one does.
+    expect(wait(1)).toEqual([]);
+    expect(wait(PROGRESS_MS)).toEqual(['0@3']);
+    stream.cancel(0n);
+    sink.take();
+    expect(wait(10 * PROGRESS_MS)).toEqual([]);
+  });
+
+  it('are spread over several ticks if many streams are due', () => {
+    const h = harness({ progressStreamsPerTick: 2 });
+    const clients = Array.from({ length: 5 }, () => connect(h));
+    for (const { stream } of clients) stream.create(watch('a', { progress_notify: true }));
+    for (const { sink } of clients) sink.take();
+    h.clock.ms += PROGRESS_MS;
+    const told = [1, 2, 3, 4].map(() => {
+      h.machine.hub.tick();
+      return clients.filter(({ sink }) => sink.take().length > 0).length;
+    });
+    expect(told).toEqual([2, 2, 1, 0]);
+  });
+});

@@ -1,0 +1,14 @@
+import { afterEach, expect, it, vi } from 'vitest';
+import { defaults } from '../../../core/wire/binary.ts';
+import { bool, message, repeated, uint64 } from '../../../core/wire/schema.ts';
+
+afterEach(() => void vi.unstubAllGlobals());
+
+it.each([true, false])('makes empty messages with lists of their own; code from strings allowed: %s', (isAllowed) => {
+  const type = message('test.Empty', { id: uint64(1), flags: repeated(bool(2)) });
+  if (!isAllowed) vi.stubGlobal('Function', undefined);
+  const [first, second] = [defaults(type), defaults(type)];
+  vi.unstubAllGlobals();
+  expect(first).toEqual({ id: 0n, flags: [] });
+  expect(first.flags).not.toBe(second.flags);
+});

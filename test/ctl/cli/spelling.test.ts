@@ -1,0 +1,154 @@
+import { Writable } from 'node:stream';
+import { Command } from 'commander';
+import { describe, expect, it } from 'vitest';
+import { tableLines } from '../../../core/util/text-table.ts';
+import { chosen } from '../../../ctl/cli/api-version.ts';
+import { globalOptions } from '../../../ctl/cli/globals.ts';
+import { Context, type Io } from '../../../ctl/context/context.ts';
+import { addGlobals2 } from '../../../ctl/etcdctl/v2/globals.ts';
+import { Pace, Results } from '../../../ctl/etcdctl/v3/load.ts';
+import { named } from '../../../ctl/input/arguments.ts';
+import { argify, goQuote, goUnquote, parseUnsigned } from '../../../ctl/input/go-text.ts';
+import { ProgressBar } from '../../../ctl/output/progress-bar.ts';
+
+describe('strings and numbers of Go', () => {
+  it.each([
+    ['plain', '"plain"'],
+    ['a "b"\\\n\t\x07', '"a \\"b\\"\\\\\\n\\t\\a"'],
+    ['\x00\x7f', '"\\x00\\x7f"'],
+    ['\u00e9\u4e2d\u{1f600}', '"\u00e9\u4e2d\u{1f600}"'],
+    ['\u200b\u{e0001}', '"\\u200b\\U000e0001"'],
+    [new Uint8Array([0x61, 0xff, 0xfe]), '"a\\xff\\xfe"'],
+  ])('quotes %j as %s', (value, quoted) => expect(goQuote(value)).toBe(quoted));
+
+  it.each([
+    ['"a\\x62\\u00e9" rest', 'ab\xc3\xa9', ' rest'],
+    ['`raw\\n`) x', 'raw\\n', ') x'],
+    ['"\\n\\t\\"\\\\"', '\n\t"\\', ''],
+    ['"\\101\\U0001f600"', 'A\xf0\x9f\x98\x80', ''],
+    ['""', '', ''],
+  ])('unquotes %s', (text, value, rest) => expect(goUnquote(text)).toEqual({ value, rest }));
+
+  it.each(['', 'x', '"open', '"bad \\q"', "'single'"])('rejects %s as a quoted string', (text) => {
+    expect(goUnquote(text)).toBeUndefined();
+  });
+
+  it('splits lines as etcdctl does', () => {
+    expect(argify('put a \'b c\' "d\\x41 e"  --lease=1')).toEqual(['put', 'a', 'b c', 'dA e', '--lease=1']);
+    expect(argify('')).toEqual([]);
+  });
+
+  it('parses unsigned numbers as Go does', () => {
+    expect(parseUnsigned('ffffffffffffffff', 16)).toBe(2n ** 64n - 1n);
+    expect(parseUnsigned('10000000000000000', 16)).toHaveProperty('complaint');
+    expect(parseUnsigned('-1')).toHaveProperty('complaint');
+  });
+});
+
+describe('command names', () => {
+  it('may be abbreviated while they are unambiguous', () => {
+    expect(named(['lease', 'lock'], 'le')).toBe('lease');
+    expect(named(['lease', 'lock'], 'l')).toBeUndefined();
+    expect(named(['get', 'getter'], 'get')).toBe('get');
+    expect(named(['get'], '')).toBeUndefined();
+  });
+
+  it.each([
+    ['get a', {}, 3, 'get'],
+    ['get a', { ETCDCTL_API: '2' }, 2, 'get'],
+    ['--api 2 get a', {}, 2, 'get'],
+    ['get a --api=3', { ETCDCTL_API: '2' }, 3, 'get'],
+    ['ls', {}, 2, 'ls'],
+    ['txn', { ETCDCTL_API: '2' }, 3, 'txn'],
+    ['--endpoints put rm x', {}, 2, 'rm'],
+    ['-w json mem list', {}, 3, 'member'],
+    ['setd x', {}, 2, 'setdir'],
+    ['lock x -- echo --api 2', {}, 3, 'lock'],
+  ])('select command and API version: %s with %j', (line, env, generation, name) => {
+    expect(chosen(line.split(' '), env)).toMatchObject({ generation, name });
+  });
+
+  it('are found behind the value of every global flag', () => {
+    const older = new Command();
+    addGlobals2(older, new Context({ env: {} } as unknown as Io));
+    for (const { required, long, short } of [...globalOptions(), ...older.options]) {
+      if (!required) continue;
+      for (const flag of [long, short]) {
+        if (flag !== undefined)
+          expect(chosen([flag!, 'some value', 'put', 'a'], {}), flag).toMatchObject({ name: 'put' });
+      }
+    }
+  });
+});
+
+it('a table fits its columns to the cells, and wraps long cells', () => {
+  expect(tableLines(['a_b', 'c'], [['1', 'two words '.repeat(5).trim()]])).toEqual([
+    '+-----+-------------------------------+',
+    '| A B |               C               |',
+    '+-----+-------------------------------+',
+    '|   1 | two words two words two words |',
+    '|     |           two words two words |',
+    '+-----+-------------------------------+',
+  ]);
+  expect(tableLines(['x'], [])).toEqual(['+---+', '| X |', '+---+']);
+});
+
+describe('a progress bar', () => {
+  class Terminal extends Writable {
+    text = '';
+    isTTY: boolean;
+
+    constructor(isTTY: boolean) {
+      super();
+      this.isTTY = isTTY;
+    }
+
+    override _write(chunk: Buffer, _encoding: string, done: () => void): void {
+      this.text += chunk;
+      done();
+    }
+  }
+
+  it('is drawn on a terminal, and erased at the end', () => {
+    const terminal = new Terminal(true);
+    const bar = new ProgressBar(terminal, 'saving');
+    bar.show(500, 1_000);
+    bar.show(501, 1_000);
+    bar.show(1_000, 1_000);
+    bar.end();
+    const half = `${'='.repeat(15)}${' '.repeat(15)}`;
+    expect(terminal.text).toBe(
+      `\rsaving [${half}] 50% 500 B of 1.0 kB\x1b[K\rsaving [${'='.repeat(30)}] 100% 1.0 kB of 1.0 kB\x1b[K\r\x1b[K`,
+    );
+  });
+
+  it('is not written to a file', () => {
+    const file = new Terminal(false);
+    const bar = new ProgressBar(file, 'saving');
+    bar.show(1, 1);
+    bar.end();
+    expect(file.text).toBe('');
+  });
+});
+
+describe('load generation', () => {
+  it('stops after its duration, or when it is aborted', async () => {
+    const pace = new Pace(1_000, 0.05);
+    let turns = 0;
+    while (await pace.next(new AbortController().signal)) turns++;
+    expect(turns).toBeGreaterThan(0);
+    expect(turns).toBeLessThanOrEqual(50);
+    expect(await new Pace(1, 60).next(AbortSignal.abort())).toBe(false);
+  });
+
+  it('summarises results and errors', () => {
+    const results = new Results();
+    for (const seconds of [0.1, 0.2, 0.3]) results.add(seconds, undefined);
+    results.add(9, 'failed');
+    results.add(9, 'failed');
+    expect({ results: results.count, slowest: results.slowest }).toEqual({ results: 3, slowest: 0.3 });
+    expect(results.stddev).toBeCloseTo(0.0816, 3);
+    expect([...results.errors]).toEqual([['failed', 2]]);
+    expect(new Results().stddev).toBe(0);
+  });
+});

@@ -1,0 +1,207 @@
+/** Suggested commands and exported files, run through real shells. */
+import { execFileSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import fc from 'fast-check';
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
+import { shell, shellWord } from '../../../core/util/shell-words.ts';
+import { readEnvDocuments } from '../../../lib/formats/documents/env.ts';
+import { bytesToText, textToByteString } from '../../../lib/text/byte-text.ts';
+import { formatAssignment } from '../../../model/config/environment.ts';
+import { formatNodeKey } from '../../../model/fleet/node-record.ts';
+import { formatSubscriberKey } from '../../../model/releases/report.ts';
+import { rejoinText } from '../../../server/member/start/rejoin.ts';
+import { checkExistingData } from '../../../server/programs/init/existing-data.ts';
+import { unitText } from '../../../server/programs/init/unit.ts';
+import { requirePeers } from '../../support/peers.ts';
+import { type RunningRoster, startRoster } from '../../support/roster.ts';
+import { runs } from '../../support/tier.ts';
+import { temporaryFolders } from '../folders.ts';
+import { rosterctl } from '../run-ctl.ts';
+
+const SYNTAX = [...'\'"`\\$!#&;|<>(){}[]*?~=- ', '$(echo x)', '$HOME', 'a', 'é'];
+const INVISIBLE = ['\n', '\r', '\t', '\x1b', '\x7f', '\u0085', '\u00a0', '\u202e', '\u{e0001}'];
+const textOf = (units: readonly string[]) => fc.string({ unit: fc.constantFrom(...units), maxLength: 8 });
+
+/** The arguments that the programs in `command` would receive. */
+function paste(program: string, command: string): string[] {
+  const standIns = ['rosterctl', 'mkdir', 'mv'].map((name) => `${name}() { printf '%s\\0' "$@"; };`).join(' ');
+  const output = execFileSync(program, ['-c', `${standIns} ${command}`], { cwd: directory });
+  return bytesToText(output).split('\0').slice(0, -1);
+}
+
+const folder = temporaryFolders();
+/** Takes the files of a redirection that was not quoted. */
+let directory: string;
+let store: RunningRoster;
+beforeAll(async () => {
+  [store, directory] = await Promise.all([startRoster(), folder()]);
+});
+afterAll(() => store?.stop());
+
+const ctl = (...args: string[]) => rosterctl(args, { isTerminal: true, env: { ETCDCTL_ENDPOINTS: store.endpoint } });
+
+it.for(['bash', 'zsh', 'sh'])('%s receives every quoted word unchanged', (name, context) => {
+  const program = name === 'zsh' ? requirePeers(context, name).zsh : name;
+  // dash has no quoting for control characters.
+  const word = textOf(name === 'sh' ? SYNTAX : [...SYNTAX, ...INVISIBLE, '\udcff']);
+  fc.assert(
+    fc.property(fc.array(word, { minLength: 1, maxLength: 30, size: 'max' }), (words) => {
+      const command = `rosterctl ${words.map(shellWord).join(' ')}`;
+      expect(command).toMatch(/^[ -~é]*$/);
+      expect(paste(program, command)).toEqual(words);
+    }),
+    { numRuns: runs(40) },
+  );
+});
+
+it('separates operands that look like flags', () => {
+  expect(shell`rosterctl service resume ${['web', '--endpoints=x']}`).toBe(
+    'rosterctl service resume -- web --endpoints=x',
+  );
+});
+
+/** Checks the suggested commands of a scenario for hostile names. Each name is unique, so scenarios share the store. */
+async function forHostileNames(scenario: (name: string) => Promise<void>): Promise<void> {
+  let count = 0;
+  const text = fc.oneof(textOf(SYNTAX), textOf([...SYNTAX, ...INVISIBLE]));
+  await fc.assert(
+    fc.asyncProperty(text, (each) => scenario(`n${++count}.${each}`)),
+    { numRuns: runs(8), examples: [[SYNTAX.join('')], [[...SYNTAX, ...INVISIBLE].join('')]], endOnFailure: true },
+  );
+}
+
+/** Pastes the first group of each match. A suggestion runs to the end of its line, unless the pattern says otherwise. */
+function pasteAll(text: string, pattern = /(rosterctl .*)/g): string[][] {
+  return Array.from(text.matchAll(pattern), ([, command]) => paste('bash', command!));
+}
+
+async function suggested(args: string[], pattern?: RegExp): Promise<string[][]> {
+  const { stdout, stderr } = await ctl(...args);
+  return pasteAll(stdout + stderr, pattern);
+}
+
+it('suggests commands with the exact service name and instance ID', () =>
+  forHostileNames(async (name) => {
+    const id = `--${name}`;
+    await ctl('put', `/catalog/${name}/${id}`, JSON.stringify({ ip: '10.0.0.7', port: 80, node: name }));
+    await ctl('put', `/_roster/overrides/${name}/${id}`, '{"state":"draining"}');
+    expect(await suggested(['service', 'explain', name])).toEqual([['service', 'resume', '--', name, id]]);
+    for (const selector of [['zzz'], ['--node', 'zzz']])
+      expect(await suggested(['service', 'drain', name, ...selector])).toEqual([['service', 'get', name]]);
+  }));
+
+it('suggests commands with the exact node name', () =>
+  forHostileNames(async (node) => {
+    const key = formatNodeKey({ node, process: 'renderer', isLiveness: false });
+    await ctl('put', '/services/web/a', '10.0.0.7:80');
+    await ctl('put', key, '{"role":"renderer","version":"0.3.0","uses":["web"]}');
+    const found = await suggested(['service', 'wait', 'web', '--healthy', '1', '--rendered', '--timeout', '200ms']);
+    await ctl('del', key);
+    expect(found).toContainEqual(['node', 'forget', node]);
+  }));
+
+it('suggests commands with the exact prefix', () =>
+  forHostileNames(async (name) => {
+    const prefix = `/config/${name}/`;
+    const config = (command: string, ...args: string[]) => ['config', command, prefix, ...args];
+    const publish = config('publish', '-m', 'MESSAGE');
+    const canary = config('publish', 'pool=2', '-m', 'x', '--canary', '1');
+    await ctl('put', `${prefix}pool`, '1');
+    expect(await suggested(canary)).toEqual([publish]);
+    await ctl(...publish);
+    await ctl('put', `${prefix}db/a`, '1');
+    const nested = await ctl('config', 'publish', `${prefix}db/`, '-m', 'x');
+    await ctl('del', `${prefix}db/a`);
+    expect(pasteAll(nested.stderr.replace('hint: publish', 'rosterctl'), /(rosterctl .*), or use/g)).toEqual([
+      [prefix],
+    ]);
+    expect(await suggested(['history', prefix])).toEqual([['history', prefix, '--changes']]);
+    const { stderr } = await ctl('config', 'publish', `/config/${name}@1`);
+    expect(pasteAll(stderr.replace('did you mean', 'rosterctl'), /(rosterctl .*)\?/g)).toEqual([[`${prefix}@1`]]);
+    await ctl('put', formatSubscriberKey(prefix, 'app'), '{"runs":1,"labels":{},"process":"p","node":"n1"}');
+    expect(await suggested(canary)).toEqual([config('promote'), config('abort')]);
+    expect(await suggested(canary, /(rosterctl .*?)(?: or (?=rosterctl)|$)/gm)).toEqual([
+      config('promote'),
+      config('abort'),
+    ]);
+    await ctl(...config('abort'));
+    expect(await suggested(config('rollback', '--to', '2'))).toEqual([['config', 'publish', `${prefix}@2`]]);
+    await ctl('put', `${prefix}pool`, 'many');
+    expect(await suggested(config('rollback', '--to', '1'))).toEqual([publish]);
+    await ctl('put', `/_roster/schemas/${prefix}`, '{"properties":{"pool":{"minLength":2}}}');
+    for (const write of [['put', `${prefix}pool`, '1'], config('publish', 'pool=1', '-m', 'x')])
+      expect(await suggested(write, /(rosterctl .*) to view/g)).toEqual([config('schema')]);
+    expect(
+      await suggested(
+        config('rollback', '--to', '1', '--force'),
+        /\((rosterctl .*?)(?: > schema\.json\)|\), and try)/g,
+      ),
+    ).toEqual([config('schema'), config('schema', '--delete')]);
+    await ctl('put', `/_roster/releases/${prefix}1`, 'damaged');
+    expect(await suggested(config('publish', '--plan'))).toEqual([publish]);
+  }));
+
+it('suggests commands with the exact key', () =>
+  forHostileNames(async (name) => {
+    const key = `/keys/${name}/port`;
+    await ctl('put', key, '1');
+    expect(await suggested(['history', key])).toEqual([['restore', key, '--rev', expect.any(String)]]);
+    expect(await suggested(['history', `/keys/${name}`])).toEqual([['history', `/keys/${name}/`]]);
+    expect(await suggested(['check', 'perf', '--prefix', key], /(rosterctl del .*) first/g)).toEqual([
+      ['del', '--prefix', key],
+    ]);
+  }));
+
+it('suggests commands with the exact member name and path', () =>
+  forHostileNames(async (name) => {
+    expect(pasteAll(rejoinText({ ID: 1n, name, peerURLs: [name] }), /(rosterctl member add .*)`, then/g)).toEqual([
+      ['member', 'add', name, `--peer-urls=${name}`],
+    ]);
+    const path = `${directory}/${name}`;
+    writeFileSync(path, 'not a directory');
+    const problem = await checkExistingData(path, 1n, { self: 'a', members: [] }, {}).then(String, String);
+    expect(pasteAll(problem, /^ {2}(mkdir .*)/gm)).toEqual([['-m', '700', `${path}.old`, `${path}/*`, `${path}.old`]]);
+  }));
+
+it('copies commands from the console with the exact user, role, key, value and reason', async () => {
+  vi.stubGlobal('location', new URL('http://127.0.0.1:2379/console/'));
+  onTestFinished(() => void vi.unstubAllGlobals());
+  // Modules for a browser, whose types the tests do not have.
+  const load = (name: string) => import(`../../../console/store/${name}.ts`);
+  const [{ saveCommands }, { callCommands }] = await Promise.all([load('commands'), load('call-commands')]);
+  await forHostileNames(async (name) => {
+    const grant = callCommands({ path: 'auth/user/grant', request: { user: name, role: `r${name}` } });
+    expect(paste('bash', grant.rosterctl).slice(2)).toEqual(['user', 'grant-role', name, `r${name}`]);
+    const save = saveCommands(textToByteString(`/${name}`), textToByteString(`v${name}`), 0, name);
+    expect(paste('bash', save.rosterctl)).toEqual(expect.arrayContaining(['put', `/${name}`, `v${name}`, name]));
+  });
+});
+
+it('escapes terminal controls in reasons and properties', async () => {
+  await ctl('put', '/config/plain/color', '\x1b[31m', '-m', 'safe\u202eevil');
+  expect((await ctl('history', '/config/plain/color', '--changes')).stdout).toContain('safe?evil');
+  expect((await ctl('config', 'show', '/config/plain/', '-w', 'properties')).stdout).toContain('\\u001b[31m');
+});
+
+it('writes .env lines that a shell and the import read back', () => {
+  fc.assert(
+    fc.property(textOf([...SYNTAX, '\n', 'n']), (value) => {
+      const line = formatAssignment('A', value);
+      expect(paste('sh', `${line}; rosterctl "$A"`)).toEqual([value]);
+      expect(readEnvDocuments(line)[0]!.root).toEqual(new Map([['A', value]]));
+    }),
+    { numRuns: runs(100) },
+  );
+  // Docker Compose and node --env-file do not join quoted parts.
+  expect(formatAssignment('A', "it's")).toBe(`A="it's"`);
+});
+
+it.each(['configFile', 'dataDir', 'user'])('rejects a line break in the %s of a unit', async (field) => {
+  const options = {
+    configFile: '/etc/roster.yaml',
+    dataDir: '/data',
+    user: 'roster',
+    [field]: 'a\nExecStartPre=/bin/id',
+  };
+  await expect(unitText(options)).rejects.toThrow(/control characters|not a valid user name/);
+});

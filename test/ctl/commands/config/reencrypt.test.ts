@@ -1,0 +1,126 @@
+import { join } from 'node:path';
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { connect, type RosterClient } from '../../../../client/index.ts';
+import { ClientStore } from '../../../../client/kv/model-store.ts';
+import { addSecretKey, readSecretKeys } from '../../../../client/secrets/key-file.ts';
+import { SecretKeys } from '../../../../client/secrets/secret-keys.ts';
+import { temporaryFolders } from '../../folders.ts';
+import { rosterctl } from '../../run-ctl.ts';
+import { type Store, stores } from '../../stores.ts';
+
+const sealForeign = (name: string) => SecretKeys.parse(SecretKeys.newLine(name), 'other.key').seal('theirs');
+
+describe.each(stores)('config reencrypt on %s', (_, start) => {
+  const folder = temporaryFolders();
+  let store: Store;
+  let client: RosterClient;
+  let file: string;
+  let old: string;
+  const run = (...args: string[]) => rosterctl(args, { env: { ETCDCTL_ENDPOINTS: store.endpoint } });
+  const reencrypt = (...args: string[]) => run('config', 'reencrypt', '--secret-key-file', file, ...args);
+  const read = async (key: string) => (await run('get', key, '--print-value-only')).stdout.trim();
+
+  beforeAll(async () => {
+    store = await start();
+    client = connect({ endpoints: [store.endpoint], timeoutMs: 30_000 });
+    file = join(await folder(), 'team.key');
+    await addSecretKey(file, 'k1');
+    old = (await readSecretKeys(file)).seal('sécret');
+    await addSecretKey(file, 'k2');
+  });
+  afterEach(() => void vi.restoreAllMocks());
+  afterAll(async () => {
+    client?.close();
+    await store?.stop();
+  });
+
+  it("keeps leases, surrounding text and other teams' secrets, and is idempotent", async () => {
+    const foreign = sealForeign('pay');
+    const lease = (await run('lease', 'grant', '600')).stdout.split(' ')[1]!;
+    await run('put', '/a/url', `ü:${old}@${foreign}`, '--lease', lease);
+    expect((await reencrypt('/a', '--plan')).code).toBe(2);
+    expect(await read('/a/url')).toContain(old);
+    expect(await reencrypt('/a')).toMatchObject({ code: 0, stderr: expect.stringContaining('key pay is not in') });
+    const [ours = '', theirs] = (await read('/a/url')).split('@');
+    expect(ours).toContain('sealed(k2.');
+    expect([(await readSecretKeys(file)).open(ours), theirs]).toEqual(['ü:sécret', foreign]);
+    expect((await client.etcd.getPrefix('/a/')).kvs[0]!.lease).toBe(BigInt(`0x${lease}`));
+    expect((await reencrypt('/a')).stdout).toBe('Nothing to change.\n');
+  });
+
+  it('publishes releases of any size, but not during a canary', async () => {
+    await Promise.all(Array.from({ length: 130 }, (_, i) => client.etcd.put(`/b/web/db/${i}`, old)));
+    await run('config', 'publish', '/b/web/', '-m', 'First');
+    const config = await client.config('/b/web/', { instance: 'one' });
+    const canary = () => run('config', 'publish', '/b/web/', 'x=1', '-m', 'Try', '--canary', '1');
+    await vi.waitUntil(async () => (await canary()).code === 0, { timeout: 30_000 });
+    expect(await reencrypt('/b/web/db/')).toMatchObject({ code: 1, stderr: expect.stringContaining('canary in') });
+    config.close();
+    await run('config', 'abort', '/b/web/');
+    expect((await reencrypt('/b/')).stdout).toContain('Published release 3 of /b/web/.\nRe-encrypted 130 values');
+    expect(await read('/b/web/db/99')).toContain('sealed(k2.');
+  });
+
+  it('prints JSON, and rejects in a plan a release that is too large', async () => {
+    await run('config', 'publish', '/json/', `password=${old}`, '-m', 'First');
+    const result = { prefix: '/json/', keys: ['/json/password'], failed: [], releases: [] };
+    expect(JSON.parse((await reencrypt('/json/', '--plan', '-w', 'json')).stdout)).toEqual(result);
+    await run('put', '/json/large', 'x'.repeat(600_000));
+    expect(await reencrypt('/json/', '--plan')).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('limited to'),
+    });
+    await run('del', '/json/large');
+    const releases = [{ prefix: '/json/', release: 2 }];
+    expect(JSON.parse((await reencrypt('/json/', '-w', 'json')).stdout)).toEqual({ ...result, releases });
+  });
+
+  it('fails for values that are managed by apply or undecryptable, after re-encrypting the others', async () => {
+    const repository = await folder({ managed: old });
+    await run('apply', repository, '--prefix', '/c/');
+    await run('put', '/c/copy', old);
+    await run('put', '/c/namesake', sealForeign('k1'));
+    expect(await reencrypt('/c/')).toMatchObject({ code: 1, stderr: expect.stringContaining('re-encrypt 2 values') });
+    expect(await read('/c/copy')).toContain('sealed(k2.');
+    expect((await run('apply', repository, '--prefix', '/c/', '--plan')).code).toBe(0);
+  });
+
+  it("skips values that are managed by apply with only a team's grants", async () => {
+    await run('apply', await folder({ managed: old }), '--prefix', '/team/');
+    const grants = ['/team/', '/roster/apply/default//team/'].map(
+      (prefix) => `role grant-permission t readwrite ${prefix} --prefix`,
+    );
+    for (const line of [
+      'user add root:pw',
+      'user add t:pw',
+      'role add t',
+      'user grant-role t t',
+      ...grants,
+      'auth enable',
+    ]) {
+      expect(await run(...line.split(' '))).toMatchObject({ code: 0 });
+    }
+    onTestFinished(async () => {
+      await run('auth', 'disable', '--user', 'root:pw');
+    });
+    expect(await reencrypt('/team/', '--user', 't:pw')).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('managed by rosterctl apply'),
+    });
+  });
+
+  it.each(['plain', 'released'])('does not overwrite a concurrent change of a %s key', async (kind) => {
+    await run('put', `/${kind}/key`, old);
+    if (kind === 'released') await run('config', 'publish', '/released/', '-m', 'First');
+    vi.spyOn(ClientStore.prototype, 'commit').mockImplementationOnce(async function (this: ClientStore, transaction) {
+      await client.etcd.put(`/${kind}/key`, 'newer');
+      return this.commit(transaction);
+    });
+    expect((await reencrypt(`/${kind}/`)).code).toBe(1);
+    expect(await read(`/${kind}/key`)).toBe('newer');
+  });
+
+  it.each(['', '/', '/_roster/releases/', '/missing/'])('rejects the prefix "%s"', async (prefix) => {
+    expect((await reencrypt(prefix)).stderr).toMatch(/reserved for Roster|no keys found/);
+  });
+});

@@ -1,0 +1,124 @@
+import { describe, expect, it } from 'vitest';
+import { defaults } from '../../../../core/wire/binary.ts';
+import { Member, StatusResponse } from '../../../../core/wire/messages.ts';
+import { beforeUpgrade } from '../../../../ctl/commands/diagnose/before-upgrade.ts';
+import type { Examined } from '../../../../ctl/commands/diagnose/findings.ts';
+import { readReserves } from '../../../../ctl/commands/diagnose/problems.ts';
+
+const HOUR_MS = 60 * 60 * 1000;
+const NOW_MS = 1000 * HOUR_MS;
+
+const members = (size: number): Member[] =>
+  Array.from({ length: size }, (_, i) => ({ ...defaults(Member), ID: BigInt(i + 1), name: `m${i + 1}` }));
+
+const status = (id: number, more: Partial<StatusResponse> = {}): StatusResponse => ({
+  ...defaults(StatusResponse),
+  header: { cluster_id: 7n, member_id: BigInt(id), revision: 1, raft_term: 2 },
+  leader: 1n,
+  raftIndex: 5_000,
+  raftAppliedIndex: 5_000,
+  roster: { release: '0.2.0', commit: 'abc', clusterRelease: '0.2.0' },
+  ...more,
+});
+
+const reserves = {
+  connected: new Set(['1', '2', '3', '4', '5']),
+  databaseBytes: 1_000_000,
+  diskFreeBytes: 2_000_000,
+  snapshotAtMs: NOW_MS - 2 * HOUR_MS,
+};
+
+const examined = (id: number, more: Partial<Examined> = {}): Examined => ({
+  endpoint: `m${id}:1`,
+  alarms: [],
+  status: status(id),
+  release: 'Roster 0.2.0',
+  reserves,
+  ...more,
+});
+
+function judged(size: number, changed: Partial<Examined> = {}) {
+  const all = members(size).map((_, i) => (i === size - 1 ? examined(size, changed) : examined(i + 1)));
+  const notes = beforeUpgrade({ members: members(size), examined: all, given: [] }, NOW_MS);
+  return notes.map(({ severity, text }) => `${severity}: ${text}`);
+}
+
+const serious = (lines: readonly string[]) => lines.filter((line) => !line.startsWith('note'));
+
+describe('doctor --before-upgrade', () => {
+  it('tells of a healthy cluster what runs there, when it was saved, and the way back', () => {
+    expect(judged(3)).toEqual([
+      'note: the last snapshot was saved 2 h ago',
+      'note: the cluster is running Roster 0.2.0 with the 0.2.0 feature set',
+      'note: after the upgrade, you can downgrade to 0.2.0 one member at a time and keep your data',
+    ]);
+  });
+
+  it.each<[string, number, Partial<Examined>, string[]]>([
+    [
+      'a member that is down',
+      3,
+      { status: undefined as never },
+      ['wrong: restarting another member would lose quorum (unavailable: m3)'],
+    ],
+    [
+      'a member that has not caught up',
+      3,
+      { status: status(3, { raftAppliedIndex: 3_999 }) },
+      ['wrong: restarting another member would lose quorum (unavailable: m3)'],
+    ],
+    ['one of five that is down, which leaves a majority', 5, { status: undefined as never }, []],
+    ['a cluster of two', 2, {}, ['warning: a 2-member cluster cannot accept writes while a member restarts']],
+    [
+      'a member without a connection to another one',
+      3,
+      { reserves: { ...reserves, connected: new Set(['1']) } },
+      ['wrong: m3 is not connected to m2'],
+    ],
+    [
+      'a disk without room for a second database',
+      3,
+      { reserves: { ...reserves, diskFreeBytes: 500_000 } },
+      ['wrong: m3:1 has 500 kB of free disk space, less than its database size (1.0 MB)'],
+    ],
+  ])('judges %s', (_, size, changed, expected) => {
+    expect(serious(judged(size, changed))).toEqual(expected);
+  });
+
+  it.each([
+    [undefined, 'cannot determine when the last snapshot was saved'],
+    [0, 'no snapshot has been saved since the members started'],
+    [NOW_MS - 25 * HOUR_MS, 'the last snapshot was saved 25 h ago'],
+  ])('asks for a snapshot when the last one was at %s', (snapshotAtMs, text) => {
+    const one = examined(1, { reserves: { ...reserves, snapshotAtMs } });
+    const notes = beforeUpgrade({ members: members(1), examined: [one], given: [] }, NOW_MS);
+    const remedy = 'Run rosterctl snapshot save FILE.';
+    expect(notes).toContainEqual({ severity: 'warning', text, remedy });
+  });
+
+  it('names the oldest release as the way back, and leaves that of etcd to etcd', () => {
+    const old = status(3, { roster: undefined as never });
+    const mixed = judged(3, { release: 'Roster 0.1.0', status: old });
+    expect(mixed).toContain(
+      'note: after the upgrade, you can downgrade to 0.1.0 one member at a time and keep your data',
+    );
+    const etcd = examined(1, { release: undefined, status: old });
+    expect(beforeUpgrade({ members: members(1), examined: [etcd], given: [] }, NOW_MS).at(-1)!.text).toContain('etcd');
+  });
+
+  it('reads the metrics of a member', () => {
+    const metrics = [
+      'etcd_network_active_peers{Local="1",Remote="2b"} 1',
+      'etcd_network_active_peers{Local="1",Remote="3"} 0',
+      'roster_db_file_bytes 4096',
+      'roster_disk_free_bytes +Inf',
+      'roster_snapshot_sent_seconds 12.5',
+    ].join('\n');
+    expect(readReserves(metrics)).toEqual({
+      connected: new Set(['2b']),
+      databaseBytes: 4096,
+      diskFreeBytes: Number.POSITIVE_INFINITY,
+      snapshotAtMs: 12_500,
+    });
+  });
+});

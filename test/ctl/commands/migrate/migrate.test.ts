@@ -1,0 +1,310 @@
+import { Writable } from 'node:stream';
+import { afterEach, describe, expect, it } from 'vitest';
+import { Client } from '../../../../client/index.ts';
+import { rpcs } from '../../../../core/rpc/table.ts';
+import { defaults } from '../../../../core/wire/binary.ts';
+import { PutRequest } from '../../../../core/wire/messages.ts';
+import { LeaseMirror } from '../../../../ctl/commands/migrate/leases.ts';
+import type { Migration } from '../../../../ctl/commands/migrate/migration.ts';
+import type { Side } from '../../../../ctl/commands/migrate/side.ts';
+import { verdict } from '../../../../ctl/commands/migrate/verdict.ts';
+import type { Context } from '../../../../ctl/context/context.ts';
+import { type RunningEtcd, startEtcd } from '../../../support/etcd.ts';
+import { findPeer } from '../../../support/peers.ts';
+import { type RunningRoster, startRoster } from '../../../support/roster.ts';
+import { fill } from '../../fill.ts';
+import { type RunOptions, rosterctl } from '../../run-ctl.ts';
+
+/** rosterctl migrate between real servers. */
+
+interface Store {
+  server: RunningRoster | RunningEtcd;
+  endpoint: string;
+  client: Client;
+}
+
+const etcd = findPeer('etcd');
+const stores: Store[] = [];
+afterEach(async () => {
+  for (const { client, server } of stores.splice(0)) {
+    client.close();
+    await server.stop();
+  }
+});
+
+async function store(starting: Promise<RunningRoster | RunningEtcd>): Promise<Store> {
+  const server = await starting;
+  const { endpoint } = server;
+  const client = new Client({ endpoints: [endpoint], timeoutMs: 30_000, dialTimeoutMs: 30_000 });
+  stores.push({ server, endpoint, client });
+  return stores.at(-1)!;
+}
+
+const env = { ETCDCTL_DIAL_TIMEOUT: '30s', ETCDCTL_COMMAND_TIMEOUT: '30s' };
+const migrate = (from: Store, to: Store, line = '', options: RunOptions = {}) =>
+  rosterctl(
+    ['migrate', '--from', from.endpoint, '--to', to.endpoint, ...line.split(' ').filter((word) => word !== '')],
+    { env, ...options },
+  );
+
+/** The value and lease of each key. */
+async function state({ client }: Store, prefix = ''): Promise<Record<string, string>> {
+  const { kvs } = await client.getPrefix(prefix);
+  return Object.fromEntries(kvs.map(({ key, value, lease }) => [key, `${Buffer.from(value)} ${lease}`]));
+}
+
+/** Puts, deletes and transactions, one after another, until `done` is called. */
+function writing({ client }: Store): { done(): Promise<number> } {
+  let stopped = false;
+  const run = async (): Promise<number> => {
+    const lease = (await client.leaseGrant(600)).ID;
+    let n = 0;
+    for (; !stopped; n++) {
+      const key = `/live/${(n * 7) % 50}`;
+      if (n % 5 === 0) await client.delete(key);
+      else if (n % 5 === 1) await client.put(key, `leased ${n}`, { lease });
+      else if (n % 5 === 2) {
+        const pairs = ['a', 'b', 'c'].map((name) => ({ key: `${key}/${name}`, value: Buffer.from(`${n}`) }));
+        await client.txn({ success: pairs.map((pair) => ({ request_put: { ...defaults(PutRequest), ...pair } })) });
+      } else await client.put(key, `${n}`);
+    }
+    return n;
+  };
+  const running = run();
+  return {
+    done() {
+      stopped = true;
+      return running;
+    },
+  };
+}
+
+const many = Array.from({ length: 1_500 }, (_, i) => ({ key: `/old/${i}`, value: `value ${i}` }));
+
+describe('rosterctl migrate', () => {
+  it.skipIf(etcd === undefined).each(['etcd to Roster', 'Roster to etcd'])(
+    'copies a store during writes: %s',
+    async (way) => {
+      const servers = [await store(startEtcd(etcd)), await store(startRoster())];
+      const [from, to] = way === 'etcd to Roster' ? [servers[0]!, servers[1]!] : [servers[1]!, servers[0]!];
+      await fill(from.client, many);
+      const writer = writing(from);
+      const live = await migrate(from, to);
+      const equal = expect.stringMatching(/\nEQUAL: revision \d+ of .* and revision \d+ of /);
+      expect(live).toMatchObject({ code: 0, stderr: '', stdout: equal });
+      expect(await writer.done()).toBeGreaterThan(0);
+
+      // If nothing was written during the comparison, as on a slow machine, the first run is complete already, and
+      // another one needs --overwrite.
+      const last = await migrate(from, to, live.stdout.includes('\nMigration complete.') ? '--overwrite' : '');
+      expect(last).toMatchObject({ code: 0, stderr: '', stdout: equal });
+      expect(last.stdout).toMatch(/\nMigration complete\. .* has no new changes, so you can switch clients to .*\.\n/);
+      const moved = await state(to);
+      expect(moved).toEqual(await state(from));
+      expect(Object.keys(moved).length).toBeGreaterThan(1_500);
+      const [lease] = (await from.client.leases()).leases;
+      expect((await to.client.leaseTimeToLive(lease!.ID)).grantedTTL).toBe(600);
+
+      expect(await migrate(from, to)).toMatchObject({
+        code: 1,
+        stderr: expect.stringContaining(`${to.endpoint} is not empty: nothing was changed\nhint: use an empty target`),
+      });
+    },
+  );
+
+  it('says in the reason of each copy who wrote the key at the source, also after another copy', async () => {
+    const [from, to, last] = [await store(startRoster()), await store(startRoster()), await store(startRoster())];
+    const put = (key: string, author: string, reason?: string) =>
+      rosterctl(
+        ['--endpoints', from.endpoint, 'put', key, '1', '--author', author, ...(reason ? ['-m', reason] : [])],
+        {
+          env,
+        },
+      );
+    await put('/a', 'ann@laptop', 'more load');
+    await put('/b', 'bob@desk');
+    const reasonOf = async ({ endpoint }: Store, key: string) => {
+      const { stdout } = await rosterctl(['--endpoints', endpoint, 'history', key, '-w', 'json'], { env });
+      return JSON.parse(stdout).changes.at(-1).author.reason;
+    };
+    const interrupt = new AbortController();
+    let followed = () => {};
+    const following = new Promise<void>((resolve) => {
+      followed = resolve;
+    });
+    const onStdout = (text: string) => {
+      if (text.includes('until interrupted.\n')) followed();
+    };
+    const running = migrate(from, to, '--follow', { signal: interrupt.signal, onStdout });
+    await following;
+    await put('/c', 'cleo@phone', 'a late change');
+    await expect.poll(async () => (await state(to, '/c'))['/c'], { timeout: 60_000 }).toBe('1 0');
+    interrupt.abort();
+    await running;
+
+    const copied = `copied from ${from.endpoint}; written there by`;
+    const at = 'on \\d{4}-\\d\\d-\\d\\d \\d\\d:\\d\\d:\\d\\d UTC';
+    const expected = {
+      '/a': new RegExp(`^${copied} ann@laptop\\? ${at}: more load$`),
+      '/b': new RegExp(`^${copied} bob@desk\\? ${at}$`),
+      '/c': new RegExp(`^${copied} cleo@phone\\? ${at}: a late change$`),
+    };
+    for (const [key, text] of Object.entries(expected)) expect(await reasonOf(to, key)).toMatch(text);
+    expect(await migrate(to, last)).toMatchObject({ code: 0 });
+    for (const [key, text] of Object.entries(expected)) expect(await reasonOf(last, key)).toMatch(text);
+  });
+
+  it('follows changes across a restart of the target, and continues after an interruption and a compaction', async () => {
+    const [from, to] = [await store(startRoster()), await store(startRoster())];
+    await from.client.put('/a', '1');
+    const interrupt = new AbortController();
+    let followed = () => {};
+    const following = new Promise<void>((resolve) => {
+      followed = resolve;
+    });
+    const onStdout = (text: string) => {
+      if (text.includes('until interrupted.\n')) followed();
+    };
+    const running = migrate(from, to, '--follow', { signal: interrupt.signal, onStdout });
+    await following;
+    await to.server.kill();
+    await from.client.put('/b', '2');
+    await from.client.delete('/a');
+    await to.server.start();
+    await expect.poll(() => state(to, '/'), { timeout: 60_000 }).toEqual({ '/b': '2 0' });
+    interrupt.abort();
+    // A slow restart makes the migration stale for a while.
+    const stderr = /^(?:migration is (?:stale: .*|current)\n)*Interrupted\. Run the same command again to resume\.\n$/;
+    expect(await running).toMatchObject({ code: 5, stderr: expect.stringMatching(stderr) });
+
+    await from.client.put('/c', '2');
+    await from.client.put('/c', '3');
+    await from.client.compact(6);
+    const { code, stdout } = await migrate(from, to);
+    expect({ code, stdout }).toEqual({ code: 0, stdout: expect.stringContaining('Resuming from revision 4.\n') });
+    expect(stdout).toContain('compacted revisions that had not been copied yet. Comparing all keys again.\n');
+    expect(await state(to)).toEqual({ '/b': '2 0', '/c': '3 0' });
+  });
+
+  it('writes each revision as one transaction, and a large revision as several', async () => {
+    const [from, to] = [await store(startRoster(['--max-txn-ops', '1000'])), await store(startRoster())];
+    const interrupt = new AbortController();
+    const text = { stdout: '' };
+    const onStdout = (stdout: string) => {
+      text.stdout = stdout;
+    };
+    await from.client.put('/first', '1');
+    const running = migrate(from, to, '--follow', { signal: interrupt.signal, onStdout });
+    await expect.poll(() => text.stdout, { timeout: 60_000 }).toContain('until interrupted.');
+    const before = (await to.client.range({ key: 'x' })).header!.revision;
+    for (const i of [1, 2, 3]) await from.client.put('/small', `${i}`);
+    await expect.poll(() => state(to, '/small')).toEqual({ '/small': '3 0' });
+    expect((await to.client.range({ key: 'x' })).header!.revision).toBe(before + 3);
+    const puts = Array.from({ length: 300 }, (_, i) => ({
+      request_put: { ...defaults(PutRequest), key: `/large/${i}`, value: Buffer.from('x') },
+    }));
+    const { header } = await from.client.txn({ success: puts });
+    const said = `Revision ${header!.revision} is too large for one transaction and was split into 3.\n`;
+    await expect.poll(() => text.stdout, { timeout: 30_000 }).toContain(said);
+    interrupt.abort();
+    await running;
+    expect(Object.keys(await state(to, '/large/'))).toHaveLength(300);
+  });
+
+  it('copies one prefix to another, and refuses the source as its own target', async () => {
+    const [from, to] = [await store(startRoster()), await store(startRoster())];
+    await fill(
+      from.client,
+      ['/a/1', '/a/2', '/b'].map((key) => ({ key, value: key })),
+    );
+    expect((await migrate(from, to, '--prefix /a/ --dest-prefix /copy/')).code).toBe(0);
+    expect(await state(to)).toEqual({ '/copy/1': '/a/1 0', '/copy/2': '/a/2 0' });
+    expect(await migrate(from, from, '--overwrite')).toMatchObject({
+      code: 128,
+      stderr: expect.stringContaining('are the same store'),
+    });
+    expect(Object.keys(await state(from))).toEqual(['/a/1', '/a/2', '/b']);
+  });
+
+  it('overwrites a target that has keys only with --overwrite', async () => {
+    const [from, to] = [await store(startRoster()), await store(startRoster())];
+    await from.client.put('/same', '1');
+    await to.client.put('/same', '2');
+    await to.client.put('/other', '1');
+    expect((await migrate(from, to)).code).toBe(1);
+    expect(await state(to)).toEqual({ '/same': '2 0', '/other': '1 0' });
+    expect((await migrate(from, to, '--overwrite')).code).toBe(0);
+    expect(await state(to)).toEqual({ '/same': '1 0' });
+  });
+
+  it('copies users with their passwords, roles, and whether auth is on', async () => {
+    const [from, to] = [await store(startRoster()), await store(startRoster())];
+    const { client } = from;
+    await client.put('/a', '1');
+    for (const name of ['root', 'reader']) await client.call(rpcs.roleAdd, { name });
+    const perm = { permType: 0, key: '/', range_end: '0' } as const;
+    await client.call(rpcs.roleGrantPermission, { name: 'reader', perm });
+    for (const [name, role] of [
+      ['root', 'root'],
+      ['ann', 'reader'],
+    ] as const) {
+      await client.call(rpcs.userAdd, { name, password: `${name}'s` });
+      await client.call(rpcs.userGrantRole, { user: name, role });
+    }
+    const noHash = { name: 'ann', password: '', hashedPassword: Buffer.from('x').toString('base64') };
+    await expect(client.call(rpcs.userChangePassword, noHash)).rejects.toThrow('must be a base64-encoded bcrypt hash');
+    await client.call(rpcs.authEnable, {});
+    const moved = await migrate(from, to, "--from-user root:root's");
+    expect(moved).toMatchObject({ code: 0, stderr: '' });
+    expect(moved.stdout).toContain('Copied 2 users and 2 roles.\n');
+    expect(moved.stdout).toContain(`Enabled authentication on ${to.endpoint} to match the source.\n`);
+    const get = (user: string) => rosterctl(['--endpoints', to.endpoint, '--user', user, 'get', '/a'], { env });
+    expect(await get("ann:ann's")).toMatchObject({ code: 0, stdout: '/a\n1\n' });
+    expect((await get('ann:wrong')).code).toBe(2);
+    expect((await get(`ann:${'x'.repeat(10)}`)).code).toBe(2);
+  });
+
+  it('lists the differences between the stores', async () => {
+    const sides = [await store(startRoster()), await store(startRoster())].map(
+      ({ endpoint, client }): Side => ({
+        name: endpoint,
+        client,
+        call: { signal: new AbortController().signal },
+        prefix: '',
+        range: { key: '\0', range_end: '\0' },
+      }),
+    );
+    const [from, to] = [sides[0]!, sides[1]!];
+    await from.client.put('/changed', 'here');
+    await from.client.put('/missing', '1');
+    await to.client.put('/changed', 'there');
+    await to.client.put('/new', '1');
+    const lines: string[] = [];
+    const stderr = new Writable({ write: (_chunk, _encoding, done) => done() });
+    const context = { print: (line: string) => lines.push(line), io: { stdout: {}, stderr } } as unknown as Context;
+    const leases = new LeaseMirror(from, to);
+    const { header } = await from.client.leaseGrant(600);
+    await leases.adoptAll();
+    for (const { ID } of (await to.client.leases()).leases) await to.client.leaseRevoke(ID);
+    const migration = { context, from, to, leases } as unknown as Migration;
+    expect(await verdict(migration, header!.revision)).toBe(false);
+    expect(lines.map((line) => line.replace(/[0-9a-f]{32}/g, 'HASH'))).toEqual([
+      `DIFFERENT: revision 3 of ${from.name} and revision 3 of ${to.name}`,
+      '  hashes HASH and HASH',
+      `  1 lease missing on ${to.name}`,
+      `  3 keys out of sync; changes needed on ${to.name}:`,
+      '  ~ /changed',
+      '      "there" -> "here"',
+      '  + /missing  "1"',
+      '  - /new  "1"',
+    ]);
+  });
+
+  it('answers the migrate commands of etcdctl and etcdutl', async () => {
+    for (const line of ['migrate', 'migrate --data-dir x', 'migrate --data-dir x --target-version 3.6 --force']) {
+      const { code, stdout } = await rosterctl(line.split(' '));
+      expect({ code, stdout }).toEqual({ code: 0, stdout: expect.stringContaining('Nothing to migrate') });
+    }
+    expect((await rosterctl(['migrate', '--from', 'a'])).stderr).toContain('migrate requires both --from and --to');
+  });
+});

@@ -1,0 +1,206 @@
+/** Random commands, writes and restarts against a reference. Real applications and a renderer must run what it predicts. */
+import fc from 'fast-check';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { connect, type RosterClient } from '../../../../client/index.ts';
+import { Site } from '../../../e2e/fleet/site.ts';
+import { type RunningRoster, startRoster } from '../../../support/roster.ts';
+import { runs } from '../../../support/tier.ts';
+
+type Values = Record<string, string | undefined>;
+
+const INSTANCES = ['app-1', 'app-2', 'renderer'];
+const BULK = Array.from({ length: 130 }, (_, index) => `bulk${index}`);
+const compact = (values: Values): Values =>
+  Object.fromEntries(Object.entries(values).filter(([, value]) => value !== undefined));
+const differing = (a: Values, b: Values) => Object.keys({ ...a, ...b }).filter((key) => a[key] !== b[key]);
+
+/** Each method returns whether the command succeeds. */
+class Reference {
+  keys: Values = {};
+  /** Those that have been stable. */
+  readonly releases = new Map<number, Values>();
+  stable = 0;
+  previous = 0;
+  last = 0;
+  canary: { instance: string; before: Values; values: Values } | undefined;
+
+  valuesOf(instance: string): Values {
+    if (this.canary?.instance !== instance) return this.keys;
+    const { before, values } = this.canary;
+    const applied = differing(before, values).filter((key) => this.keys[key] === before[key]);
+    return compact({ ...this.keys, ...Object.fromEntries(applied.map((key) => [key, values[key]])) });
+  }
+
+  publish(edits: Values, instance?: string): boolean {
+    if (this.canary !== undefined || Object.keys(edits).some((key) => (edits[key] ?? this.keys[key]) === undefined))
+      return false;
+    const values = compact({ ...this.keys, ...edits });
+    if (this.#isStable(values)) return true;
+    this.last++;
+    if (instance === undefined) this.#makeStable(values, values);
+    else this.canary = { instance, before: this.keys, values };
+    return true;
+  }
+
+  promote(): boolean {
+    if (this.canary === undefined) return false;
+    const { instance, before, values } = this.canary;
+    const keys = this.valuesOf(instance);
+    if (differing(before, values).some((key) => keys[key] !== values[key])) return false;
+    this.canary = undefined;
+    this.#makeStable(values, keys);
+    return true;
+  }
+
+  abort(): boolean {
+    const wasRunning = this.canary !== undefined;
+    this.canary = undefined;
+    return wasRunning;
+  }
+
+  canRollBack(to: number, force: boolean): boolean {
+    const [target, stable] = [this.releases.get(to), this.releases.get(this.stable)!];
+    if (this.canary !== undefined || target === undefined) return false;
+    return force || differing(this.keys, target).every((key) => this.keys[key] === stable[key]);
+  }
+
+  rollBack(to: number, force: boolean): boolean {
+    if (!this.canRollBack(to, force)) return false;
+    const target = this.releases.get(to)!;
+    if (this.#isStable(target)) return true;
+    this.last++;
+    this.#makeStable(target, target);
+    return true;
+  }
+
+  #isStable(values: Values): boolean {
+    const stable = this.releases.get(this.stable);
+    return stable !== undefined && differing(this.keys, values).length + differing(stable, values).length === 0;
+  }
+
+  #makeStable(values: Values, keys: Values): void {
+    this.releases.set(this.last, values);
+    [this.previous, this.stable, this.keys] = [this.stable, this.last, keys];
+  }
+}
+
+const edits = fc.dictionary(fc.constantFrom('a', 'b', 'c'), fc.constantFrom('1', '2', '', undefined), { minKeys: 1 });
+const instance = fc.constantFrom(...INSTANCES);
+const step = fc.oneof(
+  fc.record({ kind: fc.constant('publish'), edits }),
+  { weight: 2, arbitrary: fc.record({ kind: fc.constant('canary'), edits, instance }) },
+  { weight: 2, arbitrary: fc.record({ kind: fc.constantFrom('promote', 'promote', 'abort', 'compact') }) },
+  { weight: 2, arbitrary: fc.record({ kind: fc.constant('write'), edits }) },
+  fc.record({ kind: fc.constant('bulk'), value: fc.constantFrom('x', 'y') }),
+  fc.record({ kind: fc.constant('restart'), instance }),
+  {
+    weight: 3,
+    arbitrary: fc.record({ kind: fc.constant('rollback'), to: fc.nat(4), force: fc.boolean() }),
+  },
+);
+
+let store: RunningRoster;
+let client: RosterClient;
+let count = 0;
+
+beforeAll(async () => {
+  store = await startRoster();
+  client = connect({ endpoints: [store.endpoint], timeoutMs: 30_000 });
+});
+afterAll(async () => {
+  client.close();
+  await store.stop();
+});
+
+it('every instance runs what the reference predicts, and a command that exits with 0 did what it said', async () => {
+  await fc.assert(
+    fc.asyncProperty(fc.array(step, { minLength: 25, maxLength: 25 }), async (steps) => {
+      const prefix = `/config/run${++count}/`;
+      const site = new Site(store.endpoint);
+      const reference = new Reference();
+      const config = (command: string, ...args: string[]) =>
+        site.ctl(['config', command, prefix, '-m', 'why', ...args]);
+      const toArgs = (values: Values) =>
+        Object.entries(values).flatMap(([key, value]) =>
+          value === undefined ? ['--delete', key] : [`${key}=${value}`],
+        );
+      const readKeys = async () => {
+        const { kvs } = await client.etcd.getPrefix(prefix);
+        return Object.fromEntries(
+          kvs.map(({ key, value }) => [key.slice(prefix.length), Buffer.from(value).toString()]),
+        );
+      };
+      const write = async (values: Values) => {
+        await Promise.all(
+          Object.entries(values).map(([key, value]) =>
+            value === undefined ? client.etcd.delete(prefix + key) : client.put(prefix + key, value),
+          ),
+        );
+        reference.keys = compact({ ...reference.keys, ...values });
+      };
+      const expectExit = async (outcome: Promise<{ code: number; stderr: string }>, succeeds: boolean) => {
+        const { code, stderr } = await outcome;
+        expect(code === 0, stderr).toBe(succeeds);
+      };
+      site.write('renderer/templates/all', `{{range gets "${prefix}*"}}{{base .Key}}={{.Value}} {{end}}`);
+      site.write(
+        'renderer/conf.d/all.toml',
+        `[template]\nsrc = "all"\ndest = "${site.folder}/out"\nkeys = ["${prefix}"]`,
+      );
+      const start = async (name: string): Promise<{ read(): unknown; stop(): unknown }> => {
+        if (name !== 'renderer') {
+          const live = await client.config(prefix, { instance: name });
+          return { read: () => live.value, stop: () => live.close() };
+        }
+        const read = () =>
+          Object.fromEntries(
+            site
+              .read('out')
+              .split(' ')
+              .filter(Boolean)
+              .map((pair) => pair.split('=')),
+          );
+        return { read, stop: (await site.renderer(name)).stop };
+      };
+
+      await expectExit(config('publish', 'a=1', 'fixed=1'), reference.publish({ a: '1', fixed: '1' }));
+      const running = await Promise.all(INSTANCES.map(start));
+      try {
+        for (const each of steps) {
+          if (each.kind === 'publish')
+            await expectExit(config('publish', ...toArgs(each.edits)), reference.publish(each.edits));
+          else if (each.kind === 'canary') {
+            await site.until(`config status ${prefix} -w json`, new RegExp(`"${each.instance}"`));
+            const args = [...toArgs(each.edits), '--canary', `instance=${each.instance}`];
+            await expectExit(config('publish', ...args), reference.publish(each.edits, each.instance));
+          } else if (each.kind === 'write') await write(each.edits);
+          else if (each.kind === 'bulk') {
+            await write(Object.fromEntries(BULK.map((key) => [key, each.value])));
+            await expectExit(config('publish'), reference.publish({}));
+          } else if (each.kind === 'restart') {
+            const index = INSTANCES.indexOf(each.instance);
+            await running[index]!.stop();
+            running[index] = await start(each.instance);
+          } else if (each.kind === 'rollback') {
+            const to = each.to || reference.previous;
+            const flags = [...(each.to ? ['--to', `${to}`] : []), ...(each.force ? ['--force'] : [])];
+            await expectExit(config('rollback', ...flags), reference.rollBack(to, each.force));
+          } else if (each.kind === 'compact')
+            await site.ctl(`compaction ${(await client.etcd.put('/other', '')).header!.revision}`);
+          else await expectExit(config(each.kind), reference[each.kind]());
+
+          expect(await readKeys()).toEqual(reference.keys);
+          const status = JSON.parse((await site.ctl(`config status ${prefix} -w json`)).stdout);
+          expect([status.release, status.canary]).toEqual([reference.stable, reference.canary && reference.last]);
+          await expect
+            .poll(() => running.map(({ read }) => read()), { interval: 20, timeout: 20_000 })
+            .toEqual(INSTANCES.map((name) => reference.valuesOf(name)));
+        }
+      } finally {
+        await Promise.all(running.map(({ stop }) => stop()));
+        await site.close();
+      }
+    }),
+    { numRuns: runs(4), endOnFailure: true },
+  );
+});

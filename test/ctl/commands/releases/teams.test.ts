@@ -1,0 +1,166 @@
+/** Two teams whose users have role presets. */
+
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { connect, type RosterClient } from '../../../../client/index.ts';
+import { listGrants } from '../../../../model/access/presets.ts';
+import { Site } from '../../../e2e/fleet/site.ts';
+import { type Store, stores } from '../../stores.ts';
+
+const ROOT = 'root:pw';
+const ROLES = ['application', 'renderer', 'publisher'] as const;
+/** One name begins with the other. */
+const TEAMS = ['web', 'web-admin'] as const;
+const prefixesOf = (team: string) =>
+  ROLES.flatMap((role) => listGrants(role, { prefix: [`/config/${team}/`], service: [], node: [`${team}-host`] }))
+    .map(({ prefix }) => prefix)
+    .filter((prefix, i, all) => prefix.includes(team) && all.indexOf(prefix) === i);
+
+describe.each(stores)('two teams on %s', (kind, start) => {
+  let store: Store;
+  let site: Site;
+  const clients: RosterClient[] = [];
+  const succeed = async (line: string, user?: string) => {
+    const { code, stdout, stderr } = await site.ctl(line, {}, user);
+    expect({ line, code, stderr }).toEqual({ line, code: 0, stderr: '' });
+    return stdout;
+  };
+  const login = (user: string) => {
+    clients.push(connect({ endpoints: [store.endpoint], user, password: 'pw', timeoutMs: 30_000 }));
+    return clients.at(-1)!;
+  };
+
+  beforeAll(async () => {
+    store = await start();
+    site = new Site(store.endpoint);
+    const addUser = async (name: string, grants: string[]) => {
+      for (const line of [`user add ${name}:pw`, `role add ${name}`, `user grant-role ${name} ${name}`])
+        await succeed(line);
+      for (const grant of grants) await succeed(`role grant-permission --prefix ${name} ${grant}`);
+    };
+    for (const team of TEAMS) {
+      for (const role of ROLES) {
+        const node = role === 'renderer' ? ` --node ${team}-host` : '';
+        await succeed(`user add ${team}-${role}:pw --preset ${role} --prefix /config/${team}${node}`);
+      }
+    }
+    const broad = [
+      '/config/old',
+      '/_roster/config/',
+      '/_roster/releases/',
+      '/_roster/programs/',
+      '/_roster/renderers/',
+    ];
+    await addUser(
+      'old',
+      broad.map((prefix) => `readwrite ${prefix}`),
+    );
+    await addUser('root', []);
+    await succeed('auth enable');
+  });
+  afterAll(async () => {
+    for (const client of clients) client.close();
+    await site?.close();
+    await store?.stop();
+  });
+
+  it.each(TEAMS)('each role of %s does its whole job', async (team) => {
+    const [prefix, host] = [`/config/${team}/`, `${team}-host`];
+    const publisher = `${team}-publisher:pw`;
+    const emitWarning = vi.spyOn(process, 'emitWarning');
+    site.users = { operator: publisher, renderer: `${team}-renderer:pw` };
+    await succeed(`config publish ${prefix} pool=1 -m first`);
+    await succeed(`config schema ${prefix} ${site.write('schema.json', '{"required": ["pool"]}')}`);
+    expect((await site.ctl(`config publish ${prefix} other=1 --delete pool -m bad`)).stderr).toContain(
+      'missing required',
+    );
+    site.write(`${host}/templates/pool`, `{{getv "${prefix}pool"}}`);
+    site.write(
+      `${host}/conf.d/pool.toml`,
+      `[template]\nsrc = "pool"\ndest = "${site.folder}/${team}"\nkeys = ["${prefix}"]`,
+    );
+    const renderer = await site.renderer(host);
+    const config = await login(`${team}-application`).config(prefix, { instance: 'app' });
+    const reach = (...pools: string[]) => expect.poll(() => [config.value.pool, site.read(team)]).toEqual(pools);
+    await site.until(`config status ${prefix}`, /running on 2 of 2/);
+
+    await succeed(`config publish ${prefix} pool=2 -m second --canary instance=app`);
+    await reach('2', '1');
+    await succeed(`config abort ${prefix}`);
+    site.write(`git-${team}/pool`, '3');
+    await succeed(`apply ${site.folder}/git-${team} --prefix ${prefix} --force -m third --canary instance=${host}`);
+    await reach('1', '3');
+    await site.until(`config status ${prefix}`, /canary\): running on 1 of 1/);
+    await succeed(`config promote ${prefix}`);
+    await reach('3', '3');
+    await succeed(`config rollback ${prefix}`);
+    await reach('1', '1');
+    const author = kind === 'Roster' ? `${team}-publisher ` : '(unverified)';
+    expect(await succeed(`history ${prefix}`)).toContain(author.slice(0, 14));
+    expect([renderer.warnings, emitWarning.mock.calls.filter(([text]) => String(text).includes('release'))]).toEqual([
+      [],
+      [],
+    ]);
+    emitWarning.mockRestore();
+  });
+
+  it('denies every read and write across teams, through every interface', async () => {
+    const { stdout } = await site.ctl('get --prefix / --keys-only', {}, ROOT);
+    const keys = stdout.split('\n').filter(Boolean);
+    // The presets cover every key that the teams have written.
+    expect(keys.filter((key) => !TEAMS.flatMap(prefixesOf).some((prefix) => key.startsWith(prefix)))).toEqual([]);
+    for (const [team, other] of [TEAMS, TEAMS.toReversed()]) {
+      const foreign = prefixesOf(other!).map((prefix) => keys.find((key) => key.startsWith(prefix))!);
+      for (const role of ROLES) {
+        const { etcd } = login(`${team}-${role}`);
+        const headers = { authorization: `Basic ${btoa(`${team}-${role}:pw`)}` };
+        const request = async (path: string, method = 'GET') => {
+          const response = await fetch(`http://${store.endpoint}${path}`, { method, headers });
+          await response.arrayBuffer();
+          return response.status;
+        };
+        for (const key of foreign) {
+          const calls = [
+            etcd.get(key),
+            etcd.put(key, 'x'),
+            etcd.delete(key),
+            etcd.watch(key, { start_revision: 1 }).next(),
+          ];
+          const errors = await Promise.all(
+            calls.map((call) =>
+              call.then(
+                () => 'allowed',
+                ({ code }) => code,
+              ),
+            ),
+          );
+          expect([key, new Set(errors)]).toEqual([key, new Set(['PermissionDenied'])]);
+          if (kind !== 'Roster') continue;
+          const paths = [request(`/kv/${key}`), request(`/kv/${key}?history`), request(`/kv/${key}`, 'PUT')];
+          expect([key, ...(await Promise.all(paths))]).toEqual([key, 403, 403, 403]);
+        }
+        if (kind === 'Roster') expect(await request(`/config/${other}-default.json`)).toBe(403);
+        for (const line of ['show @@1', 'status @', 'publish @ pool=9 -m x', 'rollback @', 'abort @']) {
+          const outcome = await site.ctl(`config ${line.replace('@', `/config/${other}/`)}`, {}, `${team}-${role}:pw`);
+          expect(outcome).toMatchObject({
+            stdout: '',
+            stderr: expect.stringMatching(`cannot read the .*/config/${other}/`),
+          });
+        }
+      }
+    }
+  });
+
+  it('names the key that a user may not write', async () => {
+    const { stderr } = await site.ctl('config publish /config/web/ pool=9 -m x', {}, 'web-application:pw');
+    expect(stderr).toContain('permission denied: cannot write the key "/config/web/pool"');
+  });
+
+  it('works with the broad grants of 0.2.0', async () => {
+    site.users = { operator: 'old:pw' };
+    await succeed('config publish /config/old/ pool=1 -m first');
+    const config = await login('old').config('/config/old/', { instance: 'app' });
+    await site.until('config status /config/old/', /running on 1 of 1/);
+    await succeed('config publish /config/old/ pool=2 -m second --canary 1');
+    await expect.poll(() => config.value.pool).toBe('2');
+  });
+});

@@ -1,0 +1,135 @@
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { connect } from '../../../../client/app/roster-client.ts';
+import { temporaryFolders } from '../../folders.ts';
+import { rosterctl } from '../../run-ctl.ts';
+import { type Store, stores } from '../../stores.ts';
+
+const PORT = '{"properties": {"port": {"type": "integer", "maximum": 65535}}}';
+const folder = temporaryFolders();
+
+describe.each(stores)('config schema on %s', (name, start) => {
+  let store: Store;
+  const ctl = (line: string, stdin = '') => rosterctl(['--endpoints', store.endpoint, ...line.split(' ')], { stdin });
+  const set = (prefix: string, schema = PORT, flags = '') => ctl(`config schema ${prefix} -${flags}`, schema);
+  const value = async (key: string) => (await ctl(`get ${key} --print-value-only`)).stdout.trimEnd();
+
+  beforeAll(async () => {
+    store = await start();
+    await vi.waitUntil(async () => (await set('/first/')).code === 0, { timeout: 60_000 });
+  });
+  afterAll(() => store?.stop());
+
+  it('sets a schema only when all values fit, shows it and deletes it', async () => {
+    await ctl('put /a/port http');
+    expect(await set('/a')).toMatchObject({
+      code: 1,
+      stderr: expect.stringMatching(
+        /^! \/a\/port: expected an integer\nError: cannot set the schema: 1 value does not match/,
+      ),
+    });
+    await ctl('put /a/port 80');
+    expect(await set('/a', PORT, ' --plan')).toMatchObject({ code: 2, stdout: expect.stringContaining('Plan only') });
+    expect(await ctl('config schema /a/')).toMatchObject({ code: 1, stderr: 'Error: /a/ has no schema\n' });
+    const who = name === 'Roster' ? 'validates every write under /a/.' : 'only config publish and\napply enforce';
+    expect(await set('/a')).toMatchObject({ code: 0, stdout: expect.stringContaining(who) });
+    expect(await set('/a', PORT, ' --plan')).toMatchObject({ code: 0, stdout: expect.stringContaining('already') });
+    expect(JSON.parse((await ctl('config schema /a/')).stdout)).toEqual(JSON.parse(PORT));
+    expect((await ctl('config schema')).stdout).toBe('/a/\n/first/\n');
+    expect((await ctl('config schema /a/db/')).stderr).toContain('inherits the schema for /a/');
+    expect((await ctl('config schema /a/ --delete')).code).toBe(0);
+    expect((await ctl('put /a/port http')).code).toBe(0);
+  });
+
+  it('leaves the values below a nearer schema to that one', async () => {
+    await set('/b/inner/');
+    await ctl('put /b/inner/port 80');
+    expect((await set('/b/', '{"additionalProperties": false}')).code).toBe(0);
+  });
+
+  it('reads the file as people save it', async () => {
+    const files = {
+      'bom.json': `\ufeff${PORT}\r\n`,
+      'wide.json': Buffer.from(`\ufeff${PORT}`, 'utf16le'),
+      'port.YML': '# Ports\r\nproperties:\r\n  port: { type: integer, maximum: 65535 }\r\n',
+    };
+    const path = await folder(files);
+    for (const file of Object.keys(files)) {
+      expect((await ctl(`config schema /c/${file}/ ${join(path, file)}`)).code).toBe(0);
+      expect(JSON.parse((await ctl(`config schema /c/${file}/`)).stdout)).toEqual(JSON.parse(PORT));
+    }
+  });
+
+  it.each([
+    ['', 'the file is empty'],
+    ['{"properties": {} "a": 1}', 'invalid JSON: comma expected at line 1'],
+    ['{"port": 8080}', 'standard input: '],
+    ['{"listen": 8080}', 'the schema defines no keys'],
+    [`{"properties": {}, "title": "${'a'.repeat(70_000)}"}`, 'schemas are limited to 64 KiB'],
+  ])('names what is wrong with a file: %#', async (text, cause) => {
+    expect(await set('/d/', text)).toMatchObject({ code: 3, stderr: expect.stringContaining(cause) });
+  });
+
+  it('names the order of its arguments if there is no such file', async () => {
+    expect((await ctl('config schema schema.json /no/web/')).stderr).toContain(
+      'specify the prefix first, then the file',
+    );
+  });
+
+  it('needs --force where services register, and never applies to the records of Roster', async () => {
+    await ctl('put /own/web/1 10.0.0.1:80 --ttl 600');
+    for (const prefix of ['/services/', '/catalog/web/', '/own/']) {
+      expect(await set(prefix)).toMatchObject({ code: 1, stderr: expect.stringContaining('blocks all registrations') });
+      expect((await set(prefix, PORT, ' --force')).code).toBe(0);
+    }
+    for (const prefix of ['/', '/_roster/failures/']) expect((await set(prefix, PORT, ' --force')).code).toBe(128);
+  });
+
+  it('gives up on a pattern that never ends', async () => {
+    await ctl(`put /e/name ${'a'.repeat(100)}!`);
+    expect(await set('/e/', '{"properties": {"name": {"pattern": "^(a+)+$"}}}')).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('/e/name: validation timed out'),
+    });
+  });
+
+  it('stops publish and apply before they write, also in a plan and for a trial', async () => {
+    await ctl('config publish /f/ port=80 -m first');
+    await set('/f/');
+    const client = connect(store.endpoint);
+    try {
+      await client.config(['/f/'], { instance: 'web-1' });
+      const path = await folder({ port: '70000', other: 'x' });
+      for (const line of ['config publish /f/ port=70000 other=x', `apply ${path} --prefix /f/ --force`]) {
+        for (const flags of ['-m why', '--plan', '-m why --canary 1']) {
+          expect(await ctl(`${line} ${flags}`), `${line} ${flags}`).toMatchObject({
+            code: 1,
+            stderr: expect.stringContaining('! /f/port: expected at most 65535\nError: 1 value does not match'),
+          });
+        }
+      }
+      expect([await value('/f/port'), await value('/f/other')]).toEqual(['80', '']);
+    } finally {
+      client.close();
+    }
+  });
+
+  it('names the schema that stands in the way back, and never stops the end of a trial', async () => {
+    await ctl('config publish /g/ port=http -m first');
+    await ctl('config publish /g/ port=80 -m second');
+    const client = connect(store.endpoint);
+    try {
+      await client.config(['/g/'], { instance: 'web-1' });
+      await expect.poll(async () => (await ctl('config publish /g/ port=any -m try --canary 1')).code).toBe(0);
+      await set('/g/');
+      expect((await ctl('config publish /g/@3')).code).toBe(1);
+      expect((await ctl('config publish /g/@2')).stdout).toContain('Aborted the canary for release 3');
+    } finally {
+      client.close();
+    }
+    expect((await ctl('config publish /g/@1')).stderr).toContain('rosterctl config schema /g/ --delete');
+    await ctl('config schema /g/ --delete');
+    expect((await ctl('config publish /g/@1')).code).toBe(0);
+    expect(await value('/g/port')).toBe('http');
+  });
+});

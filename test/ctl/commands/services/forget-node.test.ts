@@ -1,0 +1,41 @@
+import { expect, it, onTestFinished } from 'vitest';
+import { Client } from '../../../../client/index.ts';
+import { instanceKeys, processKeys } from '../../../model/fleet/keys.ts';
+import { contents, startStore } from '../../../registrator/store.ts';
+import { rosterctl } from '../../run-ctl.ts';
+
+it('clears the overrides of a stopped node, and only those', async () => {
+  const store = await startStore();
+  const client = new Client({ endpoints: [store.endpoint] });
+  onTestFinished(() => {
+    client.close();
+    return store.stop();
+  });
+  const drained = (instance: string, node: string) => ({
+    [`/_roster/overrides/${instance}`]: '{"state":"draining"}',
+    [`/_roster/drains/${instance}`]: JSON.stringify({ state: 'draining', node }),
+  });
+  const others = {
+    ...drained('web/running:web:80', 'running'),
+    ...drained('web/old:web:80', 'old'),
+    ...drained('web/moved', 'gone'),
+  };
+  const keys = {
+    ...others,
+    ...drained('web/gone:web:80', 'gone'),
+    ...drained('web/custom', 'gone'),
+    '/_roster/overrides/db/gone:db:80': '{"weight":3}',
+    ...processKeys('running', { services: { web: 1 } }),
+    ...instanceKeys('web', 'old', { state: 'draining' }),
+    ...instanceKeys('web', 'running', { id: 'moved', state: 'draining' }),
+  };
+  for (const [key, value] of Object.entries(keys)) await client.put(key, value);
+  const forget = (node: string) => rosterctl(['--endpoints', store.endpoint, 'node', 'forget', node]);
+  expect(await forget('gone')).toEqual({ code: 0, stdout: 'Forgot 3 overrides on gone.\n', stderr: '' });
+  expect(await forget('gone')).toMatchObject({ code: 1, stderr: expect.stringContaining('not found') });
+  for (const node of ['running', 'old']) {
+    expect(await forget(node)).toMatchObject({ code: 1, stderr: expect.stringContaining('is alive') });
+  }
+  const left = await Promise.all(['overrides', 'drains'].map((kind) => contents(client, `/_roster/${kind}/`)));
+  expect({ ...left[0]!.pairs, ...left[1]!.pairs }).toEqual(others);
+});

@@ -1,0 +1,101 @@
+/** Taking the last healthy instance out of use warns, and `--min-remaining` prevents it. */
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { Client } from '../../../../client/etcd/client.ts';
+import { Site } from '../../../e2e/fleet/site.ts';
+import { instanceKeys, type Keys } from '../../../model/fleet/keys.ts';
+import { type Store, stores } from '../../stores.ts';
+
+const WARNING = 'Warning: no healthy instance of "web" will remain in use; --min-remaining 1 prevents this\n';
+
+describe.each(stores)('on %s', (_kind, start) => {
+  let store: Store;
+  let client: Client;
+  let site: Site;
+  const put = (keys: Keys) => Promise.all(Object.entries(keys).map(([key, value]) => client.put(key, value)));
+  const listOverrides = async () =>
+    (await site.ctl('get --prefix --keys-only /_roster/overrides/')).stdout.match(/\S+/g) ?? [];
+  const startAgents = async (...nodes: string[]) => {
+    await Promise.all(nodes.map((node, index) => site.agent(node, [{ name: 'web', port: 81 + index }])));
+    await site.until('service list', new RegExp(`web +${nodes.length}/`));
+  };
+
+  beforeAll(async () => {
+    store = await start();
+    client = new Client({ endpoints: [store.endpoint] });
+  });
+  beforeEach(() => {
+    site = new Site(store.endpoint);
+    return async () => {
+      await site.close();
+      await client.delete('/', { prefix: true });
+    };
+  });
+  afterAll(async () => {
+    client?.close();
+    await store?.stop();
+  });
+
+  it.each([
+    ['service drain web --node b', 'draining'],
+    ['service maintenance web --node b', 'maintenance'],
+    ['node drain b', 'draining'],
+    ['service weight web --node b 0', '"weight":0'],
+  ])('%s warns about the last instance, or fails with --min-remaining', async (line, override) => {
+    await startAgents('a', 'b');
+    expect(await site.ctl('service drain web --node a --min-remaining 2')).toMatchObject({ code: 1 });
+    expect(await site.ctl('service drain web --node a --min-remaining 1')).toMatchObject({ code: 0, stderr: '' });
+    expect(await site.ctl(`${line} --min-remaining 1`)).toMatchObject({
+      code: 1,
+      stderr: 'Error: service "web" would keep 0 healthy instances, but --min-remaining is 1; nothing was changed\n',
+    });
+    expect(await listOverrides()).toHaveLength(1);
+    const { code, stderr } = await site.ctl(line);
+    expect(code).toBe(0);
+    expect(stderr).toMatch(line.includes('weight') ? /^Warning: all weights .*\n$/ : WARNING);
+    expect((await site.ctl('get /_roster/overrides/web/b:web:82')).stdout).toContain(override);
+  });
+
+  it('counts only healthy instances that receive traffic', async () => {
+    await startAgents('a');
+    const failure = { since: '2026-03-03T07:12:04.000Z', address: '10.0.0.1:80', agent: 'e', host: 'e', checks: [] };
+    await put({
+      ...instanceKeys('web', 'b', { state: 'starting' }),
+      ...instanceKeys('web', 'c', { attrs: { weight: '0' } }),
+      ...instanceKeys('web', 'd'),
+      '/_roster/overrides/web/d:web:80': '{"state":"draining"}',
+      ...instanceKeys('web', 'e'),
+      '/_roster/failures/web/e:web:80': JSON.stringify(failure),
+      '/catalog/web/f:web:80': 'junk',
+    });
+    const crashed = await site.agent('g', [{ name: 'web', port: 87 }], ['--ttl', '60']);
+    await site.until('get --prefix --keys-only /_roster/holds/', /g:web:87/);
+    await crashed.stop('SIGUSR2');
+    for (const root of ['services', 'catalog']) await client.delete(`/${root}/web/g:web:87`);
+    await site.until('service get web', /g:web:87 .* expired/);
+    expect((await site.ctl('node drain a --min-remaining 1')).stderr).toContain('would keep 0 healthy instances');
+    expect(await site.ctl('node drain a')).toMatchObject({ code: 0, stderr: WARNING });
+  });
+
+  it('lets only as many concurrent commands succeed as leave enough instances', async () => {
+    const nodes = ['a', 'b', 'c', 'd', 'e'];
+    await startAgents(...nodes);
+    const outcomes = await Promise.all(
+      nodes.map((node) => site.ctl(`service drain web --node ${node} --min-remaining 3`)),
+    );
+    expect(outcomes.filter(({ code }) => code === 0)).toHaveLength(2);
+    expect(outcomes.filter(({ stderr }) => stderr.includes('would keep 2 healthy instances'))).toHaveLength(3);
+    expect(await listOverrides()).toHaveLength(2);
+  });
+
+  it('drains all or none of the services of a large node', async () => {
+    const services = Array.from({ length: 70 }, (_, index) => ({ name: `s${index}`, port: 100 + index }));
+    await site.agent('a', services);
+    for (const { name } of services.slice(0, -1)) await put(instanceKeys(name, 'b'));
+    await site.until('node list', /^a .* 70 /m);
+    expect((await site.ctl('node drain a --min-remaining 1')).stderr).toContain('service "s69" would keep 0');
+    expect(await listOverrides()).toEqual([]);
+    await put(instanceKeys('s69', 'b'));
+    expect(await site.ctl('node drain a --min-remaining 1')).toMatchObject({ code: 0, stderr: '' });
+    expect(await listOverrides()).toHaveLength(70);
+  });
+});

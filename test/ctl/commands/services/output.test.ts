@@ -1,0 +1,45 @@
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import { describeUnreachable } from '../../../../ctl/commands/services/unreachable.ts';
+import { type Column, formatColumns } from '../../../../ctl/output/columns.ts';
+import { buildFleet } from '../../../../model/fleet/fleet.ts';
+import { readFleetKey } from '../../../../model/fleet/records.ts';
+import { processKeys } from '../../../model/fleet/keys.ts';
+
+const COLUMNS: Column<string[]>[] = ['ID', 'NODE', 'ADDRESS', 'TAGS', 'DETAIL'].map((title, at) => ({
+  title,
+  cell: (row) => row[at],
+  isOptional: at > 0,
+}));
+
+it('fits a table into 80 columns without cutting an ID or passing on a control character', () => {
+  const unit = fc.constantFrom('a', 'b', ' ', '\u001b', '\n', '\u009b', '\u202e');
+  const text = (maxLength: number) => fc.string({ unit, maxLength, size: 'max' });
+  const row = fc.tuple(
+    fc.stringMatching(/^[a-z:\d]{1,60}$/, { size: 'max' }),
+    text(30),
+    text(45),
+    text(100),
+    text(300),
+  );
+  fc.assert(
+    fc.property(fc.array(row, { minLength: 1 }), (rows) => {
+      const lines = formatColumns(COLUMNS, rows, 80);
+      expect(lines.filter((line) => line.length > 80 || /[^ -~]/.test(line))).toEqual([]);
+      expect(rows.filter(([id]) => !lines.some((line) => line.startsWith(id)))).toEqual([]);
+      expect(formatColumns(COLUMNS, rows, Number.POSITIVE_INFINITY)).toHaveLength(rows.length + 1);
+    }),
+  );
+});
+
+it('says how long a node has been unreachable at least, and whether other processes remain', () => {
+  const describe = (keys: Record<string, string>, seconds: number) => {
+    const records = Object.entries(keys).flatMap(([key, value]) => readFleetKey({ key, value, lease: '1' }) ?? []);
+    return describeUnreachable(buildFleet(records).nodes[0]!, seconds);
+  };
+  const vanished = processKeys('a', { instances: 15, services: { web: 15 } }, false);
+  expect(describe(vanished, 779)).toBe('unreachable for at least 12m (had 15 instances)');
+  expect(describe({ ...vanished, ...processKeys('a', {}, true, 'other') }, 0)).toBe(
+    '1 of 2 processes unreachable (had 15 instances)',
+  );
+});

@@ -1,0 +1,90 @@
+import { PassThrough } from 'node:stream';
+import { describe, expect, it } from 'vitest';
+import { CommandError, Context } from '../../../ctl/context/context.ts';
+import {
+  type AddFlags,
+  checkMovedMember,
+  checkNewMember,
+  initialCluster,
+  type Listed,
+  listenUrls,
+} from '../../../ctl/etcdctl/members.ts';
+
+function member(name: string, peer: string, client = 'http://localhost:2379'): Listed {
+  return { id: `id-of-${name}`, name, peerURLs: [peer], clientURLs: [client] };
+}
+
+const alone = [member('a', 'http://localhost:2380', 'http://10.0.0.1:2379')];
+const far = [member('a', 'http://10.0.0.1:2380'), member('b', 'http://10.0.0.2:2380')];
+
+/** Returns the result of the check and what it has printed, or the error with its hint. */
+async function check(members: readonly Listed[], name: string, url: string, flags: AddFlags = {}) {
+  const [stdin, stdout, stderr] = [new PassThrough(), new PassThrough(), new PassThrough()];
+  const context = new Context({ stdin, stdout, stderr, env: {}, signal: new AbortController().signal });
+  try {
+    const reached = await checkNewMember(context, members, { name, urls: [url] }, flags);
+    return { reached, text: String(stderr.read() ?? '') };
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+    return { refused: true, text: `${error.message}\n${error.hint}` };
+  }
+}
+
+describe('a new member', () => {
+  it.each([
+    ['on the machine of a member alone', alone, 'http://127.0.0.1:2381'],
+    ['on that machine, through a socket', alone, 'unix:///run/b.sock'],
+    ['on another machine', far, 'http://10.0.0.3:2380'],
+    ['on another machine, with IPv6', far, 'http://[fd00::3]:2380'],
+    ['whose URL the server refuses', alone, '10.0.0.2:2380'],
+  ])('is accepted %s', async (_where, members, url) => {
+    expect(await check(members, 'c', url)).toEqual({ reached: true, text: '' });
+  });
+
+  it('is refused where it could not reach the others, with the commands that mend it', async () => {
+    expect(await check(alone, 'b', 'http://10.0.0.2:2380')).toEqual({
+      refused: true,
+      text: `b cannot reach member a at http://localhost:2380
+first change each loopback peer URL to an address that other hosts can reach:
+  rosterctl member update id-of-a --peer-urls=http://10.0.0.1:2380
+  then restart a with --listen-peer-urls=http://10.0.0.1:2380
+If all members run on the same host, pass --force.`,
+    });
+    for (const url of ['http://127.0.0.1:2380', 'https://[::1]:2380', 'http://0.0.0.0:2380', 'http://[::]:2380']) {
+      expect((await check([member('a', url)], 'b', 'http://10.0.0.2:2380')).text, url).toContain('peer-urls=http');
+      expect((await check(far, 'c', url)).text, url).toContain(`member a cannot reach c at ${url}`);
+    }
+    expect(await check(alone, 'b', 'http://10.0.0.2:2380', { force: true })).toEqual({ reached: true, text: '' });
+  });
+
+  it('may be a learner there, which starts after the others have moved', async () => {
+    const { reached, text } = await check(alone, 'b', 'http://10.0.0.2:2380', { learner: true });
+    expect({ reached, text }).toEqual({ reached: false, text: expect.stringMatching(/^Warning: b cannot reach/) });
+    const members = [...alone, member('', 'http://10.0.0.2:2380')];
+    expect(initialCluster(members, 'id-of-', 'b', false)).toBe('a=http://10.0.0.1:2380,b=http://10.0.0.2:2380');
+    expect(await check(far, 'c', 'http://localhost:2380', { learner: true })).toHaveProperty('refused');
+  });
+
+  it('is refused with the name or the address of another member', async () => {
+    expect((await check(far, 'b', 'http://10.0.0.3:2380')).text).toContain('member id-of-b is already named b');
+    expect((await check(alone, 'b', 'http://127.0.0.1:2380')).text).toContain('is already used by member a');
+    expect((await check(far, 'c,d', 'http://10.0.0.3:2380')).text).toContain('cannot contain ","');
+  });
+
+  it('gets a list in which members that never started have a name, too', () => {
+    const members = [member('a', 'http://a:1'), { ...member('', 'http://b:1'), id: 'b0' }, member('', 'http://c:1')];
+    expect(initialCluster(members, 'id-of-', 'c')).toBe('a=http://a:1,b0=http://b:1,c=http://c:1');
+  });
+
+  it('listens on its address, or on all of them if it has a host name', () => {
+    const urls = ['http://10.0.0.1:2380', 'https://db-1.example.com:2380', 'http://localhost:1', 'http://[fd00::3]:1'];
+    expect(listenUrls(urls)).toBe('http://10.0.0.1:2380,https://0.0.0.0:2380,http://localhost:1,http://[fd00::3]:1');
+  });
+});
+
+it('a member cannot move where the others do not reach it, but away from there', () => {
+  const moved = { name: 'c', urls: ['http://localhost:2380'] };
+  expect(() => checkMovedMember(far, moved)).toThrow('member a cannot reach c at http://localhost:2380');
+  expect(() => checkMovedMember([], moved)).not.toThrow();
+  expect(() => checkMovedMember(alone, { name: 'c', urls: ['http://10.0.0.3:2380'] })).not.toThrow();
+});

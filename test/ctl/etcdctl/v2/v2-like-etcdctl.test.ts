@@ -1,0 +1,90 @@
+import { describe, expect, it } from 'vitest';
+import { runScript, type Step } from '../../../e2e/etcdctl-script.ts';
+import { startEtcd } from '../../../support/etcd.ts';
+import { findPeer } from '../../../support/peers.ts';
+import { startRoster } from '../../../support/roster.ts';
+import { etcdctl2Run, rosterctl2Run } from '../../run-ctl.ts';
+import { type Difference, told } from '../v3/etcdctl-differences.ts';
+import { keys, users } from './v2-script.ts';
+
+/** Runs the same v2 commands with rosterctl and with `ETCDCTL_API=2 etcdctl`, and compares output and exit codes. */
+
+const etcd = findPeer('etcd');
+const etcdctl = findPeer('etcdctl');
+
+interface Server {
+  readonly endpoint: string;
+  stop(): Promise<void>;
+}
+
+/** The servers for rosterctl; etcdctl always runs on etcd. */
+const servers: readonly [string, () => Promise<Server>][] = [
+  ['etcd', () => startEtcd(etcd, ['--enable-v2'])],
+  ['Roster', () => startRoster()],
+];
+
+const differences: readonly Difference[] = [
+  {
+    command: /user add alice:secret$/,
+    why: 'etcdctl 3.4 does not notice that the user exists, and sets the password again',
+    equal: () => '',
+  },
+  {
+    command: /member remove default$/,
+    why: 'rosterctl prints the id, and no link',
+    equal: (block) => block.split('\n').at(-2)!,
+  },
+  {
+    command: /member add second/,
+    why: 'members are sorted by their random ids',
+    equal: (block) => block.replace(/"(\S+=\S+,\S+)"/, (_, list: string) => list.split(',').sort().join(',')),
+  },
+];
+
+/** Roster gives no permissions to unauthenticated clients (docs/etcd-differences.md). */
+const noGuest: readonly Difference[] = [
+  { command: /^\$ etcdctl set \/app\/x 1$/, why: 'Roster has no guest', equal: () => '' },
+  { command: /role (?:revoke|get) guest/, why: 'Roster has no role guest', equal: () => '' },
+];
+
+/** Masks what differs between two servers: times, and on request indexes. */
+function masked(block: string, indexes: boolean): string {
+  const text = told(block)
+    .replace(/"expiration":"[^"]+"/g, '"expiration":"#"')
+    .replace(/("ttl":|TTL: )(?:100|9\d)\b/g, '$1#');
+  if (!indexes) return text;
+  return text
+    .replace(/(Index: |Index":)\d+/g, '$1#')
+    .replace(/ \[\d+\]$/gm, ' [#]')
+    .replace(/(?<=!= )\d+\]/g, '#]')
+    .replace(/\/\d{20}$/gm, '/#');
+}
+
+describe.skipIf(etcd === undefined || etcdctl === undefined)('the v2 commands print the same as etcdctl', () => {
+  const scripts: readonly [string, readonly Step[]][] = [
+    ['for keys, directories, watches and members', keys],
+    ['for users and roles', users],
+  ];
+  describe.each(servers)('rosterctl on %s', (name, start) => {
+    it.each(scripts)('%s', async (_title, steps) => {
+      const ours = await start();
+      try {
+        const theirs = await startEtcd(etcd, ['--enable-v2']);
+        const mask = (block: string) => masked(block, name !== 'etcd');
+        const expected = (await runScript(etcdctl2Run(etcdctl!), theirs.endpoint, steps)).map(mask);
+        await theirs.stop();
+        const actual = (await runScript(rosterctl2Run, ours.endpoint, steps)).map(mask);
+        expect(actual.length).toBe(expected.length);
+        for (const [i, block] of expected.entries()) {
+          const line = block.split('\n')[0]!;
+          const known = name === 'etcd' ? differences : [...differences, ...noGuest];
+          const same = known.find(({ command }) => command.test(line))?.equal ?? ((text: string) => text);
+          expect(same(actual[i]!)).toBe(same(block));
+        }
+        console.log(`${expected.length} v2 commands on ${name}`);
+      } finally {
+        await ours.stop();
+      }
+    });
+  });
+});

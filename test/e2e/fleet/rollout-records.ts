@@ -1,0 +1,33 @@
+/** The keys of a rollout group, for tests that need one without its processes. */
+import type { Change } from '../../../model/rollouts/change.ts';
+import {
+  formatGroupPrefix,
+  formatRecord,
+  type GroupName,
+  type Member,
+  SECTIONS,
+} from '../../../model/rollouts/records.ts';
+import type { Keys } from '../../model/fleet/keys.ts';
+
+/** The state of a prefix whose only key was written at `revision`. */
+export function changeAt({ prefix }: GroupName, revision: number): Change {
+  return { track: 'track', revision, stamps: { [prefix]: [revision, 1] }, releases: {} };
+}
+
+export function memberKeys(group: GroupName, instance: string, fields: Pick<Member, 'state' | 'reason'>): Keys {
+  const record = formatRecord({ ...group, instance, stamps: {}, ...fields });
+  return { [formatGroupPrefix(group) + SECTIONS.members + instance]: record };
+}
+
+export function haltKeys(group: GroupName, instance: string, change: Change, reason = 'exited with status 1'): Keys {
+  const record = formatRecord({ id: `halt-${change.revision}`, instance, change, reason });
+  return { [formatGroupPrefix(group) + SECTIONS.halts + change.track]: record };
+}
+
+export function turnKeys(group: GroupName, instance: string, change: Change, isAlive: boolean): Keys {
+  const directory = formatGroupPrefix(group);
+  return {
+    [directory + SECTIONS.held + instance]: formatRecord({ id: `turn-${change.revision}`, instance, change }),
+    ...(isAlive && { [directory + SECTIONS.alive + instance]: formatRecord(undefined) }),
+  };
+}

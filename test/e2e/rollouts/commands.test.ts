@@ -1,0 +1,209 @@
+/** What rosterctl says and does about the rollouts of real programs. */
+import { describe, expect, it, type TestContext } from 'vitest';
+import { rosterMain } from '../../support/roster.ts';
+import { CONCURRENT, Fleet, type InstanceOptions, PREFIX, until } from './fleet.ts';
+
+const UPDATED = /^Rolled out to \/config\/web\/: 2 of 2 instances updated \(\d+s\)\.$/m;
+
+async function startPair(context: TestContext, options: InstanceOptions = {}): Promise<Fleet> {
+  const fleet = await Fleet.start(context);
+  await fleet.publish('10');
+  await fleet.add('roster exec', 2, options);
+  await fleet.settles();
+  await fleet.reports();
+  return fleet;
+}
+
+const parseLastLine = (text: string): unknown => JSON.parse(text.trim().split('\n').at(-1)!);
+
+describe('rosterctl', CONCURRENT, () => {
+  it('waits for publish, abort, promote, rollback and apply', async (context) => {
+    const fleet = await startPair(context);
+    const waitFor = async (line: string, served: string[]): Promise<string> => {
+      const stdout = await fleet.succeed(`${line} --wait`);
+      expect(await fleet.readServed(), line).toEqual(served);
+      return stdout;
+    };
+    const canary = `config publish ${PREFIX} pool=30 -m Test --canary instance=web-2`;
+    expect(await waitFor(`config publish ${PREFIX} pool=20 -m Test`, ['20', '20'])).toMatch(UPDATED);
+    expect(await waitFor(canary, ['20', '30'])).toContain('1 of 1 instance updated');
+    expect(await waitFor(`config abort ${PREFIX}`, ['20', '20'])).toMatch(UPDATED);
+    await waitFor(canary, ['20', '30']);
+    expect(await waitFor(`config promote ${PREFIX}`, ['30', '30'])).toMatch(UPDATED);
+    expect(parseLastLine(await waitFor(`config rollback ${PREFIX} -w json`, ['20', '20']))).toEqual({
+      prefix: PREFIX,
+      release: 5,
+      rollout: 'complete',
+      updated: 2,
+      total: 2,
+      pending: [],
+      lost: [],
+      uncoordinated: 0,
+      seconds: expect.any(Number),
+    });
+    fleet.write('repository/pool', '40');
+    const apply = `apply ${fleet.directory}/repository --prefix ${PREFIX} --force -m Test`;
+    expect(await waitFor(apply, ['40', '40'])).toMatch(UPDATED);
+  });
+
+  it('reports a halt until it is resumed, and halts again at the next failure', async (context) => {
+    const fleet = await startPair(context);
+    expect(await fleet.ctl(`config resume ${PREFIX}`)).toMatchObject({
+      code: 1,
+      stderr: `Error: no rollout of ${PREFIX} is halted\n`,
+    });
+    fleet.setFault('20', 'crashing');
+    const { code, stderr } = await fleet.publish('20', '--wait');
+    const [failed] = fleet.namesOf('20');
+    const cause = `${failed} exited with status 3 and returned to its previous values.`;
+    expect(code).toBe(1);
+    expect(stderr.slice(stderr.indexOf('Error'))).toBe(`Error: the rollout halted after 0 of 2 instances: ${cause}
+  To undo:      rosterctl config rollback ${PREFIX}
+  To continue:  rosterctl config resume ${PREFIX}
+`);
+    await fleet.serves('10');
+    const status = await fleet.ctl(`config status ${PREFIX}`);
+    expect(status.code).toBe(2);
+    expect(status.stdout).toContain('Release 2: running on 0 of 2 instances.');
+    expect(status.stdout).toContain(`Rollout of ${PREFIX}: halted after 0 of 2 instances.\n  ${cause}\n`);
+
+    const again = await fleet.ctl(`config resume ${PREFIX} --wait -w json`);
+    const [, second] = fleet.namesOf('20');
+    expect(second).not.toBe(failed);
+    expect(again.code).toBe(1);
+    expect(parseLastLine(again.stdout)).toMatchObject({ rollout: 'halted', updated: 0, instance: second });
+
+    fleet.setFault('20', 'none');
+    expect(await fleet.succeed(`config resume ${PREFIX} --wait`)).toMatch(UPDATED);
+    expect(await fleet.readServed()).toEqual(['20', '20']);
+    expect(await fleet.succeed(`config status ${PREFIX}`)).toBe('Release 2: running on 2 of 2 instances.\n');
+  });
+
+  it('times out, and shows the rollout in progress', async (context) => {
+    const fleet = await startPair(context);
+    fleet.setFault('20', 'hanging');
+    const timeout = await fleet.publish('20', '--wait --timeout 1s');
+    expect(timeout.code).toBe(1);
+    expect(timeout.stderr).toContain(
+      'Error: timed out with 0 of 2 instances updated; the rollout continues\n  Waiting for web-1 and web-2.\n',
+    );
+    await until(async () => {
+      const status = await fleet.ctl(`config status ${PREFIX}`);
+      const progress = `Rollout of ${PREFIX}: 0 of 2 instances updated.\n  ${fleet.namesOf('20')[0]} is restarting\n`;
+      expect(status).toMatchObject({ code: 2, stdout: expect.stringContaining(progress) });
+    });
+    expect(await fleet.succeed(`config rollback ${PREFIX} --wait`)).toMatch(UPDATED);
+    expect(fleet.namesOf('20')).toHaveLength(1);
+  });
+
+  it('reports a rejection, and counts instances that take no turns', async (context) => {
+    const fleet = await startPair(context);
+    await fleet.add('roster exec', 1, { flags: ['--max-parallel', '100%'] });
+    await fleet.reports();
+    expect((await fleet.ctl(`config status ${PREFIX}`)).stderr).toContain('restart without taking turns:\n  web-3\n');
+    const { code, stdout } = await fleet.publish('20', '--wait');
+    expect(code).toBe(0);
+    expect(stdout).toMatch(/3 of 3 instances updated.*\nNot coordinated: 1 instance,/);
+    const rejected = await fleet.publish('30', 'token=sealed(k1.abc) --wait');
+    expect(rejected).toMatchObject({ code: 1, stderr: expect.stringMatching(/web-\d rejected .*TOKEN is encrypted/s) });
+    expect(await fleet.readServed()).toEqual(['20', '20', '20']);
+  });
+
+  it('keeps a halt through a change of other keys, and names the prefix to roll back', async (context) => {
+    const fleet = await Fleet.start(context);
+    await fleet.succeed('config publish /config/shared/ pool=10 other=1 -m Test');
+    await fleet.succeed(`config publish ${PREFIX} other=2 -m Test`);
+    // As on one host, the processes share a name.
+    await fleet.add('roster exec', 3, { prefixes: ['/config/shared/', PREFIX], flags: ['--instance', 'host'] });
+    await fleet.serves('10');
+    await until(async () => {
+      const members = await fleet.succeed(`get --prefix /_roster/subscribers/${PREFIX}/rollouts/`);
+      expect(members.match(/"state":"current"/g)).toHaveLength(3);
+    });
+    fleet.setFault('20', 'crashing');
+    const first = await fleet.ctl('config publish /config/shared/ pool=20 -m Test --wait');
+    expect(first.stderr).toContain('halted after 0 of');
+
+    // The later prefix overrides this key, so the environment stays the same.
+    await fleet.succeed('config publish /config/shared/ other=3 -m Test');
+    const second = await fleet.ctl(`config publish ${PREFIX} -m Again --wait`);
+    expect(second.stderr).toContain('halted after 0 of 3');
+    expect(second.stderr).toContain('To undo:      rosterctl config rollback /config/shared/ --to 1\n');
+    await fleet.succeed('config rollback /config/shared/ --to 1 --wait');
+    expect(fleet.namesOf('20')).toHaveLength(1);
+  });
+
+  it('does not confirm a release that crashes instances with --max-parallel 100%', async (context) => {
+    const fleet = await Fleet.start(context);
+    await fleet.publish('10');
+    const command = ['sh', '-c', 'test $POOL = 10 && exec sleep 3600; sleep 4; exit 3'];
+    const flags = `exec --endpoints ${fleet.endpoint} --config ${PREFIX} --max-parallel 100% --`.split(' ');
+    fleet.spawn(process.execPath, [rosterMain, ...flags, ...command]);
+    await until(async () => expect(await fleet.status()).toContain('running on 1 of 1'));
+    expect(await fleet.publish('20', '--wait')).toMatchObject({ code: 1 });
+  });
+
+  it('names an instance that stops reporting before it is updated', async (context) => {
+    const fleet = await Fleet.start(context);
+    await fleet.publish('10');
+    await fleet.add('roster exec', 1);
+    await fleet.settles();
+    const report = JSON.stringify({ runs: 1, labels: {}, process: 'p', node: 'n' });
+    await fleet.succeed(`put /_roster/subscribers/${PREFIX}frozen ${report}`);
+    const waiting = fleet.publish('20', '--wait -w json');
+    await fleet.serves('20');
+    await fleet.settles();
+    await fleet.succeed(`del /_roster/subscribers/${PREFIX}frozen`);
+    const { stdout, stderr } = await waiting;
+    expect(stderr).toMatch(/stopped reporting.*\n {2}frozen/);
+    expect(JSON.parse(stdout.trim().split('\n').at(-1)!)).toMatchObject({ rollout: 'complete', lost: ['frozen'] });
+  });
+
+  it('fails if no instance reports', async (context) => {
+    const fleet = await Fleet.start(context);
+    const outcome = await fleet.publish('10', '--wait');
+    expect(outcome).toMatchObject({ code: 1, stderr: expect.stringContaining(`no instance reports on ${PREFIX}`) });
+    expect(await fleet.publish('20', '--timeout 1s')).toMatchObject({ stderr: 'Error: --timeout requires --wait\n' });
+  });
+
+  it('shows and resumes a halt of a prefix without releases', async (context) => {
+    const fleet = await Fleet.start(context);
+    await fleet.succeed(`put ${PREFIX}pool 10`);
+    await fleet.add('roster exec', 2);
+    await fleet.settles();
+    fleet.setFault('20', 'crashing');
+    await fleet.succeed(`put ${PREFIX}pool 20`);
+    await until(async () => expect(await fleet.status()).toContain('halted after 0 of 2 instances'));
+    await fleet.serves('10');
+    const overview = await fleet.ctl('config status');
+    expect(overview).toMatchObject({ code: 2, stdout: expect.stringContaining('halted after 0 of 2 instances') });
+    expect(JSON.parse((await fleet.ctl(`config status ${PREFIX} -w json`)).stdout)).toMatchObject({
+      rollouts: [{ state: 'halted', halts: [{ instance: fleet.namesOf('20')[0] }] }],
+    });
+    fleet.setFault('20', 'none');
+    expect(await fleet.succeed(`config resume ${PREFIX} --wait`)).toMatch(UPDATED);
+    expect(await fleet.readServed()).toEqual(['20', '20']);
+  });
+
+  it('restarts canaries in turn, and promotes once they all have been healthy', async (context) => {
+    const fleet = await Fleet.start(context);
+    await fleet.publish('10');
+    await fleet.add('roster exec', 2, { startMs: 500, flags: ['--label', 'zone=a'] });
+    await fleet.add('roster exec', 1);
+    await fleet.settles();
+    await fleet.reports();
+    const first = fleet.events.length;
+    const outcome = await fleet.publish('20', '--canary zone=a --promote-after 500ms --wait');
+    expect(outcome).toMatchObject({ code: 0, stdout: expect.stringContaining('3 of 3 instances updated') });
+    const order = fleet.namesOf('20');
+    expect(order).toEqual([expect.any(String), expect.any(String), 'web-3']);
+    expect(fleet.events.slice(first)).toEqual(order.flatMap((name) => [`${name} 20`, `${name} listening`]));
+
+    fleet.setFault('30', 'crashing');
+    const aborted = await fleet.publish('30', '--canary zone=a --promote-after 500ms');
+    expect(aborted).toMatchObject({ code: 1, stderr: expect.stringContaining('exited with status 3') });
+    await fleet.serves('20');
+    await fleet.settles();
+    expect(fleet.namesOf('30')).toHaveLength(1);
+  });
+});

@@ -1,0 +1,228 @@
+/** A store and instances of program.cjs, each under one of the supervisors that can take turns. */
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { expect, type TestContext, vi } from 'vitest';
+import { type Outcome, rosterctl } from '../../ctl/run-ctl.ts';
+import { freePort } from '../../support/ports.ts';
+import { rosterMain, startRoster } from '../../support/roster.ts';
+import { byTier } from '../../support/tier.ts';
+import { Actor } from '../discovery/stage.ts';
+
+export const PREFIX = '/config/web/';
+export const KINDS = ['registrator exec', 'roster exec', 'exec_cmd', 'reload_cmd'] as const;
+export type Kind = (typeof KINDS)[number];
+export type Fault = 'crashing' | 'hanging';
+
+/** Concurrent tests share the CPU, so each one can take as long as its whole file. */
+export const CONCURRENT = { concurrent: true, timeout: byTier({ ci: 300_000, soak: 3_600_000 }) };
+
+const PROGRAM = fileURLToPath(new URL('program.cjs', import.meta.url));
+
+export interface InstanceOptions {
+  /** Default: 200ms. `null` keeps the product's default. */
+  readonly minHealthy?: string | null;
+  /** `--healthy-deadline`, or `probe_cmd_timeout`. */
+  readonly deadline?: string | undefined;
+  readonly startMs?: number;
+  readonly prefixes?: readonly string[];
+  /** The password is `pw`. */
+  readonly user?: string;
+  readonly flags?: readonly string[];
+  /** Replaces `max_parallel` and `min_healthy` in the resource. */
+  readonly fields?: string;
+  /** The compiled `roster` of another version, which gets no rollout flags. */
+  readonly main?: string;
+}
+
+export interface Instance {
+  readonly name: string;
+  readonly port: number;
+  actor: Actor;
+}
+
+interface Store {
+  readonly endpoint: string;
+  stop(): Promise<void>;
+}
+
+export const until = (check: () => unknown): Promise<unknown> =>
+  vi.waitFor(check, { timeout: byTier({ ci: 60_000, soak: 600_000 }), interval: 100 });
+
+export class Fleet {
+  readonly directory = mkdtempSync(join(tmpdir(), 'roster-rollouts-'));
+  readonly instances: Instance[] = [];
+  readonly endpoint: string;
+  /** The user of {@link ctl}. */
+  user: string | undefined;
+  readonly #actors: Actor[] = [];
+
+  private constructor(endpoint: string) {
+    this.endpoint = endpoint;
+    this.write('events', '');
+  }
+
+  static async start(context: TestContext, starting: Promise<Store> = startRoster()): Promise<Fleet> {
+    const store = await starting;
+    const fleet = new Fleet(store.endpoint);
+    context.onTestFinished(async ({ task }) => {
+      if (task.result?.state === 'fail')
+        for (const { name, actor } of fleet.instances) console.log(`${task.name}: ${name}:\n${actor.errors}`);
+      await fleet.#close();
+      await store.stop();
+    });
+    return fleet;
+  }
+
+  ctl(line: string, user = this.user): Promise<Outcome> {
+    const env = { ETCDCTL_ENDPOINTS: this.endpoint, ...(user !== undefined && { ETCDCTL_USER: `${user}:pw` }) };
+    return rosterctl(['--command-timeout=30s', ...line.split(' ')], { env });
+  }
+
+  async succeed(line: string, user = this.user): Promise<string> {
+    const { code, stdout, stderr } = await this.ctl(line, user);
+    expect(code, `${line}\n${stdout}${stderr}`).toBe(0);
+    return stdout;
+  }
+
+  publish(pool: string, flags = ''): Promise<Outcome> {
+    return this.ctl(`config publish ${PREFIX} pool=${pool} -m Test ${flags}`.trim());
+  }
+
+  async status(): Promise<string> {
+    return (await this.ctl(`config status ${PREFIX}`)).stdout;
+  }
+
+  write(name: string, text: string): void {
+    const path = join(this.directory, name);
+    mkdirSync(dirname(path), { recursive: true });
+    writeFileSync(path, text);
+  }
+
+  read(name: string): string {
+    return readFileSync(join(this.directory, name), 'utf8');
+  }
+
+  /** Affects programs that start with `pool` from now on. */
+  setFault(pool: string, fault: Fault | 'none'): void {
+    this.write(`faults/${pool}`, fault);
+  }
+
+  /** Lines of `NAME POOL` for a start, `NAME listening` and `NAME SIGHUP`. */
+  get events(): string[] {
+    return this.read('events').split('\n').slice(0, -1);
+  }
+
+  /** The instance of each event, in order. */
+  namesOf(event: string): string[] {
+    return this.events.filter((line) => line.endsWith(` ${event}`)).map((line) => line.split(' ')[0]!);
+  }
+
+  /** Asks the programs themselves. */
+  readServed(): Promise<string[]> {
+    const ask = async ({ port }: Instance): Promise<string> =>
+      (await fetch(`http://127.0.0.1:${port}/pool`, { headers: { connection: 'close' } })).text();
+    return Promise.all(this.instances.map((instance) => ask(instance).catch(() => 'down')));
+  }
+
+  async serves(...pools: string[]): Promise<void> {
+    const expected = pools.length === 1 ? this.instances.map(() => pools[0]) : pools;
+    await until(async () => expect(await this.readServed()).toEqual(expected));
+  }
+
+  /** Waits until the group of {@link PREFIX} has `size` members that are healthy with the newest values. */
+  async settles(size = this.instances.length): Promise<void> {
+    await until(async () => {
+      const members = await this.succeed(`get --prefix /_roster/subscribers/${PREFIX}/rollouts/`);
+      expect(members.match(/"state":"\w+"/g)).toEqual(Array(size).fill('"state":"current"'));
+    });
+  }
+
+  /** Waits until every instance reports that it runs the stable release. */
+  async reports(): Promise<void> {
+    const { length } = this.instances;
+    await until(async () => expect(await this.status()).toContain(`running on ${length} of ${length} instances`));
+  }
+
+  spawn(file: string, args: readonly string[]): Actor {
+    const actor = new Actor(file, args);
+    this.#actors.push(actor);
+    return actor;
+  }
+
+  async add(kind: Kind, count: number, options: InstanceOptions = {}): Promise<void> {
+    for (let i = 0; i < count; i++) {
+      const [name, port] = [`web-${this.instances.length + 1}`, await freePort()];
+      const program = [process.execPath, PROGRAM, this.directory, name, `${port}`, `${options.startMs ?? 0}`];
+      const args = kind.endsWith('_cmd')
+        ? this.#prepareRenderer(kind, { name, port, program }, options)
+        : this.#listExecArgs(kind, { name, port, program }, options);
+      this.instances.push({ name, port, actor: this.spawn(process.execPath, [options.main ?? rosterMain, ...args]) });
+    }
+  }
+
+  async restart(instance: Instance): Promise<void> {
+    await instance.actor.end('SIGTERM');
+    instance.actor = this.spawn(process.execPath, instance.actor.child.spawnargs.slice(1));
+  }
+
+  #listExecArgs(kind: Kind, { name, port, program }: Placement, options: InstanceOptions): string[] {
+    const { minHealthy = '200ms', deadline, prefixes = [PREFIX], user, flags = [], main } = options;
+    const service = `--name web --ip 127.0.0.1 --hostname ${name} --tags blue --attr zone=a`;
+    return [
+      ...(kind === 'roster exec' ? ['exec'] : ['registrator', 'exec', ...service.split(' ')]),
+      ...`--endpoints ${this.endpoint} --instance ${name} --config ${prefixes.join(' ')}`.split(' '),
+      ...(main === undefined ? ['--port', `${port}`] : []),
+      ...(main === undefined && minHealthy !== null ? ['--min-healthy', minHealthy] : []),
+      ...(deadline === undefined ? [] : ['--healthy-deadline', deadline]),
+      ...(user === undefined ? [] : ['--user', `${user}:pw`]),
+      ...flags,
+      '--',
+      ...program,
+    ];
+  }
+
+  #prepareRenderer(kind: Kind, { name, port, program }: Placement, options: InstanceOptions): string[] {
+    const { minHealthy = '200ms', deadline, user, flags = [] } = options;
+    const home = join(this.directory, name);
+    const pacing = `max_parallel = "25%"\n${minHealthy === null ? '' : `min_healthy = "${minHealthy}"`}`;
+    const probe = `probe_cmd = "curl -sf http://127.0.0.1:${port}/pool"\nprobe_cmd_timeout = "${deadline ?? '10s'}"`;
+    // An orphan may stay a zombie, so the script waits for its lock instead of its process ID.
+    this.write(
+      `${name}/restart.sh`,
+      `cd ${home}
+      flock -n lock true || kill $(cat pid)
+      exec 9> lock; flock 9
+      ${program.join(' ')} > /dev/null 2>&1 &
+      echo $! > pid`,
+    );
+    this.write(`${name}/templates/pool.tmpl`, `{{getv "${PREFIX}pool"}}`);
+    this.write(
+      `${name}/conf.d/web.toml`,
+      `[template]
+      src = "pool.tmpl"
+      dest = "${home}/pool"
+      keys = ["/config/web"]
+      ${kind} = "${kind === 'exec_cmd' ? program.join(' ') : `sh ${home}/restart.sh`}"
+      ${options.fields ?? `${pacing}\n${probe}`}`,
+    );
+    return [
+      ...`confd --watch --node ${this.endpoint} --confdir ${home} --node-name ${name} --publish state`.split(' '),
+      ...(user === undefined ? [] : ['--username', user, '--password', 'pw']),
+      ...flags,
+    ];
+  }
+
+  async #close(): Promise<void> {
+    await Promise.all(this.#actors.map((actor) => actor.end('SIGTERM')));
+    const homes = this.instances.map(({ name }) => join(this.directory, name));
+    const stop = 'cd "$0"; flock -n lock true || kill -9 $(cat pid)';
+    for (const home of homes) if (existsSync(join(home, 'pid'))) await new Actor('sh', ['-c', stop, home]).gone;
+    rmSync(this.directory, { recursive: true, force: true });
+  }
+}
+
+interface Placement extends Pick<Instance, 'name' | 'port'> {
+  readonly program: readonly string[];
+}

@@ -1,0 +1,148 @@
+/**
+ * Through nginx under load, a valid change fails no request, and a bad change affects one instance, which recovers.
+ * The soak tier uses programs that take 3 s to start, and default flags except for the deadline of a hanging program.
+ */
+import { readFileSync } from 'node:fs';
+import { afterAll, describe, expect, it, type TestContext } from 'vitest';
+import { sendRequest, startTraffic } from '../../../bench/outages/traffic.ts';
+import { table } from '../../../bench/report/tables.ts';
+import { connect } from '../../../client/index.ts';
+import { requirePeers } from '../../support/peers.ts';
+import { freePort } from '../../support/ports.ts';
+import { rosterMain } from '../../support/roster.ts';
+import { byTier, TIER } from '../../support/tier.ts';
+import { CONCURRENT, Fleet, type InstanceOptions, KINDS, type Kind, PREFIX, until } from './fleet.ts';
+
+const METHODS = ['put', 'publish', 'promote', 'rollback'] as const;
+const EFFECTS = ['valid', 'crashing', 'hanging'] as const;
+type Step = readonly [method: (typeof METHODS)[number], effect: (typeof EFFECTS)[number]];
+
+const ALL_STEPS = METHODS.flatMap((method) => EFFECTS.map((effect): Step => [method, effect]));
+/** Every method is used for a valid and a bad change. */
+const CI_STEPS: Record<Kind, readonly Step[]> = {
+  'registrator exec': [
+    ['publish', 'valid'],
+    ['put', 'hanging'],
+  ],
+  'roster exec': [
+    ['put', 'valid'],
+    ['promote', 'crashing'],
+  ],
+  exec_cmd: [
+    ['promote', 'valid'],
+    ['rollback', 'crashing'],
+  ],
+  reload_cmd: [
+    ['rollback', 'valid'],
+    ['publish', 'hanging'],
+  ],
+};
+const OPTIONS = byTier<InstanceOptions>({
+  ci: { startMs: 300, minHealthy: '300ms', deadline: '5s' },
+  soak: { startMs: 3_000, minHealthy: null, deadline: '20s' },
+});
+
+const rows: string[][] = [];
+afterAll(() => {
+  const head = ['Kind', 'Instances', 'Method', 'Change', 'Requests', 'Failed', 'Restarted', 'Seconds'];
+  if (TIER === 'soak') console.log(table(head, rows.toSorted(compareFleets), [1, 4, 5, 6, 7]));
+});
+
+const compareFleets = (a: string[], b: string[]): number => a[0]!.localeCompare(b[0]!);
+
+/** Resolves with nginx's port once it lists every instance. */
+async function startProxy(fleet: Fleet, nginx: string): Promise<number> {
+  const [port, home] = [await freePort(), `${fleet.directory}/proxy`];
+  const page = readFileSync(new URL('../../../docs/load-balancing.md', import.meta.url), 'utf8');
+  const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${home};`);
+  const template = /```go\n(events[^`]+)```/
+    .exec(page)![1]!
+    .replace('listen 80', `listen 127.0.0.1:${port}`)
+    .replace('http {', `http { access_log off; ${paths.join(' ')}`)
+    // nginx avoids a server for 10 s after a refused connection, which only the default --min-healthy outlasts.
+    .replace('{{.Endpoint}}', TIER === 'soak' ? '$&' : '$& max_fails=0');
+  fleet.write('proxy/templates/nginx.tmpl', `daemon off; pid ${home}/pid;\n${template}`);
+  fleet.write(
+    'proxy/conf.d/nginx.toml',
+    `[template]
+    src = "nginx.tmpl"
+    dest = "${home}/nginx.conf"
+    check_cmd = "${nginx} -e stderr -t -q -c {{src}}"
+    exec_cmd = "${nginx} -e stderr -c ${home}/nginx.conf"
+    reload_signal = "HUP"`,
+  );
+  fleet.spawn(process.execPath, [rosterMain, 'confd', '--watch', '--node', fleet.endpoint, '--confdir', home]);
+  await until(async () => {
+    for (const instance of fleet.instances) expect(fleet.read('proxy/nginx.conf')).toContain(`:${instance.port} `);
+    expect((await sendRequest('127.0.0.1', port)).ok).toBe(true);
+  });
+  return port;
+}
+
+/** These registrations have no checks, so nginx keeps sending requests to an instance that restarts. */
+async function register(fleet: Fleet, context: TestContext): Promise<void> {
+  const client = connect(fleet.endpoint);
+  context.onTestFinished(() => client.close());
+  for (const { name: id, port } of fleet.instances)
+    await client.register('web', { id, port, address: '127.0.0.1', tags: ['blue'], attrs: { zone: 'a' } });
+}
+
+/** Resolves when the rollout has ended or halted. `release` has the value `pool`. */
+async function change(fleet: Fleet, [method, effect]: Step, pool: string, release: number): Promise<void> {
+  if (method === 'put') {
+    await fleet.succeed(`put ${PREFIX}pool ${pool}`);
+    if (effect !== 'valid') return void (await until(async () => expect(await fleet.status()).toContain('halted')));
+    await fleet.serves(pool);
+    return fleet.settles();
+  }
+  const args = { publish: ` pool=${pool} -m Test`, promote: '', rollback: ` --to ${release} --force` }[method];
+  expect(await fleet.ctl(`config ${method} ${PREFIX}${args} --wait`)).toMatchObject(
+    effect === 'valid' ? { code: 0 } : { code: 1, stderr: expect.stringContaining('the rollout halted') },
+  );
+  if (effect === 'valid') expect(new Set(await fleet.readServed())).toEqual(new Set([pool]));
+}
+
+describe.each(byTier({ ci: [2], soak: [2, 10] }))('%i instances', (size) => {
+  it.for(KINDS)('keep serving through changes under %s', CONCURRENT, async (kind, context) => {
+    const { nginx } = requirePeers(context, 'nginx', 'curl');
+    const steps = byTier({ ci: CI_STEPS[kind], soak: ALL_STEPS });
+    const fleet = await Fleet.start(context);
+    // Each step has an earlier release to roll back to.
+    for (const pool of [...steps.map((step) => step.join('-')), 'first']) await fleet.publish(pool);
+    await fleet.add(kind, size, OPTIONS);
+    await fleet.serves('first');
+    if (kind !== 'registrator exec') await register(fleet, context);
+    const [port] = await Promise.all([startProxy(fleet, nginx), fleet.settles(), fleet.reports()]);
+
+    let good = 'first';
+    for (const [index, step] of steps.entries()) {
+      const [[method, effect], pool, startMs] = [step, step.join('-'), performance.now()];
+      const stopTraffic = startTraffic('127.0.0.1', port);
+      context.onTestFinished(async () => void (await stopTraffic()));
+      if (method === 'promote') await fleet.succeed(`config publish ${PREFIX} pool=${pool} -m Test --canary 1 --wait`);
+      const canaries = fleet.namesOf(pool);
+      expect(canaries).toHaveLength(method === 'promote' ? 1 : 0);
+      const first = fleet.events.length;
+      if (effect !== 'valid') fleet.setFault(pool, effect);
+      await change(fleet, step, pool, index + 1);
+      if (effect === 'valid') good = pool;
+      else await fleet.serves(...fleet.instances.map(({ name }) => (canaries.includes(name) ? pool : good)));
+      const restarted = new Set(fleet.events.slice(first).map((line) => line.split(' ')[0]));
+      const seconds = Math.round((performance.now() - startMs) / 1_000);
+      if (effect !== 'valid') await fleet.succeed(`config publish ${PREFIX} pool=${good} -m Undo --wait`);
+
+      const outcomes = await stopTraffic();
+      const failed = outcomes.filter(({ ok }) => !ok).length;
+      rows.push([kind, size, method, effect, outcomes.length, failed, restarted.size, seconds].map(String));
+      context.expect
+        .soft({ step, failed, restarted: restarted.size, reached: new Set(fleet.namesOf(pool)).size })
+        .toEqual({
+          step,
+          failed: 0,
+          restarted: effect === 'valid' ? size - canaries.length : 1,
+          reached: effect === 'valid' ? size : canaries.length + 1,
+        });
+      expect(outcomes.length).toBeGreaterThan(0);
+    }
+  });
+});

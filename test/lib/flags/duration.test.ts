@@ -1,0 +1,57 @@
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { parseDuration, parseGoDuration } from '../../../lib/flags/duration.ts';
+import { sleep } from '../../../lib/host/wait.ts';
+
+describe("durations in Go's format", () => {
+  it.each([
+    ['5s', 5_000],
+    ['1m30s', 90_000],
+    ['1.5h', 5_400_000],
+    ['500ms', 500],
+    ['1.s', 1_000],
+    ['250us', 0.25],
+    ['250µs', 0.25],
+    ['0', 0],
+    ['5', undefined],
+    ['', undefined],
+    ['s', undefined],
+    ['1d', undefined],
+    ['-1s', undefined],
+    ['1s 2ms', undefined],
+  ])('%j is %s milliseconds', (text, ms) => expect(parseGoDuration(text)).toBe(ms));
+});
+
+describe('durations in settings', () => {
+  it.each([
+    ['300ms', undefined, 300],
+    ['1m30s', undefined, 90_000],
+    ['1d12h', undefined, 129_600_000],
+    ['10 s', undefined, 10_000],
+    ['5', undefined, undefined],
+    ['5', 'ms', 5],
+    ['5', 's', 5_000],
+    [5, 's', 5_000],
+    ['1.5', 's', 1_500],
+    ['1.5', 'ms', undefined],
+    ['', 's', undefined],
+    ['s', 's', undefined],
+    ['-1s', 's', undefined],
+    [-1, 's', undefined],
+  ] as const)('%j with the bare unit %s is %s milliseconds', (value, unit, ms) => {
+    expect(parseDuration(value, unit)).toBe(ms);
+  });
+});
+
+it('sleeps for a duration beyond the limit of setTimeout', async () => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const ms = parseDuration('30d')!;
+  const woke = vi.fn();
+  void sleep(ms).then(woke);
+  vi.advanceTimersByTime(ms - 1);
+  await Promise.resolve();
+  expect(woke).not.toHaveBeenCalled();
+  vi.advanceTimersByTime(1);
+  await Promise.resolve();
+  expect(woke).toHaveBeenCalled();
+});

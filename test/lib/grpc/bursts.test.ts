@@ -1,0 +1,198 @@
+import { request as httpRequest, type IncomingMessage } from 'node:http';
+import { connect } from 'node:http2';
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { WebSocket } from 'ws';
+import { decode, defaults, encode } from '../../../core/wire/binary.ts';
+import * as m from '../../../core/wire/messages.ts';
+import type { MessageType } from '../../../core/wire/schema.ts';
+import { proxyOf, type TestProxy } from '../../server/programs/grpc-proxy/start.ts';
+import { type RunningRoster, startRoster } from '../../support/roster.ts';
+import { prefixed } from './rig.ts';
+
+/** Clients that send many requests on one stream before they read the first response. */
+
+const BURST = 50_000;
+const WATCH = '/etcdserverpb.Watch/Watch';
+const create = { create_request: { ...defaults(m.WatchCreateRequest), key: 'k' } };
+
+let member: RunningRoster;
+let proxy: TestProxy;
+const undo: (() => unknown)[] = [];
+beforeAll(async () => {
+  member = await startRoster();
+  proxy = await proxyOf(member.endpoint);
+});
+afterEach(async () => {
+  for (const step of undo.splice(0).reverse()) await step();
+});
+afterAll(async () => {
+  await proxy.close();
+  await member.stop();
+});
+
+/** A call that takes responses from the connection only after `read`. */
+class Stream<Res extends object> {
+  readonly responses: Res[] = [];
+  status: string | undefined;
+  readonly #stream;
+  readonly #response: MessageType<Res>;
+  #rest = Buffer.alloc(0);
+
+  constructor(endpoint: string, path: string, response: MessageType<Res>) {
+    this.#response = response;
+    const session = connect(`http://${endpoint}`);
+    session.on('error', () => {});
+    undo.push(() => session.destroy());
+    this.#stream = session.request({
+      ':method': 'POST',
+      ':path': path,
+      'content-type': 'application/grpc',
+      te: 'trailers',
+    });
+    this.#stream.on('trailers', (headers) => {
+      this.status = `${headers['grpc-status']} ${headers['grpc-message'] ?? ''}`.trim();
+    });
+    this.#stream.on('error', (error) => {
+      this.status = error.message;
+    });
+  }
+
+  /** Sends all requests in one write. */
+  send<Req extends object>(type: MessageType<Req>, requests: readonly Req[]): this {
+    this.#stream.write(Buffer.concat(requests.map((request) => prefixed(encode(type, request)))));
+    return this;
+  }
+
+  /** With `slowly`, takes one chunk, then pauses for a millisecond. */
+  read(slowly = false): this {
+    this.#stream.on('data', (chunk: Buffer) => {
+      this.#take(chunk);
+      if (!slowly) return;
+      this.#stream.pause();
+      setTimeout(() => this.#stream.resume(), 1);
+    });
+    return this;
+  }
+
+  async answered(count: number): Promise<void> {
+    await expect.poll(() => this.status ?? this.responses.length >= count, { timeout: 60_000 }).toBe(true);
+  }
+
+  #take(chunk: Buffer): void {
+    const bytes = Buffer.concat([this.#rest, chunk]);
+    let at = 0;
+    while (bytes.length - at >= 5 && bytes.length - at - 5 >= bytes.readUInt32BE(at + 1)) {
+      const end = at + 5 + bytes.readUInt32BE(at + 1);
+      this.responses.push(decode(this.#response, bytes.subarray(at + 5, end)));
+      at = end;
+    }
+    this.#rest = bytes.subarray(at);
+  }
+}
+
+async function metric(name: string): Promise<number> {
+  const text = await (await fetch(`http://${member.endpoint}/metrics`)).text();
+  return Number(new RegExp(`^${name} (.*)$`, 'm').exec(text)?.[1]);
+}
+
+const repeated = <T>(one: T, count = BURST): T[] => new Array<T>(count).fill(one);
+
+describe('a client that sends a burst on one stream and reads', () => {
+  it.each([
+    ['a member', () => member.endpoint],
+    ['the proxy', () => proxy.endpoint],
+  ])(
+    `gets ${BURST} watches from %s, in order, and can cancel them`,
+    async (_name, endpoint) => {
+      const stream = new Stream(endpoint(), WATCH, m.WatchResponse).read().send(m.WatchRequest, repeated(create));
+      await stream.answered(BURST);
+      const created = stream.responses.splice(0);
+      expect(
+        created.findIndex(({ created, canceled, watch_id }, i) => !created || canceled || watch_id !== BigInt(i)),
+      ).toBe(-1);
+      stream.send(
+        m.WatchRequest,
+        created.map(({ watch_id }) => ({ cancel_request: { watch_id } })),
+      );
+      await stream.answered(BURST);
+      expect(stream.responses.findIndex(({ canceled, watch_id }, i) => !canceled || watch_id !== BigInt(i))).toBe(-1);
+    },
+    120_000,
+  );
+
+  it('gets a response to every progress request', async () => {
+    const requests = [create, ...repeated({ progress_request: {} })];
+    const stream = new Stream(member.endpoint, WATCH, m.WatchResponse).read().send(m.WatchRequest, requests);
+    await stream.answered(1 + BURST);
+    expect(stream.status).toBeUndefined();
+  });
+
+  it.each([
+    ['a member', () => member.endpoint],
+    ['the proxy', () => proxy.endpoint],
+  ])(
+    `gets ${BURST} renewals from %s, in order`,
+    async (_name, endpoint) => {
+      const requests = Array.from({ length: BURST }, (_, i) => ({ ID: BigInt(i + 1) }));
+      const stream = new Stream(endpoint(), '/etcdserverpb.Lease/LeaseKeepAlive', m.LeaseKeepAliveResponse)
+        .read()
+        .send(m.LeaseKeepAliveRequest, requests);
+      await stream.answered(BURST);
+      expect(stream.responses.findIndex(({ ID }, i) => ID !== BigInt(i + 1))).toBe(-1);
+    },
+    90_000,
+  );
+
+  it('gets all responses although it reads slowly', async () => {
+    const count = 10_000;
+    const stream = new Stream(member.endpoint, WATCH, m.WatchResponse)
+      .read(true)
+      .send(m.WatchRequest, repeated(create, count));
+    await stream.answered(count);
+    expect(stream.status).toBeUndefined();
+  });
+
+  it('gets a line per response from the JSON gateway, and a message per response from a WebSocket', async () => {
+    const count = 3_000;
+    const line = JSON.stringify({ create_request: { key: 'aw==' } });
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      const request = httpRequest(`http://${member.endpoint}/v3/watch`, { method: 'POST' }, resolve);
+      request.on('error', reject);
+      undo.push(() => request.destroy());
+      request.write(`${line}\n`.repeat(count));
+    });
+    let lines = 0;
+    response.on('error', () => {});
+    response.on('data', (chunk: Buffer) => {
+      for (const byte of chunk) if (byte === 0x0a) lines++;
+    });
+    const socket = new WebSocket(`ws://${member.endpoint}/v3/watch`);
+    undo.push(() => socket.terminate());
+    let messages = 0;
+    socket.on('message', () => messages++);
+    await new Promise((resolve) => socket.once('open', resolve));
+    for (let i = 0; i < count; i++) socket.send(line);
+    await expect.poll(() => ({ lines, messages }), { timeout: 60_000 }).toEqual({ lines: count, messages: count });
+  });
+});
+
+describe('a client that sends a burst on one stream and does not read', () => {
+  it('is served until its window and the queue are full, and again once it reads', async () => {
+    // The watches of earlier tests end after their streams.
+    await expect.poll(() => metric('etcd_debugging_mvcc_watcher_total')).toBe(0);
+    const stream = new Stream(member.endpoint, WATCH, m.WatchResponse).send(m.WatchRequest, repeated(create));
+    let watchers = 0;
+    // The metrics are served meanwhile. The number of watchers is final when two reads of it agree.
+    await expect
+      .poll(async () => {
+        const last = watchers;
+        watchers = await metric('etcd_debugging_mvcc_watcher_total');
+        return watchers > 0 && watchers === last;
+      })
+      .toBe(true);
+    expect(watchers).toBeLessThan(10_000);
+    stream.read();
+    await stream.answered(BURST);
+    expect(stream.status).toBeUndefined();
+  });
+});

@@ -1,0 +1,114 @@
+/**
+ * `Copies` send one response several times on a stream, each with another id. The bytes must equal separate responses,
+ * for any window and size.
+ */
+
+import { afterEach, expect, it } from 'vitest';
+import { rpcs } from '../../../core/rpc/table.ts';
+import { decode, defaults, encode } from '../../../core/wire/binary.ts';
+import { WatchResponse } from '../../../core/wire/messages.ts';
+import { Copies } from '../../../lib/grpc/call/copies.ts';
+import { type Method, type Responder, stream } from '../../../lib/grpc/call/service.ts';
+import { FRAME_BYTES_MAX, FrameType, Setting } from '../../../lib/grpc/http2/frames.ts';
+import { grpcHandler } from '../../../lib/grpc/server/server.ts';
+import { counted } from '../../../server/api/monitoring/call-counts.ts';
+import { StreamInterceptor } from '../../../server/api/rpc/stream-interceptor.ts';
+import { Client, destroyClients, settle, windowUpdate } from './http2/support.ts';
+import { begin, WATCH } from './rig.ts';
+
+afterEach(destroyClients);
+
+const WINDOW_BYTES = 10_000_000;
+
+/** Opens `count` streams; also returns the message counts of the server. */
+async function streams(count: number, windowBytes = WINDOW_BYTES) {
+  const responders: Responder<WatchResponse>[] = [];
+  const watch: Method = stream(rpcs.watch, (_call, responder: Responder<WatchResponse>) => {
+    responders.push(responder);
+    return { message: () => {}, halfClose: () => {}, cancel: () => {} };
+  });
+  const { methods, counts } = counted([watch], { slowMs: 0, onSlow: () => {} });
+  const onBug = (error: unknown) => {
+    throw error;
+  };
+  const client = new Client({ onStream: grpcHandler(methods, { maxRequestBytes: 1000, onBug }) });
+  await client.greet([[Setting.INITIAL_WINDOW_SIZE, windowBytes]]);
+  await client.send(windowUpdate(0, WINDOW_BYTES));
+  for (let i = 0; i < count; i++) await client.send(begin(2 * i + 1, WATCH));
+  return { client, responders, counts: counts.get(WATCH)! };
+}
+
+function response(value: string): WatchResponse {
+  const header = { cluster_id: 1n, member_id: 2n, revision: 3, raft_term: 4 };
+  return { ...defaults(WatchResponse), header, cancel_reason: value };
+}
+
+function messages(client: Client, streamId: number): WatchResponse[] {
+  const body = client.body(streamId);
+  const all: WatchResponse[] = [];
+  for (let at = 0; at < body.length; ) {
+    const end = at + 5 + body.readUInt32BE(at + 1);
+    expect(body[at]).toBe(0);
+    all.push(decode(WatchResponse, body, at + 5, end));
+    at = end;
+  }
+  return all;
+}
+
+const IDS = [0n, 1n, 128n, -1n, 2n ** 62n];
+const expected = (value: string) => IDS.map((watch_id) => ({ ...response(value), watch_id }));
+
+it('copies of a response are separate messages in one frame, in order with other responses', async () => {
+  const { client, responders, counts } = await streams(2);
+  const shared = response('to all');
+  for (const responder of responders) {
+    expect(responder.takesCopies).toBe(true);
+    expect(responder.send(response('first'))).toBe(true);
+    expect(responder.send(new Copies(shared, 'watch_id', IDS))).toBe(true);
+    expect(responder.send(response('last'))).toBe(true);
+  }
+  await settle();
+  for (const id of [1, 3]) {
+    expect(messages(client, id)).toEqual([response('first'), ...expected('to all'), response('last')]);
+  }
+  expect(client.of(FrameType.DATA)).toHaveLength(6);
+  expect(counts.sent).toBe(2 * (IDS.length + 2));
+});
+
+it('copies of a response wait for the flow-control window', async () => {
+  const { client, responders } = await streams(1, 100);
+  const [responder] = responders;
+  for (let i = 0; i < 3; i++) responder!.send(new Copies(response(`no. ${i}`), 'watch_id', IDS));
+  await settle();
+  expect(client.body(1)).toHaveLength(100);
+  await client.send(windowUpdate(1, 1));
+  expect(client.body(1)).toHaveLength(101);
+  await client.send(windowUpdate(1, WINDOW_BYTES));
+  expect(messages(client, 1)).toEqual([0, 1, 2].flatMap((i) => expected(`no. ${i}`)));
+});
+
+it.each([FRAME_BYTES_MAX - 1, FRAME_BYTES_MAX, FRAME_BYTES_MAX + 1, 200_000])(
+  'copies of a response may take %d bytes',
+  async (bytes) => {
+    const { client, responders } = await streams(1);
+    const [responder] = responders;
+    const around =
+      5 + encode(WatchResponse, { ...response('x'.repeat(bytes - 60)), watch_id: 1n }).length - (bytes - 60);
+    const value = 'x'.repeat(bytes - around);
+    responder!.send(new Copies(response(value), 'watch_id', [1n]));
+    for (let i = 0; i < 30; i++) await settle();
+    expect(client.body(1)).toHaveLength(bytes);
+    expect(messages(client, 1)).toEqual([{ ...response(value), watch_id: 1n }]);
+  },
+);
+
+it('a stream interceptor forwards copies of a response if the transport accepts them', () => {
+  const got: object[] = [];
+  const plain = { send: (one: object) => got.push(one) > 0, end: () => {}, onDrain: undefined };
+  expect(new StreamInterceptor(plain).takesCopies).toBe(false);
+  const interceptor = new StreamInterceptor({ ...plain, takesCopies: true });
+  expect(interceptor.takesCopies).toBe(true);
+  const copies = new Copies(response(''), 'watch_id', IDS);
+  interceptor.send(copies);
+  expect(got).toEqual([copies]);
+});

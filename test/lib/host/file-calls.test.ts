@@ -1,0 +1,42 @@
+import { randomBytes } from 'node:crypto';
+import { constants, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, describe, expect, it } from 'vitest';
+import { fileCallsFor, INLINE, INLINE_BYTES_MAX, POOLED } from '../../../lib/host/file-calls.ts';
+
+const directory = mkdtempSync(join(tmpdir(), 'roster-file-calls-'));
+afterAll(() => rmSync(directory, { recursive: true }));
+
+describe.each([
+  ['inline', INLINE],
+  ['pooled', POOLED],
+])('%s file calls', (_name, calls) => {
+  it.each([0, 10, INLINE_BYTES_MAX + 1])('write, rename and read a file of %i bytes', async (size) => {
+    const [staged, path, content] = [join(directory, 'staged'), join(directory, 'file'), randomBytes(size)];
+    const output = await calls.open(staged, constants.O_WRONLY | constants.O_CREAT, 0o600);
+    await calls.write(output, content);
+    await calls.fchmod(output, 0o640);
+    await calls.close(output);
+    await calls.rename(staged, path);
+    expect(await calls.lstat(staged)).toBeUndefined();
+    const input = await calls.open(path, constants.O_RDONLY);
+    const stats = await calls.fstat(input);
+    expect(stats.mode & 0o777).toBe(0o640);
+    for (const file of [input, path]) expect(content.equals(await calls.read(file, stats))).toBe(true);
+    await calls.close(input);
+  });
+
+  it('report read and write errors, and leave the descriptor open', async () => {
+    const fd = await calls.open(directory, constants.O_RDONLY);
+    await expect(calls.read(fd, await calls.fstat(fd))).rejects.toThrow('EISDIR');
+    await expect(calls.write(fd, Buffer.from('text'))).rejects.toThrow('EBADF');
+    await calls.close(fd);
+  });
+});
+
+it.runIf(process.platform === 'linux')('runs calls inline only on known local file systems', async () => {
+  expect(await fileCallsFor('/dev/shm/file')).toBe(INLINE);
+  expect(await fileCallsFor('/proc/file')).toBe(POOLED);
+  expect(await fileCallsFor(join(directory, 'missing/file'))).toBe(POOLED);
+});

@@ -1,0 +1,42 @@
+import { describe, expect, it } from 'vitest';
+import { isOption, mergeLayers } from '../../../model/config/layers.ts';
+import { type ConfigTree, toPlain } from '../../../model/config/tree.ts';
+
+describe('the layers of a configuration', () => {
+  const merge = (...layers: Record<string, string>[]) =>
+    toPlain(mergeLayers(layers.map((values) => ({ values })))) as ConfigTree;
+
+  it('make one tree, in which the last layer wins', () => {
+    expect(merge({ 'db/host': 'a', 'db/port': '1', name: 'x' }, { 'db/host': 'b' }, { '/db//port': '2' })).toEqual({
+      db: { host: 'b', port: '2' },
+      name: 'x',
+    });
+  });
+
+  it('may have a key that is a value in one and a folder in another', () => {
+    expect({
+      folderLater: merge({ db: 'url' }, { 'db/host': 'a' }),
+      valueLater: merge({ 'db/host': 'a' }, { db: 'url' }),
+      both: merge({ 'db/host': 'a', db: 'url' }),
+    }).toEqual({ folderLater: { db: { host: 'a' } }, valueLater: { db: 'url' }, both: { db: { host: 'a' } } });
+  });
+
+  it('can lie within each other, with each key in the innermost one', () => {
+    const prefixes = ['/common/', '/web/', '/web/prod/'];
+    const layersOf = (key: string) =>
+      prefixes.filter((prefix) => key.startsWith(prefix) && isOption(key, prefix, prefixes));
+    expect(['/web/port', '/web/prod/port', '/web/production'].map(layersOf)).toEqual([
+      ['/web/'],
+      ['/web/prod/'],
+      ['/web/'],
+    ]);
+  });
+
+  it('treat names of JavaScript like any other', () => {
+    const tree = merge({ '__proto__/isAdmin': 'yes', constructor: 'c', '/': 'no name' });
+    expect({ names: Object.keys(tree).sort(), isAdmin: (tree as { isAdmin?: string }).isAdmin }).toEqual({
+      names: ['__proto__', 'constructor'],
+      isAdmin: undefined,
+    });
+  });
+});

@@ -1,0 +1,124 @@
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { buildFleet } from '../../../model/fleet/fleet.ts';
+import {
+  formatNodeKey,
+  minUnreachableSeconds,
+  NODE_RECORD_ENTRIES_MAX,
+  NODE_RECORD_RENEWAL_SECONDS,
+  NODE_RECORD_TTL_SECONDS,
+  readNodeKey,
+  readNodeRecord,
+  writeNodeRecord,
+} from '../../../model/fleet/node-record.ts';
+import { readFleetKey } from '../../../model/fleet/records.ts';
+import { summarizeService } from '../../../model/fleet/service-status.ts';
+import { EMPTY_RECORD, instanceKeys, type Keys, processKeys } from './keys.ts';
+
+function fleetOf(...groups: Keys[]) {
+  const keys = groups.flatMap((group) => Object.entries(group));
+  return buildFleet(keys.flatMap(([key, value]) => readFleetKey({ key, value, lease: '7' }) ?? []));
+}
+const summaries = (...groups: Keys[]) =>
+  fleetOf(...groups).services.map((one) => `${one.name} ${one.healthy}/${one.total} ${summarizeService(one)}`);
+const marker = (path: string, leases: object = { '/services/': '1' }): Keys => ({
+  [`/_roster/holds/instances/${path}`]: JSON.stringify({ leases, writer: 'a', writtenMs: 1 }),
+});
+
+describe('services', () => {
+  it('merges the layouts, and lists a service without a healthy instance', () => {
+    const failure = {
+      since: '2026-01-02T03:04:05Z',
+      address: '10.0.0.2:80',
+      agent: 'b',
+      checks: [{ output: '503\nx' }],
+    };
+    const keys = [
+      instanceKeys('web', 'a', { attrs: { weight: '3', zone: 'z' }, tags: ['blue'] }),
+      { '/_roster/failures/db/primary': JSON.stringify(failure) },
+    ];
+    expect(summaries(...keys)).toEqual(['db 0/1 1 unhealthy', 'web 1/1 healthy']);
+    expect(fleetOf(...keys).services.map(({ instances }) => instances[0])).toMatchObject([
+      { node: 'b', address: '10.0.0.2:80', since: Date.parse(failure.since), detail: '503' },
+      { node: 'a', weight: 3, zone: 'z', tags: ['blue'], since: undefined },
+    ]);
+  });
+
+  it('does not report a directory of other keys as a service without instances', () => {
+    const renderer = processKeys('lb', { role: 'renderer', uses: ['prod', 'web'] });
+    const names = fleetOf(renderer, { '/services/prod/api/a': '10.0.0.1:80' }).services.map(({ name }) => name);
+    expect(names).toEqual(['prod/api', 'web']);
+  });
+
+  it('takes the node from the record, or else from a default ID', () => {
+    const { services } = fleetOf(instanceKeys('web', 'a', { id: 'custom' }), {
+      '/services/web/old:web:80': '10.0.0.2:80',
+      '/services/web/other:thing': '10.0.0.3:80',
+    });
+    expect(services[0]!.instances.map(({ node }) => node)).toEqual(['a', 'old', undefined]);
+  });
+
+  it('shows an instance as in use until its agent has applied the override', () => {
+    const override = { '/_roster/overrides/web/a:web:80': '{"state":"draining"}' };
+    expect(fleetOf(instanceKeys('web', 'a'), override).services[0]!.instances).toMatchObject([
+      { state: 'up', isOverridePending: true },
+    ]);
+    expect(summaries(override)).toEqual(['web 0/1 1 draining']);
+    expect(summaries({ '/_roster/overrides/web/a:web:80': '{"weight":2}' })).toEqual([]);
+  });
+
+  it('counts each instance of a vanished agent once, whether it is held, expired or only counted', () => {
+    const holds = [{ service: 'web', instances: ['a:web:1'], since: '2026-01-02T03:04:05Z' }];
+    const keys = [
+      processKeys('a', { instances: 3, services: { web: 3 } }, false),
+      marker('web/a:web:1'),
+      marker('web/a:web:2'),
+      marker('web/a:web:4', {}),
+    ];
+    expect(summaries(...keys, processKeys('lb', { holds }))).toEqual(['web 0/3 1 held, 2 expired']);
+    expect(summaries(...keys, processKeys('lb', { holds }, false))).toEqual(['web 0/3 3 expired']);
+  });
+});
+
+describe('nodes', () => {
+  const had = { instances: 1, services: { web: 1 } };
+
+  it('reports a node as unreachable if one of its processes has vanished', () => {
+    const keys = [instanceKeys('web', 'a'), processKeys('a', had), processKeys('a', had, false, 'second')];
+    expect(fleetOf(...keys).nodes).toMatchObject([{ state: 'unreachable', instances: 1, hadInstances: 1 }]);
+    expect(summaries(...keys)).toEqual(['web 1/2 1 expired']);
+  });
+
+  it('does not guess the state of an agent without a record, even after a downgrade', () => {
+    const old = { '/services/web/a:web:80': '10.0.0.1:80' };
+    expect(fleetOf(old).nodes).toMatchObject([{ name: 'a', state: 'unknown', versions: [], instances: 1 }]);
+    expect(fleetOf(old, processKeys('a', had, false)).nodes).toMatchObject([{ state: 'unknown', versions: [] }]);
+  });
+
+  it('reads back every node key', () => {
+    const name = fc.string({ minLength: 1, unit: 'grapheme' });
+    fc.assert(
+      fc.property(fc.record({ node: name, process: name, isLiveness: fc.boolean() }), (key) => {
+        expect(readNodeKey(formatNodeKey(key))).toEqual(key);
+      }),
+    );
+  });
+
+  it('limits the size of a record', () => {
+    const names = Array.from({ length: NODE_RECORD_ENTRIES_MAX + 1 }, (_, at) => `s${at}`);
+    const services = Object.fromEntries(names.map((name) => [name, 1]));
+    const holds = names.map((service) => ({ service, instances: names, since: '' }));
+    const record = readNodeRecord(
+      writeNodeRecord({ ...EMPTY_RECORD, services, uses: names, holds }),
+    ) as typeof EMPTY_RECORD;
+    expect(record.uses).toEqual(['*']);
+    expect(
+      [Object.keys(record.services), record.holds, record.holds[0]!.instances].map(({ length }) => length),
+    ).toEqual(Array(3).fill(NODE_RECORD_ENTRIES_MAX));
+  });
+
+  it('claims no more time than the lease proves', () => {
+    const remaining = [NODE_RECORD_TTL_SECONDS + 1, NODE_RECORD_TTL_SECONDS - 600, -1];
+    expect(remaining.map(minUnreachableSeconds)).toEqual([0, 600 - NODE_RECORD_RENEWAL_SECONDS, 0]);
+  });
+});

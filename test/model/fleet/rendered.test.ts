@@ -1,0 +1,64 @@
+import { describe, expect, it } from 'vitest';
+import { EMPTY_DIGEST } from '../../../model/fleet/named-services.ts';
+import { checkRendered } from '../../../model/fleet/rendered.ts';
+import { type PublishedTemplate, readPublished } from '../../../model/renderer-report.ts';
+import { type InstanceRecord, readInstance } from '../../../model/services/layout.ts';
+import { digestInstances } from '../../../model/services/list-digest.ts';
+
+const record = (id: string, value: string) => readInstance(`web/${id}`, value) as InstanceRecord;
+const a = record('a', '10.0.0.1:80');
+const b = record('b', '10.0.0.2:80');
+const drained = record('b', '{"ip":"10.0.0.2","port":80,"state":"draining"}');
+const digest = (...records: InstanceRecord[]) => digestInstances(records.map(({ instance }) => instance));
+const report = (fields: Partial<PublishedTemplate>): PublishedTemplate => {
+  return { resource: 'lb.toml', prefixes: [], state: 'ok', reloads: 0, ...fields };
+};
+
+describe('checkRendered', () => {
+  it('compares only the layouts that the file reads, in any order', () => {
+    const file = report({ services: { web: { address: digest(a, b) } } });
+    expect(checkRendered(file, 'web', [b, drained, a]).state).toBe('applied');
+    expect(checkRendered(file, 'web', [a]).state).toBe('pending');
+    expect(checkRendered(file, 'constructor', []).state).toBe('unused');
+    const merged = report({ services: { web: { address: digest(a), json: digest() } } });
+    expect(checkRendered(merged, 'web', [a, drained]).state).toBe('pending');
+  });
+
+  it('reports an error only if it keeps the list from being applied', () => {
+    const file = report({ state: 'failed', error: 'check: exit 1', services: { web: { address: digest(a) } } });
+    expect(checkRendered(file, 'web', [a])).toEqual({ state: 'applied' });
+    expect(checkRendered(file, 'web', [a, b])).toEqual({ state: 'failed', reason: 'check: exit 1' });
+  });
+
+  it('does not count a held instance as removed', () => {
+    const file = report({ services: { web: { address: digest(a), held: ['b'] } } });
+    expect(checkRendered(file, 'web', [a])).toEqual({ state: 'pending', reason: expect.stringMatching(/held.*: b$/) });
+    expect(checkRendered(file, 'web', [a], ['b']).state).toBe('pending');
+    expect(checkRendered(file, 'web', [a], ['c']).state).toBe('applied');
+    const many = report({ services: { web: { address: digest(a), held: ['b'], heldTruncated: true } } });
+    expect(checkRendered(many, 'web', [a], ['c']).state).toBe('pending');
+  });
+
+  it('takes an unlisted service as empty if the file lists all, unless the report is truncated', () => {
+    const all = report({ services: {}, otherServices: { address: digest() } });
+    expect(checkRendered(all, 'web', []).state).toBe('applied');
+    expect(checkRendered(all, 'web', [a]).state).toBe('pending');
+    expect(checkRendered({ ...all, servicesTruncated: true }, 'web', []).state).toBe('pending');
+  });
+
+  it('never confirms the report of a renderer of version 0.2.0', () => {
+    const old = report({ prefixes: ['/services'], reads: ['/services/web/'] });
+    expect(checkRendered(old, 'web', [])).toEqual({ state: 'failed', reason: expect.stringContaining('upgrade') });
+    expect(checkRendered(old, 'web-admin', []).state).toBe('unused');
+  });
+
+  it('rejects reports with malformed lists', () => {
+    const read = (services: unknown) => readPublished(JSON.stringify({ ...report({}), services }));
+    expect(read({ web: { address: '' } })).toBeDefined();
+    for (const web of [null, { json: 1 }, { held: 'a' }, { held: null }]) expect(read({ web })).toBeUndefined();
+  });
+});
+
+it('knows the digest of an empty list', () => {
+  expect(digestInstances([])).toBe(EMPTY_DIGEST);
+});

@@ -1,0 +1,558 @@
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { readHoldAttribute } from '../../../client/registration/hold-attribute.ts';
+import { CatalogState, type LostMarker, readRegistration } from '../../../model/holds/catalog-state.ts';
+import { ALL_SERVICES, RECORD_PREFIXES } from '../../../model/holds/hold-records.ts';
+import { RESET_WINDOW_MS } from '../../../model/holds/marker-horizon.ts';
+import {
+  CHUNK_CHARS,
+  readSavedCatalog,
+  restoreCatalog,
+  type SavedCatalog,
+  saveCatalog,
+  writeSavedCatalog,
+} from '../../../model/holds/saved-catalog.ts';
+import type { CatalogInstance, Registration } from '../../../model/holds/tracked-instance.ts';
+import { InvalidRecord } from '../../../model/invalid-record.ts';
+import { coversMarker, HOLD_MS_MAX, MARKERS_PREFIX, writeMarker } from '../../../model/services/hold-marker.ts';
+import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
+import { runs } from '../../support/tier.ts';
+
+const LAYOUTS = ['/services/', '/catalog/'];
+const portOf = (id: string) => 1_000 + id.charCodeAt(0);
+const names = (list: CatalogInstance[]) =>
+  list
+    .map(({ id, held }) => (held ? `${id}*` : id))
+    .sort()
+    .join(' ');
+
+interface Details {
+  name?: string;
+  tags?: string[];
+  zone?: string;
+  weight?: number;
+  port?: number;
+  lease?: string;
+  state?: string;
+  fixedMs?: number;
+  isReset?: boolean;
+  writtenMs?: number;
+}
+
+/** A reader, and the writes of agents as it receives them. Held instances are shown with a star. */
+class Reader {
+  readonly state = new CatalogState({ maxMs: HOLD_MS_MAX, isProbing: true, guardMs: 60_000 }, true);
+  now = 1_000_000;
+  revision = 1;
+  lost: LostMarker[] = [];
+
+  constructor(ids = '') {
+    for (const prefix of RECORD_PREFIXES) this.state.replaceRecords({ prefix, name: ALL_SERVICES }, []);
+    for (const id of ids) this.register(id);
+  }
+
+  put(
+    prefix: string,
+    id: string,
+    { name = 'web', tags = [], zone, weight, port = portOf(id), lease = id, state, isReset }: Details = {},
+  ) {
+    const value =
+      prefix === '/catalog/'
+        ? JSON.stringify({ ip: '10.0.0.1', port, tags, attrs: { zone }, state, weight })
+        : `10.0.0.1:${port}`;
+    const revision = ++this.revision;
+    const record = readRegistration({ prefix, name, id }, { value, lease, created: revision, modified: revision });
+    this.state.put(record as Registration, this.now, isReset);
+    return this.wait(0);
+  }
+
+  delete(prefix: string, id: string) {
+    this.state.delete({ prefix, name: 'web', id });
+    return this.wait(0);
+  }
+
+  mark(id: string, { lease = id, fixedMs, writtenMs = this.now }: Details = {}) {
+    const leases = Object.fromEntries(LAYOUTS.map((prefix) => [prefix, lease]));
+    return this.record(id, writeMarker({ leases, fixedMs, writer: id, writtenMs }));
+  }
+
+  record(id: string, value: string | undefined) {
+    this.state.setRecord(MARKERS_PREFIX, `${MARKERS_PREFIX}web/${id}`, value);
+    return this.wait(0);
+  }
+
+  registerUnmarked(id: string, details?: Details) {
+    for (const prefix of LAYOUTS) this.put(prefix, id, details);
+    return this;
+  }
+
+  register(id: string, details?: Details) {
+    return this.registerUnmarked(id, details).mark(id, details);
+  }
+
+  expire(ids: string) {
+    for (const id of ids) for (const prefix of LAYOUTS) this.state.delete({ prefix, name: 'web', id });
+    return this.wait(0);
+  }
+
+  remove(ids: string) {
+    for (const id of ids) this.record(id, undefined).expire(id);
+    return this;
+  }
+
+  rebuild(ids: string) {
+    this.lost = this.state.replaceRecords({ prefix: MARKERS_PREFIX, name: ALL_SERVICES }, []);
+    return this.wait(0).expire(ids);
+  }
+
+  probe(ids: string, result: 'open' | 'refused' | 'timeout') {
+    for (const list of this.state.holding) {
+      for (const held of list.held) if (ids.includes(held.instance.id)) this.state.noteProbe(list, held, result);
+    }
+    return this.wait(0);
+  }
+
+  wait(ms: number) {
+    this.now += ms;
+    this.state.settle(this.now);
+    return this;
+  }
+
+  list(tag?: string) {
+    return names(this.state.lists('web').flatMap((list) => list.select(({ tags }) => !tag || tags.includes(tag))));
+  }
+
+  zone(name: string) {
+    return names(this.state.lists('web').flatMap((list) => list.select(({ attrs }) => attrs.zone === name)));
+  }
+
+  guarded() {
+    return names(this.state.lists('web').flatMap((list) => list.guarded()));
+  }
+}
+
+describe('expired instances', () => {
+  it('are removed if they are half or fewer', () => {
+    expect(new Reader('abcd').expire('a').wait(1_000).expire('b').list()).toBe('c d');
+  });
+
+  it('are held if they are more than half within a minute, and those already removed must answer a probe first', () => {
+    const reader = new Reader('abcd').expire('ab').wait(59_000).expire('c');
+    expect([reader.list(), reader.probe('ab', 'open').list()]).toEqual(['c* d', 'a* b* c* d']);
+    expect(new Reader('abcd').expire('ab').wait(60_000).expire('c').list()).toBe('d');
+  });
+
+  it('give up the place of the earliest expiry first', () => {
+    const reader = new Reader('abcd').expire('ab').wait(30_000).expire('c').probe('ab', 'open');
+    expect(reader.register('x').list()).toBe('a* c* d x');
+  });
+
+  it('need no probe if they left a moment before the majority formed', () => {
+    expect(new Reader('abcd').expire('ab').wait(20).expire('c').list()).toBe('a* b* c* d');
+  });
+
+  it('are held if the last one expires, for a day', () => {
+    const reader = new Reader('a').expire('a');
+    expect([reader.wait(HOLD_MS_MAX - 1).list(), reader.wait(1).list()]).toEqual(['a*', '']);
+    expect(reader.state.lists()).toEqual([]);
+  });
+
+  it('are held if an unmarked instance was the last to expire', () => {
+    const reader = new Reader('a').registerUnmarked('z').expire('a').wait(1_000).expire('z');
+    expect(reader.probe('a', 'open').list()).toBe('a*');
+  });
+
+  it('stay held while the others return one by one', () => {
+    const reader = new Reader('abc').expire('abc').wait(3_600_000);
+    expect(reader.register('a', { lease: 'x' }).register('b', { lease: 'y' }).list()).toBe('a b c*');
+  });
+
+  it('are hidden by a timeout, and released by a refusal', () => {
+    const reader = new Reader('ab').expire('ab').probe('a', 'timeout').probe('b', 'refused');
+    expect([reader.list(), reader.probe('ab', 'open').list()]).toEqual(['', 'a*']);
+  });
+
+  it.each([
+    ['has no marker', (reader: Reader) => reader.registerUnmarked('u')],
+    ['has hold=false', (reader: Reader) => reader.register('u', { fixedMs: 0 })],
+  ])('are not displaced by the return of an instance that expired with them and %s', (_, register) => {
+    const listAfter = ([first, second]: string, gapMs: number) =>
+      register(
+        register(new Reader('a')).wait(1).expire(first!).wait(gapMs).expire(second!).probe('a', 'open').wait(90_000),
+      ).list();
+    for (const order of ['ua', 'au']) expect(listAfter(order, 4_000)).toContain('a*');
+    expect(listAfter('ua', 30_000)).toBe('u');
+  });
+
+  it('fill a list only up to its earlier size, and do not return once they have been replaced', () => {
+    const reader = new Reader('ab').expire('ab');
+    expect([reader.register('x').list(), reader.register('y').list(), reader.remove('xy').list()]).toEqual([
+      'a* x',
+      'x y',
+      '',
+    ]);
+  });
+
+  it('are counted separately for each tag', () => {
+    const reader = new Reader()
+      .register('a', { tags: ['blue', 'prod'] })
+      .expire('a')
+      .register('x', { tags: ['green', 'prod'] });
+    expect([reader.list(), reader.list('blue'), reader.list('prod')]).toEqual(['x', 'a*', 'x']);
+  });
+
+  it('stay in the list of their zone until that zone is full, however much another zone grows', () => {
+    const [east, west] = [{ zone: 'east' }, { zone: 'west' }];
+    const reader = new Reader().register('a', east).register('b', east).register('c', west).expire('ab');
+    reader.register('d', west).register('e', west);
+    expect([reader.list(), reader.zone('east'), reader.zone('west')]).toEqual(['c d e', 'a* b*', 'c d e']);
+    expect(reader.register('x', east).zone('east')).toBe('a* x');
+    expect(reader.register('y', east).remove('xy').zone('east')).toBe('');
+  });
+
+  it('stay in the whole list when an instance of another zone is replaced in theirs', () => {
+    const reader = new Reader().register('a', { zone: 'east' }).register('b', { zone: 'west' }).expire('ab');
+    reader.probe('b', 'refused').register('x', { zone: 'east' });
+    expect([reader.list(), reader.zone('east')]).toEqual(['a* x', 'x']);
+  });
+
+  it('leave the whole list and that of their tag when an instance in another zone takes over the tag', () => {
+    const reader = new Reader()
+      .register('a', { tags: ['primary'], zone: 'east' })
+      .register('b', { tags: ['replica'], zone: 'west' })
+      .expire('ab')
+      .register('b', { tags: ['primary'], zone: 'west', lease: 'x' });
+    expect([reader.list(), reader.list('primary')]).toEqual(['b', 'b']);
+  });
+
+  it('are not displaced by instances with weight 0, which would leave nothing to send traffic to', () => {
+    const reader = new Reader('ab').expire('ab').register('x', { weight: 0 }).register('y', { weight: 0 });
+    expect([reader.list(), reader.register('z').list()]).toEqual(['a* b* x y', 'a* x y z']);
+  });
+
+  it('count toward the size of a list even with weight 0', () => {
+    const reader = new Reader('a').register('b', { weight: 0 }).expire('ab');
+    expect([reader.list(), reader.register('x', { weight: 0 }).list()]).toEqual(['a* b*', 'a* x']);
+  });
+
+  it('are reported only while a list has room for them', () => {
+    const report = (reader: Reader) =>
+      names(reader.state.holding.flatMap((list) => list.listedHeld().map(({ view }) => view)));
+    expect(report(new Reader('abc').expire('abc').register('x'))).toBe('a* b*');
+    expect(
+      report(
+        new Reader()
+          .register('a', { tags: ['blue'] })
+          .expire('a')
+          .register('x'),
+      ),
+    ).toBe('a*');
+  });
+
+  it('leave every list when another instance takes over their tag', () => {
+    const reader = new Reader()
+      .register('a', { tags: ['primary'] })
+      .register('b', { tags: ['replica'] })
+      .expire('ab');
+    reader.register('b', { tags: ['primary'], lease: 'x' });
+    expect([reader.list(), reader.list('primary')]).toEqual(['b', 'b']);
+  });
+
+  it('are released by a drain, by the deletion of their marker, and by a new user of their address', () => {
+    const reader = new Reader('abcd').expire('abcd').record('a', undefined);
+    reader.state.setRecord(OVERRIDES_PREFIX, `${OVERRIDES_PREFIX}web/b`, '{"state":"draining"}');
+    expect(reader.put('/services/', 'x', { name: 'db', port: portOf('c') }).list()).toBe('d*');
+  });
+
+  describe('whose address is also registered under another ID', () => {
+    const port = portOf('a');
+    const both = (a?: Details) => new Reader().register('a', a).register('b', { port }).wait(600_000);
+    const drain = (reader: Reader) =>
+      reader.record('b', undefined).put('/catalog/', 'b', { port, state: 'draining' }).delete('/services/', 'b');
+
+    it('do not undo the drain or removal of that instance', () => {
+      expect(drain(both().expire('a')).probe('a', 'open').guarded()).toBe('');
+      expect(drain(both()).expire('a').probe('a', 'open').guarded()).toBe('');
+      expect(both().expire('a').remove('b').probe('a', 'open').guarded()).toBe('');
+    });
+
+    it('leave the address listed if both expire', () => {
+      expect(both().expire('a').wait(1_000).expire('b').list()).toBe('b*');
+      expect(both().expire('ab').list()).toBe('a* b*');
+    });
+
+    it('are held if the other instance lacks their tags, cannot be held, or is a leftover', () => {
+      expect(
+        both({ tags: ['blue'] })
+          .expire('a')
+          .list('blue'),
+      ).toBe('a*');
+      const unmarked = new Reader('a').registerUnmarked('b', { port }).wait(600_000);
+      expect(unmarked.expire('a').expire('b').list()).toBe('a*');
+      const failing = { port, state: 'failing' };
+      expect(
+        new Reader('a')
+          .put('/catalog/', 'b', { ...failing, isReset: true })
+          .expire('a')
+          .guarded(),
+      ).toBe('a*');
+      expect(new Reader().put('/catalog/', 'b', failing).register('a').expire('a').guarded()).toBe('a*');
+    });
+  });
+
+  it('follow the attribute `hold`', () => {
+    expect(
+      ['true', 'false', 'flase', '90s', '5m', '1h30m', '1d', '1.5ms'].map((hold) => readHoldAttribute({ hold })),
+    ).toEqual([undefined, 0, 0, 90_000, 300_000, 5_400_000, 86_400_000, 2]);
+    const reader = new Reader().register('a', { fixedMs: 0 }).register('b', { fixedMs: 5_000 }).expire('ab');
+    expect([reader.guarded(), reader.wait(5_000).guarded()]).toEqual(['b*', '']);
+  });
+
+  it('are not held by a reader that cannot read the markers', () => {
+    const reader = new Reader('a');
+    reader.state.records.deny({ prefix: MARKERS_PREFIX, name: ALL_SERVICES });
+    expect(reader.expire('a').list()).toBe('');
+  });
+});
+
+describe('a minority of expired instances', () => {
+  const colored = () => new Reader('cd').register('a', { tags: ['blue'] }).register('b', { tags: ['blue'] });
+
+  it('is held for a tag of which it is the majority, and only there', () => {
+    const reader = colored().expire('a');
+    expect(reader.list('blue')).toBe('b');
+    expect(reader.wait(5_000).expire('b').list('blue')).toBe('b*');
+    expect([reader.probe('ab', 'open').wait(3_600_000).list('blue'), reader.list()]).toEqual(['a* b*', 'c d']);
+    expect(reader.probe('a', 'refused').wait(HOLD_MS_MAX).list('blue')).toBe('');
+  });
+
+  it('does not make a later expiry a majority if it is unreachable', () => {
+    expect(colored().register('e').expire('ab').probe('ab', 'timeout').wait(60_000).expire('c').list()).toBe('d e');
+  });
+
+  it('does not return after its tag has been taken over', () => {
+    const reader = new Reader('bc').register('a', { tags: ['primary'] }).expire('a');
+    expect(reader.list('primary')).toBe('a*');
+    expect(reader.register('x', { tags: ['primary'] }).list('primary')).toBe('x');
+    expect(reader.remove('x').probe('a', 'open').list('primary')).toBe('');
+  });
+
+  it('is held for its tag if an instance that cannot be held is the last of that tag to expire', () => {
+    const reader = new Reader('cd').register('a', { tags: ['blue'] }).register('b', { tags: ['blue'], fixedMs: 0 });
+    expect(reader.expire('a').wait(2_000).expire('b').probe('a', 'open').list('blue')).toBe('a*');
+  });
+
+  it('still counts toward a majority within the minute if it was a reserve until a peer returned', () => {
+    const reader = new Reader('cd');
+    for (const id of 'abe') reader.register(id, { zone: 'x' });
+    expect(reader.expire('ab').wait(1).register('b', { zone: 'x' }).zone('x')).toBe('b e');
+    expect(reader.wait(2_000).expire('cd').probe('a', 'open').list()).toBe('a* b c* d* e');
+  });
+
+  it('still counts toward a majority within the minute if it was a reserve until a peer was released', () => {
+    const reader = new Reader('cd');
+    for (const id of 'abe') reader.register(id, { zone: 'x' });
+    expect(reader.expire('ab').zone('x')).toBe('a* b* e');
+    expect(reader.wait(1).probe('b', 'refused').zone('x')).toBe('e');
+    expect(reader.wait(2_000).expire('cd').probe('a', 'open').list()).toBe('a* c* d* e');
+  });
+
+  it('is held if the others have weight 0', () => {
+    expect(new Reader('a').register('b', { weight: 0 }).expire('a').list()).toBe('a* b');
+  });
+
+  it('returns after a probe if the others are removed within a minute', () => {
+    const reader = new Reader('ab').expire('a').wait(7_000).remove('b');
+    expect([reader.list(), reader.probe('a', 'open').wait(3_600_000).list()]).toEqual(['', 'a*']);
+    expect(reader.register('x').remove('x').list()).toBe('');
+  });
+});
+
+describe('an instance that did not expire under its marker', () => {
+  it('leaves at once if it was removed on purpose, even the last one', () => {
+    expect(new Reader('abc').remove('abc').guarded()).toBe('');
+  });
+
+  it('is not guarded if its marker came and went before its own events arrived', () => {
+    expect(new Reader().mark('a').record('a', undefined).registerUnmarked('a').expire('a').guarded()).toBe('');
+  });
+
+  it('does not inherit the marker of an earlier registration', () => {
+    expect(new Reader('a').registerUnmarked('a', { lease: 'x' }).expire('a').list()).toBe('');
+  });
+
+  it('is not held if it was unhealthy', () => {
+    expect(new Reader('a').put('/catalog/', 'a', { state: 'failing' }).expire('a').guarded()).toBe('');
+  });
+});
+
+describe('the guard for unmarked instances', () => {
+  const unmarked = (ids: string) => [...ids].reduce((reader, id) => reader.registerUnmarked(id), new Reader());
+
+  it('keeps a majority until its time is over or it is back', () => {
+    const reader = unmarked('abcd');
+    expect(reader.expire('ab').guarded()).toBe('c d');
+    expect([reader.wait(30_000).expire('c').guarded(), reader.list()]).toEqual(['a* b* c* d', 'd']);
+    expect(reader.registerUnmarked('a').guarded()).toBe('a d');
+    expect(reader.wait(1_000).expire('ad').guarded()).toBe('a* b* c* d*');
+    expect([reader.wait(29_000).guarded(), reader.wait(31_000).guarded()]).toEqual(['a* c* d*', '']);
+  });
+
+  it('gives up one or two when another arrives', () => {
+    const reader = unmarked('ab').expire('ab');
+    expect([reader.guarded(), reader.registerUnmarked('x').guarded()]).toEqual(['a* b*', 'x']);
+  });
+});
+
+describe('after a restore or rebuild', () => {
+  it('missing instances are held although their markers are missing too', () => {
+    expect(new Reader('ab').rebuild('ab').list()).toBe('a* b*');
+  });
+
+  it('a marker that turns out to be deleted, or a later `forget`, releases them', () => {
+    const reader = new Reader('ab').record('', '2026-01-01').rebuild('ab');
+    reader.state.retract(reader.lost[0]!);
+    expect([reader.record('', '2026-01-01').list(), reader.record('', '2026-01-02').list()]).toEqual(['b*', '']);
+  });
+
+  it('a marker that has been written again cannot be retracted as lost', () => {
+    const reader = new Reader('a').rebuild('a').mark('a');
+    reader.state.retract(reader.lost[0]!);
+    expect(reader.wait(0).list()).toBe('a*');
+  });
+
+  it('a `forget` from the backup releases nothing', () => {
+    const reader = new Reader().record('', '2026-01-02').record('', undefined).register('a');
+    expect(reader.rebuild('a').record('', '2026-01-01').list()).toBe('a*');
+  });
+
+  it("a marker counts as deleted only if its writer's record is from the same period", () => {
+    const covers = (sinceMs: number, writtenMs: number) =>
+      coversMarker({ sinceMs, writtenMs }, { writer: 'a', writtenMs: 50 });
+    expect([covers(0, 49), covers(0, 50), covers(0, 90), covers(60, 90)]).toEqual([false, true, true, false]);
+  });
+
+  it('a failure from the backup counts as an expiry, until the hold ends', () => {
+    const reader = new Reader('a').delete('/services/', 'a').put('/catalog/', 'a', { state: 'failing', isReset: true });
+    const states = () =>
+      reader.state
+        .lists('web')[0]!
+        .select()
+        .map(({ state }) => state);
+    expect([reader.list(), states()]).toEqual(['a*', ['up']]);
+    expect([reader.probe('a', 'refused').list(), states()]).toEqual(['a', ['failing']]);
+  });
+
+  it('a reserve that the backup registers again is still held when it expires', () => {
+    const reader = new Reader('bc').register('a', { zone: 'x' }).wait(RESET_WINDOW_MS).expire('a');
+    reader.registerUnmarked('a', { zone: 'x', isReset: true }).expire('a');
+    expect(reader.zone('x')).toBe('a*');
+  });
+
+  it('an older revision of a key shows a restore that the mirror has missed', () => {
+    const reader = Object.assign(new Reader('a').delete('/services/', 'a'), { revision: 0 });
+    expect(reader.put('/catalog/', 'a', { state: 'failing' }).list()).toBe('a*');
+  });
+
+  it('an unknown instance can be held once its marker is newer than all from before', () => {
+    const reader = new Reader('a').wait(RESET_WINDOW_MS).remove('a').wait(RESET_WINDOW_MS);
+    reader.register('y', { isReset: true, writtenMs: 1 }).register('z', { isReset: true });
+    expect(reader.expire('yz').list()).toBe('z*');
+  });
+
+  it('old instances displace nothing, and are not held when they expire', () => {
+    const reader = new Reader('a').rebuild('a').register('z', { isReset: true, writtenMs: 0 });
+    expect([reader.list(), reader.wait(15_000).expire('z').list()]).toEqual(['a* z', 'a*']);
+  });
+});
+
+it('keeps a tagged instance listed through expiry and return, however the three watches interleave', () => {
+  fc.assert(
+    fc.property(fc.array(fc.nat(2), { minLength: 30, maxLength: 30 }), (order) => {
+      const reader = new Reader().register('a', { tags: ['blue'] });
+      const details = { tags: ['blue'], lease: 'x' };
+      const watches = [
+        ...LAYOUTS.map((prefix) => [() => reader.delete(prefix, 'a'), () => reader.put(prefix, 'a', details)]),
+        [() => reader.mark('a', details)],
+      ];
+      for (const index of [...order, 0, 0, 1, 1, 2]) {
+        watches[index]!.shift()?.();
+        expect(reader.list('blue')).toMatch(/^a\*?$/);
+      }
+      expect([reader.list('blue'), reader.expire('a').list('blue')]).toEqual(['a', 'a*']);
+    }),
+    { numRuns: runs(500) },
+  );
+});
+
+describe('a saved catalog', () => {
+  const restart = (reader: Reader) => {
+    const saved = readSavedCatalog(JSON.parse(JSON.stringify(saveCatalog(reader.state, 9, 1))));
+    const next = Object.assign(new Reader(), { now: reader.now, revision: reader.revision });
+    restoreCatalog(next.state, saved as SavedCatalog, () => true, next.now);
+    return next;
+  };
+
+  it('hides its holds until it may read the markers', () => {
+    const next = restart(new Reader('ab').expire('ab').wait(120_000));
+    const range = { prefix: MARKERS_PREFIX, name: ALL_SERVICES } as const;
+    next.state.replaceRecords(range, []);
+    expect(next.wait(0).list()).toBe('a* b*');
+    next.state.suspendHolds(range);
+    expect([next.state.settle(next.now).changes.length, next.wait(120_000).list()]).toEqual([2, '']);
+    next.state.replaceRecords(range, []);
+    expect([next.state.settle(next.now).changes.length, next.list()]).toEqual([2, 'a* b*']);
+  });
+
+  it('resumes holds with their age and the size of the list', () => {
+    const next = restart(new Reader('abc').expire('abc').wait(HOLD_MS_MAX - 10));
+    for (const id of 'abc') {
+      const leases = { '/services/': id, '/catalog/': id };
+      const marker = writeMarker({ leases, writer: id, writtenMs: 1 });
+      next.state.setRecord(MARKERS_PREFIX, `${MARKERS_PREFIX}web/${id}`, marker);
+    }
+    expect([next.register('x').list(), next.wait(10).list()]).toEqual(['a* b* x', 'x']);
+  });
+
+  it.each([
+    [{ phase: 'new', isListed: true }, 'undecided'],
+    [{ phase: 'removed', isListed: true }, 'removed'],
+    [{ phase: 'removed', isListed: false, isReserve: true }, 'recentReserve'],
+    [{ phase: 'reserved', isListed: true, isReserve: true }, 'agedReserve'],
+    [{ phase: 'held', isListed: false }, 'held'],
+  ])('reads and writes %j, as version 0.3.0 does, for the state %s', (fields, kind) => {
+    const text = JSON.stringify(saveCatalog(new Reader('a').expire('a').state, 9, 1));
+    const saved = JSON.parse(text, (key, value) => (key === 'absence' ? { sinceMs: 5, ...fields } : value));
+    const { state, now } = new Reader();
+    restoreCatalog(state, readSavedCatalog(saved) as SavedCatalog, () => true, now);
+    expect(state.lists('web')[0]!.instances.get('a')!.state.kind).toBe(kind);
+    expect(saveCatalog(state, 9, 1)).toEqual(saved);
+  });
+
+  it('releases instances that were forgotten in the meantime', () => {
+    expect(restart(new Reader('ab').expire('ab')).mark('b').list()).toBe('b*');
+  });
+
+  it('is rejected or restored without an error, whatever one of its fields is replaced with', () => {
+    const text = JSON.stringify(saveCatalog(new Reader('abc').expire('ab').state, 9, 1));
+    fc.assert(
+      fc.property(fc.nat(150), fc.jsonValue(), (target, replacement) => {
+        let index = 0;
+        const saved = readSavedCatalog(JSON.parse(text, (_key, value) => (index++ === target ? replacement : value)));
+        const next = new Reader();
+        if (!(saved instanceof InvalidRecord)) restoreCatalog(next.state, saved, () => true, next.now);
+        expect(next.wait(0).list().length).toBeLessThan(1_000);
+      }),
+      { numRuns: runs(500) },
+    );
+  });
+});
+
+it.each([0, 1, 3_000])('writes a catalog of %i services as JSON in bounded chunks', (count) => {
+  const reader = new Reader();
+  for (let n = 1; n <= count; n++) reader.registerUnmarked('a', { name: `s${n}`, port: n });
+  const saved = saveCatalog(reader.state, 9, 1);
+  const chunks = [...writeSavedCatalog(saved)];
+  expect(chunks.join('')).toBe(`${JSON.stringify(saved)}\n`);
+  for (const { length } of chunks) expect(length).toBeLessThan(CHUNK_CHARS + 1_000);
+});

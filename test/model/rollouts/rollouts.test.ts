@@ -1,0 +1,109 @@
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { encodeUtf8 } from '../../../model/byte-text.ts';
+import { parseReport } from '../../../model/releases/subscribers.ts';
+import { Attendance } from '../../../model/rollouts/attendance.ts';
+import { matchesStamps, type Stamps } from '../../../model/rollouts/change.ts';
+import type { Tally } from '../../../model/rollouts/completion.ts';
+import { countAllowedTurns, parseParallelism } from '../../../model/rollouts/policy.ts';
+import { summarizeRollouts } from '../../../model/rollouts/progress.ts';
+import {
+  formatGroupPrefix,
+  formatRecord,
+  parseRecordKey,
+  SECTIONS,
+  type Section,
+} from '../../../model/rollouts/records.ts';
+
+const segment = fc.oneof(fc.constantFrom('rollouts', 'members', 'web,prod'), fc.stringMatching(/^[^/]{1,5}$/));
+const prefix = fc.array(segment, { minLength: 1, maxLength: 3 }).map((parts) => `/${parts.join('/')}/`);
+const group = fc.oneof(prefix, fc.string({ minLength: 1, unit: 'grapheme' }));
+const section = fc.constantFrom(...(Object.keys(SECTIONS) as Section[]));
+
+describe('stamps', () => {
+  it('are equal only for equal keys, whatever is put or deleted in between', () => {
+    const writes = fc.array(fc.tuple(fc.constantFrom('a', 'b', 'c'), fc.boolean()), { maxLength: 12 });
+    fc.assert(
+      fc.property(writes, (operations) => {
+        const keys = new Map<string, number>();
+        const states = operations.map(([key, isPut], index) => {
+          if (isPut) keys.set(key, index + 1);
+          else keys.delete(key);
+          const stamps: Stamps = { '/': [Math.max(0, ...keys.values()), keys.size] };
+          return {
+            stamps,
+            content: [...keys]
+              .map((pair) => pair.join())
+              .sort()
+              .join(),
+          };
+        });
+        for (const a of states)
+          for (const b of states) expect(matchesStamps(a.stamps, b.stamps)).toBe(a.content === b.content);
+      }),
+    );
+  });
+});
+
+describe('rollout records', () => {
+  it('have keys that name their group, and are reports on no configuration', () => {
+    fc.assert(
+      fc.property(fc.record({ prefix, group }), section, (name, section) => {
+        const key = `${formatGroupPrefix(name)}${SECTIONS[section]}id`;
+        expect(parseRecordKey(key)).toEqual({ ...name, section, name: 'id' });
+        const report = parseReport({
+          key: encodeUtf8(key),
+          value: formatRecord(undefined),
+          createRevision: 1,
+          modRevision: 1,
+        });
+        expect(Object.keys(report!.runs)).toEqual([expect.stringContaining('//')]);
+      }),
+    );
+  });
+
+  it('are skipped if they are damaged', () => {
+    const name = { prefix: '/config/web/', group: 'web' };
+    const change = { track: 'id', revision: 1, stamps: {}, releases: {} };
+    const valid = { ...name, id: 'a', instance: 'b', reason: 'c', state: 'current', stamps: {}, change };
+    const field = fc.constantFrom('instance', 'change', 'state', 'stamps', 'reason', 'halt', 'previous');
+    fc.assert(
+      fc.property(section, field, fc.jsonValue(), (section, field, value) => {
+        const key = `${formatGroupPrefix(name)}${SECTIONS[section]}id`;
+        const text = encodeUtf8(JSON.stringify({ rollout: { ...valid, [field]: value } }));
+        for (const { members, halts } of summarizeRollouts([{ key, value: text, modRevision: 1 }])) {
+          for (const { instance, reason = '' } of [...members, ...halts])
+            expect([typeof instance, typeof reason]).toEqual(['string', 'string']);
+        }
+      }),
+    );
+  });
+});
+
+it.each([
+  ['25%', 3, 1],
+  ['25%', 10, 2],
+  ['25%', 1_000, 250],
+  ['3', 2, 3],
+])('--max-parallel %s lets a group of %i restart %i at a time', (text, size, allowed) => {
+  expect(countAllowedTurns(parseParallelism(text)!, size)).toBe(allowed);
+});
+
+it.each(['0', '0%', '101%', '-1', '1.5', '', 'all'])('--max-parallel rejects "%s"', (text) => {
+  expect(parseParallelism(text)).toBeUndefined();
+});
+
+it('--wait ignores a rejection that an instance withdraws within seconds', () => {
+  const attendance = new Attendance();
+  const base = { total: 1, updated: 0, names: new Set(['a']), pending: ['a'], unpaced: 0 };
+  const rejected: Tally = { ...base, completion: { kind: 'rejected', instance: 'a', why: 'x' } };
+  const pending: Tally = { ...base, completion: { kind: 'pending' } };
+  const polls = [
+    [rejected, 10_000],
+    [rejected, 11_000],
+    [pending, 12_000],
+    [rejected, 14_000],
+    [rejected, 17_000],
+  ] as const;
+  expect(polls.map(([tally, nowMs]) => attendance.isLasting(tally, nowMs))).toEqual([false, false, false, false, true]);
+});

@@ -1,0 +1,283 @@
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { Client } from '../../../client/index.ts';
+import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
+import { type AgentOptions, type RunningAgent, startAgent } from '../../../registrator/agent/agent.ts';
+import { OverrideWatch } from '../../../registrator/agent/overrides.ts';
+import { parseLayout } from '../../../registrator/layouts/layouts.ts';
+import type { Service } from '../../../registrator/service/service.ts';
+import type { Sink } from '../../../registrator/service/sink.ts';
+import type { Source } from '../../../registrator/sources/source.ts';
+import { slowLine } from '../../support/slow-line.ts';
+import { contents, countingClient, type RunningStore, recordEvents, recordingLog, startStore } from '../store.ts';
+import { eventually, pause } from '../wait.ts';
+
+const service = (name: string, port: number): Service => ({
+  id: `h1:${name}:80`,
+  name,
+  ip: '10.0.0.1',
+  port,
+  protocol: 'tcp',
+  state: 'up',
+  tags: ['blue'],
+  attrs: {},
+  origin: 'test',
+});
+
+/** Reports a fixed list of services. */
+class FixedSource implements Source {
+  readonly name = 'fixed';
+  readonly #services: readonly Service[];
+  constructor(services: readonly Service[]) {
+    this.#services = services;
+  }
+  start(sink: Sink): void {
+    sink.set('fixed', this.#services);
+    sink.ready();
+  }
+  async close(): Promise<void> {}
+}
+
+describe('the agent', () => {
+  let store: RunningStore;
+  let client: Client;
+  let prefix: string;
+  let round = 0;
+  const agents: RunningAgent[] = [];
+  const stop = new AbortController();
+
+  beforeAll(async () => {
+    store = await startStore();
+    client = new Client({ endpoints: [store.endpoint] });
+  });
+  afterAll(async () => {
+    stop.abort();
+    client?.close();
+    await store?.stop();
+  });
+  beforeEach(() => {
+    prefix = `/test-${round++}`;
+  });
+  afterEach(async () => {
+    for (const agent of agents.splice(0)) await agent.close();
+  });
+
+  async function start(
+    services: readonly Service[],
+    over: Partial<AgentOptions> = {},
+    through = client,
+  ): Promise<RunningAgent> {
+    const layouts = [parseLayout(`address:${prefix}/a`), parseLayout(`json:${prefix}/j`)];
+    const sources = [new FixedSource(services)];
+    const agent = await startAgent(
+      { hostname: 'h1', layouts, sources, ...over },
+      { client: through, log: recordingLog() },
+    );
+    agents.push(agent);
+    await agent.ready;
+    return agent;
+  }
+
+  it('compares its keys after even a brief interruption, which may have been a restore', async () => {
+    const line = await slowLine(store.endpoint);
+    const far = new Client({ endpoints: [line.endpoint] });
+    const agent = await start([service('web', 1)], { ttlSeconds: 600, verifyMs: 600_000 }, far);
+    const keys = async () => Object.keys((await contents(client, prefix)).pairs).length;
+    await client.delete(prefix, { prefix: true });
+    line.cut();
+    await expect.poll(keys).toBe(2);
+    await agent.close();
+    far.close();
+    await line.close();
+  });
+
+  describe('on stopping', () => {
+    const address = () => `${prefix}/a/web/h1:web:80`;
+    const document = () => `${prefix}/j/web/h1:web:80`;
+
+    it('release removes the keys at once', async () => {
+      const agent = await start([service('web', 1)]);
+      expect(Object.keys((await contents(client, prefix)).pairs)).toEqual([address(), document()]);
+      await agent.close({ kind: 'release' });
+      expect((await contents(client, prefix)).pairs).toEqual({});
+    });
+
+    it('keep leaves the keys until their lease expires', async () => {
+      const agent = await start([service('web', 1)], { ttlSeconds: 1 });
+      await agent.close({ kind: 'keep' });
+      expect(Object.keys((await contents(client, prefix)).pairs)).toEqual([address(), document()]);
+      await eventually(
+        'the end of the lease',
+        async () => Object.keys((await contents(client, prefix)).pairs).length === 0,
+      );
+    });
+
+    it('drain marks the services as draining first, and hurry ends the wait', async () => {
+      const agent = await start([service('web', 1)]);
+      const events = await recordEvents(client, prefix, stop.signal);
+      const hurry = new AbortController();
+      const closed = agent.close({ kind: 'drain', ms: 3_600_000 }, hurry.signal);
+      await eventually('draining', () => events.length === 2);
+      expect(events).toEqual(
+        expect.arrayContaining([`delete ${address()}`, expect.stringMatching(/^put .*"state":"draining","weight":0/)]),
+      );
+      hurry.abort();
+      await closed;
+      expect((await contents(client, prefix)).pairs).toEqual({});
+    });
+  });
+
+  describe('on starting', () => {
+    /** Checks that pass one after the other, so that every service becomes `up` at another time. */
+    const inTurn = (count: number): Service[] => {
+      let before = Promise.resolve();
+      return Array.from({ length: count }, (_, i) => {
+        const passes = before.then(() => pause(1));
+        before = passes;
+        const probe = { text: `check ${i}`, run: () => passes };
+        const check = {
+          probe,
+          intervalMs: 60_000,
+          timeoutMs: 60_000,
+          graceMs: 0,
+          rise: 1,
+          fall: 1,
+          initiallyUp: false,
+        };
+        return { ...service(`s${i}`, i + 1), checks: [check] };
+      });
+    };
+    const layouts = () => [parseLayout(`address:${prefix}/a`)];
+
+    it('writes all services in one revision, after the first results of their checks', async () => {
+      await start(inTurn(50), { layouts: layouts(), gatherMs: 60_000, ttlSeconds: 600 });
+      const { kvs } = await client.getPrefix(prefix);
+      expect(kvs).toHaveLength(50);
+      expect(new Set(kvs.map((kv) => kv.mod_revision)).size).toBe(1);
+    });
+
+    it('does not wait longer than its limit for a check without a result', async () => {
+      const [slow] = inTurn(1);
+      const probe = { text: 'no answer', run: () => new Promise<void>(() => {}) };
+      const stuck = { ...slow!, checks: [{ ...slow!.checks![0]!, probe }] };
+      const source = new FixedSource([stuck, service('web', 1)]);
+      agents.push(await startAgent({ hostname: 'h1', layouts: layouts(), sources: [source], gatherMs: 1 }, { client }));
+      await eventually(
+        'web is registered',
+        async () => `${prefix}/a/web/h1:web:80` in (await contents(client, prefix)).pairs,
+      );
+    });
+
+    it('registers no service that an operator has taken out of use', async () => {
+      const events = await recordEvents(client, prefix, stop.signal);
+      const options = { hostname: 'h1', layouts: layouts(), gatherMs: 60_000, ttlSeconds: 600 };
+      const agent = await startAgent(
+        { ...options, sources: [new FixedSource([service('web', 1), service('db', 2)])] },
+        { client },
+      );
+      agents.push(agent);
+      agent.override(new Map([['web/h1:web:80', { state: 'maintenance' }]]));
+      await agent.ready;
+      await eventually('db is registered', () => events.length > 0);
+      expect(events).toEqual([`put ${prefix}/a/db/h1:db:80 10.0.0.1:2`]);
+    });
+  });
+
+  it('writes nothing while a thousand services do not change', async () => {
+    const services = Array.from({ length: 1_000 }, (_, i) => service(`s${i}`, i + 1));
+    const counting = countingClient(client);
+    const agent = await start(services, { verifyMs: 20 }, counting.client);
+    const { revision, pairs } = await contents(client, prefix);
+    expect(Object.keys(pairs)).toHaveLength(2_000);
+    const { transactions } = agent.writes;
+    const before = counting.transactions();
+    // One comparison reads the 2,000 keys in 20 transactions.
+    await eventually('two comparisons', () => counting.transactions() >= before + 40);
+    expect(await agent.flush(60_000)).toBe(true);
+    expect({ revision: (await contents(client, prefix)).revision, transactions: agent.writes.transactions }).toEqual({
+      revision,
+      transactions,
+    });
+  });
+
+  it('takes a service out of use for maintenance, and puts it back', async () => {
+    const agent = await start([service('web', 1)]);
+    expect(agent.maintain('web/other', true)).toBe(false);
+    expect(agent.maintain('web/h1:web:80', true)).toBe(true);
+    await agent.flush(10_000);
+    const { pairs } = await contents(client, prefix);
+    expect(Object.values(pairs)).toEqual([expect.stringContaining('"state":"maintenance"')]);
+    agent.maintain('web/h1:web:80', false);
+    await agent.flush(10_000);
+    expect(Object.keys((await contents(client, prefix)).pairs)).toHaveLength(2);
+  });
+
+  it('follows the overrides that an operator writes to the store', async () => {
+    const agent = await start([service('web', 1)]);
+    const log = recordingLog();
+    const overrides = new OverrideWatch(client, agent, log);
+    const key = `${OVERRIDES_PREFIX}web/h1:web:80`;
+    const document = async () => JSON.parse((await contents(client, prefix)).pairs[`${prefix}/j/web/h1:web:80`]!);
+    const keys = async () => Object.keys((await contents(client, prefix)).pairs).length;
+    try {
+      await client.put(key, '{"state":"draining"}');
+      await expect.poll(document).toMatchObject({ state: 'draining', weight: 0 });
+      await expect.poll(keys).toBe(1);
+      await client.put(key, '{"weight":5}');
+      await expect.poll(document).toMatchObject({ state: 'up', weight: 5 });
+      await client.put(key, '{"state":"gone"}');
+      await expect.poll(document).toMatchObject({ state: 'up', weight: 1 });
+      expect(log.lines).toEqual(['warn invalid override ignored']);
+      await client.put(key, '{"state":"maintenance"}');
+      await expect.poll(document).toMatchObject({ state: 'maintenance' });
+      await client.delete(key);
+      await expect.poll(document).toMatchObject({ state: 'up' });
+      expect(await keys()).toBe(2);
+    } finally {
+      await overrides.close();
+    }
+  });
+
+  it('removes no key of an earlier run while a service file has a mistake', async () => {
+    const folder = await mkdtemp(join(tmpdir(), 'roster-agent-'));
+    try {
+      const file = (cart: string): string =>
+        `service:\n  - { name: pay, ip: 10.0.0.1, port: 1 }\n  - { name: cart, ip: 10.0.0.1, port: ${cart} }\n`;
+      await writeFile(join(folder, 'shop.yaml'), file('2'));
+      const options = { sources: [], files: folder, ttlSeconds: 600 };
+      const before = await start([], options);
+      await before.close({ kind: 'keep' });
+      const registered = (await contents(client, prefix)).pairs;
+      expect(Object.keys(registered)).toHaveLength(4);
+      await writeFile(join(folder, 'shop.yaml'), file('two'));
+      const after = await start([], options);
+      expect((await contents(client, prefix)).pairs).toEqual(registered);
+      await writeFile(join(folder, 'shop.yaml'), file('2').replace(/.*cart.*\n/, ''));
+      await eventually('cart is removed', async () => Object.keys((await contents(client, prefix)).pairs).length === 2);
+      await after.close();
+    } finally {
+      await rm(folder, { recursive: true, force: true });
+    }
+  });
+
+  it('takes over the keys that registrator wrote through the v2 API without deleting any', async () => {
+    const put = async (key: string, value: string): Promise<void> => {
+      const body = new URLSearchParams({ value, ttl: '600' });
+      const answer = await fetch(`http://${store.endpoint}/v2/keys${prefix}/a/${key}`, { method: 'PUT', body });
+      expect(answer.status).toBe(201);
+    };
+    await put('web/h1:web:80', '10.0.0.1:1');
+    await put('db/h1:db:80', '10.0.0.1:2');
+    const events = await recordEvents(client, prefix, stop.signal);
+    const layouts = [parseLayout(`address:${prefix}/a`)];
+    await start([service('web', 1), service('db', 2)], { layouts, sweepUnleased: true });
+    await eventually('two events', () => events.length === 2);
+    expect(events.sort()).toEqual([
+      `put ${prefix}/a/db/h1:db:80 10.0.0.1:2`,
+      `put ${prefix}/a/web/h1:web:80 10.0.0.1:1`,
+    ]);
+    expect((await contents(client, prefix)).leases.size).toBe(1);
+  });
+});

@@ -1,0 +1,194 @@
+import { spawn } from 'node:child_process';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { Client } from '../../../client/index.ts';
+import { type AgentOptions, type RunningAgent, startAgent } from '../../../registrator/agent/agent.ts';
+import { parseLayout } from '../../../registrator/layouts/layouts.ts';
+import { rosterMain } from '../../support/roster.ts';
+import { byTier, setting } from '../../support/tier.ts';
+import { FakeEngine } from '../sources/docker/fake-engine.ts';
+import { contents, type RunningStore, startRelay, startStore } from '../store.ts';
+import { eventually, pause } from '../wait.ts';
+
+/**
+ * How long each run lasts. The suite keeps it short; ROSTER_REGISTRATOR_SECONDS=600 gives the full length. Four tests run
+ * this long, one after another: `-t 'writes nothing'` selects one of them.
+ */
+const RUN_MS = setting('ROSTER_REGISTRATOR_SECONDS', byTier({ ci: 3, soak: 120 })) * 1_000;
+const TIMEOUT = { timeout: 3 * RUN_MS + 120_000 };
+
+const report = (line: string): void => void process.stdout.write(`${line}\n`);
+
+describe(`runs of ${RUN_MS / 1_000} s`, TIMEOUT, () => {
+  let store: RunningStore;
+  let client: Client;
+  let engine: FakeEngine;
+  let prefix: string;
+  let round = 0;
+  const cleanups: (() => unknown)[] = [];
+
+  beforeAll(async () => {
+    store = await startStore();
+    client = new Client({ endpoints: [store.endpoint] });
+  });
+  afterAll(async () => {
+    client?.close();
+    await store?.stop();
+  });
+  beforeEach(async () => {
+    prefix = `/test-${round++}`;
+    engine = new FakeEngine();
+    await engine.open();
+  });
+  afterEach(async () => {
+    for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
+    await engine.close();
+  });
+
+  async function start(over: Partial<AgentOptions> = {}, through = client): Promise<RunningAgent> {
+    const agent = await startAgent(
+      {
+        hostname: 'h1',
+        docker: engine.socketPath,
+        layouts: [parseLayout(`address:${prefix}`)],
+        address: [{ kind: 'ip', ip: '10.0.0.7' }],
+        ...over,
+      },
+      { client: through },
+    );
+    cleanups.push(() => agent.close());
+    return agent;
+  }
+  /** What the store should hold, by the engine's account. */
+  const truth = (): Record<string, string> => {
+    const running = [...engine.containers.values()].filter(({ State }) => State.Running);
+    const entries = running.map(({ Id, NetworkSettings }) => {
+      return [`${prefix}/web/h1:${Id}:80`, `10.0.0.7:${NetworkSettings!.Ports!['80/tcp']![0]!.HostPort}`];
+    });
+    return Object.fromEntries(entries.sort());
+  };
+  const agrees = async (): Promise<boolean> =>
+    JSON.stringify((await contents(client, prefix)).pairs) === JSON.stringify(truth());
+
+  it.each([
+    ['one container that restarts 20 times a second', 1, 20],
+    ['500 containers, of which 50 start or end each second', 500, 50],
+  ])('the registry equals the truth after %s', async (name, containers, perSecond) => {
+    for (let at = 0; at < containers; at++) engine.start(`c${at}`);
+    const agent = await start();
+    await agent.ready;
+    const { revision } = await contents(client, prefix);
+    const endMs = Date.now() + RUN_MS;
+    let flips = 0;
+    for (let nextMs = Date.now(); nextMs < endMs; nextMs += 1_000 / perSecond) {
+      const id = `c${flips++ % containers}`;
+      if (engine.containers.get(id)!.State.Running) engine.die(id, 1);
+      else engine.start(id);
+      await pause(Math.max(0, nextMs - Date.now()));
+    }
+    const endedMs = Date.now();
+    await eventually('the registry agrees', agrees);
+    const writes = (await contents(client, prefix)).revision - revision;
+    report(`${name}: ${flips} changes, ${writes} revisions, correct ${Date.now() - endedMs} ms after the end`);
+  });
+
+  it('a container in two networks keeps its address over 50 restarts', async () => {
+    const networks = Object.entries({
+      back: { IPAddress: '172.19.0.2', GlobalIPv6Address: 'fd00:19::2' },
+      front: { IPAddress: '172.18.0.2', GlobalIPv6Address: 'fd00:18::2' },
+    });
+    // The engine lists networks in any order.
+    const run = (at: number) =>
+      engine.start('a', {
+        HostConfig: { NetworkMode: 'front' },
+        NetworkSettings: {
+          Ports: { '80/tcp': null },
+          Networks: Object.fromEntries(networks.toSorted(() => (at % 2) - 0.5)),
+        },
+      });
+    run(0);
+    const changes: string[] = [];
+    const agent = await start({
+      address: [{ kind: 'container' }],
+      onChange: ({ kind, value }) => void changes.push(`${kind} ${value}`),
+    });
+    await agent.ready;
+    for (let at = 1; at <= 50; at++) {
+      const asked = engine.inspectionsAnswered;
+      run(at);
+      await eventually('an inspection', () => engine.inspectionsAnswered > asked);
+    }
+    await agent.flush(10_000);
+    expect(changes).toEqual(['up 172.18.0.2:80']);
+  });
+
+  it('an agent outlives an outage of the store, at its start and later', async () => {
+    const relay = await startRelay(store.endpoint, false);
+    cleanups.push(() => relay.close());
+    const far = new Client({ endpoints: [relay.endpoint] });
+    cleanups.push(() => far.close());
+    engine.start('a');
+    await start({}, far);
+    for (const when of ['at the start', 'later']) {
+      await pause(RUN_MS / 2);
+      engine.die('a');
+      engine.start('a');
+      relay.mend();
+      const mendedMs = Date.now();
+      await eventually('the registry agrees', agrees);
+      report(`an outage of ${RUN_MS / 2_000} s ${when}: correct ${Date.now() - mendedMs} ms after its end`);
+      relay.cut();
+    }
+    relay.mend();
+  });
+
+  it('an agent with a thousand services writes nothing while nothing changes', async () => {
+    const folder = await mkdtemp(join(tmpdir(), 'roster-idle-'));
+    const services = Array.from({ length: 1_000 }, (_, at) => ({ name: `s${at}`, ip: '10.0.0.7', port: at + 1 }));
+    await writeFile(join(folder, 'all.json'), JSON.stringify({ services }));
+    const flags = [
+      '--no-docker',
+      '--files',
+      folder,
+      '--endpoints',
+      store.endpoint,
+      '--prefix',
+      prefix,
+      '--hostname',
+      'idle',
+    ];
+    const agent = spawn(process.execPath, [rosterMain, 'registrator', ...flags], { stdio: 'ignore' });
+    const gone = new Promise((resolve) => agent.once('exit', resolve));
+    try {
+      const all = async () => Object.keys((await contents(client, prefix)).pairs).length === 1_000;
+      await eventually('all services', all);
+      // The writer record comes after the last hold marker.
+      await eventually(
+        'all markers',
+        async () => (await client.getPrefix('/_roster/holds/writers/idle/')).kvs.length > 0,
+      );
+      const { revision } = await contents(client, prefix);
+      const beforeMs = await processorMs(agent.pid!);
+      await pause(RUN_MS);
+      const usedMs = (await processorMs(agent.pid!)) - beforeMs;
+      const after = await contents(client, prefix);
+      expect({ revision: after.revision, keys: Object.keys(after.pairs).length }).toEqual({ revision, keys: 1_000 });
+      const status = await readFile(`/proc/${agent.pid}/status`, 'utf8');
+      const memory = Math.round(Number(/VmRSS:\s+(\d+)/.exec(status)![1]) / 1024);
+      report(`1,000 idle services for ${RUN_MS / 1_000} s: 0 revisions, ${usedMs} ms of processor time, ${memory} MiB`);
+    } finally {
+      agent.kill('SIGTERM');
+      await gone;
+      await rm(folder, { recursive: true, force: true });
+    }
+  });
+});
+
+/** The processor time of a process so far; the kernel counts it in hundredths of a second. */
+async function processorMs(pid: number): Promise<number> {
+  const stat = await readFile(`/proc/${pid}/stat`, 'utf8');
+  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+  return (Number(fields[11]) + Number(fields[12])) * 10;
+}

@@ -1,0 +1,280 @@
+import { mkdir, mkdtemp, readdir, rename, rm, symlink, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, type TestContext } from 'vitest';
+import { Client } from '../../../client/index.ts';
+import { NodeReporter } from '../../../client/presence/node-reporter.ts';
+import { findTeamProblems } from '../../../model/fleet/node-problems.ts';
+import { NODE_PROBLEMS_MAX, writeNodeRecord } from '../../../model/fleet/node-record.ts';
+import type { NodeStatus } from '../../../model/fleet/node-status.ts';
+import { startAgent } from '../../../registrator/agent/agent.ts';
+import { apiSources } from '../../../registrator/sources/api/sources.ts';
+import { rosterctl } from '../../ctl/run-ctl.ts';
+import { EMPTY_RECORD } from '../../model/fleet/keys.ts';
+import { contents, type RunningStore, recordingLog, startStore } from '../store.ts';
+
+let store: RunningStore;
+let client: Client;
+beforeAll(async () => {
+  store = await startStore();
+  client = new Client({ endpoints: [store.endpoint] });
+});
+afterAll(async () => {
+  client?.close();
+  await store?.stop();
+});
+
+const POLL = { timeout: 30_000 };
+
+/** A node whose name is also that of its service. */
+async function openNode({ onTestFinished }: TestContext, name: string, hasState = true) {
+  const root = await mkdtemp(join(tmpdir(), 'roster-trouble-'));
+  onTestFinished(() => rm(root, { recursive: true, force: true }));
+  const files = join(root, 'services');
+  const stateDir = hasState ? join(root, 'state') : undefined;
+  await mkdir(files);
+  const run = async (...args: string[]): Promise<string> =>
+    (await rosterctl(['--endpoints', store.endpoint, ...args])).stdout;
+  return {
+    files,
+    stateDir,
+    run,
+    listed: async () => Object.values((await contents(client, `/services/${name}/`)).pairs),
+    async start(waitsUntilReady = true) {
+      const log = recordingLog();
+      const reporter = new NodeReporter(client, { node: name, role: 'agent', identity: '', log });
+      const api = apiSources(stateDir, false);
+      const address = [{ kind: 'ip', ip: '10.0.0.1' }] as const;
+      const agent = await startAgent({ hostname: name, files, stateDir, api, address }, { client, reporter, log });
+      let closed: Promise<void> | undefined;
+      const stop = (): Promise<void> => (closed ??= agent.close());
+      onTestFinished(stop);
+      if (waitsUntilReady) await agent.ready;
+      return { agent, api, stop };
+    },
+  };
+}
+
+const native = (name: string, port = 80): string => `[[service]]\nname = "${name}"\nport = ${port}\n`;
+const yaml = (name: string): string => `service:\n  name: ${name}\n  port: 80\n`;
+const json = (name: string): string => JSON.stringify({ name, port: 80 });
+const consul = (name: string): string => `service {\n  name = "${name}"\n  port = 80\n}\n`;
+
+describe.concurrent('a broken definition', () => {
+  it.for([
+    ['empty', 'a.toml', native, '', 'the file is empty'],
+    ['empty-consul', 'a.hcl', consul, '', 'the file is empty'],
+    ['object', 'a.json', json, '{}', 'defines no services'],
+    ['key', 'a.yaml', yaml, 'service:\n', 'defines no services'],
+    ['marker', 'a.yaml', yaml, '---\n', 'defines no services'],
+    ['settings', 'a.hcl', consul, 'datacenter = "a"\n', 'defines no services'],
+    ['block', 'a.hcl', consul, consul('block').replace('service', 'servce'), 'unknown block "servce"'],
+    ['typo', 'a.toml', native, `${native('typo')}wieght = 2\n`, 'wieght'],
+    ['syntax', 'a.toml', native, '[[service\n', 'cannot parse the file'],
+  ] as const)('stays registered and reported across restarts until it is deleted: %s', async (row, context) => {
+    const [name, fileName, define, broken, reason] = row;
+    const { expect } = context;
+    const node = await openNode(context, name);
+    const file = join(node.files, fileName);
+    await writeFile(file, define(name));
+    let running = await node.start();
+    await writeFile(file, broken);
+    for (let restarts = 0; ; restarts++) {
+      await expect
+        .poll(() => node.run('failing', name), POLL)
+        .toMatch(new RegExp(`^${file} on ${name}\n  .*${reason}`));
+      expect(await node.listed()).toEqual(['10.0.0.1:80']);
+      if (restarts === 2) break;
+      await running.stop();
+      running = await node.start();
+    }
+    expect(await node.run('failing', 'other')).toBe('No failing instances reported.\n');
+    expect(await node.run('doctor')).toContain('nodes with agent problems');
+    await rm(file);
+    await running.agent.reload();
+    await expect.poll(node.listed, POLL).toEqual([]);
+    await expect.poll(() => node.run('failing'), POLL).not.toContain(file);
+    await running.stop();
+    await writeFile(file, broken);
+    expect((await node.start()).agent.services().size).toBe(0);
+  });
+
+  it('is reported if it is empty and nothing was saved', async (context) => {
+    const node = await openNode(context, 'stateless', false);
+    await writeFile(join(node.files, 'a.toml'), '');
+    const { agent } = await node.start();
+    await context.expect.poll(() => node.run('failing'), POLL).toContain('a.toml on stateless\n  the file is empty');
+    context.expect(agent.definitionErrors()).toEqual([]);
+  });
+
+  it('is not a placeholder that is known to have had no services', async (context) => {
+    const node = await openNode(context, 'placeholder');
+    await writeFile(join(node.files, 'consul.hcl'), '');
+    await writeFile(join(node.files, 'broken.toml'), '[[service');
+    await node.start();
+    await context.expect.poll(() => node.run('failing'), POLL).toContain('broken.toml on placeholder');
+    context.expect(await node.run('failing')).not.toContain('consul.hcl on placeholder');
+  });
+
+  it('is restored if the file cannot be opened', async (context) => {
+    const node = await openNode(context, 'loop');
+    const file = join(node.files, 'a.toml');
+    await writeFile(file, native('loop'));
+    await (await node.start()).stop();
+    await rm(file);
+    await symlink(file, file);
+    await node.start();
+    context.expect(await node.listed()).toEqual(['10.0.0.1:80']);
+    await context.expect.poll(() => node.run('failing', 'loop'), POLL).toContain('ELOOP');
+  });
+
+  it.for([
+    ['link', (file: string) => symlink('moved', file), 'target moved does not exist'],
+    ['directory', (file: string) => mkdir(file), 'not a regular file'],
+  ] as const)('is kept and reported if a %s without content replaces it', async ([name, replace, reason], context) => {
+    const node = await openNode(context, name);
+    const file = join(node.files, 'a.toml');
+    await writeFile(file, native(name));
+    await (await node.start()).stop();
+    await rm(file);
+    await replace(file);
+    const { agent } = await node.start();
+    context.expect(await node.listed()).toEqual(['10.0.0.1:80']);
+    await context.expect.poll(() => node.run('failing', name), POLL).toContain(reason);
+    await rm(file, { recursive: true });
+    await agent.reload();
+    context.expect(agent.services().size).toBe(0);
+  });
+
+  it('is deregistered if a ConfigMap drops it, even while its link remains', async (context) => {
+    const node = await openNode(context, 'configmap');
+    const path = (name: string): string => join(node.files, name);
+    await Promise.all(['..1', '..2'].map((name) => mkdir(path(name))));
+    await writeFile(path('..1/a.toml'), native('configmap'));
+    await symlink('..1', path('..data'));
+    await symlink('..data/a.toml', path('a.toml'));
+    const { agent } = await node.start();
+    context.expect(agent.services().size).toBe(1);
+    await symlink('..2', path('..data_tmp'));
+    await rename(path('..data_tmp'), path('..data'));
+    await agent.reload();
+    context.expect([agent.services().size, agent.definitionErrors()]).toEqual([0, []]);
+  });
+
+  it('is not one with only comments, an empty list, or Consul settings from the start', async (context) => {
+    const node = await openNode(context, 'cleared');
+    const files = [
+      ['a.toml', native, '# off\n'],
+      ['b.yaml', yaml, 'services: []\n'],
+      ['c.json', json, '[]'],
+      ['d.hcl', consul, '/* off\n*/ // off\n'],
+      ['e.hcl', consul, 'services = []\n'],
+    ] as const;
+    await writeFile(join(node.files, 'settings.hcl'), 'server = true\nports { dns = 53 }\n');
+    for (const [name, define] of files) await writeFile(join(node.files, name), define(`cleared-${name[0]}`));
+    const { agent } = await node.start();
+    context.expect(agent.services().size).toBe(files.length);
+    for (const [name, , cleared] of files) await writeFile(join(node.files, name), cleared);
+    await agent.reload();
+    context.expect([agent.services().size, agent.definitionErrors()]).toEqual([0, []]);
+  });
+
+  it('is restored if its directory is missing at a restart', async (context) => {
+    const node = await openNode(context, 'unmounted');
+    await writeFile(join(node.files, 'a.toml'), native('unmounted', 81));
+    await writeFile(join(node.files, 'b.hcl'), consul('unmounted'));
+    await (await node.start()).stop();
+    await rename(node.files, `${node.files}.away`);
+    const { agent } = await node.start(false);
+    await context.expect.poll(node.listed, POLL).toEqual(['10.0.0.1:80', '10.0.0.1:81']);
+    await context.expect.poll(() => node.run('failing', 'unmounted'), POLL).toContain(`${node.files} on unmounted`);
+    await rm(`${node.files}.away/a.toml`);
+    await rename(`${node.files}.away`, node.files);
+    await agent.reload();
+    await context.expect.poll(node.listed, POLL).toEqual(['10.0.0.1:80']);
+  });
+
+  it('is reported if it is the state file, also after a restart, until its copy is deleted', async (context) => {
+    const node = await openNode(context, 'corrupt');
+    await writeFile(join(node.files, 'a.toml'), native('corrupt'));
+    await mkdir(node.stateDir!);
+    await writeFile(join(node.stateDir!, 'agent-state'), '{"format');
+    await (await node.start()).stop();
+    await node.start();
+    const failing = () => node.run('failing', 'corrupt');
+    await context.expect.poll(failing, POLL).toMatch(/agent-state.corrupt on corrupt\n.*maintenance mode was lost/);
+    await rm(join(node.stateDir!, 'agent-state.corrupt'));
+    await context.expect.poll(failing, POLL).toBe('No failing instances reported.\n');
+  });
+
+  it('is reported if it is a saved registration, until the service registers again', async (context) => {
+    const node = await openNode(context, 'saved');
+    const body = { name: 'saved', port: 80, keep: true };
+    const first = await node.start();
+    await first.api.registrations.register('api', body);
+    await first.stop();
+    const name = (await readdir(node.stateDir!)).find((each) => each.endsWith('.json'))!;
+    await writeFile(join(node.stateDir!, name), '');
+    const { api } = await node.start();
+    await context.expect.poll(() => node.run('failing'), POLL).toContain(`${name} on saved\n  cannot restore`);
+    await api.registrations.register('api', body);
+    await context.expect.poll(() => node.run('failing'), POLL).not.toContain(name);
+  });
+});
+
+it('limits the problems in a node record, and keeps the services of the others', () => {
+  const problems = Array.from({ length: 100 }, (_, at) => ({ subject: `f${at}`, reason: 'x', services: [`s${at}`] }));
+  const stored = JSON.parse(writeNodeRecord({ ...EMPTY_RECORD, problems })).problems;
+  expect(stored).toHaveLength(NODE_PROBLEMS_MAX);
+  expect(stored.at(-1)).toMatchObject({ subject: '81 more problems', services: expect.arrayContaining(['s99']) });
+});
+
+it("shows a team only the problems of its services, and its nodes' general ones", () => {
+  const problems = [['pay'], ['shop'], []].map((services) => ({ subject: services.join(), reason: 'x', services }));
+  const list = (running: string, readable: string): string[] => {
+    const node = { processes: [{ state: 'alive', process: 'agent', services: { [running]: 1 }, problems }] };
+    return findTeamProblems(node as unknown as NodeStatus, (prefix) => prefix.startsWith(readable)).map(
+      ({ subject }) => subject,
+    );
+  };
+  expect(list('pay', '/services/')).toEqual(['pay', 'shop', '']);
+  expect(list('pay', '/services/shop/')).toEqual(['shop']);
+  expect(list('shop', '/services/shop/')).toEqual(['shop', '']);
+});
+
+it('reports agents at different addresses that share a node ID, until only one is left', async ({ onTestFinished }) => {
+  const start = (address: string, service: string): NodeReporter => {
+    const reporter = new NodeReporter(client, { node: 'clone', role: 'agent', identity: '', log: recordingLog() });
+    reporter.addSources({ services: () => ({ [service]: 1 }), details: () => ({ address, meta: {}, checks: [] }) });
+    reporter.begin();
+    onTestFinished(() => reporter.close());
+    return reporter;
+  };
+  const failing = async () => (await rosterctl(['--endpoints', store.endpoint, 'failing', 'cloned'])).stdout;
+  start('10.0.0.1', 'cloned');
+  start('10.0.0.2', 'unrelated');
+  const clone = start('10.0.0.3', 'cloned');
+  await expect.poll(failing, POLL).toContain('node ID on clone\n  the agents at 10.0.0.1, 10.0.0.3 share');
+  await clone.close();
+  await expect.poll(failing, POLL).toBe('No failing instances reported.\n');
+});
+
+it('reports agents with different state directories that register the same instances', async (context) => {
+  const { files, run } = await openNode(context, 'twin');
+  await writeFile(join(files, 'a.toml'), native('twin'));
+  const start = async (ip: string) => {
+    const reporter = new NodeReporter(client, { node: 'twin', role: 'agent', identity: ip, log: recordingLog() });
+    const options = { hostname: 'twin', files, address: [{ kind: 'ip', ip }], ttlSeconds: 3, verifyMs: 50 } as const;
+    const agent = await startAgent(options, { client, reporter });
+    let closed: Promise<void> | undefined;
+    const stop = (): Promise<void> => (closed ??= agent.close());
+    context.onTestFinished(stop);
+    await agent.ready;
+    return stop;
+  };
+  const stopFirst = await start('10.0.0.1');
+  await start('10.0.0.2');
+  await expect.poll(() => run('failing', 'twin'), POLL).toContain('node ID on twin\n  another running agent');
+  await stopFirst();
+  await expect.poll(() => run('failing', 'twin'), POLL).toBe('No failing instances reported.\n');
+});

@@ -1,0 +1,277 @@
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import fc from 'fast-check';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { CHECK_DEFAULTS, type Check, type Probe } from '../../../../health-checks/check.ts';
+import { Heartbeats } from '../../../../health-checks/heartbeats.ts';
+import { monotonicMs } from '../../../../lib/host/boot.ts';
+import { silentLogger } from '../../../../lib/host/log.ts';
+import { DesiredState, MAINTAINED_MAX } from '../../../../registrator/agent/desired/desired.ts';
+import { AgentMemory } from '../../../../registrator/agent/state/agent-memory.ts';
+import {
+  type AgentState,
+  EMPTY_STATE,
+  type LoadedState,
+  STATE_FILE,
+  StateFile,
+} from '../../../../registrator/agent/state/state-file.ts';
+import { HealthMonitor } from '../../../../registrator/health/monitor.ts';
+import { WithdrawalGuard } from '../../../../registrator/health/withdrawal-guard.ts';
+import type { Service } from '../../../../registrator/service/service.ts';
+import { advanceTime } from '../../../support/advance-time.ts';
+import { runs } from '../../../support/tier.ts';
+import { recordingLog } from '../../store.ts';
+
+const TTL_MS = 15_000;
+const web: Service = {
+  name: 'web',
+  id: 'a',
+  ip: '10.0.0.1',
+  port: 80,
+  protocol: 'tcp',
+  state: 'up',
+  tags: [],
+  attrs: {},
+  origin: 'test',
+};
+
+/** A host on which agent processes start and end. */
+class Host {
+  writes = 0;
+  #disk: LoadedState = { ...EMPTY_STATE, savedAtMs: Number.NEGATIVE_INFINITY };
+
+  start(percent = 100) {
+    let isAlive = true;
+    const file = {
+      load: (): LoadedState => structuredClone(this.#disk),
+      save: async (next: AgentState, force = false): Promise<boolean> => {
+        const { savedAtMs: _, ...before } = this.#disk;
+        if (!isAlive || (!force && JSON.stringify(before) === JSON.stringify(next))) return true;
+        this.writes++;
+        this.#disk = { ...next, savedAtMs: monotonicMs() };
+        return true;
+      },
+    };
+    const guard = percent < 100 ? new WithdrawalGuard(percent, silentLogger) : undefined;
+    const state = new DesiredState(silentLogger, () => memory.noteChange(), guard);
+    const memory: AgentMemory = new AgentMemory(file, TTL_MS, { state, guard });
+    const monitor = new HealthMonitor((...report) => state.set(...report), silentLogger, memory);
+    return {
+      state,
+      memory,
+      monitor,
+      heartbeats: new Heartbeats(),
+      web: (): Service => state.services().get('web/a')!,
+      async end(how: 'restart' | 'stop' | 'kill'): Promise<void> {
+        isAlive = how !== 'kill';
+        await memory.close(how === 'restart');
+        monitor.close();
+      },
+    };
+  }
+}
+
+function withCheck(probe: Probe, settings: Partial<Check> = {}): Service {
+  return { ...web, checks: [{ ...CHECK_DEFAULTS, graceMs: 0, probe, ...settings }] };
+}
+
+const passing: Probe = { text: 'probe', run: async () => {} };
+const hanging: Probe = { text: 'probe', run: () => new Promise(() => {}) };
+const failing: Probe = { text: 'probe', run: () => Promise.reject(new Error('HTTP 503')) };
+
+describe('saved check state', () => {
+  beforeEach(() => void vi.useFakeTimers());
+  afterEach(() => void vi.useRealTimers());
+
+  /** Resolves with a host whose agent ran the check for a minute and then ended. */
+  async function runOnce(probe: Probe, how: 'restart' | 'stop' | 'kill'): Promise<Host> {
+    const host = new Host();
+    const agent = host.start();
+    agent.monitor.set('group', [withCheck(probe, { rise: 3 })]);
+    await advanceTime(60_000);
+    await agent.end(how);
+    return host;
+  }
+
+  it.each([
+    ['restart', 1_000, passing, { state: 'up' }],
+    ['restart', 1_000, failing, { state: 'failing', failures: [{ output: 'HTTP 503' }] }],
+    ['restart', TTL_MS + 1, passing, { state: 'starting' }],
+    ['kill', 1_000, passing, { state: 'starting' }],
+    ['kill', 1_000, failing, { state: 'failing' }],
+    ['stop', 0, passing, { state: 'starting' }],
+  ] as const)('applies before the first result: %s, down for %i ms (%#)', async (how, downMs, probe, expected) => {
+    const host = await runOnce(probe, how);
+    await advanceTime(downMs);
+    const agent = host.start();
+    agent.monitor.set('group', [withCheck(hanging, { rise: 3 })]);
+    expect(agent.web()).toMatchObject(expected);
+    await agent.end('stop');
+  });
+
+  it.each([
+    ['up', 'kill', passing],
+    ['failing', 'kill', failing],
+    ['starting', 'stop', passing],
+  ] as const)('is %s with the first result after a %s', async (state, how, probe) => {
+    const agent = (await runOnce(passing, how)).start();
+    agent.monitor.set('group', [withCheck(probe, { rise: 3 })]);
+    await advanceTime(0);
+    expect(agent.web().state).toBe(state);
+    await agent.end('stop');
+  });
+
+  it.each([
+    ['container', 'other', withCheck(hanging, { rise: 3 })],
+    ['address', 'group', { ...withCheck(hanging, { rise: 3 }), ip: '10.0.0.2' }],
+    ['check', 'group', withCheck({ ...hanging, details: 'other' }, { rise: 3 })],
+  ])('does not apply to a different %s', async (_, group, service) => {
+    const agent = (await runOnce(passing, 'restart')).start();
+    agent.monitor.set(group, [service]);
+    expect(agent.web()).toEqual({ ...service, state: 'starting' });
+    await agent.end('stop');
+  });
+
+  it('is not renewed by processes that never get a result', async () => {
+    const host = await runOnce(passing, 'restart');
+    await host.start().end('restart');
+    for (let round = 0; round < 2; round++) {
+      const agent = host.start();
+      agent.monitor.set('group', [withCheck(hanging, { rise: 3 })]);
+      expect(agent.web().state).toBe('starting');
+      await agent.end('restart');
+    }
+  });
+
+  it('is not written while nothing changes', async () => {
+    const host = new Host();
+    const agent = host.start();
+    agent.monitor.set('group', [withCheck(passing), { ...withCheck(failing), id: 'b' }]);
+    await advanceTime(5_000);
+    const { writes } = host;
+    await advanceTime(600_000);
+    expect(host.writes).toBe(writes);
+    await agent.end('stop');
+  });
+
+  it('keeps the instances that --max-withdrawn holds', async () => {
+    const host = new Host();
+    let probe = passing;
+    const services = ['a', 'b'].map((id) => ({ ...withCheck({ ...passing, run: () => probe.run(0) }), id }));
+    const states = ({ state }: { state: DesiredState }) => [...state.services().values()].map((one) => one.state);
+    const before = host.start(50);
+    before.monitor.set('group', services);
+    await advanceTime(1_000);
+    expect(states(before)).toEqual(['up', 'up']);
+    probe = failing;
+    await advanceTime(2_000);
+    expect(states(before)).toEqual(['failing', 'up']);
+    await before.end('restart');
+    const after = host.start(50);
+    after.monitor.set('group', services.toReversed());
+    expect(states(after)).toEqual(['up', 'failing']);
+    await after.end('stop');
+  });
+
+  it('keeps heartbeat deadlines and maintenance through any sequence of restarts, crashes and stops', async () => {
+    const heartbeatTtlMs = 60_000;
+    const step = fc.record({
+      action: fc.constantFrom('pass', 'pass', 'fail', 'maintain', 'restart', 'kill', 'stop'),
+      // Whole steps of 7 s never end near a deadline.
+      ms: fc.integer({ min: 1, max: 6 }).map((count) => count * 7_000),
+    });
+    const property = fc.asyncProperty(fc.array(step, { maxLength: 15 }), async (steps) => {
+      const host = new Host();
+      const start = () => {
+        const started = host.start();
+        started.monitor.set('group', [withCheck(started.heartbeats.probe('web/a', heartbeatTtlMs), { fall: 1 })]);
+        started.memory.dropUnclaimed();
+        return started;
+      };
+      let agent = start();
+      let deadlineMs = -1;
+      let reason: string | undefined;
+      for (const { action, ms } of steps) {
+        const isEnd = action === 'restart' || action === 'kill' || action === 'stop';
+        if (action === 'pass') deadlineMs = monotonicMs() + heartbeatTtlMs;
+        else if (action === 'fail' || action === 'stop') deadlineMs = -1;
+        if (isEnd) await agent.end(action);
+        else if (action === 'maintain') {
+          reason = reason === undefined ? 'disk swap' : undefined;
+          agent.state.maintain('web/a', reason !== undefined, reason);
+        } else agent.heartbeats.beat('web/a', action === 'fail' ? 'broken' : '');
+        await advanceTime(ms);
+        if (isEnd) agent = start();
+        await advanceTime(0);
+        const health = monotonicMs() <= deadlineMs ? 'up' : 'failing';
+        expect([agent.web().state, agent.web().reason]).toEqual([reason ? 'maintenance' : health, reason]);
+      }
+      await agent.end('stop');
+    });
+    await fc.assert(property, { numRuns: runs(200) });
+  });
+
+  it('limits the services in maintenance', () => {
+    const state = new DesiredState(silentLogger, () => {});
+    state.restoreMaintenance(Array.from({ length: MAINTAINED_MAX }, (_, i) => [`gone/${i}`, ''] as const));
+    state.set('group', [web]);
+    state.maintain('web/a', true);
+    expect([state.maintenance.size, state.maintenance.has('gone/0')]).toEqual([MAINTAINED_MAX, false]);
+  });
+});
+
+describe('the state file', () => {
+  const state: AgentState = { maintenance: { 'web/a': 'disk swap' }, checks: { a: { health: 'up' } }, guard: {} };
+  let directory: string;
+  let path: string;
+  beforeEach(() => {
+    directory = mkdtempSync(join(tmpdir(), 'roster-state-'));
+    path = join(directory, STATE_FILE);
+  });
+  afterEach(() => rmSync(directory, { recursive: true, force: true }));
+
+  it('is written only when the state changes', async () => {
+    const file = new StateFile(directory, silentLogger);
+    file.load();
+    await file.save(EMPTY_STATE);
+    expect(existsSync(path)).toBe(false);
+    await file.save(state);
+    const { ino } = statSync(path);
+    const next = new StateFile(directory, silentLogger);
+    expect(next.load()).toMatchObject(state);
+    await next.save(state);
+    expect(statSync(path).ino).toBe(ino);
+  });
+
+  it('yields only the maintenance after a reboot', async () => {
+    await new StateFile(directory, silentLogger).save(state);
+    writeFileSync(path, JSON.stringify({ ...JSON.parse(readFileSync(path, 'utf8')), boot: 'earlier' }));
+    const { maintenance, checks } = new StateFile(directory, silentLogger).load();
+    expect({ maintenance, checks }).toEqual({ maintenance: state.maintenance, checks: {} });
+  });
+
+  it.each(['', '{"format":1', 'null', '{"format":2}'])(
+    'causes one warning and is replaced if it contains %j',
+    async (text) => {
+      writeFileSync(path, text);
+      const log = recordingLog();
+      for (let starts = 0; starts < 2; starts++) {
+        const file = new StateFile(directory, log);
+        expect(file.load()).toMatchObject(EMPTY_STATE);
+        await file.save(EMPTY_STATE);
+      }
+      expect(log.lines).toEqual([expect.stringMatching(/^warn cannot read the state file/)]);
+    },
+  );
+
+  it('causes one warning while it cannot be written', async () => {
+    const log = recordingLog();
+    const file = new StateFile(directory, log);
+    mkdirSync(`${path}.part`);
+    expect([await file.save(state), await file.save(state)]).toEqual([false, false]);
+    expect(log.lines).toEqual([expect.stringMatching(/^warn cannot write the state file/)]);
+    rmSync(`${path}.part`, { recursive: true });
+    expect(await file.save(state)).toBe(true);
+  });
+});

@@ -1,0 +1,162 @@
+import { EventEmitter } from 'node:events';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { Client } from '../../../client/index.ts';
+import { runRegistrator } from '../../../registrator/cli/cli.ts';
+import { freePort } from '../../support/ports.ts';
+import { contents, type RunningStore, recordingLog, startStore } from '../store.ts';
+import { eventually } from '../wait.ts';
+
+async function refused(...argv: string[]): Promise<string> {
+  let text = '';
+  const write = (part: string): void => {
+    text += part;
+  };
+  expect(await runRegistrator(argv, { env: {}, write, writeError: write, signals: new EventEmitter() })).toBe(2);
+  return text;
+}
+
+describe('wrong usage', () => {
+  it.each([
+    [['--no-such-flag'], /unknown option '--no-such-flag'/],
+    [['--ttl', '0'], /--ttl.*Expected an integer from 1 to 86400/],
+    [['--ttl', '1.5'], /Expected an integer/],
+    [['--ip', 'host'], /Expected an IPv4 or IPv6 address/],
+    [['--hostname', 'a:b'], /Expected a name without/],
+    [['--endpoints', ','], /Expected at least one host:port/],
+    [['--no-docker', '--endpoints', 'a:b:c'], /a:b:c/],
+    [['exec', '--port', '1', '--endpoints', '://', '--', 'true'], /:\/\//],
+    [['--deregister', 'never'], /Allowed choices are always, on-success/],
+    [['--docker', 'npipe://x'], /invalid Docker address "npipe:\/\/x"/],
+    [['exec'], /missing required argument 'command'/],
+    [['exec', '--port', '65536', '--', 'true'], /Expected an integer from 0 to 65535/],
+    [['exec', '--', 'true'], /no port specified: set --port or the PORT environment variable/],
+    [['exec', '--port', '1', '--check-http', 'up', '--', 'true'], /Expected a path, such as/],
+    [['exec', '--port', '1', '--check-grpc', '--check-interval', '5', '--', 'true'], /Expected at least 100ms/],
+    [['exec', '--port', '1', '--check-timeout', '2s', '--', 'true'], /require --check-http or --check-grpc/],
+    [['exec', '--port', '1', '--attr', 'x', '--', 'true'], /Expected key=value/],
+  ])('%j is refused with an explanation and exit status 2', async (argv, message) => {
+    expect(await refused(...argv)).toMatch(message);
+  });
+
+  it('DOCKER_TLS_VERIFY without readable certificates is refused', async () => {
+    let text = '';
+    const status = await runRegistrator(['--docker', 'tcp://127.0.0.1:2376'], {
+      env: { DOCKER_TLS_VERIFY: '1', DOCKER_CERT_PATH: '/no/such/folder' },
+      writeError: (part) => {
+        text += part;
+      },
+    });
+    expect(status).toBe(2);
+    expect(text).toMatch(
+      /^error: cannot read a certificate for the Docker engine: .*\/no\/such\/folder\/ca\.pem.*; set DOCKER_CERT_PATH/,
+    );
+  });
+
+  it('an invalid environment variable is named in the error', async () => {
+    let text = '';
+    const writeError = (part: string): void => {
+      text += part;
+    };
+    expect(await runRegistrator([], { env: { ETCDCTL_ENDPOINTS: ' , ' }, writeError })).toBe(2);
+    expect(text).toBe('error: ETCDCTL_ENDPOINTS: expected at least one host:port\n');
+  });
+
+  it('--help exits with status 0', async () => {
+    let text = '';
+    const write = (part: string): void => {
+      text += part;
+    };
+    expect(await runRegistrator(['--help'], { env: {}, write })).toBe(0);
+    expect(text).toMatch(/--endpoints.*--prefix.*--files/s);
+  });
+});
+
+describe('running', () => {
+  let store: RunningStore;
+  let client: Client;
+  let folder: string;
+
+  beforeAll(async () => {
+    store = await startStore();
+    client = new Client({ endpoints: [store.endpoint] });
+    folder = await mkdtemp(join(tmpdir(), 'roster-cli-'));
+  });
+  afterAll(async () => {
+    client?.close();
+    await store?.stop();
+    if (folder !== undefined) await rm(folder, { recursive: true, force: true });
+  });
+  const pairs = async (): Promise<Record<string, string>> =>
+    Object.fromEntries(
+      Object.entries((await contents(client, '/')).pairs).filter(([key]) => !/^\/_roster\/(?:holds|nodes)\//.test(key)),
+    );
+
+  it('the agent registers the service of a file, and deregisters it on SIGTERM', async () => {
+    await writeFile(join(folder, 'db.toml'), '[[service]]\nname = "db"\nport = 5432\n');
+    const signals = new EventEmitter();
+    const changes: string[] = [];
+    const status = runRegistrator(
+      ['--no-docker', '--files', folder, '--prefix', 'site/', '--hostname', 'h1', '--ip', '10.0.0.9', '--ttl', '5'],
+      {
+        env: { ETCDCTL_ENDPOINTS: store.endpoint },
+        signals,
+        log: recordingLog(),
+        onChange: ({ kind, key }) => void changes.push(`${kind} ${key}`),
+      },
+    );
+    await eventually('registered', async () => Object.keys(await pairs()).length === 1);
+    expect(await pairs()).toEqual({ '/site/db/h1:db:5432': '10.0.0.9:5432' });
+    // Service managers send it for a reload.
+    expect(signals.emit('SIGHUP')).toBe(true);
+    signals.emit('SIGTERM');
+    expect(await status).toBe(0);
+    expect(await pairs()).toEqual({});
+    expect(changes).toEqual(['up /site/db/h1:db:5432', 'down /site/db/h1:db:5432']);
+    expect(signals.eventNames()).toEqual([]);
+  });
+
+  it('exec takes shared flags before and after its name, the port from PORT, and returns the status of the command', async () => {
+    const port = await freePort();
+    const script = `process.on('SIGTERM', () => process.exit(9));
+      require('node:net').createServer().listen(Number(process.env.PORT), '127.0.0.1')`;
+    const signals = new EventEmitter();
+    const status = runRegistrator(
+      ['--endpoints', store.endpoint, '--prefix', '/outer', '--hostname', 'h1', 'exec', '--prefix', '/inner'].concat([
+        '--name',
+        'app',
+        '--ip',
+        '127.0.0.1',
+        '--',
+        process.execPath,
+        '-e',
+        script,
+      ]),
+      { env: { PORT: String(port) }, signals, log: recordingLog(), stdio: 'ignore' },
+    );
+    await eventually('registered', async () => Object.keys(await pairs()).length === 1);
+    expect(await pairs()).toEqual({ [`/inner/app/h1:app:${port}`]: `127.0.0.1:${port}` });
+    signals.emit('SIGTERM');
+    expect(await status).toBe(9);
+    expect(await pairs()).toEqual({});
+  });
+
+  it('exec --port 0 gives each instance a free port', async () => {
+    const signals = new EventEmitter();
+    const script = "require('node:net').createServer().listen(Number(process.env.PORT), '127.0.0.1')";
+    const words = ['exec', '--endpoints', store.endpoint, '--hostname', 'h1', '--ip', '127.0.0.1', '--name', 'app'];
+    const context = { env: {}, signals, log: recordingLog(), stdio: 'ignore' } as const;
+    const instances = [1, 2].map(() =>
+      runRegistrator([...words, '--port', '0', '--', process.execPath, '-e', script], context),
+    );
+    const addresses = async () => Object.entries((await contents(client, '/services/')).pairs);
+    await eventually('both are registered', async () => (await addresses()).length === 2);
+    for (const [key, place] of await addresses()) {
+      expect(place).toBe(`127.0.0.1:${key.replace('/services/app/h1:app:', '')}`);
+    }
+    signals.emit('SIGTERM');
+    await Promise.all(instances);
+  });
+});

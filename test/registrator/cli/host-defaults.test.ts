@@ -1,0 +1,75 @@
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { hasHostMachineId } from '../../../lib/host/machine-id.ts';
+import { handOverLeases, inheritLeases } from '../../../registrator/agent/state/lease-handover.ts';
+import { nodeId } from '../../../registrator/cli/flags/node-id.ts';
+
+describe('the node id', () => {
+  let folder: string;
+  beforeEach(async () => {
+    folder = await mkdtemp(join(tmpdir(), 'roster-node-id-'));
+  });
+  afterEach(() => rm(folder, { recursive: true, force: true }));
+
+  it('is the host name, or the one that was chosen', () => {
+    expect(nodeId(undefined, undefined, 'h1')).toBe('h1');
+    expect(nodeId('n1', undefined, 'h1')).toBe('n1');
+  });
+
+  it('stays the same in a state directory when the host name changes, until another one is chosen', () => {
+    const state = join(folder, 'new');
+    expect(nodeId(undefined, state, 'h1')).toBe('h1');
+    expect(nodeId(undefined, state, 'h2')).toBe('h1');
+    expect(nodeId('n1', state, 'h2')).toBe('n1');
+    expect(nodeId(undefined, state, 'h3')).toBe('n1');
+  });
+
+  const boot = (host: string, machineId: string, chosen?: string): string =>
+    nodeId(chosen, folder, host, { machineId });
+
+  it('is replaced on a cloned disk, together with the leases of the original', async () => {
+    boot('template', 'm1');
+    await handOverLeases(folder, [7n]);
+    // The clone may get its name only after its first boot.
+    expect([boot('template', 'm2'), boot('vm2', 'm2'), boot('renamed', 'm2')]).toEqual(['template', 'vm2', 'vm2']);
+    expect(await inheritLeases(folder)).toEqual([]);
+  });
+
+  it('survives a rename, a new machine ID, and a move with --hostname', () => {
+    const ids = [boot('h1', 'm1'), boot('h2', 'm1'), boot('h2', 'm2'), boot('h3', 'm3', 'h1'), boot('h3', 'm3')];
+    expect(ids).toEqual(Array(5).fill('h1'));
+  });
+
+  it('is kept if its origin is unreadable', async () => {
+    boot('h1', 'm1');
+    await writeFile(join(folder, 'node-origin'), '');
+    expect(boot('h2', 'm2')).toBe('h1');
+  });
+
+  it('is stored again if a power loss has left the file empty', async () => {
+    await writeFile(join(folder, 'node-id'), '');
+    expect(nodeId(undefined, folder, 'h1')).toBe('h1');
+    expect(nodeId(undefined, folder, 'h2')).toBe('h1');
+  });
+
+  it('is refused if the stored text cannot be part of a key, or the directory cannot be used', async () => {
+    await writeFile(join(folder, 'node-id'), 'a/b\n');
+    expect(() => nodeId(undefined, folder, 'h1')).toThrow(
+      /node-id does not contain a valid node ID; fix or remove the file/,
+    );
+    expect(await readFile(join(folder, 'node-id'), 'utf8')).toBe('a/b\n');
+    expect(() => nodeId(undefined, join(folder, 'node-id'), 'h1')).toThrow(/--state-dir: cannot read the node ID/);
+  });
+});
+
+it("trusts a container's machine ID only if the host has mounted it", () => {
+  const image = '1 0 0:40 / / rw - overlay overlay rw\n';
+  const mounts = [
+    '',
+    '2 1 8:1 /etc/machine-id /etc/machine-id ro - ext4',
+    '2 1 0:41 /machine-id /etc/machine-id ro - tmpfs',
+  ];
+  expect(mounts.map((mount) => hasHostMachineId(image + mount))).toEqual([false, true, false]);
+});

@@ -1,0 +1,53 @@
+import { spawn } from 'node:child_process';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { rosterMain } from '../../support/roster.ts';
+import { type RunningStore, startStore } from '../store.ts';
+
+describe('the log of roster registrator', () => {
+  let store: RunningStore;
+  let folder: string;
+
+  beforeAll(async () => {
+    store = await startStore();
+    folder = await mkdtemp(join(tmpdir(), 'roster-log-form-'));
+    await writeFile(join(folder, 'db.toml'), '[[service]]\nname = "db"\nport = 5432\n');
+  });
+  afterAll(async () => {
+    await store?.stop();
+    if (folder !== undefined) await rm(folder, { recursive: true, force: true });
+  });
+
+  async function logOf(...flags: string[]): Promise<string[]> {
+    const source = ['--no-docker', '--files', folder, '--ip', '10.0.0.9', '--once'];
+    const words = [rosterMain, 'registrator', '--endpoints', store.endpoint, ...source, ...flags];
+    const child = spawn(process.execPath, words, { stdio: ['ignore', 'ignore', 'pipe'] });
+    let text = '';
+    child.stderr.setEncoding('utf8').on('data', (part) => {
+      text += part;
+    });
+    const status = await new Promise((resolve) => child.once('close', resolve));
+    expect({ status, text }).toMatchObject({ status: 0 });
+    return text.split('\n').filter(Boolean);
+  }
+
+  it('has the form of the store and the renderer', async () => {
+    const lines = (await logOf()).map((line) => JSON.parse(line));
+    const form = { level: 'info', ts: expect.stringMatching(/^\d{4}-.*Z$/), msg: expect.any(String) };
+    expect(lines.length).toBeGreaterThan(0);
+    expect(lines).toEqual(lines.map(() => expect.objectContaining(form)));
+    expect(lines.filter((line) => 'time' in line || 'pid' in line)).toEqual([]);
+  });
+
+  it('is text with --log-format console', async () => {
+    expect(await logOf('--log-format', 'console')).toContainEqual(
+      expect.stringMatching(/^\S+Z info service up name="db"/),
+    );
+  });
+
+  it.each(['error', 'fatal', 'panic', 'silent'])('has no notices with --log-level %s', async (level) => {
+    expect(await logOf('--log-level', level)).toEqual([]);
+  });
+});

@@ -1,0 +1,74 @@
+import { EventEmitter } from 'node:events';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { runRegistrator } from '../../../registrator/cli/cli.ts';
+import { freePort } from '../../support/ports.ts';
+import { type RunningStore, recordingLog, startStore } from '../store.ts';
+
+describe('the exit status of --once', () => {
+  let store: RunningStore;
+  let folder: string;
+
+  beforeAll(async () => {
+    store = await startStore();
+  });
+  afterAll(() => store?.stop());
+  beforeEach(async () => {
+    folder = await mkdtemp(join(tmpdir(), 'roster-once-'));
+  });
+  afterEach(() => rm(folder, { recursive: true, force: true }));
+
+  async function once(files: string, ...more: string[]) {
+    let output = '';
+    const writeError = (text: string): void => {
+      output += text;
+    };
+    const log = recordingLog();
+    const words = ['--no-docker', '--endpoints', store.endpoint, '--ip', '127.0.0.1', '--files', files, ...more];
+    const status = await runRegistrator(words, { env: {}, signals: new EventEmitter(), log, writeError });
+    return { status, output, last: log.lines.at(-1) };
+  }
+  const incomplete = 'error some services were not registered; see the preceding log entries for details';
+
+  it('is 0 if every service is registered', async () => {
+    await writeFile(join(folder, 'a.toml'), '[[service]]\nname = "a"\nport = 1\n');
+    expect(await once(folder, '--once')).toMatchObject({ status: 0, output: '' });
+  });
+
+  it.each(['--once', '--dry-run'])('is 1 if the folder does not exist, also with %s', async (flag) => {
+    expect(await once(join(folder, 'typo'), flag)).toEqual({
+      status: 1,
+      output: expect.stringMatching(/^error: cannot read the service file directory: ENOENT.*typo'\n$/),
+      last: undefined,
+    });
+  });
+
+  it.each([[['--once']], [[]]])('is 2 if a file is given instead of a folder, with %j', async (flags) => {
+    const file = join(folder, 'a.toml');
+    await writeFile(file, '[[service]]\nname = "a"\nport = 1\n');
+    expect(await once(file, ...flags)).toEqual({
+      status: 2,
+      output: `error: --files: "${file}" is not a directory\n`,
+      last: undefined,
+    });
+  });
+
+  it.each([
+    ['a definition is invalid', '[[service]]\nname = "a"\nport = 1\n[[service]]\nname = "b"\nport = "two"\n'],
+    ['a file cannot be parsed', '[[service\n'],
+    ['two services have one id', '[[service]]\nname = "a"\nport = 1\nid = "x"\n'],
+  ])('is 1 if %s', async (_, text) => {
+    await writeFile(join(folder, 'a.toml'), text);
+    await writeFile(join(folder, 'b.toml'), '[[service]]\nname = "a"\nport = 2\nid = "x"\n');
+    expect(await once(folder, '--once')).toEqual({ status: 1, output: '', last: incomplete });
+  });
+
+  it('is 1 if a check does not pass, unless the layout shows the state', async () => {
+    const text = `[[service]]\nname = "a"\nport = ${await freePort()}\ncheck = { tcp = true }\n`;
+    await writeFile(join(folder, 'a.toml'), text);
+    expect(await once(folder, '--once')).toEqual({ status: 1, output: '', last: incomplete });
+    expect(await once(folder, '--once', '--layout', 'json')).toMatchObject({ status: 0 });
+  });
+});

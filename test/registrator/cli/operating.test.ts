@@ -1,0 +1,190 @@
+import { EventEmitter } from 'node:events';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { connect } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { createServer } from 'node:tls';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { Client } from '../../../client/index.ts';
+import { runRegistrator } from '../../../registrator/cli/cli.ts';
+import { pem } from '../../server/member/peer/certificates.ts';
+import { freePort } from '../../support/ports.ts';
+import { FakeEngine } from '../sources/docker/fake-engine.ts';
+import { contents, type RunningStore, recordingLog, startStore } from '../store.ts';
+import { eventually } from '../wait.ts';
+
+const EXPOSED = { Image: 'web:1', ExposedPorts: { '80/tcp': {} } };
+
+describe('operating the agent', () => {
+  let store: RunningStore;
+  let client: Client;
+  let engine: FakeEngine;
+  let prefix: string;
+  let round = 0;
+
+  beforeAll(async () => {
+    store = await startStore();
+    client = new Client({ endpoints: [store.endpoint] });
+  });
+  afterAll(async () => {
+    client?.close();
+    await store?.stop();
+  });
+  beforeEach(async () => {
+    prefix = `/test-${round++}`;
+    engine = new FakeEngine();
+    await engine.open();
+  });
+  afterEach(() => engine.close());
+
+  const flags = (): string[] => [
+    '--endpoints',
+    store.endpoint,
+    '--docker',
+    engine.socketPath,
+    '--prefix',
+    prefix,
+    '--hostname',
+    'h1',
+    '--ip',
+    '10.0.0.7',
+  ];
+  async function run(words: readonly string[], signals = new EventEmitter(), env: Record<string, string> = {}) {
+    let output = '';
+    const write = (text: string): void => {
+      output += text;
+    };
+    const status = await runRegistrator(words, { env, signals, log: recordingLog(), write, writeError: write });
+    return { status, output };
+  }
+  const pairs = async (): Promise<Record<string, string>> => (await contents(client, prefix)).pairs;
+
+  it('--dry-run prints the difference and writes nothing', async () => {
+    const a = engine.start('a');
+    await client.put(`${prefix}/web/h1:b:80`, '10.0.0.7:1');
+    const b = engine.start('b');
+    await client.put(`${prefix}/web/h1:gone:80`, '10.0.0.7:2');
+    const before = await contents(client, prefix);
+    expect(await run([...flags(), '--dry-run'])).toEqual({
+      status: 0,
+      output: [
+        `+ ${prefix}/web/h1:a:80 = 10.0.0.7:${a}`,
+        `~ ${prefix}/web/h1:b:80 = 10.0.0.7:${b} (currently 10.0.0.7:1)`,
+        `- ${prefix}/web/h1:gone:80\n`,
+      ].join('\n'),
+    });
+    expect(await contents(client, prefix)).toEqual(before);
+  });
+
+  it('--dry-run reports why the store cannot be read', async () => {
+    const words = ['--no-docker', '--endpoints', `127.0.0.1:${await freePort()}`, '--dry-run'];
+    expect(await run(words)).toMatchObject({ status: 1, output: expect.stringMatching(/^error: 127\.0\.0\.1:/) });
+  });
+
+  it('--once registers what is running and exits; a dry run then finds no difference', async () => {
+    const a = engine.start('a');
+    expect(await run([...flags(), '--once', '--ttl', '600'])).toEqual({ status: 0, output: '' });
+    expect(await pairs()).toEqual({ [`${prefix}/web/h1:a:80`]: `10.0.0.7:${a}` });
+    expect(await run([...flags(), '--dry-run'])).toEqual({ status: 0, output: 'no changes\n' });
+  });
+
+  it('--once fails if the address rules apply to no container, and says why', async () => {
+    const ip = (IPAddress: string) => ({ Config: EXPOSED, NetworkSettings: { Networks: { shop_db: { IPAddress } } } });
+    engine.start('a', ip('172.20.0.5'));
+    const words = flags().slice(0, -2);
+    expect((await run([...words, '--address', 'network:proxy', '--once'])).status).toBe(1);
+    engine.start('b', { Config: EXPOSED, NetworkSettings: { Networks: { proxy: { IPAddress: '172.21.0.5' } } } });
+    expect((await run([...words, '--address', 'network:proxy', '--once'])).status).toBe(0);
+    expect(Object.values(await pairs())).toEqual(['172.21.0.5:80']);
+  });
+
+  it('explain shows where each value comes from, and why a port is left out', async () => {
+    const port = engine.start('a', {
+      Config: { Image: 'web:1', Env: ['SERVICE_NAME=shop', 'SERVICE_ZONE=eu'], ExposedPorts: { '443/tcp': {} } },
+    });
+    expect(await run(['explain', ...flags(), 'a'])).toEqual({
+      status: 0,
+      output: `a (up)
+  80/tcp is registered as shop at 10.0.0.7:${port}
+    name from environment variable SERVICE_NAME
+    address selected by rule 10.0.0.7 from the agent's flags
+    zone from environment variable SERVICE_ZONE
+    ${prefix}/shop/h1:a:80 = 10.0.0.7:${port}
+  443/tcp is not registered: the port is not published on the host (docker run -p) and no address rule applies
+`,
+    });
+    expect(await run([...flags(), '--exclude', 'name:a', 'explain', 'a'])).toEqual({
+      status: 1,
+      output: 'a is not registered: it matches --exclude name:a\n',
+    });
+    engine.die('a');
+    expect(await run(['explain', ...flags(), 'a'])).toEqual({
+      status: 1,
+      output: 'a is not registered: it is not running\n',
+    });
+    expect(await run(['explain', ...flags(), 'b'])).toMatchObject({
+      status: 2,
+      output: expect.stringContaining('container "b" not found'),
+    });
+  });
+
+  it('the agent follows an engine that demands client certificates', async () => {
+    const folder = await mkdtemp(join(tmpdir(), 'roster-docker-certificates-'));
+    const files = { ca: pem.ca, cert: pem.member.cert, key: pem.member.key };
+    for (const [name, text] of Object.entries(files)) await writeFile(join(folder, `${name}.pem`), text);
+    const proxy = createServer({ ...files, requestCert: true, rejectUnauthorized: true }, (near) => {
+      const far = connect(engine.socketPath);
+      near.on('error', () => {}).on('close', () => far.destroy());
+      far.on('error', () => {}).on('close', () => near.destroy());
+      near.pipe(far).pipe(near);
+    });
+    await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve));
+    try {
+      const a = engine.start('a');
+      const docker = `tcp://127.0.0.1:${(proxy.address() as { port: number }).port}`;
+      const env = { DOCKER_TLS_VERIFY: '1', DOCKER_CERT_PATH: folder };
+      expect(await run([...flags(), '--docker', docker, '--dry-run'], undefined, env)).toEqual({
+        status: 0,
+        output: `+ ${prefix}/web/h1:a:80 = 10.0.0.7:${a}\n`,
+      });
+    } finally {
+      proxy.close();
+      await rm(folder, { recursive: true, force: true });
+    }
+  });
+
+  it('--listen serves health, readiness, metrics and services', async () => {
+    const container = engine.start('a', { Config: { Image: 'web:1', Env: ['SERVICE_CHECK_TTL=60s'] } });
+    const port = await freePort();
+    const signals = new EventEmitter();
+    const ended = run([...flags(), '--listen', String(port)], signals);
+    const ask = async (path: string, method = 'GET') => {
+      const answer = await fetch(`http://127.0.0.1:${port}${path}`, { method });
+      return { status: answer.status, text: await answer.text() };
+    };
+    await eventually('health', () =>
+      ask('/health').then(
+        ({ status }) => status === 200,
+        () => false,
+      ),
+    );
+    await eventually('readiness', async () => (await ask('/ready')).status === 200);
+    expect(await pairs()).toEqual({});
+    expect((await ask('/services/web/h1:a:80/pass', 'PUT')).status).toBe(200);
+    const value = `10.0.0.7:${container}`;
+    await eventually('registered', async () => (await pairs())[`${prefix}/web/h1:a:80`] === value);
+    expect(JSON.parse((await ask('/services')).text)).toMatchObject([{ name: 'web', id: 'h1:a:80', state: 'up' }]);
+    const metrics = (await ask('/metrics')).text;
+    expect(metrics).toContain('roster_registrator_services{state="up"} 1');
+    expect(metrics).toContain('roster_registrator_store_up 1');
+    expect((await ask('/services/web/h1:a:80/maintenance', 'PUT')).status).toBe(200);
+    await eventually('out of use', async () => Object.keys(await pairs()).length === 0);
+    expect((await ask('/services/web/h1:a:80/maintenance', 'DELETE')).status).toBe(200);
+    await eventually('back', async () => Object.keys(await pairs()).length === 1);
+    expect((await ask('/services/web/h1:a:80/fail?reason=full', 'PUT')).status).toBe(200);
+    await eventually('failing', async () => Object.keys(await pairs()).length === 0);
+    expect((await ask('/services/web/other/pass', 'PUT')).status).toBe(404);
+    signals.emit('SIGTERM');
+    expect(await ended).toEqual({ status: 0, output: '' });
+  });
+});

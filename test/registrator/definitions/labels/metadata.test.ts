@@ -1,0 +1,209 @@
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import type { Protocol } from '../../../../model/services/instance.ts';
+import {
+  nameService,
+  SettingError,
+  type SuffixPolicy,
+  unwantedReason,
+} from '../../../../registrator/definitions/labels/naming.ts';
+import { isOn, portSettings, splitList } from '../../../../registrator/definitions/labels/settings.ts';
+
+function named(
+  env: string[],
+  labels: Record<string, string> = {},
+  over: {
+    port?: number;
+    protocol?: Protocol;
+    severalPorts?: boolean;
+    suffix?: SuffixPolicy;
+    explicit?: boolean;
+    extraTags?: string[];
+  } = {},
+) {
+  const { port = 80, protocol = 'tcp', severalPorts = false, suffix = 'auto', explicit = false, extraTags = [] } = over;
+  const settings = portSettings(env, labels, port, protocol);
+  if (unwantedReason(settings, explicit) !== undefined) return undefined;
+  const context = { hostname: 'h1', unit: 'web-1', defaultName: 'nginx', suffix, severalPorts, extraTags };
+  const data = { Name: '/web-1', Config: { Hostname: 'box', Labels: { tier: 'front' } } };
+  return nameService(settings, port, protocol, { ...context, data });
+}
+
+describe('names', () => {
+  it.each([
+    ['the image name if nothing is set', [], {}, false, 'nginx'],
+    ['SERVICE_NAME', ['SERVICE_NAME=web'], {}, false, 'web'],
+    ['an empty SERVICE_NAME does not count', ['SERVICE_NAME='], {}, false, 'nginx'],
+    ['a port key overrides the general one', ['SERVICE_80_NAME=http', 'SERVICE_NAME=web'], {}, false, 'http'],
+    ['a key for another port does not count', ['SERVICE_443_NAME=https'], {}, false, 'nginx'],
+    ['a label overrides the environment', ['SERVICE_NAME=env'], { SERVICE_NAME: 'label' }, false, 'label'],
+    [
+      'a port key in the environment overrides a general label',
+      ['SERVICE_80_NAME=p'],
+      { SERVICE_NAME: 'l' },
+      false,
+      'p',
+    ],
+    ['a suffix if there are several ports', ['SERVICE_NAME=web'], {}, true, 'web-80'],
+    ['a suffix on the image name, too', [], {}, true, 'nginx-80'],
+    ['no suffix on a port-specific name', ['SERVICE_80_NAME=web'], {}, true, 'web'],
+    ['no suffix on a port-and-protocol name', ['SERVICE_80_TCP_NAME=web'], {}, true, 'web'],
+    ['lower case', ['service_name=web'], {}, false, 'web'],
+    ['mixed case', ['SERVICE_Name=web'], {}, false, 'web'],
+    ['a range of ports', ['SERVICE_80-90_NAME=range', 'SERVICE_NAME=web'], {}, true, 'range'],
+    ['a port key overrides a range', ['SERVICE_80_NAME=one', 'SERVICE_80-90_NAME=range'], {}, false, 'one'],
+    ['a range without the port does not count', ['SERVICE_81-90_NAME=range'], {}, false, 'nginx'],
+    ['the label roster.name', [], { 'roster.name': 'own', SERVICE_NAME: 'theirs' }, false, 'own'],
+    ['a roster label for one port', [], { 'roster.80.tcp.name': 'own' }, true, 'own'],
+    ['quotes, spaces and line ends around a value are removed', ['SERVICE_NAME= "web" \r'], {}, false, 'web'],
+    ['values keep their equal signs', ['SERVICE_NAME=a=b'], {}, false, 'a=b'],
+  ])('%s', (_what, env, labels, severalPorts, name) => {
+    expect(named(env, labels as Record<string, string>, { severalPorts })?.names).toEqual([name]);
+  });
+
+  it('one port can have several names', () => {
+    expect(named(['SERVICE_NAME=web, api'])?.names).toEqual(['web', 'api']);
+  });
+
+  it('the suffix can be added always or never', () => {
+    expect(named([], {}, { suffix: 'always' })?.names).toEqual(['nginx-80']);
+    expect(named([], {}, { suffix: 'never', severalPorts: true })?.names).toEqual(['nginx']);
+  });
+
+  it.each([
+    [['SERVICE_ID=a/b'], /^environment variable SERVICE_ID: "a\/b" is not allowed: it contains "\/"/],
+    [['SERVICE_NAME=a\tb'], /control character/],
+    [['SERVICE_NAME={{.Config.Labels.missing}}'], /uses a field that the container does not have/],
+    [['SERVICE_TAGS={{.Config'], /SERVICE_TAGS:1:/],
+    [['SERVICE_TAGS={{getenv "HOME"}}'], /getenv/],
+  ])('%j is refused with an explanation', (env, message) => {
+    expect(() => named(env)).toThrow(SettingError);
+    expect(() => named(env)).toThrow(message);
+  });
+
+  it('templates can use the data of the container', () => {
+    const found = named(
+      ['SERVICE_NAME={{.Config.Hostname}}', 'SERVICE_TAGS=a,{{index .Config.Labels "tier"}}'],
+      {},
+      { extraTags: ['{{toUpper .Config.Hostname}}'] },
+    );
+    expect(found).toMatchObject({ names: ['box'], tags: ['a', 'front', 'BOX'] });
+  });
+
+  it('explicit registers only ports that have a name', () => {
+    expect(named([], {}, { explicit: true })).toBeUndefined();
+    expect(named(['SERVICE_NAME=web'], {}, { explicit: true })?.names).toEqual(['web']);
+    expect(named(['SERVICE_80_NAME=web'], {}, { explicit: true })?.names).toEqual(['web']);
+  });
+});
+
+describe('protocols', () => {
+  it('settings can differ between tcp/53 and udp/53', () => {
+    const env = ['SERVICE_53_NAME=dns', 'SERVICE_53_UDP_NAME=dns-udp', 'SERVICE_53_tcp_TAGS=t'];
+    expect(named(env, {}, { port: 53, protocol: 'udp' })).toEqual({
+      names: ['dns-udp'],
+      id: 'h1:web-1:53:udp',
+      tags: ['udp'],
+      attrs: {},
+    });
+    expect(named(env, {}, { port: 53 })).toEqual({ names: ['dns'], id: 'h1:web-1:53', tags: ['t'], attrs: {} });
+  });
+
+  it('a protocol key in the environment overrides a port label', () => {
+    expect(named(['SERVICE_80_TCP_NAME=a'], { SERVICE_80_NAME: 'b' })?.names).toEqual(['a']);
+  });
+});
+
+describe('ids, tags, attributes', () => {
+  it('SERVICE_ID is used as it is', () => {
+    expect(named(['SERVICE_ID=x:y'])?.id).toBe('x:y');
+    expect(named(['SERVICE_ID=x', 'SERVICE_80_ID=z'])?.id).toBe('z');
+    expect(named(['SERVICE_ID='])?.id).toBe('h1:web-1:80');
+  });
+
+  it('port tags replace general ones; the agent adds its own tags, and "udp" for UDP ports', () => {
+    const env = ['SERVICE_TAGS=a,b', 'SERVICE_80_TAGS=c'];
+    expect(named(env, {}, { extraTags: ['x'] })?.tags).toEqual(['c', 'x']);
+    expect(named(env, {}, { port: 81, protocol: 'udp', extraTags: ['x'] })?.tags).toEqual(['a', 'b', 'x', 'udp']);
+  });
+
+  it('every other setting becomes an attribute in lower case', () => {
+    const env = [
+      'SERVICE_REGION=eu',
+      'SERVICE_80_Path=/up',
+      'SERVICE_CHECK_HTTP=/health',
+      'SERVICE_IGNORE=false',
+      'SERVICE_=x',
+      'PATH=/bin',
+    ];
+    expect(named(env)?.attrs).toEqual({ region: 'eu', path: '/up' });
+  });
+
+  it.each([
+    ['', []],
+    ['a', ['a']],
+    ['a,b', ['a', 'b']],
+    [',a,,b,', ['a', 'b']],
+    ['a\\,b,c', ['a,b', 'c']],
+    ['a\\b', ['a\\b']],
+    ['\\,', [',']],
+    [' a , b', ['a', 'b']],
+  ])('splits tags %j', (text, tags) => {
+    expect(splitList(text)).toEqual(tags);
+  });
+
+  it('tags without backslashes survive escaping', () => {
+    const tag = fc.string({ minLength: 1 }).filter((text) => !text.includes('\\') && text.trim() === text);
+    fc.assert(
+      fc.property(fc.array(tag), (tags) => {
+        expect(splitList(tags.map((text) => text.replaceAll(',', '\\,')).join(','))).toEqual(tags);
+      }),
+    );
+  });
+});
+
+describe('SERVICE_IGNORE', () => {
+  it.each(['1', 'true', 'yes', 'TRUE', 'ignore me', '2'])('%j leaves the port out', (value) => {
+    expect(named([`SERVICE_IGNORE=${value}`])).toBeUndefined();
+    expect(named([`SERVICE_80_IGNORE=${value}`])).toBeUndefined();
+    expect(named([`SERVICE_81_IGNORE=${value}`])).toBeDefined();
+  });
+
+  it.each(['', 'false', '0', 'no', 'OFF', ' False ', 'n', 'f'])('%j keeps the port', (value) => {
+    expect(isOn(value)).toBe(false);
+    expect(named([`SERVICE_IGNORE=${value}`])).toBeDefined();
+  });
+
+  it('a port can be kept although the container is ignored', () => {
+    expect(named(['SERVICE_IGNORE=true', 'SERVICE_80_IGNORE=false'])).toBeDefined();
+  });
+});
+
+describe('precedence of settings', () => {
+  const levels = ['SERVICE_X', 'SERVICE_80_X', 'SERVICE_80_TCP_X'];
+
+  it('the most specific level wins, and on the same level a label overrides a variable', () => {
+    const offer = fc.record({
+      level: fc.integer({ min: 0, max: 2 }),
+      label: fc.boolean(),
+      value: fc.stringMatching(/^[a-z]+$/),
+    });
+    fc.assert(
+      fc.property(
+        fc.uniqueArray(offer, { minLength: 1, selector: ({ level, label }) => `${level}${label}` }),
+        (offers) => {
+          const env = offers.filter(({ label }) => !label).map(({ level, value }) => `${levels[level]}=${value}`);
+          const labels = Object.fromEntries(
+            offers.filter(({ label }) => label).map(({ level, value }) => [levels[level], value]),
+          );
+          const best = offers.reduce((a, b) => (b.level * 2 + Number(b.label) > a.level * 2 + Number(a.label) ? b : a));
+          const setting = portSettings(env, labels, 80, 'tcp').get('x');
+          expect({ value: setting?.value, ofPort: setting?.ofPort }).toEqual({
+            value: best.value,
+            ofPort: best.level > 0,
+          });
+        },
+      ),
+    );
+  });
+});

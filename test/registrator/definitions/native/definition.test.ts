@@ -1,0 +1,133 @@
+import { describe, expect, it } from 'vitest';
+import { FILE_SERVICES_MAX, parseDefinitions as parse } from '../../../../registrator/sources/files/format.ts';
+
+/** Returns the services, or throws with all mistakes of the file. */
+function parseDefinitions(name: string, text: string) {
+  const { services, faults } = parse(name, text);
+  if (faults.length > 0) throw new Error(faults.join('\n'));
+  return services;
+}
+
+const toml = `
+[[service]]
+name = "db"
+ip = "10.0.0.5"
+port = 5432
+tags = ["primary"]
+attrs = { zone = "a", weight = 3, spare = false }
+check = { tcp = true, interval = "250ms", timeout = 1000, rise = 2, fall = 3 }
+`;
+const expected = [
+  {
+    name: 'db',
+    ip: '10.0.0.5',
+    port: 5432,
+    tags: ['primary'],
+    attrs: { zone: 'a', weight: '3', spare: 'false' },
+    check: [{ tcp: true, interval: 250, timeout: 1000, rise: 2, fall: 3 }],
+  },
+];
+
+describe('service definition files', () => {
+  it('mean the same in TOML, YAML and JSON', () => {
+    expect(parseDefinitions('a.toml', toml)).toEqual(expected);
+    const yaml = `
+service:
+  - name: db
+    ip: 10.0.0.5
+    port: 5432
+    tags: [primary]
+    attrs: { zone: a, weight: 3, spare: false }
+    check: { tcp: true, interval: 250ms, timeout: 1000, rise: 2, fall: 3 }
+`;
+    expect(parseDefinitions('a.yaml', yaml)).toEqual(expected);
+    expect(parseDefinitions('a.yml', yaml)).toEqual(expected);
+    const json = { service: [{ ...expected[0], check: { ...expected[0]!.check[0], interval: '0.25s' } }] };
+    expect(parseDefinitions('a.json', JSON.stringify(json))).toEqual(expected);
+  });
+
+  it('recognise the checks of Consul, whose warnings pass', () => {
+    const check = [
+      { args: ['a'] },
+      { http: 'http://10.0.0.1/', disable_redirects: true },
+      { command: ['a'] },
+      { http: '/' },
+    ];
+    const [service] = parseDefinitions('a.json', JSON.stringify({ service: { name: 'a', port: 1, check } }));
+    expect(service!.check!.map(({ consul = false }) => consul)).toEqual([true, true, false, false]);
+  });
+
+  const one = (fields: object): string => JSON.stringify({ service: [{ name: 'a', port: 1, ...fields }] });
+  it.each([
+    ['a missing port', JSON.stringify({ service: [{ name: 'a' }] }), /^service\[0\]\.port: /],
+    ['a port out of range', one({ port: 65536 }), /^service\[0\]\.port: /],
+    ['a name with a slash', one({ name: 'a/b' }), /^service\[0\]\.name: "a\/b" is not allowed: it contains "\/"/],
+    ['an empty name', one({ name: '' }), /^service\[0\]\.name: /],
+    ['a host name as the address', one({ ip: 'db.local' }), /^service\[0\]\.ip: expected an IPv4 or IPv6 address/],
+    [
+      'both ip and address',
+      one({ ip: '::1', address: '::1' }),
+      /^service\[0\]: "address" and another field both set "ip"/,
+    ],
+    ['a misspelt field', one({ chekc: {} }), /^service\[0\]: .*chekc/],
+    ['a check without a kind', one({ check: { interval: '1s' } }), /^service\[0\]\.check: expected exactly one/],
+    ['a check with two kinds', one({ check: { tcp: true, http: '/' } }), /^service\[0\]\.check: expected exactly one/],
+    [
+      'an interval that is too short',
+      one({ check: { tcp: true, interval: 99 } }),
+      /^service\[0\]\.check\.interval: expected a duration between 100 /,
+    ],
+    [
+      'an invalid duration',
+      one({ check: { tcp: true, timeout: '1 hour' } }),
+      /^service\[0\]\.check\.timeout: expected a duration between 10 /,
+    ],
+    [
+      'an invalid status',
+      one({ check: { http: '/', accept_status: '200-' } }),
+      /^service\[0\]\.check\.accept_status: expected HTTP status codes/,
+    ],
+    ['a relative health path', one({ check: { http: 'health' } }), /^service\[0\]\.check\.http: expected a path/],
+    ['an object without "service"', '{"a":1}', /^\(file\): expected "service", not "a"/],
+    ['a file that is not an object', '3', /^\(file\): /],
+    ['invalid JSON', '{', /^cannot parse the file: /],
+  ])('%s is refused with an explanation', (_what, text, message) => {
+    expect(() => parseDefinitions('a.json', text)).toThrow(message);
+  });
+
+  it('further addresses have the port of the service by default', () => {
+    const lan = { Address: '10.0.0.8', Port: 81 };
+    const [service] = parseDefinitions(
+      'a.json',
+      one({ protocol: 'tcp', TaggedAddresses: { lan, wan: 'web.example', v6: '::1' } }),
+    );
+    expect(service!.addresses).toEqual({ lan: '10.0.0.8:81', wan: 'web.example:1', v6: '[::1]:1' });
+  });
+
+  it("the names of Consul's fields can have capital letters", () => {
+    const check = { HTTP: '/', TLSSkipVerify: true, TLSServerName: 'web', Interval: '10s', accept_status: 204 };
+    expect(parseDefinitions('a.json', one({ check }))[0]!.check).toEqual([
+      { http: '/', tls_skip_verify: true, tls_server_name: 'web', interval: 10_000, accept_status: [[204, 204]] },
+    ]);
+    expect(parseDefinitions('a.json', one({ check: { GRPC: true, GRPCUseTLS: true } }))[0]!.check).toEqual([
+      { grpc: true, tls: true },
+    ]);
+  });
+
+  it('all mistakes are reported at once, and broken TOML as such', () => {
+    expect(() => parseDefinitions('a.json', one({ port: 0, ip: 'x' }))).toThrow(
+      /service\[0\]\.ip: .*\n.*service\[0\]\.port: |service\[0\]\.port: .*\n.*service\[0\]\.ip: /s,
+    );
+    expect(() => parseDefinitions('a.toml', '[[service]\nname=1')).toThrow(/cannot parse the file: .*TOML/s);
+  });
+
+  it('the shortest interval and the largest number of services are accepted', () => {
+    expect(parseDefinitions('a.json', one({ check: { tcp: '[::1]:80', interval: 100 } }))[0]!.check![0]!.interval).toBe(
+      100,
+    );
+    const many = (count: number): string =>
+      JSON.stringify({ service: Array.from({ length: count }, (_, i) => ({ name: 'a', port: i + 1 })) });
+    expect(parseDefinitions('a.json', many(FILE_SERVICES_MAX))).toHaveLength(FILE_SERVICES_MAX);
+    expect(() => parseDefinitions('a.json', many(FILE_SERVICES_MAX + 1))).toThrow(/^service: /);
+  });
+});

@@ -1,0 +1,66 @@
+import { type AddressInfo, createServer } from 'node:net';
+import { afterEach, describe, expect, it } from 'vitest';
+import { CHECK_DEFAULTS, type Check } from '../../../health-checks/check.ts';
+import { anyAddress } from '../../../health-checks/forbidden.ts';
+import { tcpProbe } from '../../../health-checks/probes.ts';
+import { DesiredState } from '../../../registrator/agent/desired/desired.ts';
+import { HealthMonitor } from '../../../registrator/health/monitor.ts';
+import type { Service } from '../../../registrator/service/service.ts';
+import { recordingLog } from '../store.ts';
+import { eventually } from '../wait.ts';
+
+let monitor: HealthMonitor;
+afterEach(() => monitor.close());
+
+describe('HealthMonitor', () => {
+  it('derives the state of a service from its checks, and keeps a check that a new report repeats', async () => {
+    const server = createServer();
+    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+    const { port } = server.address() as AddressInfo;
+    let connections = 0;
+    server.on('connection', () => connections++);
+    const log = recordingLog();
+    const reports: (readonly Service[])[] = [];
+    monitor = new HealthMonitor((_group, services) => void reports.push(services), log);
+    const probe = tcpProbe({ host: '127.0.0.1', port, tls: false, skipVerify: false }, anyAddress);
+    const checks: Check[] = [{ ...CHECK_DEFAULTS, probe, intervalMs: 20, fall: 1 }];
+    const place = { id: 'a', name: 'db', ip: '127.0.0.1', port, protocol: 'tcp', state: 'up' } as const;
+    const service: Service = { ...place, tags: [], attrs: {}, origin: 'test', checks };
+    monitor.set('group', [service]);
+    expect(reports.at(-1)![0]!.state).toBe('starting');
+    await monitor.decided();
+    expect(reports.at(-1)![0]!.state).toBe('up');
+    monitor.set('group', [{ ...service, tags: ['new'] }]);
+    expect(reports.at(-1)![0]).toMatchObject({ tags: ['new'], state: 'up' });
+    monitor.set('group', [{ ...service, state: 'draining' }]);
+    expect(reports.at(-1)![0]!.state).toBe('draining');
+    monitor.set('group', [service]);
+    const reported = reports.length;
+    await eventually('more probes', () => connections > 5);
+    expect(reports).toHaveLength(reported);
+    server.close();
+    await eventually('failing', () => reports.at(-1)![0]!.state === 'failing');
+    expect(log.lines).toEqual(['info health check passed', 'warn health check failed']);
+    expect(log.reasons).toEqual([expect.stringMatching(/ECONNREFUSED/)]);
+  });
+
+  it('looks into a service only when one of its own checks has changed', async () => {
+    const count = 300;
+    let looks = 0;
+    const details = { toJSON: () => void looks++ };
+    const run = async () => {
+      throw new Error('no');
+    };
+    const services = Array.from({ length: count }, (_, i): Service => {
+      const check = { ...CHECK_DEFAULTS, probe: { text: `${i}`, details, run }, graceMs: 0, fall: 1 };
+      const place = { id: `${i}`, name: 'db', ip: '127.0.0.1', port: 1, protocol: 'tcp', state: 'up' } as const;
+      return { ...place, tags: [], attrs: {}, origin: 'test', checks: [check] };
+    });
+    const state = new DesiredState(recordingLog(), () => {});
+    monitor = new HealthMonitor((...report) => state.set(...report), recordingLog());
+    monitor.set('group', services);
+    await monitor.decided();
+    expect([...state.services().values()].every((service) => service.state === 'failing')).toBe(true);
+    expect(looks).toBeLessThan(10 * count);
+  });
+});

@@ -1,0 +1,56 @@
+import { describe, expect, it } from 'vitest';
+import type { ServiceState } from '../../../model/services/instance.ts';
+import { WithdrawalGuard } from '../../../registrator/health/withdrawal-guard.ts';
+import type { Service } from '../../../registrator/service/service.ts';
+
+/** Returns a function that applies the guard to instances with these states, and returns their states afterwards. */
+function guarded(percent: number) {
+  const lines: string[] = [];
+  const keep = (_fields: object, message: string): void => void lines.push(message);
+  const guard = new WithdrawalGuard(percent, { debug: keep, info: keep, warn: keep, error: keep });
+  const apply = (...states: ServiceState[]): string => {
+    const services = states.map((state, at): [string, Service] => {
+      const place = { name: 'web', id: `i${at}`, ip: '10.0.0.1', port: at + 1, protocol: 'tcp' } as const;
+      return [`web/i${at}`, { ...place, state, tags: [], attrs: {}, origin: 'test' }];
+    });
+    const result = [...guard.apply(new Map(services)).values()];
+    return result.map(({ state, held }) => (held ? 'held' : state)).join(' ');
+  };
+  return { apply, lines };
+}
+
+describe('the guard against withdrawing too many instances', () => {
+  it('keeps the instances beyond the limit, and withdraws them as others recover', () => {
+    const { apply, lines } = guarded(50);
+    expect(apply('up', 'up', 'up', 'up')).toBe('up up up up');
+    expect(apply('up', 'failing', 'up', 'up')).toBe('up failing up up');
+    expect(apply('failing', 'failing', 'failing', 'failing')).toBe('failing failing held held');
+    expect(apply('failing', 'failing', 'failing', 'failing')).toBe('failing failing held held');
+    expect(apply('up', 'failing', 'failing', 'failing')).toBe('up failing failing held');
+    expect(apply('up', 'up', 'up', 'up')).toBe('up up up up');
+    const kept =
+      'keeping an unhealthy instance registered because too many instances of the service are failing at once';
+    const follows = '--max-withdrawn no longer applies to this instance; using its health check status again';
+    expect(lines).toEqual([kept, kept, follows, follows]);
+  });
+
+  it('withdraws a single instance, because other hosts may run more', () => {
+    const { apply } = guarded(10);
+    apply('up');
+    expect(apply('failing')).toBe('failing');
+  });
+
+  it('registers no instance that has never been healthy since its start', () => {
+    const { apply } = guarded(50);
+    apply('up', 'up', 'starting');
+    expect(apply('failing', 'failing', 'failing')).toBe('failing held failing');
+    expect(apply('failing', 'starting', 'failing')).toBe('failing starting failing');
+    expect(apply('failing', 'failing', 'failing')).toBe('failing failing failing');
+  });
+
+  it('does not count instances that drain or are in maintenance', () => {
+    const { apply } = guarded(50);
+    apply('up', 'up', 'up');
+    expect(apply('draining', 'failing', 'failing')).toBe('draining failing held');
+  });
+});

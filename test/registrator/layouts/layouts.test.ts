@@ -1,0 +1,133 @@
+import { describe, expect, it } from 'vitest';
+import { entriesOf, faultReporter } from '../../../registrator/layouts/entries.ts';
+import { LAYOUT_NAMES, parseLayout } from '../../../registrator/layouts/layouts.ts';
+import type { Service } from '../../../registrator/service/service.ts';
+
+const web: Service = {
+  id: 'h1:web-1:80',
+  name: 'web',
+  ip: '10.0.0.1',
+  port: 8080,
+  protocol: 'tcp',
+  state: 'up',
+  tags: ['blue'],
+  attrs: { zone: 'a' },
+  origin: 'docker:web-1',
+};
+const written = (service: Service, ...layouts: string[]): Record<string, unknown> =>
+  Object.fromEntries(
+    [...entriesOf([service], layouts.map(parseLayout))].map(([key, { value }]) => [
+      key,
+      value.startsWith('{') ? JSON.parse(value) : value,
+    ]),
+  );
+
+describe('layouts', () => {
+  it('address: ip:port, as registrator writes it', () => {
+    expect(written(web, 'address')).toEqual({ '/services/web/h1:web-1:80': '10.0.0.1:8080' });
+    expect(written(web, 'address:/')).toEqual({ '/web/h1:web-1:80': '10.0.0.1:8080' });
+  });
+
+  it('json: a document with tags, attributes and state', () => {
+    const document = {
+      name: 'web',
+      id: 'h1:web-1:80',
+      ip: '10.0.0.1',
+      port: 8080,
+      protocol: 'tcp',
+      state: 'up',
+      weight: 1,
+      tags: ['blue'],
+      attrs: { zone: 'a' },
+      origin: 'docker:web-1',
+    };
+    expect(written(web, 'json')).toEqual({ '/catalog/web/h1:web-1:80': document });
+    const addresses = { lan: '10.1.0.1:80' };
+    expect(written({ ...web, addresses }, 'json')).toEqual({
+      '/catalog/web/h1:web-1:80': { ...document, addresses },
+    });
+    expect(written({ ...web, state: 'draining' }, 'json:/x')).toEqual({
+      '/x/web/h1:web-1:80': { ...document, state: 'draining', weight: 0 },
+    });
+  });
+
+  it('have services without a port only as documents', () => {
+    const layouts = LAYOUT_NAMES.map((name) => (name === 'template' ? 'template:/x/{{.id}}={{.address}}' : name));
+    expect(Object.keys(written(web, ...layouts))).toHaveLength(LAYOUT_NAMES.length);
+    expect(written({ ...web, port: 0 }, ...layouts)).toMatchObject({ '/catalog/web/h1:web-1:80': { port: 0 } });
+    expect(Object.keys(written({ ...web, port: 0 }, ...layouts))).toHaveLength(1);
+  });
+
+  it('skydns: a record below the domain, with valid DNS names', () => {
+    expect(written(web, 'skydns')).toEqual({
+      '/skydns/local/skydns/web/h1-web-1-80': { host: '10.0.0.1', port: 8080, ttl: 5 },
+    });
+    expect(written({ ...web, name: 'Web_App', attrs: { weight: '5' } }, 'skydns:svc.example.org.')).toEqual({
+      '/skydns/org/example/svc/web-app/h1-web-1-80': { host: '10.0.0.1', port: 8080, ttl: 5, weight: 5 },
+    });
+    const [long] = Object.keys(written({ ...web, id: 'x'.repeat(100) }, 'skydns'));
+    expect(long!.split('/').at(-1)!.length).toBeLessThanOrEqual(63);
+  });
+
+  it("grpc: what etcd's naming package writes", () => {
+    expect(written({ ...web, attrs: {} }, 'grpc')).toEqual({
+      'grpc/web/10.0.0.1:8080': { Op: 0, Addr: '10.0.0.1:8080', Metadata: null },
+    });
+  });
+
+  it('traefik: a numbered server, with the same number for the same id', () => {
+    const [[key, url]] = Object.entries(written(web, 'traefik')) as [[string, string]];
+    expect(key).toMatch(/^traefik\/http\/services\/web\/loadBalancer\/servers\/\d+\/url$/);
+    expect(url).toBe('http://10.0.0.1:8080');
+    expect(Object.keys(written({ ...web, port: 9 }, 'traefik'))).toEqual([key]);
+    expect(Object.keys(written({ ...web, id: 'other' }, 'traefik'))).not.toEqual([key]);
+  });
+
+  it('several layouts can be used together; only json includes services that are not up', () => {
+    const all = ['address', 'json', 'skydns', 'grpc', 'traefik'];
+    expect(Object.keys(written(web, ...all))).toHaveLength(5);
+    for (const state of ['starting', 'failing', 'draining', 'maintenance'] as const) {
+      expect(Object.keys(written({ ...web, state }, ...all))).toEqual(['/catalog/web/h1:web-1:80']);
+    }
+  });
+
+  it('template: key and value from templates over the fields of the document', () => {
+    const layout =
+      'template:/hosts/{{.name}}/{{.id}}={{.address}} {{$z := .attrs.zone}}{{$z}}{{range .tags}} {{.}}{{end}}';
+    expect(written(web, layout)).toEqual({ '/hosts/web/h1:web-1:80': '10.0.0.1:8080 a blue' });
+    expect(written({ ...web, state: 'failing' }, layout)).toEqual({});
+    expect(parseLayout(layout)).toMatchObject({ root: '/hosts/', endsWithId: true });
+    expect(parseLayout('template:/a/b{{.port}}=x')).toMatchObject({ root: '/a/', endsWithId: false });
+  });
+
+  it('a template that fails for a service leaves out only this one, and the log says why once', () => {
+    const reasons: unknown[] = [];
+    const ignored = () => {};
+    const error = ({ reason }: { reason?: string }) => void reasons.push(reason);
+    const onFault = faultReporter({ debug: ignored, info: ignored, warn: ignored, error });
+    const bare = { ...web, id: 'bare', attrs: {} };
+    const layouts = [parseLayout('template:/zones/{{.attrs.zone}}/{{.id}}={{.ip}}')];
+    for (let pass = 0; pass < 2; pass++) {
+      expect([...entriesOf([bare, web], layouts, onFault).keys()]).toEqual(['/zones/a/h1:web-1:80']);
+    }
+    expect(reasons).toEqual(['the key template uses a field that the service does not have']);
+  });
+
+  it.each([
+    ['template', 'Expected a key template and a value template'],
+    ['template:/a/{{.id}}', 'Expected a key template and a value template'],
+    ['template:{{.id}}=x', 'must start with a fixed path'],
+    ['template:/a/{{.id=x', 'Expected a key template and a value template'],
+    ['template:/a/{{if}}=x', 'key:1'],
+    ['template:/a/{{nothing}}=x', 'nothing'],
+  ])('%s is refused', (text, message) => {
+    expect(() => parseLayout(text)).toThrow(message);
+  });
+
+  it('an unknown layout is refused with a list of the valid ones', () => {
+    expect(() => parseLayout('xml')).toThrow(
+      'Expected one of address, json, skydns, grpc, traefik, template, optionally followed by a prefix',
+    );
+    expect(() => parseLayout('json:')).toThrow(/Expected one of/);
+  });
+});

@@ -1,0 +1,113 @@
+/** An agent whose API is open, for tests. */
+
+import { Hono } from 'hono';
+import { Client } from '../../../../client/index.ts';
+import { NodeReporter } from '../../../../client/presence/node-reporter.ts';
+import type { ListenAddress } from '../../../../lib/http/address.ts';
+import { type AgentOptions, startAgent } from '../../../../registrator/agent/agent.ts';
+import { Catalog } from '../../../../registrator/catalog/catalog.ts';
+import { NodeDirectory } from '../../../../registrator/catalog/nodes.ts';
+import { serveApi } from '../../../../registrator/serve/api-server.ts';
+import { Callers } from '../../../../registrator/serve/consul/access/callers.ts';
+import { localChecks } from '../../../../registrator/serve/consul/agent/local-checks.ts';
+import { memberLister } from '../../../../registrator/serve/consul/catalog/access.ts';
+import { catalogRoutes } from '../../../../registrator/serve/consul/catalog/routes.ts';
+import { externalRoutes } from '../../../../registrator/serve/consul/external/routes.ts';
+import { guardRoutes } from '../../../../registrator/serve/consul/guard.ts';
+import { openKv } from '../../../../registrator/serve/consul/kv/open.ts';
+import { leaderCheck } from '../../../../registrator/serve/consul/protocol/quorum.ts';
+import { Waits } from '../../../../registrator/serve/consul/protocol/waits.ts';
+import { apiSources } from '../../../../registrator/sources/api/sources.ts';
+import { recordingLog } from '../../store.ts';
+
+export interface ApiAgentOptions extends Partial<Omit<AgentOptions, 'api'>> {
+  /** One or more, comma-separated. */
+  endpoint: string;
+  /** `NAME:PASSWORD` of the agent's user. */
+  user?: string;
+  api?: ListenAddress;
+  stateDir?: string;
+  dnsAddress?: { host: string; port: number };
+  allowCommands?: boolean;
+  /** Serve the services of all hosts, from the layout `json`. */
+  discovery?: boolean;
+  /** Serve the keys below this prefix as Consul's KV store. */
+  kv?: string;
+  /** Whether everybody can write there; default: true. */
+  kvWrites?: boolean;
+}
+
+export async function startApiAgent(options: ApiAgentOptions) {
+  const {
+    endpoint,
+    user: login = '',
+    api = { host: '127.0.0.1', port: 0 },
+    stateDir,
+    dnsAddress,
+    allowCommands = false,
+    discovery,
+    kv: prefix,
+    kvWrites: anyoneWrites = true,
+    ...rest
+  } = options;
+  const [user, password] = login.split(':');
+  const endpoints = endpoint.split(',');
+  const client = new Client({ endpoints, ...(user && { user, password: password! }) });
+  const log = recordingLog();
+  const sources = apiSources(stateDir, allowCommands);
+  const node = rest.hostname ?? 'h1';
+  const reporter = discovery ? new NodeReporter(client, { node, role: 'agent', identity: '', log }) : undefined;
+  const agent = await startAgent(
+    {
+      hostname: 'h1',
+      address: [{ kind: 'ip', ip: '10.0.0.7' }],
+      coalesceMs: 0,
+      ...rest,
+      stateDir,
+      api: sources,
+    },
+    { client, log, reporter },
+  );
+  const catalog = discovery ? new Catalog(client, '/catalog/', log) : undefined;
+  const nodes = catalog && new NodeDirectory(catalog, { client, local: agent.node, log });
+  if (reporter !== undefined) agent.node.reportTo(reporter);
+  const connect = (credentials: object) => new Client({ endpoints, ...credentials });
+  const callers = new Callers(client, { connect, requireToken: false });
+  callers.start();
+  const { layouts = [] } = rest;
+  const waits = new Waits();
+  const kv =
+    prefix === undefined
+      ? undefined
+      : openKv(client, { prefix, node, anyoneWrites, callers, log, waits, checks: localChecks(sources) });
+  const more = new Hono();
+  const parts = catalog && nodes && { catalog, nodes, waits, callers };
+  const listMembers = parts && memberLister(parts);
+  if (parts !== undefined) more.route('/', catalogRoutes(parts));
+  if (parts !== undefined) more.route('/', externalRoutes({ ...parts, client, layouts, log }));
+  if (kv !== undefined) more.route('/', kv.routes);
+  const guard = guardRoutes({ agent, sources, callers, layouts, catalogRoot: catalog?.root });
+  const hasLeader = leaderCheck(agent, client, layouts);
+  const http = await serveApi(agent, sources, api, more, { waits, guard, hasLeader, listMembers, dnsAddress });
+  const url = `http://127.0.0.1:${http.port}`;
+  return {
+    agent,
+    log,
+    url,
+    /** Sends a request; an object as body is sent as JSON. */
+    async ask(method: string, path: string, body?: unknown, headers: Record<string, string> = {}) {
+      const sent = body === undefined ? {} : { body: typeof body === 'string' ? body : JSON.stringify(body) };
+      const answer = await fetch(`${url}${path}`, { method, headers, ...sent });
+      return { status: answer.status, text: await answer.text() };
+    },
+    async stop(policy: Parameters<typeof agent.close>[0] = { kind: 'release' }) {
+      await http.close();
+      await catalog?.close();
+      await nodes?.close();
+      await kv?.close();
+      callers.close();
+      await agent.close(policy);
+      client.close();
+    },
+  };
+}

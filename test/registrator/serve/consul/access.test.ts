@@ -1,0 +1,394 @@
+import { spawnSync } from 'node:child_process';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { authorsOf } from '../../../../client/history/authors.ts';
+import { Client } from '../../../../client/index.ts';
+import { put } from '../../../../client/kv/txn.ts';
+import { rpcs } from '../../../../core/rpc/table.ts';
+import { parseLayout } from '../../../../registrator/layouts/layouts.ts';
+import { identityOf } from '../../../../registrator/serve/consul/access/token.ts';
+import { rosterctl } from '../../../ctl/run-ctl.ts';
+import { Actor } from '../../../e2e/discovery/stage.ts';
+import { freePort } from '../../../support/ports.ts';
+import { type RunningRoster, rosterMain, startRoster } from '../../../support/roster.ts';
+import { startRelay } from '../../store.ts';
+import { startApiAgent } from '../api/agent.ts';
+
+type Agent = Awaited<ReturnType<typeof startApiAgent>>;
+type Request = readonly [method: string, path: string, body?: unknown];
+
+let folder: string;
+let store: RunningRoster;
+let root: Client;
+let agent: Agent;
+
+const start = (endpoint: string, hostname: string) =>
+  startApiAgent({
+    endpoint,
+    hostname,
+    user: 'root:pw',
+    layouts: [parseLayout('json')],
+    discovery: true,
+    kv: '/config',
+  });
+const ask = (token: string, [method, path, body]: Request, at = agent) =>
+  at.ask(method, path, body, { 'x-consul-token': token });
+const status = async (token: string, request: Request, at = agent) => (await ask(token, request, at)).status;
+
+beforeAll(async () => {
+  folder = await mkdtemp(join(tmpdir(), 'roster-access-'));
+  store = await startRoster(['--audit-log', join(folder, 'audit.log')]);
+  const commands = ['user add root:pw', 'user grant-role root root', 'user add guest:pw', 'role add web'];
+  for (const user of ['ann', 'bob', 'eve']) commands.push(`user add ${user}:pw`, `user grant-role ${user} web`);
+  for (const prefix of ['/config/web/', '/catalog/web/'])
+    commands.push(`role grant-permission web readwrite ${prefix} --prefix`);
+  for (const command of [...commands, 'auth enable']) {
+    const flags = ['--endpoints', store.endpoint, '--dial-timeout=60s', '--command-timeout=60s'];
+    const { code, stderr } = await rosterctl([...flags, ...command.split(' ')]);
+    expect(code, stderr).toBe(0);
+  }
+  root = new Client({ endpoints: [store.endpoint], user: 'root', password: 'pw' });
+  agent = await start(store.endpoint, 'h1');
+  await agent.agent.ready;
+});
+afterAll(async () => {
+  await agent?.stop();
+  root?.close();
+  await store?.stop();
+  await rm(folder, { recursive: true });
+});
+
+it("names the prefixes that the agent's own user needs for keys and sessions", async () => {
+  const layouts = [parseLayout('json')];
+  const limited = await startApiAgent({ endpoint: store.endpoint, user: 'ann:pw', layouts, kv: '/config/web' });
+  onTestFinished(() => limited.stop());
+  for (const path of ['/v1/kv/key', '/v1/session/create']) {
+    expect(await ask('root:pw', ['PUT', path], limited)).toMatchObject({
+      status: 403,
+      text: expect.stringContaining('needs readwrite permission on /config/web/ and /_roster/consul/'),
+    });
+  }
+});
+
+describe('the author of a write', () => {
+  const authorAt = async (prefix: string) => (await authorsOf(root, (await root.getPrefix(prefix)).kvs, {}))[0];
+  const audited = async () =>
+    (await readFile(join(folder, 'audit.log'), 'utf8'))
+      .split('\n')
+      .slice(0, -1)
+      .map((line) => JSON.parse(line));
+
+  it('is the user of the token, in the history and the audit log', async () => {
+    const { ID: id } = JSON.parse((await ask('bob:pw', ['PUT', '/v1/session/create'])).text);
+    expect(await authorAt(`/_roster/consul/sessions/${id}`)).toMatchObject({ name: 'bob', kind: 'user' });
+    const writes: Record<string, Request> = {
+      '/config/web/by/flags': ['PUT', '/v1/kv/web/by/flags?flags=7', 'x'],
+      '/config/web/by/lock': ['PUT', `/v1/kv/web/by/lock?acquire=${id}`, 'x'],
+      '/config/web/by/txn': ['PUT', '/v1/txn', [{ KV: { Verb: 'set', Key: 'web/by/txn' } }]],
+    };
+    const expectAudited = (fields: object) =>
+      expect.poll(audited).toContainEqual(expect.objectContaining({ user: 'bob', via: 'root', ...fields }));
+    for (const [key, request] of Object.entries(writes)) {
+      expect(await status('bob:pw', request)).toBe(200);
+      expect(await authorAt(key)).toMatchObject({ name: 'bob', kind: 'user' });
+      await expectAudited({ keys: expect.arrayContaining([expect.stringContaining(key)]) });
+    }
+    await ask('bob:pw', ['PUT', `/v1/session/destroy/${id}`]);
+    await expectAudited({ rpc: 'etcdserverpb.Lease/LeaseRevoke' });
+  });
+
+  it('needs a valid token, which grants no permissions', async () => {
+    const write = { success: [put('/forged', undefined)] };
+    await expect(root.txn(write, { authorToken: 'bob' })).rejects.toThrow('not a valid token');
+    const guest = new Client({ endpoints: [store.endpoint], user: 'guest', password: 'pw' });
+    onTestFinished(() => guest.close());
+    await expect(guest.txn(write, { authorToken: root.token })).rejects.toThrow('permission denied');
+  });
+});
+
+describe('services', () => {
+  const web = { ID: 'web1', Name: 'web', Port: 80, Check: { TTL: '1h' } };
+  const external = { Node: 'ext', Address: '10.0.0.50', Service: { Service: 'web', Port: 80 } };
+
+  it('need permission on their own keys', async () => {
+    const requests: Request[] = [
+      ['PUT', '/v1/agent/service/register', web],
+      ['PUT', '/v1/agent/service/register', web],
+      ['PUT', '/v1/agent/check/register', { Name: 'more', ServiceID: 'web1', TTL: '1h' }],
+      ['PUT', '/v1/agent/check/pass/more'],
+      ['PUT', '/v1/agent/check/update/more', { Status: 'passing' }],
+      ['PUT', '/v1/agent/check/deregister/more'],
+      ['PUT', '/v1/agent/check/pass/service:web1'],
+      ['GET', '/v1/agent/service/web1'],
+      ['GET', '/v1/agent/health/service/id/web1'],
+      ['GET', '/v1/agent/health/service/name/web'],
+      ['PUT', '/v1/agent/service/maintenance/web1?enable=true'],
+      ['PUT', '/v1/agent/service/deregister/web1'],
+      ['PUT', '/v1/catalog/register', external],
+      ['GET', '/v1/catalog/service/web'],
+      ['GET', '/v1/health/service/web'],
+      ['GET', '/v1/health/checks/web'],
+      ['PUT', '/v1/catalog/deregister', { Node: 'ext' }],
+      ['POST', '/services', { name: 'web', id: 'w', port: 80, check: { ttl: '1h' } }],
+      ['GET', '/services/web/w'],
+      ['PUT', '/services/web/w/pass'],
+      ['PUT', '/services/web/w/maintenance'],
+      ['DELETE', '/services/web/w/maintenance'],
+      ['DELETE', '/services/web/w'],
+    ];
+    for (const request of requests) {
+      // Failed logins throttle their user, so no other test logs in as eve.
+      for (const token of ['guest:pw', 'eve:wrong']) expect(await status(token, request), request[1]).toBe(403);
+      await expect.poll(async () => [request, await status('ann:pw', request)]).toEqual([request, 200]);
+    }
+  });
+
+  it('need permission on the whole layout for lists and for the host', async () => {
+    const lists = ['agent/services', 'agent/checks', 'catalog/services', 'catalog/nodes', 'catalog/node/h1'];
+    const requests: Request[] = [
+      ...[...lists, 'health/node/h1', 'health/state/any'].map((path): Request => ['GET', `/v1/${path}`]),
+      ['GET', '/services'],
+      ['PUT', '/v1/agent/maintenance?enable=false'],
+      ['PUT', '/v1/agent/check/register', { Name: 'host', TTL: '1h' }],
+      ['PUT', '/v1/agent/check/pass/host'],
+      ['PUT', '/v1/agent/check/deregister/host'],
+    ];
+    for (const request of requests) {
+      expect([await status('ann:pw', request), await status('root:pw', request)], request[1]).toEqual([403, 200]);
+    }
+  });
+
+  it("cannot replace another team's service by reusing its id", async () => {
+    const db = { Node: 'ext2', Address: '10.0.0.51', Service: { ID: 'db', Service: 'db', Port: 1 } };
+    expect(await status('root:pw', ['PUT', '/v1/agent/service/register', { Name: 'db', Port: 1 }])).toBe(200);
+    expect(await status('root:pw', ['PUT', '/v1/catalog/register', db])).toBe(200);
+    expect(await status('ann:pw', ['PUT', '/v1/agent/service/register', { ...web, ID: 'db' }])).toBe(403);
+    const replacement = { ...db, Service: { ...db.Service, Service: 'web' } };
+    expect(await status('ann:pw', ['PUT', '/v1/catalog/register', replacement])).toBe(403);
+  });
+
+  it('can change an external node only with permission for all its instances', async () => {
+    const node = {
+      Node: 'ext4',
+      ID: '11111111-2222-3333-4444-555555555555',
+      Address: '10.0.0.53',
+      NodeMeta: { a: '1' },
+    };
+    const register = (token: string, Service: string, change = {}) =>
+      status(token, [
+        'PUT',
+        '/v1/catalog/register',
+        { ...node, Service: { Service, Address: '10.0.0.54' }, ...change },
+      ]);
+    expect(await register('ann:pw', 'web')).toBe(200);
+    expect(JSON.parse((await ask('root:pw', ['GET', '/v1/catalog/node/ext4'])).text).Node).toMatchObject({
+      Address: '10.0.0.53',
+      Meta: { a: '1' },
+    });
+    expect(await register('root:pw', 'db')).toBe(200);
+    expect(await register('ann:pw', 'web')).toBe(200);
+    expect(await register('ann:pw', 'web', { Address: '10.0.0.99' })).toBe(403);
+    expect(await register('root:pw', 'web', { Node: 'renamed' })).toBe(409);
+    expect(await status('root:pw', ['PUT', '/v1/catalog/deregister', { Node: 'ext4' }])).toBe(200);
+  });
+
+  it('cannot read a service through another spelling of its name', async () => {
+    const secret = { Node: 'ext3', Address: '10.0.0.52', Service: { ID: 'secret', Service: 'WEB' } };
+    expect(await status('root:pw', ['PUT', '/v1/catalog/register', secret])).toBe(200);
+    expect((await ask('root:pw', ['GET', '/v1/health/service/web'])).text).toContain('secret');
+    const { status: code, text } = await ask('ann:pw', ['GET', '/v1/health/service/web']);
+    expect([code, text.includes('secret')]).toEqual([200, false]);
+  });
+
+  it('keep the last decision while the store is unreachable', async () => {
+    const relay = await startRelay(store.endpoint);
+    const cutOff = await start(relay.endpoint, 'h2');
+    await cutOff.agent.ready;
+    onTestFinished(async () => {
+      await cutOff.stop({ kind: 'keep' });
+      await relay.close();
+    });
+    const requests: Request[] = [
+      ['PUT', '/v1/agent/service/register', web],
+      ['GET', '/v1/health/service/web'],
+      ['PUT', '/v1/agent/check/pass/service:web1'],
+    ];
+    for (const request of [requests[0]!, ...requests]) expect(await status('ann:pw', request, cutOff)).toBe(200);
+    relay.cut();
+    const statuses = (token: string) => Promise.all(requests.map((request) => status(token, request, cutOff)));
+    expect(await Promise.all([statuses('ann:pw'), statuses('guest:pw')])).toEqual([
+      [200, 200, 200],
+      [500, 500, 500],
+    ]);
+  });
+});
+
+describe('sessions', () => {
+  const create = async (token: string): Promise<string> =>
+    JSON.parse((await ask(token, ['PUT', '/v1/session/create', { LockDelay: '0s' }])).text).ID;
+  const manage = async (token: string, id: string) => [
+    await status(token, ['GET', `/v1/session/info/${id}`]),
+    await status(token, ['PUT', `/v1/session/renew/${id}`]),
+    await status(token, ['PUT', `/v1/session/destroy/${id}`]),
+  ];
+  const lock = async (id: string) =>
+    expect((await ask('ann:pw', ['PUT', `/v1/kv/web/${id}?acquire=${id}`])).text).toBe('true\n');
+  const [ALLOWED, DENIED] = [
+    [200, 200, 200],
+    [403, 403, 403],
+  ];
+
+  it('belong to their creator and to administrators', async () => {
+    const { token: issued } = await root.call(rpcs.authenticate, { name: 'ann', password: 'pw' });
+    for (const [creator, manager] of [
+      ['ann:pw', 'ann:pw'],
+      [issued, issued],
+      ['ann:pw', 'root:pw'],
+      ['', 'root:pw'],
+    ] as const) {
+      const id = await create(creator);
+      for (const other of ['guest:pw', 'bob:pw']) expect(await manage(other, id)).toEqual(DENIED);
+      for (const path of ['/v1/session/list', '/v1/session/node/h1']) {
+        expect((await ask('guest:pw', ['GET', path])).text).not.toContain(id);
+        expect((await ask(manager, ['GET', path])).text).toContain(id);
+      }
+      expect(await manage(manager, id)).toEqual(ALLOWED);
+    }
+  });
+
+  it("cannot be taken over by locking a key with another user's session", async () => {
+    const id = await create('ann:pw');
+    const txn = [{ KV: { Verb: 'lock', Key: 'web/taken', Session: id } }];
+    expect(await status('bob:pw', ['PUT', `/v1/kv/web/taken?acquire=${id}`])).toBe(403);
+    expect(await status('bob:pw', ['PUT', '/v1/txn', txn])).toBe(403);
+    expect(await manage('bob:pw', id)).toEqual(DENIED);
+  });
+
+  it('can be managed by users who may write all locked keys', async () => {
+    const id = await create('ann:pw');
+    await lock(id);
+    expect(await manage('guest:pw', id)).toEqual(DENIED);
+    expect(await manage('bob:pw', id)).toEqual(ALLOWED);
+  });
+
+  it('of 0.2.0, which have no owner, are protected by their locks', async () => {
+    const id = await create('ann:pw');
+    const { value, lease } = (await root.get(`/_roster/consul/sessions/${id}`))!;
+    const { owner: _owner, ...old } = JSON.parse(Buffer.from(value).toString());
+    await root.put(`/_roster/consul/sessions/${id}`, JSON.stringify(old), { lease });
+    expect(await status('ann:pw', ['PUT', `/v1/session/renew/${id}`])).toBe(200);
+    await lock(id);
+    expect(await manage('guest:pw', id)).toEqual(DENIED);
+    expect(await manage('ann:pw', id)).toEqual(ALLOWED);
+  });
+
+  it('keep a lock whose state record is damaged', async () => {
+    const [holder, other] = [await create('ann:pw'), await create('ann:pw')];
+    await lock(holder);
+    await root.put(`/_roster/consul/keys/config/web/${holder}`, 'junk');
+    const acquire = async () => (await ask('ann:pw', ['PUT', `/v1/kv/web/${holder}?acquire=${other}`])).text;
+    expect(await acquire()).toBe('false\n');
+    await ask('ann:pw', ['PUT', `/v1/session/destroy/${holder}`]);
+    await expect.poll(acquire).toBe('true\n');
+  });
+
+  it('keep their owner when a JWT is renewed', () => {
+    const jwt = `e30.${Buffer.from('{"username":"ann"}').toString('base64url')}.signature`;
+    expect(identityOf(jwt)).toBe(identityOf('ann:pw'));
+  });
+});
+
+it('authorizes a transaction that writes one key twice', async () => {
+  const set = { KV: { Verb: 'set', Key: 'web/twice' } };
+  expect(await status('ann:pw', ['PUT', '/v1/txn', [set, set]])).toBe(200);
+});
+
+it('rejects a token that cannot be sent to the store', async () => {
+  expect((await agent.ask('GET', '/v1/kv/web/a?token=%0A')).status).toBe(403);
+});
+
+it('does not take an unknown form of Authorization for an anonymous request', async () => {
+  for (const authorization of ['guest:pw', 'Token guest:pw']) {
+    expect((await agent.ask('GET', '/v1/kv/web/a', undefined, { authorization })).status).toBe(403);
+  }
+});
+
+it("fails a request with a user's token until the agent has reached the store", async () => {
+  const relay = await startRelay(store.endpoint, false);
+  const cold = await start(relay.endpoint, 'h4');
+  onTestFinished(async () => {
+    await cold.stop({ kind: 'keep' });
+    await relay.close();
+  });
+  const register: Request = ['PUT', '/v1/agent/service/register', { Name: 'db', Port: 1 }];
+  const consulToken = '5f423562-aca1-53c3-e121-cb0eb2ea1cd3';
+  expect(await Promise.all([status('ann:pw', register, cold), status(consulToken, register, cold)])).toEqual([
+    500, 200,
+  ]);
+});
+
+describe('--api-require-token', () => {
+  const command = (endpoint: string, ...flags: string[]) => [
+    rosterMain,
+    'registrator',
+    '--no-docker',
+    '--endpoints',
+    endpoint,
+    '--user',
+    'root:pw',
+    '--layout',
+    'json',
+    '--hostname',
+    'h3',
+    '--ip',
+    '10.0.0.7',
+    '--consul-kv',
+    '/config',
+    '--api-require-token',
+    ...flags,
+  ];
+  async function launch(endpoint: string) {
+    const [api, listen] = [await freePort(), await freePort()];
+    const actor = new Actor(process.execPath, command(endpoint, '--api', `${api}`, '--listen', `${listen}`));
+    onTestFinished(() => actor.end('SIGKILL'));
+    const get = async (port: number, path: string, token = '') =>
+      (await fetch(`http://127.0.0.1:${port}${path}`, { headers: { 'x-consul-token': token } })).status;
+    await expect.poll(() => get(api, '/ready')).toBe(200);
+    return { api, listen, get };
+  }
+
+  it('denies anonymous requests, except for probes', async () => {
+    const { api, listen, get } = await launch(store.endpoint);
+    const consul = ['kv/?keys', 'session/list', 'catalog/services', 'agent/self', 'agent/services'].map(
+      (path) => `/v1/${path}`,
+    );
+    const native = ['/services', '/sd/prometheus'];
+    for (const [port, paths] of [
+      [api, [...consul, ...native]],
+      [listen, native],
+    ] as const) {
+      for (const path of paths)
+        expect([await get(port, path), await get(port, path, 'root:pw')], path).toEqual([403, 200]);
+      for (const path of ['/health', '/ready', '/metrics']) expect(await get(port, path)).toBe(200);
+    }
+    expect(await get(api, '/v1/status/leader')).toBe(200);
+    for (const path of ['catalog/register', 'agent/service/register', 'session/create', 'kv/a', 'txn']) {
+      expect((await fetch(`http://127.0.0.1:${api}/v1/${path}`, { method: 'PUT', body: '[]' })).status).toBe(403);
+    }
+  });
+
+  it('denies tokens that a store without authentication cannot verify', async () => {
+    const open = await startRoster();
+    onTestFinished(() => open.stop());
+    const { api, get } = await launch(open.endpoint);
+    for (const path of ['/v1/kv/?keys', '/services']) expect(await get(api, path, 'anything')).toBe(403);
+  });
+
+  it('conflicts with --consul-kv-writes', async () => {
+    const flags = command(store.endpoint, '--api', `${await freePort()}`, '--consul-kv-writes');
+    const { stderr } = spawnSync(process.execPath, flags, { encoding: 'utf8', timeout: 120_000 });
+    expect(stderr).toContain('--consul-kv-writes allows writes without a token');
+  });
+});

@@ -1,0 +1,158 @@
+import { setMaxListeners } from 'node:events';
+import { setImmediate } from 'node:timers/promises';
+import fc from 'fast-check';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { formatExternalNodeKey } from '../../../../model/fleet/node-record.ts';
+import {
+  AnswerCache,
+  CACHED_ANSWERS_MAX,
+  CACHED_BYTES_MAX,
+} from '../../../../registrator/serve/consul/catalog/answer-cache.ts';
+import { BATCH_ROWS } from '../../../../registrator/serve/consul/catalog/serialize.ts';
+import { compileFilter, FILTER_BUDGET_MS } from '../../../../registrator/serve/consul/filter/filter.ts';
+import { Pacer, QUEUED_MAX, SerialQueue } from '../../../../registrator/serve/http/pacer.ts';
+import { runs } from '../../../support/tier.ts';
+import { agentRecord, liveness, startFakeFleet, type Write } from './fake-fleet.ts';
+
+const node = fc.constantFrom('h1', 'H1', 'h2');
+const address = fc.constantFrom('10.0.0.2', '10.0.0.3');
+const checks = fc.array(fc.record({ id: fc.constant('c'), status: fc.constantFrom('warning', 'critical') }), {
+  maxLength: 1,
+});
+const details = fc.record({ address, checks, meta: fc.constantFrom({}, { rack: 'a' }), isServer: fc.boolean() });
+const instance = fc.record(
+  {
+    ip: address,
+    port: fc.constant(80),
+    node,
+    state: fc.constantFrom('up', 'failing'),
+    tags: fc.subarray(['v1']),
+    host: fc.record({ state: fc.constant('up'), checks }),
+    consul: fc.record({ id: fc.constantFrom('x', 'y'), checks }),
+  },
+  { requiredKeys: ['ip', 'port', 'node'] },
+);
+const instanceKey = fc.constantFrom('/catalog/web/a', '/catalog/web/b', '/catalog/Web/a', '/catalog/db/a');
+const put = fc.oneof(
+  { weight: 3, arbitrary: fc.tuple(instanceKey, instance) },
+  fc.tuple(node, details).map((args) => agentRecord(...args)),
+  fc.tuple(node.map(formatExternalNodeKey), details),
+  node.map((name) => liveness(name, true)),
+);
+const write = fc.oneof(
+  put,
+  put,
+  put.map(([key]): Write => [key]),
+);
+
+const AFFECTED = [
+  ...['services?', 'services?node-meta=rack:a', 'nodes?', 'node/h1?', 'node-services/h2?', 'service/db?'].map(
+    (path) => `catalog/${path}`,
+  ),
+  ...['web?', 'web?passing&tag=v1', 'consul?'].map((path) => `health/service/${path}`),
+  ...['checks/web?', 'node/h1?', 'state/any?', 'state/critical?', 'state/passing?'].map((path) => `health/${path}`),
+];
+const UNRELATED = ['health/service/other?', 'health/node/h9?', 'catalog/node/self?'];
+
+it('wakes every query whose answer has changed, and none for another service or node', async () => {
+  const property = fc.asyncProperty(fc.array(write, { minLength: 12, maxLength: 20 }), async (writes) => {
+    const fleet = await startFakeFleet();
+    const gone = new AbortController();
+    setMaxListeners(0, gone.signal);
+    let nonce = 0;
+    const watch = async (path: string) => {
+      const before = await fleet.get(path);
+      return { path, before, woken: fleet.get(`${path}&index=${before.index}`, gone.signal) };
+    };
+    try {
+      await fleet.write(['/catalog/other/h9:other:80', { ip: '10.0.0.9', port: 80 }]);
+      const unrelated = await Promise.all(UNRELATED.map(watch));
+      const watches = await Promise.all(AFFECTED.map(watch));
+      for (const each of writes) {
+        await setImmediate();
+        await fleet.write(each);
+        for (const [at, { path, before, woken }] of watches.entries()) {
+          const uncached = await fleet.get(`${path}&nonce=${nonce++}`);
+          expect(uncached.index, path).toBeGreaterThanOrEqual(before.index);
+          if (uncached.text === before.text) continue;
+          expect(uncached.index, path).toBeGreaterThan(before.index);
+          expect((await woken).index, path).toBeGreaterThan(before.index);
+          watches[at] = await watch(path);
+          expect(watches[at].before.text, path).toBe(uncached.text);
+        }
+      }
+      expect(await Promise.race([...unrelated.map(({ woken }) => woken), setImmediate('waiting')])).toBe('waiting');
+    } finally {
+      gone.abort();
+      await fleet.close();
+    }
+  });
+  await fc.assert(property, { numRuns: runs(20) });
+});
+
+it('builds one answer for identical queries, in several batches', async () => {
+  const fleet = await startFakeFleet();
+  onTestFinished(fleet.close);
+  const path = 'health/service/web?cached&pretty';
+  const { index, headers } = await fleet.get(path);
+  expect(headers.get('x-cache')).toBe('MISS');
+  const reads = vi.spyOn(fleet.catalog, 'instancesOf');
+  const waiting = [1, 2, 3].map((minutes) => fleet.get(`${path}&index=${index}&wait=${minutes}m`));
+  const length = BATCH_ROWS + 1;
+  await fleet.write(...Array.from({ length }, (_, port): Write => [`/catalog/web/${port}`, { ip: '10.0.0.2', port }]));
+  for (const answer of await Promise.all(waiting)) {
+    expect([answer.body.length, answer.headers.get('x-cache')]).toEqual([length, 'HIT']);
+    expect(answer.text).toBe(`${JSON.stringify(answer.body, null, 4)}\n`);
+  }
+  expect(reads).toHaveBeenCalledTimes(1);
+});
+
+it('limits the number and size of cached answers', async () => {
+  const cache = new AnswerCache();
+  const add = (key: string, bytes: number) =>
+    cache.get(
+      key,
+      1,
+      () => false,
+      async () => Buffer.allocUnsafe(bytes),
+    );
+  for (let i = 0; i <= CACHED_ANSWERS_MAX; i++) await add(String(i), 1);
+  expect([cache.has('0'), cache.has('1')]).toEqual([false, true]);
+  for (const key of ['a', 'b']) await add(key, CACHED_BYTES_MAX / 2);
+  expect([cache.has('a'), cache.has('b')]).toEqual([false, true]);
+});
+
+function mockClock(read: () => number): void {
+  const clock = vi.spyOn(performance, 'now').mockImplementation(read);
+  onTestFinished(() => clock.mockRestore());
+}
+
+it('lets the event loop run between slices of work', async () => {
+  let nowMs = 0;
+  mockClock(() => nowMs);
+  const pacer = new Pacer();
+  const firstPauseMs = setImmediate().then(() => nowMs);
+  const work = async (): Promise<void> => {
+    await pacer.turn();
+    for (let step = 0; step < 10; step++) await Promise.resolve();
+    nowMs++;
+  };
+  await Promise.all(Array.from({ length: 100 }, work));
+  expect(await firstPauseMs).toBeLessThanOrEqual(10);
+});
+
+it('limits queued requests', async () => {
+  const [pacer, queue] = [new Pacer(), new SerialQueue()];
+  for (const enter of [() => pacer.turn(), () => queue.run(async () => {})]) {
+    const results = await Promise.allSettled(Array.from({ length: QUEUED_MAX + 2 }, enter));
+    expect(results.at(-1)).toMatchObject({ reason: { status: 429 } });
+    await enter();
+  }
+});
+
+it('gives all batches of a filter one time budget', () => {
+  let readings = 0;
+  mockClock(() => readings++ * FILTER_BUDGET_MS);
+  const select = compileFilter('Node == a', { Node: 'text' });
+  expect(() => [[], [], []].map(select)).toThrow('timed out');
+});

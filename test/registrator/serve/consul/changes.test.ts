@@ -1,0 +1,151 @@
+import fc from 'fast-check';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import type { WatchHeartbeat, WatchItem, WatchOptions } from '../../../../client/kv/api.ts';
+import type { KeyCalls } from '../../../../client/kv/key-calls.ts';
+import { LagError } from '../../../../client/watch/lag-error.ts';
+import { HEARTBEAT_INTERVAL_MS } from '../../../../client/watch/watch.ts';
+import { rosterError } from '../../../../core/errors.ts';
+import { utf8ToByteString } from '../../../../core/util/bytes.ts';
+import { silentLogger } from '../../../../lib/host/log.ts';
+import { aborted, sleep } from '../../../../lib/host/wait.ts';
+import { CHANGES_MAX, Changes } from '../../../../registrator/serve/consul/kv/changes.ts';
+import { CONFIRM_INTERVAL_MS, UNCONFIRMED_MS_MAX } from '../../../../registrator/serve/consul/kv/watchdog.ts';
+import { Waits } from '../../../../registrator/serve/consul/protocol/waits.ts';
+import { advanceTime } from '../../../support/advance-time.ts';
+
+it('returns at once for changes that are no longer remembered', async () => {
+  const revisions = 2 * CHANGES_MAX + 1;
+  const client = {
+    range: async () => ({ header: { revision: 1 }, kvs: [] }),
+    async *watch(_root: string, { signal }: { signal: AbortSignal }): AsyncGenerator<WatchItem> {
+      for (let revision = 2; revision <= revisions + 1; revision++) {
+        const key = utf8ToByteString(revision === 2 ? '/kv/old' : '/kv/new');
+        yield {
+          kind: 'events',
+          revision,
+          events: [{ type: 0, kv: { key, value: new Uint8Array() } }],
+        } as unknown as WatchItem;
+      }
+      await new Promise((resolve) => signal.addEventListener('abort', resolve));
+    },
+  } as unknown as KeyCalls;
+  const changes = new Changes(client, '/kv/', 'consul-kv', silentLogger);
+  const { signal } = new AbortController();
+  const after = (key: string, index: number, ms: number) => changes.after({ key, isPrefix: false }, index, ms, signal);
+  expect(await after('/kv/new', revisions, 60_000)).toBe(revisions + 1);
+  // The key has changed before this index, but that is forgotten.
+  expect(await after('/kv/old', 2, 60_000)).toBe(revisions + 1);
+  expect(await after('/kv/old', revisions, 1)).toBeUndefined();
+  await changes.close();
+});
+
+it('wakes exactly the queries that a revision affects', async () => {
+  const key = fc.string({ unit: fc.constantFrom('a', 'b', '/'), maxLength: 3 });
+  const span = fc.record({ key, isPrefix: fc.boolean() });
+  const property = fc.asyncProperty(fc.array(key, { minLength: 1 }), fc.array(span), async (keys, spans) => {
+    const events = keys.map((name) => ({ type: 0, kv: { key: name, value: new Uint8Array() } }));
+    const client = {
+      range: async () => ({ header: { revision: 1 }, kvs: [] }),
+      async *watch(_root: string, { signal }: { signal: AbortSignal }) {
+        yield { kind: 'events', revision: 2, events };
+        await aborted(signal);
+      },
+    } as unknown as KeyCalls;
+    const changes = new Changes(client, '', 'consul-kv', silentLogger);
+    const { signal } = new AbortController();
+    const queries = spans.map((one) => changes.after(one, 1, 60_000, signal));
+    await changes.after({ key: '', isPrefix: true }, 1, 60_000, signal);
+    await changes.close();
+    const affected = spans.map((one) =>
+      keys.some((name) => (one.isPrefix ? name.startsWith(one.key) : name === one.key)),
+    );
+    expect((await Promise.all(queries)).map(Boolean)).toEqual(affected);
+  });
+  await fc.assert(property);
+});
+
+describe('a waiting query', () => {
+  /** A client whose watch delivers nothing, and whose heartbeat fails with `store.error`. */
+  function setUp() {
+    const store = { error: undefined as Error | undefined, heartbeats: 0 };
+    const beat = async (heartbeat: WatchHeartbeat, signal: AbortSignal) => {
+      while (!signal.aborted) {
+        await sleep(heartbeat.intervalMs ?? HEARTBEAT_INTERVAL_MS, signal);
+        store.heartbeats++;
+        if (store.error === undefined) heartbeat.onConfirmed();
+        else heartbeat.onUnconfirmed(store.error);
+      }
+      return { done: true };
+    };
+    const client = {
+      range: async () => ({ header: { revision: 5 }, kvs: [] }),
+      watch: (_root: unknown, { heartbeat, signal }: Required<WatchOptions>) => ({
+        [Symbol.asyncIterator]: () => ({ next: () => beat(heartbeat, signal) }),
+      }),
+    } as unknown as KeyCalls;
+    vi.useFakeTimers();
+    const changes = new Changes(client, '/kv/', 'consul-kv', silentLogger);
+    onTestFinished(async () => {
+      await changes.close();
+      vi.useRealTimers();
+    });
+    const query: { outcome: unknown } = { outcome: 'waiting' };
+    const settle = (outcome: unknown) => Object.assign(query, { outcome });
+    void changes
+      .after({ key: '/kv/lock', isPrefix: false }, 5, 60_000, new AbortController().signal)
+      .then(settle, settle);
+    return { store, query, changes };
+  }
+
+  it('outlasts a leader election, and then returns to the idle heartbeat', async () => {
+    const { store, query } = setUp();
+    await advanceTime(10_900);
+    store.error = rosterError('NoLeader');
+    await advanceTime(4_000);
+    store.error = undefined;
+    await advanceTime(45_100 + CONFIRM_INTERVAL_MS);
+    expect(query.outcome).toBeUndefined();
+    store.heartbeats = 0;
+    await advanceTime(600_000);
+    expect(store.heartbeats).toBe(600_000 / HEARTBEAT_INTERVAL_MS);
+  });
+
+  it.each([
+    ['the cluster has no leader', rosterError('NoLeader'), true],
+    ['the watch lags while reads still work', new LagError('still receiving revision 3'), false],
+    ['the store rejects the agent', rosterError('AuthFailed'), false],
+  ])('fails in time if %s', async (_, error, isCutOff) => {
+    const { store, query, changes } = setUp();
+    await advanceTime(10_000);
+    store.error = error;
+    await advanceTime(UNCONFIRMED_MS_MAX);
+    expect(query.outcome).toMatchObject({ status: 500, message: 'No cluster leader' });
+    expect(changes.isCutOff).toBe(isCutOff);
+  });
+
+  it('leaves the agent cut off until the quorum is back', async () => {
+    const { store, changes } = setUp();
+    await advanceTime(10_000);
+    store.error = rosterError('NoLeader');
+    await advanceTime(UNCONFIRMED_MS_MAX - 2 * CONFIRM_INTERVAL_MS);
+    expect(changes.isCutOff).toBe(false);
+    await advanceTime(600_000);
+    expect(changes.isCutOff).toBe(true);
+    store.error = undefined;
+    await advanceTime(CONFIRM_INTERVAL_MS);
+    expect(changes.isCutOff).toBe(false);
+  });
+});
+
+it('refuses one waiting query too many at once, and accepts it when another has ended', async () => {
+  const waits = new Waits();
+  let end = (): void => {};
+  const ended = new Promise<void>((resolve) => {
+    end = resolve;
+  });
+  const waiting = Array.from({ length: waits.max }, () => waits.during(() => ended));
+  await expect(waits.during(async () => 1)).rejects.toMatchObject({ status: 429 });
+  end();
+  await Promise.all(waiting);
+  expect(await waits.during(async () => 1)).toBe(1);
+});

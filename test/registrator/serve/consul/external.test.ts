@@ -1,0 +1,163 @@
+import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
+import { Client } from '../../../../client/index.ts';
+import { parseLayout } from '../../../../registrator/layouts/layouts.ts';
+import { EXTERNAL_CHECKS_MAX } from '../../../../registrator/serve/consul/external/draft.ts';
+import { contents, type RunningStore, startStore } from '../../store.ts';
+import { startApiAgent } from '../api/agent.ts';
+
+let store: RunningStore;
+let client: Client;
+let agent: Awaited<ReturnType<typeof startApiAgent>>;
+const layouts = ['json', 'address'].map(parseLayout);
+
+beforeAll(async () => {
+  store = await startStore();
+  client = new Client({ endpoints: [store.endpoint] });
+});
+afterAll(async () => {
+  client?.close();
+  await store?.stop();
+});
+beforeEach(async () => {
+  agent = await startApiAgent({ endpoint: store.endpoint, layouts, discovery: true });
+  await agent.agent.ready;
+});
+afterEach(() => agent.stop());
+
+const put = (path: string, body: object) => agent.ask('PUT', `/v1/${path}`, body);
+const get = async (path: string) => JSON.parse((await agent.ask('GET', `/v1/${path}`)).text);
+const find = (path: string) => get(`health/service/${path}`);
+const addresses = async () => (await contents(client, '/services/')).pairs;
+const DONE = { status: 200, text: 'true\n' };
+
+it('does not claim to have removed the node of a failed agent', async () => {
+  await client.put(
+    '/_roster/nodes/lost/agent-1',
+    JSON.stringify({ role: 'agent', version: '0.3.0', details: { address: '10.0.0.9' } }),
+  );
+  await expect.poll(() => get('health/node/lost')).toMatchObject([{ Status: 'critical' }]);
+  const text = expect.stringContaining('rosterctl node forget');
+  expect(await put('catalog/deregister', { Node: 'lost' })).toEqual({ status: 409, text });
+  expect(await put('agent/force-leave/lost', {})).toEqual({ status: 501, text });
+  await client.delete('/_roster/nodes/lost/agent-1');
+});
+
+it('keeps external services without an agent until they are deregistered', async () => {
+  const mail = { Node: 'ext1', Address: '10.0.0.50', Service: { Service: 'mail', Port: 25, Tags: ['smtp'] } };
+  expect(await put('catalog/register', mail)).toEqual(DONE);
+  expect(await find('mail?passing')).toMatchObject([
+    { Node: { Node: 'ext1' }, Service: { Address: '10.0.0.50', Port: 25, Tags: ['smtp'] } },
+  ]);
+  expect(await addresses()).toEqual({ '/services/mail/ext1:mail:25': '10.0.0.50:25' });
+  // Another port replaces the registration.
+  expect(await put('catalog/register', { ...mail, Service: { Service: 'mail', Port: 26 } })).toEqual(DONE);
+  expect(await addresses()).toEqual({ '/services/mail/ext1:mail:26': '10.0.0.50:26' });
+  // A program that watches the service reports its status.
+  const report = (Status: string) =>
+    put('catalog/register', { Node: 'ext1', Address: '10.0.0.50', Check: { Name: 'up', ServiceID: 'mail', Status } });
+  expect(await report('critical')).toEqual(DONE);
+  expect(await find('mail?passing')).toEqual([]);
+  expect(await find('mail')).toMatchObject([{ Service: { Port: 26 } }]);
+  expect(await addresses()).toEqual({});
+  expect(await report('passing')).toEqual(DONE);
+  await agent.stop();
+  agent = await startApiAgent({ endpoint: store.endpoint, layouts, discovery: true });
+  expect(await find('mail?passing')).toHaveLength(1);
+  expect(await put('catalog/deregister', { Node: 'ext1', ServiceID: 'mail' })).toEqual(DONE);
+  expect(await find('mail')).toEqual([]);
+  expect(await addresses()).toEqual({});
+  expect(await put('catalog/deregister', { Node: 'ext1' })).toEqual(DONE);
+});
+
+it('returns an external node, its service and its checks as they were registered', async () => {
+  const node = { Node: 'Ext2', Address: 'db.invalid', NodeMeta: { Rack: 'a:1' } };
+  const Service = {
+    ID: 'pg/1',
+    Service: 'Pg',
+    Port: 5432,
+    Meta: { apiVersion: '2' },
+    Weights: { Passing: 5, Warning: 2 },
+  };
+  const lag = { CheckID: 'lag', ServiceID: 'pg/1', Status: 'warning', Definition: { TCP: 'db.invalid:5432' } };
+  expect(await put('catalog/register', node)).toEqual(DONE);
+  expect(await get('catalog/nodes?node-meta=Rack:a:1')).toMatchObject([{ Node: 'Ext2', Address: 'db.invalid' }]);
+  expect(await put('catalog/register', { Node: 'ext2', SkipNodeUpdate: true, Service, Check: lag })).toEqual(DONE);
+  expect(await find('pg')).toMatchObject([
+    { Node: { Meta: node.NodeMeta }, Service: { ...Service, Address: 'db.invalid' }, Checks: [lag] },
+  ]);
+  expect(await find('pg?passing')).toEqual([]);
+  expect(await get('agent/members')).toHaveLength(1);
+
+  expect(await put('catalog/register', { ...node, Address: '10.0.0.60', Check: { Name: 'ping' } })).toEqual(DONE);
+  expect(await get('health/node/ext2')).toMatchObject([lag, { CheckID: 'ping', Status: 'critical' }]);
+  expect(await addresses()).toEqual({});
+  await put('catalog/deregister', { Node: 'Ext2', CheckID: 'ping' });
+  expect(Object.values(await addresses())).toEqual(['10.0.0.60:5432']);
+  await put('catalog/deregister', { Node: 'Ext2', ServiceID: 'pg/1' });
+  expect(await get('catalog/node-services/Ext2')).toMatchObject({ Node: { Node: 'Ext2' }, Services: [] });
+  await put('catalog/deregister', { Node: 'Ext2' });
+  expect(await get('catalog/node/Ext2')).toBeNull();
+});
+
+it('updates and removes an external service of 0.2.0, and loses no concurrent check', async () => {
+  const record = { ip: '10.0.0.61', port: 25, state: 'failing', origin: 'catalog:old' };
+  await client.put('/catalog/smtp/old:smtp1:25', JSON.stringify(record));
+  const report = (Name: string) =>
+    put('catalog/register', {
+      Node: 'old',
+      Address: record.ip,
+      Check: { Name, ServiceID: 'smtp1', Status: 'passing' },
+    });
+  await Promise.all(['a', 'b', 'c'].map(report));
+  expect(await find('smtp?passing')).toMatchObject([{ Service: { ID: 'smtp1' }, Checks: [{}, {}, {}] }]);
+  await put('catalog/deregister', { Node: 'old' });
+  expect(await find('smtp')).toEqual([]);
+});
+
+it.each([
+  [{ Service: { Service: 'a', Check: { TTL: '5s' } } }, 400],
+  [{ Address: 'fe80::1%eth0' }, 400],
+  [{ Checks: Array.from({ length: EXTERNAL_CHECKS_MAX + 1 }, (_, i) => ({ Name: `c${i}` })) }, 400],
+  [{ Check: { Name: 'a', ServiceID: 'none' } }, 500],
+  [{ Node: 'H1' }, 409],
+])('stores nothing of invalid registration %#', async (fields, status) => {
+  expect(await put('catalog/register', { Node: 'bad', Address: '10.0.0.62', ...fields })).toMatchObject({ status });
+  expect(await get('catalog/nodes')).toMatchObject([{ Node: 'h1', Address: '10.0.0.7' }]);
+});
+
+it('leaves services to the agents that watch them', async () => {
+  expect((await put('agent/service/register', { ID: 'db', Name: 'db', Port: 5432 })).status).toBe(200);
+  await expect.poll(() => find('db?passing')).toHaveLength(1);
+  const taken = { Node: 'h1', Address: '10.0.0.9', Service: { Service: 'db', Port: 5432 } };
+  expect(await put('catalog/register', taken)).toMatchObject({ status: 409 });
+  expect(await put('catalog/deregister', { Node: 'h1', ServiceID: 'db' })).toEqual(DONE);
+  expect(await find('db')).toMatchObject([{ Service: { Address: '10.0.0.7' } }]);
+});
+
+it('takes the whole node out of use, and shows its members', async () => {
+  await put('agent/service/register', { ID: 'web', Name: 'web', Port: 80 });
+  await expect.poll(() => find('web?passing')).toHaveLength(1);
+  const maintain = (query: string) => agent.ask('PUT', `/v1/agent/maintenance${query}`);
+  expect(await maintain('')).toEqual({ status: 400, text: 'Missing value for enable' });
+  expect(await maintain('?enable=true&reason=upgrade')).toEqual({ status: 200, text: '' });
+  const checks = async () => JSON.parse((await agent.ask('GET', '/v1/agent/checks')).text);
+  expect(await checks()).toMatchObject({ _node_maintenance: { Status: 'critical', Notes: 'upgrade' } });
+  await put('agent/service/register', { ID: 'new', Name: 'web', Port: 81 });
+  await expect.poll(() => find('web')).toHaveLength(2);
+  await expect.poll(() => find('web?passing')).toEqual([]);
+  await maintain('?enable=false');
+  await expect.poll(() => find('web?passing')).toHaveLength(2);
+  expect(await checks()).not.toHaveProperty('_node_maintenance');
+  const members = JSON.parse((await agent.ask('GET', '/v1/agent/members')).text);
+  expect(members).toMatchObject([{ Name: 'h1', Addr: '10.0.0.7', Status: 1 }]);
+});
+
+it('lets a query wait until the content of a service has another hash', async () => {
+  const read = async (query = '') => JSON.parse((await agent.ask('GET', `/v1/agent/service/web${query}`)).text);
+  await put('agent/service/register', { ID: 'web', Name: 'web', Port: 80 });
+  const { ContentHash: hash } = await read();
+  expect((await read(`?hash=${hash}&wait=10ms`)).ContentHash).toBe(hash);
+  const next = read(`?hash=${hash}&wait=2m`);
+  await put('agent/service/register', { ID: 'web', Name: 'web', Port: 81 });
+  expect(await next).toMatchObject({ Port: 81, ContentHash: expect.not.stringContaining(hash) });
+});

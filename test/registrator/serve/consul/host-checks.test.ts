@@ -1,0 +1,127 @@
+/** Checks that belong to no service: they count for all services of their host. */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { Client } from '../../../../client/index.ts';
+import { type InstanceRecord, readInstance } from '../../../../model/services/layout.ts';
+import { parseLayout } from '../../../../registrator/layouts/layouts.ts';
+import { HOST_CHECKS_MAX } from '../../../../registrator/sources/api/host-checks.ts';
+import { contents, type RunningStore, startStore } from '../../store.ts';
+import { eventually } from '../../wait.ts';
+import { startApiAgent } from '../api/agent.ts';
+
+let store: RunningStore;
+let client: Client;
+let stateDir: string;
+let agent: Awaited<ReturnType<typeof startApiAgent>>;
+let other: typeof agent;
+
+const start = (options = {}) =>
+  startApiAgent({
+    endpoint: store.endpoint,
+    layouts: ['json', 'address'].map(parseLayout),
+    discovery: true,
+    ...options,
+  });
+
+beforeAll(async () => {
+  store = await startStore();
+  client = new Client({ endpoints: [store.endpoint] });
+  stateDir = await mkdtemp(join(tmpdir(), 'roster-host-checks-'));
+  [agent, other] = await Promise.all([
+    start({ stateDir }),
+    start({ hostname: 'h2', dnsAddress: { host: '::1', port: 8600 } }),
+  ]);
+  await Promise.all([agent.agent.ready, other.agent.ready]);
+  const web = { Name: 'web', Port: 80, Check: { TTL: '1h', Status: 'passing' } };
+  for (const one of [agent, other]) await one.ask('PUT', '/v1/agent/service/register', web);
+  await eventually('both are registered', async () => (await find('service/web')).length === 2);
+});
+afterAll(async () => {
+  await Promise.all([agent?.stop(), other?.stop()]);
+  client?.close();
+  await store?.stop();
+  await rm(stateDir, { recursive: true });
+});
+
+const put = (path: string, body?: unknown) => agent.ask('PUT', `/v1/agent/${path}`, body);
+/** Reads over the other agent, which knows the checks only from the store. */
+const find = async (path: string) => JSON.parse((await other.ask('GET', `/v1/health/${path}`)).text) as object[];
+const nodes = async (path: string) => (await find(path)).map((one) => (one as { Node: { Node: string } }).Node.Node);
+const addresses = async () => Object.keys((await contents(client, '/services/web')).pairs);
+
+it('a critical check takes the services of its host out of use, for all readers', async () => {
+  const check = { Name: 'disk', Notes: 'space on /', TTL: '1h', Status: 'passing' };
+  expect(await put('check/register', check)).toEqual({ status: 200, text: '' });
+  await expect
+    .poll(() => find('node/h1'))
+    .toMatchObject([
+      { CheckID: 'disk', Name: 'disk', Status: 'passing', Notes: 'space on /', Type: 'ttl', ServiceID: '' },
+      { CheckID: 'serfHealth' },
+      { ServiceName: 'web', Status: 'passing' },
+    ]);
+  expect(await nodes('service/web?passing')).toEqual(['h1', 'h2']);
+
+  expect((await put('check/fail/disk?note=full')).status).toBe(200);
+  await expect.poll(() => nodes('service/web?passing')).toEqual(['h2']);
+  await expect.poll(() => find('state/critical')).toMatchObject([{ Node: 'h1', CheckID: 'disk', Output: 'full' }]);
+  expect(await find('checks/web')).toMatchObject([{ Status: 'passing' }, { Status: 'passing' }]);
+  await expect.poll(addresses).toEqual(['/services/web/h2:web:80']);
+  expect((await agent.ask('GET', '/v1/agent/health/service/name/web?format=text')).text).toBe('critical');
+
+  // A warning excludes them only where a client asks for `passing`.
+  await put('check/warn/disk?note=nearly+full');
+  await expect.poll(addresses).toHaveLength(2);
+  expect(await nodes('service/web?passing')).toEqual(['h2']);
+  expect(JSON.parse((await agent.ask('GET', '/v1/agent/checks')).text)).toMatchObject({
+    disk: { Status: 'warning', Output: 'nearly full' },
+  });
+
+  expect((await put('check/deregister/disk')).status).toBe(200);
+  await expect.poll(() => nodes('service/web?passing')).toEqual(['h1', 'h2']);
+  await expect.poll(() => find('node/h1')).toHaveLength(2);
+});
+
+it('checks and maintenance of the host survive a restart of the agent', async () => {
+  await put('check/register', { Name: 'disk', TTL: '1h', Status: 'passing' });
+  await put('check/register', { ID: 'a/b c', Name: 'port', TCP: '127.0.0.1:1', Interval: '1h' });
+  await put('maintenance?enable=true&reason=upgrade');
+  await expect.poll(() => find('node/h1')).toHaveLength(5);
+  await agent.stop({ kind: 'keep' });
+  agent = await start({ stateDir });
+  await agent.agent.ready;
+  await expect
+    .poll(() => find('node/h1'))
+    .toMatchObject([
+      { CheckID: '_node_maintenance', Status: 'critical', Notes: 'upgrade', Type: 'maintenance' },
+      { CheckID: 'a/b c', Status: 'critical', Type: 'tcp' },
+      { CheckID: 'disk', Status: 'passing' },
+      { CheckID: 'serfHealth' },
+      { Status: 'passing' },
+    ]);
+  expect((await put('check/pass/_node_maintenance')).status).toBe(404);
+  await put('maintenance?enable=false');
+  await put(`check/deregister/${encodeURIComponent('a/b c')}`);
+  await expect.poll(() => nodes('service/web?passing')).toEqual(['h1', 'h2']);
+});
+
+it('refuses more checks than the limit, and ids of other checks', async () => {
+  for (let at = 1; at < HOST_CHECKS_MAX; at++) await put('check/register', { Name: `c${at}`, TTL: '1h' });
+  expect(await put('check/register', { Name: 'more', TTL: '1h' })).toMatchObject({ status: 503 });
+  expect(await put('check/register', { Name: 'c1', TTL: '25h' })).toMatchObject({ status: 200 });
+  for (let at = 1; at < HOST_CHECKS_MAX; at++) await put(`check/deregister/c${at}`);
+  await put('service/register', { Name: 'job', Port: 9, Check: { CheckID: 'own', TTL: '1h' } });
+  expect(await put('check/register', { Name: 'own', TTL: '1h' })).toMatchObject({ status: 409 });
+});
+
+it('accepts documents of other programs in which `host` means something else', () => {
+  const { instance } = readInstance('db/1', '{"ip":"10.0.0.1","port":1,"host":"db1"}') as InstanceRecord;
+  expect([instance.ip, instance.host]).toEqual(['10.0.0.1', undefined]);
+});
+
+it('tells Nomad its DNS address, and that it has no service mesh', async () => {
+  const readConfig = async (one: typeof agent) => JSON.parse((await one.ask('GET', '/v1/agent/self')).text).DebugConfig;
+  expect(await readConfig(agent)).toMatchObject({ DNSPort: -1, DNSAddrs: [], ConnectEnabled: false, GRPCPort: -1 });
+  expect(await readConfig(other)).toMatchObject({ DNSPort: 8600, DNSAddrs: ['tcp://[::1]:8600', 'udp://[::1]:8600'] });
+});

@@ -1,0 +1,308 @@
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { Client } from '../../../../client/index.ts';
+import { put } from '../../../../client/kv/txn.ts';
+import { parseLayout } from '../../../../registrator/layouts/layouts.ts';
+import { listDirectory } from '../../../../registrator/serve/consul/kv/directory.ts';
+import { batches } from '../../../../registrator/write/plan.ts';
+import { rosterctl } from '../../../ctl/run-ctl.ts';
+import { type RunningStore, startStore } from '../../store.ts';
+import { startApiAgent } from '../api/agent.ts';
+
+type Agent = Awaited<ReturnType<typeof startApiAgent>>;
+
+let store: RunningStore;
+let client: Client;
+const agents: Agent[] = [];
+
+beforeAll(async () => {
+  store = await startStore();
+  client = new Client({ endpoints: [store.endpoint] });
+});
+afterAll(async () => {
+  client?.close();
+  await store?.stop();
+});
+afterEach(async () => {
+  await Promise.all(agents.splice(0).map((agent) => agent.stop()));
+});
+
+async function start(options: Partial<Parameters<typeof startApiAgent>[0]> = {}): Promise<Agent> {
+  const agent = await startApiAgent({
+    endpoint: store.endpoint,
+    layouts: [parseLayout('json:/kv-test')],
+    kv: '/config',
+    ...options,
+  });
+  agents.push(agent);
+  return agent;
+}
+
+interface Found {
+  Key: string;
+  Value: string | null;
+  Session?: string;
+}
+
+async function read({ url }: Agent, path: string) {
+  const response = await fetch(`${url}/v1/${path}`);
+  const text = await response.text();
+  const found = text === '' ? [] : (JSON.parse(text) as Found[]);
+  return { status: response.status, index: Number(response.headers.get('x-consul-index')), found };
+}
+
+/** Waits for a change after the index of `before`. */
+const next = (agent: Agent, path: string, before: { index: number }) =>
+  read(agent, `${path}${path.includes('?') ? '&' : '?'}index=${before.index}&wait=2m`);
+
+/** The first blocking query starts the watch, and returns at once if it asks for older changes. */
+const watching = (agent: Agent) => next(agent, 'kv/?recurse', { index: 1 });
+
+it('lists a directory without reading the keys of its subdirectories', async () => {
+  const nested = ['größe/', 'last/'].flatMap((name) => Array.from({ length: 1_000 }, (_, at) => `${name}${at}`));
+  const flat = Array.from({ length: 100 }, (_, at) => `key${100 + at}`);
+  const puts = ['', 'größe', 'größe0', ...nested, ...flat].map((key) => put(`/config/dir/${key}`, undefined));
+  await Promise.all(batches(puts).map((success) => client.txn({ success })));
+  const expected = ['', 'größe', 'größe/', 'größe0', ...flat, 'last/'].map((name) => `dir/${name}`);
+  const agent = await start();
+  expect((await read(agent, 'kv/dir/?keys&separator=/')).found).toEqual(expected);
+  expect((await read(agent, 'kv/di?keys&separator=r/')).found).toEqual(['dir/']);
+  let keys = 0;
+  const range: Client['range'] = async (request) => {
+    const page = await client.range(request);
+    keys += page.kvs.length;
+    return page;
+  };
+  expect((await listDirectory({ range }, '/config/dir/', '/')).names).toHaveLength(expected.length);
+  expect(keys).toBeLessThan(nested.length / 4);
+});
+
+describe("blocking queries of Consul's KV store", () => {
+  beforeEach(() => client.delete('/config/', { prefix: true }));
+
+  it('wake when an etcd client writes or deletes what they read, and only then', async () => {
+    const agent = await start();
+    await client.put('/config/app/a', '1');
+    await watching(agent);
+    const paths = ['kv/app/a', 'kv/app/new', 'kv/app?recurse', 'kv/app?keys', 'kv/other?recurse'];
+    const before = await Promise.all(paths.map((path) => read(agent, path)));
+    expect(before.map(({ status }) => status)).toEqual([200, 404, 200, 200, 404]);
+    const woken: string[] = [];
+    const waits = paths.map(async (path, at) => {
+      const after = await next(agent, path, before[at]!);
+      expect(after.index).toBeGreaterThan(before[at]!.index);
+      woken.push(path);
+      return after;
+    });
+    await client.put('/config/app/new', '2');
+    await expect.poll(() => woken.toSorted()).toEqual(['kv/app/new', 'kv/app?keys', 'kv/app?recurse']);
+    expect((await waits[1])!.found).toMatchObject([{ Key: 'app/new', Value: 'Mg==' }]);
+    await client.delete('/config/app/a');
+    expect(await waits[0]).toMatchObject({ status: 404, found: [] });
+    await client.put('/config/other/x', '');
+    await waits[4];
+  });
+
+  it('wait for a key that has not changed for longer than the agent remembers', async () => {
+    await client.put('/config/old', '1');
+    await client.put('/config/other', '1');
+    const agent = await start();
+    const before = await read(agent, 'kv/old');
+    const changed = next(agent, 'kv/old', before);
+    await watching(agent);
+    await client.put('/config/other', '2');
+    await client.put('/config/old', '2');
+    const after = await changed;
+    expect(after.found).toMatchObject([{ Value: Buffer.from('2').toString('base64') }]);
+    expect(after.index).toBeGreaterThan(before.index);
+  });
+
+  it('return at once if a key was deleted since the index, also on an agent that started later', async () => {
+    await client.put('/config/a', '1');
+    const before = await read(await start(), 'kv/?recurse');
+    await client.delete('/config/a');
+    for (const agent of [agents[0]!, await start({ hostname: 'h2' })]) {
+      const after = await next(agent, 'kv/?recurse', before);
+      expect(after.status).toBe(404);
+      expect(after.index).toBeGreaterThan(before.index);
+    }
+  });
+
+  it('keep their index when the time is over, although other keys have changed', async () => {
+    const agent = await start();
+    await client.put('/config/a', '');
+    await watching(agent);
+    for (const path of ['kv/none?', 'kv/none?recurse&', 'kv/none?keys&']) {
+      const { index } = await read(agent, path);
+      await client.put('/elsewhere', path);
+      expect((await read(agent, `${path}index=${index}&wait=10ms`)).index).toBe(index);
+    }
+  });
+
+  it('share one watch of the store', async () => {
+    const agent = await start();
+    const watchers = async (): Promise<number> => {
+      const text = await (await fetch(`http://${store.endpoint}/metrics`)).text();
+      return Number(/^etcd_debugging_mvcc_watcher_total (\d+)/m.exec(text)![1]);
+    };
+    await client.put('/config/a', '0');
+    // The agent itself follows the locks.
+    await expect.poll(watchers).toBeGreaterThan(0);
+    const { index } = await read(agent, 'kv/a');
+    const count = await watchers();
+    const readers: ReturnType<typeof next>[] = [];
+    while (readers.length < 1_000) {
+      for (let i = 0; i < 100; i++) readers.push(next(agent, 'kv/a', { index }));
+      // Answered after those before it.
+      await read(agent, 'kv/none');
+    }
+    await expect.poll(watchers).toBe(count + 1);
+    await client.put('/config/a', '1');
+    for (const { found } of await Promise.all(readers)) expect(found[0]!.Value).toBe('MQ==');
+  });
+});
+
+describe("the locks of Consul's KV store", () => {
+  const put = async (agent: Agent, path: string, body?: unknown) =>
+    JSON.parse((await agent.ask('PUT', path, body)).text);
+  const session = async (agent: Agent, fields: object): Promise<string> =>
+    (await put(agent, '/v1/session/create', fields)).ID;
+
+  it('end with the session, also when its agent is gone, and stay free for the lock-delay on every agent', async () => {
+    const [first, second] = [await start(), await start({ hostname: 'h2' })];
+    const [holder, other] = [
+      await session(first, { TTL: '10s', LockDelay: '3s' }),
+      await session(second, { TTL: '10s' }),
+    ];
+    expect(await put(first, `/v1/kv/lock?acquire=${holder}`, 'one')).toBe(true);
+    expect(await put(second, `/v1/kv/lock?acquire=${other}`, 'two')).toBe(false);
+    const held = await read(second, 'kv/lock');
+    expect(held.found[0]!.Session).toBe(holder);
+    agents.splice(agents.indexOf(first), 1);
+    await first.stop();
+    const released = next(second, 'kv/lock', held);
+    // As if its TTL was over.
+    const { kvs } = await client.getPrefix(`/_roster/consul/sessions/${holder}`);
+    await client.leaseRevoke(kvs[0]!.lease);
+    const { found, index } = await released;
+    expect(found).toMatchObject([{ Key: 'lock', Value: Buffer.from('one').toString('base64') }]);
+    expect(found[0]).not.toHaveProperty('Session');
+    expect(index).toBeGreaterThan(held.index);
+    const third = await start({ hostname: 'h3' });
+    for (const agent of [second, third]) expect(await put(agent, `/v1/kv/lock?acquire=${other}`)).toBe(false);
+    await expect.poll(() => put(third, `/v1/kv/lock?acquire=${other}`)).toBe(true);
+  });
+
+  it('have one owner, whoever asks at the same time', async () => {
+    const two = [await start(), await start({ hostname: 'h2' })];
+    const sessions = await Promise.all(
+      Array.from({ length: 10 }, (_, at) => session(two[at % 2]!, { LockDelay: '0s' })),
+    );
+    for (let round = 0; round < 5; round++) {
+      const taken = await Promise.all(
+        sessions.map((id, at) => put(two[at % 2]!, `/v1/kv/race?acquire=${id}`, String(at))),
+      );
+      expect(taken.filter(Boolean)).toHaveLength(1);
+      const owner = taken.indexOf(true);
+      expect((await read(two[0]!, 'kv/race')).found[0]!.Session).toBe(sessions[owner]);
+      expect(await put(two[0]!, `/v1/kv/race?release=${sessions[owner]}`)).toBe(true);
+    }
+  });
+
+  it('leave values as etcd clients write them, and do not outlive a key that such a client deletes', async () => {
+    const agent = await start();
+    const id = await session(agent, {});
+    await put(agent, `/v1/kv/plain?acquire=${id}&flags=7`, 'value');
+    expect(Buffer.from((await client.get('/config/plain'))!.value).toString()).toBe('value');
+    await client.delete('/config/plain');
+    await client.put('/config/plain', 'new');
+    const [entry] = (await read(agent, 'kv/plain')).found;
+    expect(entry).toMatchObject({ Flags: 0, LockIndex: 0 });
+    expect(entry).not.toHaveProperty('Session');
+  });
+});
+
+describe("the transactions of Consul's KV store", () => {
+  it('have as many operations as Consul accepts, and not one more', async () => {
+    const agent = await start();
+    const txn = (count: number, fields: object) => {
+      const operations = Array.from({ length: count }, (_, at) => ({ KV: { Key: `many/${at}`, ...fields } }));
+      return agent.ask('PUT', '/v1/txn', operations);
+    };
+    const set = { Verb: 'set', Value: 'MQ==', Flags: 7 };
+    expect((await txn(128, set)).status).toBe(200);
+    const { found } = await read(agent, 'kv/many/?recurse');
+    expect(found).toHaveLength(128);
+    for (const entry of found) expect(entry).toMatchObject({ Value: 'MQ==', Flags: 7 });
+    expect(await txn(129, set)).toEqual({
+      status: 413,
+      text: 'Transaction contains too many operations (129 > 128)',
+    });
+    expect((await txn(128, { Verb: 'set', Value: 'Mg==' })).status).toBe(200);
+    expect((await txn(128, { Verb: 'delete' })).status).toBe(200);
+    expect((await read(agent, 'kv/many/?recurse')).status).toBe(404);
+  });
+});
+
+describe("the rights of callers of Consul's KV store", () => {
+  it('are to read only, unless the agent lets everybody write', async () => {
+    const agent = await start({ kvWrites: false });
+    const token = { 'x-consul-token': 'anything' };
+    for (const headers of [{}, token]) {
+      for (const path of ['kv/a', 'session/create']) {
+        const { status, text } = await agent.ask('PUT', `/v1/${path}`, {}, headers);
+        expect({ status, text }).toEqual({ status: 403, text: expect.stringContaining('--consul-kv-writes') });
+      }
+      expect((await agent.ask('PUT', '/v1/txn', [{ KV: { Verb: 'set', Key: 'a' } }], headers)).status).toBe(403);
+      expect((await agent.ask('PUT', '/v1/txn', [{ KV: { Verb: 'get-tree', Key: 'a' } }], headers)).status).toBe(200);
+    }
+    expect((await agent.ask('DELETE', '/v1/kv/?recurse')).status).toBe(403);
+    expect((await agent.ask('GET', '/v1/kv/none')).status).toBe(404);
+  });
+
+  it('are those of the login that they send, if the store has authentication', async () => {
+    const secured = await startStore();
+    try {
+      const commands = ['user add root:pw', 'user grant-role root root', 'user add ann:pw', 'role add app'];
+      commands.push(
+        'role grant-permission app readwrite /config/app/ --prefix',
+        'user grant-role ann app',
+        'auth enable',
+      );
+      for (const command of commands) {
+        const flags = ['--endpoints', secured.endpoint, '--dial-timeout=60s', '--command-timeout=60s'];
+        const { code, stderr } = await rosterctl([...flags, ...command.split(' ')]);
+        expect(code, stderr).toBe(0);
+      }
+      const agent = await start({ endpoint: secured.endpoint, user: 'root:pw', kvWrites: false });
+      const status = async (method: string, path: string, headers: Record<string, string>) =>
+        (await agent.ask(method, `/v1/${path}`, method === 'PUT' ? {} : undefined, headers)).status;
+      const basic = `Basic ${Buffer.from('ann:pw').toString('base64')}`;
+      for (const headers of [
+        { 'x-consul-token': 'ann:pw' },
+        { authorization: 'Bearer ann:pw' },
+        { authorization: basic },
+      ]) {
+        expect(await status('PUT', 'kv/app/a', headers)).toBe(200);
+      }
+      const ann = { 'x-consul-token': 'ann:pw' };
+      expect(await status('PUT', 'session/create', ann)).toBe(200);
+      expect(await status('GET', 'kv/app?recurse', ann)).toBe(403);
+      expect(await status('GET', 'kv/app/?recurse', ann)).toBe(200);
+      expect(await status('PUT', 'kv/other', ann)).toBe(403);
+      expect(await status('DELETE', 'kv/?recurse', ann)).toBe(403);
+      for (const wrong of ['ann:wrong', 'no-token']) {
+        expect(await status('GET', 'kv/app/a', { 'x-consul-token': wrong })).toBe(403);
+        expect(await status('PUT', 'session/create', { 'x-consul-token': wrong })).toBe(403);
+      }
+      expect(await status('PUT', 'kv/app/a', {})).toBe(403);
+    } finally {
+      await Promise.all(agents.splice(0).map((agent) => agent.stop()));
+      await secured.stop();
+    }
+  });
+});
+
+it('names an unsupported transaction operation from the Go client', async () => {
+  const answer = await (await start()).ask('PUT', '/v1/txn', [{ KV: null, Node: { Verb: 'get' } }]);
+  expect(answer).toEqual({ status: 400, text: expect.stringContaining('Node is not supported') });
+});

@@ -1,0 +1,44 @@
+/** How the agent treats tokens while the store answers "too many requests". */
+import { Hono } from 'hono';
+import { expect, it, onTestFinished } from 'vitest';
+import { isAuthEnabled } from '../../../../client/etcd/auth-status.ts';
+import type { Client } from '../../../../client/etcd/client.ts';
+import { type ErrorCode, rosterError } from '../../../../core/errors.ts';
+import { Callers } from '../../../../registrator/serve/consul/access/callers.ts';
+import { answerError } from '../../../../registrator/serve/consul/kv/parts.ts';
+
+/** Returns a function that sends a request with a token, to which the store responds with `code`. */
+function serve(): (code?: ErrorCode) => Promise<number> {
+  let failure: ErrorCode | undefined;
+  const store = {
+    call: async () => ({ enabled: true }),
+    txn: () => (failure === undefined ? Promise.resolve({}) : Promise.reject(rosterError(failure))),
+    close() {},
+  } as unknown as Client;
+  const callers = new Callers(store, { connect: () => store, requireToken: true });
+  onTestFinished(() => callers.close());
+  const app = new Hono().onError(answerError).get('/', async (context) => {
+    await callers.checkLocal(context, () => []);
+    return context.text('ok');
+  });
+  return async (code) => {
+    failure = code;
+    return (await app.request('/', { headers: { 'x-consul-token': 'ann:pw' } })).status;
+  };
+}
+
+it.each<[string, (ErrorCode | undefined)[], number]>([
+  ['returns a retryable status for a new token', [], 500],
+  ['keeps a grant', [undefined], 200],
+  ['keeps rejecting a wrong password', ['AuthFailed'], 403],
+  ['forgets a rejection once the store has accepted the token', ['AuthFailed', 'PermissionDenied'], 500],
+])('%s', async (_name, earlier, status) => {
+  const send = serve();
+  for (const code of earlier) await send(code);
+  expect(await send('RequestTooManyRequests')).toBe(status);
+});
+
+it('does not conclude that authentication is enabled', async () => {
+  const store = { call: () => Promise.reject(rosterError('RequestTooManyRequests')) } as unknown as Client;
+  await expect(isAuthEnabled(store)).rejects.toThrow('too many requests');
+});

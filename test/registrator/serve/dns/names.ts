@@ -1,0 +1,69 @@
+/** A catalog of services without a store, for tests. */
+import type { WatchItem } from '../../../../client/kv/api.ts';
+import { utf8ToByteString } from '../../../../core/util/bytes.ts';
+import { defaults } from '../../../../core/wire/binary.ts';
+import { EventType, type KeyValue, ResponseHeader } from '../../../../core/wire/messages.ts';
+import { silentLogger } from '../../../../lib/host/log.ts';
+import { Catalog } from '../../../../registrator/catalog/catalog.ts';
+
+export const ROOT = '/catalog/';
+const FIRST_REVISION = 7;
+
+type Pair = [key: string, value: string];
+
+export function json(name: string, id: string, fields: object = {}): Pair {
+  return [`${ROOT}${name}/${id}`, JSON.stringify({ name, id, ip: '10.0.0.7', port: 80, state: 'up', ...fields })];
+}
+
+/** Starts a catalog with these pairs. Each call of `change` puts a further one, and each call of `remove` deletes one. */
+export async function changingCatalog(pairs: readonly Pair[]) {
+  const changes: { type: number; pair: Pair }[] = [];
+  let wake = (): void => {};
+  const client = {
+    range: async () => ({
+      header: { ...defaults(ResponseHeader), revision: FIRST_REVISION },
+      kvs: pairs.map((pair) => keyValue(pair, FIRST_REVISION)),
+      more: false,
+      count: pairs.length,
+    }),
+    async *watch(_key: unknown, { signal }: { signal?: AbortSignal } = {}): AsyncIterableIterator<WatchItem> {
+      signal?.addEventListener('abort', () => wake());
+      for (let revision = FIRST_REVISION + 1; !signal?.aborted; ) {
+        const next = changes.shift();
+        if (next === undefined) {
+          await new Promise<void>((resolve) => {
+            wake = resolve;
+          });
+          continue;
+        }
+        yield { kind: 'events', revision, events: [{ type: next.type, kv: keyValue(next.pair, revision) }] };
+        revision++;
+      }
+    },
+  };
+  const catalog = new Catalog(client, ROOT, silentLogger);
+  catalog.start();
+  await catalog.after(0, 10_000);
+  const add = (type: number, pair: Pair): void => {
+    changes.push({ type, pair });
+    wake();
+  };
+  const change = (pair: Pair): void => add(EventType.values.PUT, pair);
+  const remove = ([key]: Pair): void => add(EventType.values.DELETE, [key, '']);
+  return { catalog, change, remove };
+}
+
+export async function fixedCatalog(pairs: readonly Pair[]): Promise<Catalog> {
+  return (await changingCatalog(pairs)).catalog;
+}
+
+function keyValue([key, value]: Pair, revision: number): KeyValue {
+  return {
+    key: utf8ToByteString(key),
+    value: Buffer.from(value),
+    lease: 0n,
+    create_revision: revision,
+    mod_revision: revision,
+    version: 1,
+  };
+}

@@ -1,0 +1,83 @@
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { silentLogger } from '../../../../lib/host/log.ts';
+import { serveXds, type XdsServer } from '../../../../registrator/serve/xds/server.ts';
+import { eventually } from '../../wait.ts';
+import { changingCatalog, json } from '../dns/names.ts';
+import { type Caller, type Greeter, startCaller, startGreeter } from './greeters.ts';
+
+describe('a client of @grpc/grpc-js-xds', () => {
+  const reasons: string[] = [];
+  const log = { ...silentLogger, warn: ({ reason }: { reason: string }) => void reasons.push(reason) };
+  let greeters: Record<string, Greeter>;
+  let store: Awaited<ReturnType<typeof changingCatalog>>;
+  let server: XdsServer;
+  let caller: Caller;
+
+  const entry = (id: string, zone: string, fields: object = {}) =>
+    json('greeter', id, { ip: '127.0.0.1', port: greeters[id]!.port, attrs: { zone }, ...fields });
+
+  beforeEach(async () => {
+    greeters = {};
+    for (const name of ['a', 'b', 'c', 'far']) greeters[name] = await startGreeter(name);
+    store = await changingCatalog([entry('a', 'eu', { weight: 3 }), entry('b', 'eu'), entry('far', 'us')]);
+    server = await serveXds({ host: '127.0.0.1', port: 0 }, { catalog: store.catalog, log });
+    caller = startCaller('greeter', { server: `127.0.0.1:${server.port}`, zone: 'eu' });
+  });
+  afterEach(async () => {
+    caller.close();
+    for (const greeter of Object.values(greeters)) greeter.close();
+    await server.close();
+    await store.catalog.close();
+  });
+
+  it('spreads its calls by weight within its zone', async () => {
+    // Until it is connected to both.
+    await eventually('a call to each', async () => Object.keys(await caller.spread(20)).length === 2);
+    const { a = 0, b = 0, far = 0 } = await caller.spread(400);
+    expect(far).toBe(0);
+    // Chosen at random: 300 of 400, with a standard deviation of 9.
+    expect(a).toBeGreaterThan(240);
+    expect(b).toBeGreaterThan(40);
+  });
+
+  it('uses a new instance, leaves a draining one, and then the zone', async () => {
+    await caller.greet();
+    store.change(entry('c', 'eu'));
+    await eventually('a call to the new one', async () => (await caller.greet()) === 'c');
+    for (const id of ['a', 'b']) store.change(entry(id, 'eu', { state: 'draining' }));
+    await eventually('calls to the new one only', async () => (await caller.spread(20)).c === 20);
+    store.change(entry('c', 'eu', { state: 'draining' }));
+    await eventually('calls to the other zone', async () => (await caller.greet()) === 'far');
+    expect(reasons).toEqual([]);
+  });
+
+  it('goes on while the agent is away', async () => {
+    await eventually('a call to each', async () => Object.keys(await caller.spread(20)).length === 2);
+    await server.close();
+    expect((await caller.spread(100)).far).toBeUndefined();
+    server = await serveXds({ host: '127.0.0.1', port: server.port }, { catalog: store.catalog, log });
+    store.change(entry('c', 'eu'));
+    await eventually('a call to the new one', async () => (await caller.greet()) === 'c');
+  });
+
+  it('can have more than 1,024 concurrent calls', async () => {
+    await caller.greet();
+    const paused = Object.values(greeters).map((greeter) => greeter.pause());
+    const calls: Promise<unknown>[] = [];
+    const errors: Error[] = [];
+    // In batches, because the client counts a call only once it has started.
+    while (calls.length < 1200) {
+      for (let i = 0; i < 150; i++) calls.push(caller.greet().catch((error: Error) => errors.push(error)));
+      await eventually('the calls to arrive', () => paused.flat().length + errors.length === calls.length);
+    }
+    for (const answer of paused.flat()) answer();
+    await Promise.all(calls);
+    expect(errors).toEqual([]);
+  });
+
+  it('says that a service has no instance', async () => {
+    const lost = startCaller('gretter', { server: `127.0.0.1:${server.port}` });
+    await expect(lost.greet()).rejects.toThrow(/UNAVAILABLE/);
+    lost.close();
+  });
+});

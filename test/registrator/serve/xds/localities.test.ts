@@ -1,0 +1,79 @@
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import type { Instance } from '../../../../model/services/instance.ts';
+import { localities } from '../../../../registrator/serve/xds/localities.ts';
+import { describeLocality } from './ads.ts';
+
+function instance(
+  id: string,
+  { zone, priority, ...fields }: Partial<Instance> & Record<string, unknown> = {},
+): Instance {
+  const attrs = { ...(zone !== undefined && { zone }), ...(priority !== undefined && { priority }) };
+  const rest = { name: 'web', protocol: 'tcp', state: 'up', weight: 1, tags: [], addresses: {} } as const;
+  return { ...rest, id, ip: `10.0.0.${id}`, port: 80, attrs: attrs as Record<string, string>, ...fields };
+}
+const arranged = (instances: readonly Instance[], zone = '') => localities(instances, zone).map(describeLocality);
+
+describe('the instances of a service for gRPC', () => {
+  it('prefer the zone of the client, and use the others when it has none', () => {
+    const instances = [instance('1', { zone: 'a' }), instance('2', { zone: 'b' }), instance('3')];
+    expect(arranged(instances, 'b')).toEqual(['0 b 1: 10.0.0.2:80', '1 a 1: 10.0.0.1:80', '1 - 1: 10.0.0.3:80']);
+    const equal = ['0 a 1: 10.0.0.1:80', '0 b 1: 10.0.0.2:80', '0 - 1: 10.0.0.3:80'];
+    expect(arranged(instances, 'c')).toEqual(equal);
+    expect(arranged(instances)).toEqual(equal);
+  });
+
+  it('share a locality if their zones are sent as the same bytes', () => {
+    expect(arranged([instance('1', { zone: '\ud801' }), instance('2', { zone: '\ud802' })])).toHaveLength(1);
+  });
+
+  it('have weights: equal ones share a locality', () => {
+    const instances = [instance('1', { weight: 3 }), instance('2'), instance('3', { weight: 3 })];
+    expect(arranged(instances)).toEqual(['0 - 6: 10.0.0.1:80 10.0.0.3:80', '0 - 1: 10.0.0.2:80']);
+  });
+
+  it('have priorities, as in SRV records', () => {
+    const instances = [instance('1', { zone: 'a', priority: '5' }), instance('2', { zone: 'b', priority: '2' })];
+    expect(arranged(instances, 'a')).toEqual(['0 b 1: 10.0.0.2:80', '1 a 1: 10.0.0.1:80']);
+  });
+
+  it('are named once for each address', () => {
+    expect(arranged([instance('1'), instance('2', { ip: '10.0.0.1' })])).toEqual(['0 - 1: 10.0.0.1:80']);
+  });
+
+  it.each([
+    ['::1', '0:0:0:0:0:0:0:1'],
+    ['fd00::a', 'FD00:0::000A'],
+    ['10.0.0.1', '::ffff:a00:1'],
+  ])('treat %s and %s as one address', (ip, other) => {
+    expect(arranged([instance('1', { ip }), instance('2', { ip: other })])).toEqual([`0 - 1: ${ip}:80`]);
+  });
+
+  it('keep to what clients accept, whatever their weights, zones and priorities', () => {
+    const fields = fc.record({
+      weight: fc.oneof(fc.integer({ min: 1, max: 5 }), fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER })),
+      zone: fc.option(fc.constantFrom('', 'a', 'b'), { nil: undefined }),
+      priority: fc.option(fc.constantFrom('0', '1', '7', '99999', 'x'), { nil: undefined }),
+    });
+    fc.assert(
+      fc.property(fc.array(fields, { maxLength: 50 }), fc.constantFrom('', 'a', 'c'), (all, zone) => {
+        const found = localities(
+          all.map((one, i) => instance(String(i), one)),
+          zone,
+        );
+        const sums: number[] = [];
+        const names = new Set<string>();
+        for (const { priority, locality, load_balancing_weight } of found) {
+          const { value } = load_balancing_weight!;
+          expect(value).toBeGreaterThanOrEqual(1);
+          sums[priority] = (sums[priority] ?? 0) + value;
+          names.add(`${priority} ${locality!.zone} ${locality!.sub_zone}`);
+        }
+        expect(names.size).toBe(found.length);
+        // Also fails if a priority is missing.
+        for (const sum of Array.from(sums)) expect(sum).toBeLessThan(2 ** 32);
+        expect(found.flatMap(({ lb_endpoints }) => lb_endpoints)).toHaveLength(all.length);
+      }),
+    );
+  });
+});

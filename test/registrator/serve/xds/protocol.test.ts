@@ -1,0 +1,174 @@
+import { once } from 'node:events';
+import { connect, type Socket } from 'node:net';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { GrpcStatus } from '../../../../core/errors.ts';
+import { silentLogger } from '../../../../lib/host/log.ts';
+import { NAMES_MAX } from '../../../../registrator/serve/xds/client-stream.ts';
+import { Cluster, Listener } from '../../../../registrator/serve/xds/messages.ts';
+import { typeUrl } from '../../../../registrator/serve/xds/resources.ts';
+import { serveXds, type XdsServer } from '../../../../registrator/serve/xds/server.ts';
+import { Usage } from '../../../../registrator/serve/xds/usage.ts';
+import { eventually } from '../../wait.ts';
+import { changingCatalog, json } from '../dns/names.ts';
+import { AdsClient, ENDPOINTS, endpointsIn, resourcesOf } from './ads.ts';
+
+describe('the xDS server', () => {
+  const reasons: string[] = [];
+  const log = { ...silentLogger, warn: ({ reason }: { reason: string }) => void reasons.push(reason) };
+  let store: Awaited<ReturnType<typeof changingCatalog>>;
+  let server: XdsServer;
+  let usage: Usage;
+  let client: AdsClient;
+
+  beforeEach(async () => {
+    store = await changingCatalog([
+      json('web', 'a', { ip: '10.0.0.1', attrs: { zone: 'eu' } }),
+      json('web', 'b', { ip: '10.0.0.2', attrs: { zone: 'us' } }),
+      json('web', 'c', { ip: '10.0.0.3', state: 'draining' }),
+      json('web', 'd', { ip: '10.0.0.4', weight: 0 }),
+      json('web', 'e', { ip: '10.0.0.5', protocol: 'udp' }),
+      json('web', 'f', { ip: '10.0.0.6', port: 0 }),
+      json('Web', 'a', { ip: '10.0.0.7' }),
+      json('api', 'a', { ip: '10.0.1.1' }),
+    ]);
+    usage = new Usage();
+    server = await serveXds({ host: '127.0.0.1', port: 0 }, { catalog: store.catalog, log, usage });
+    client = new AdsClient(server.port);
+  });
+  afterEach(async () => {
+    client.close();
+    await server.close();
+    await store.catalog.close();
+  });
+
+  const subscribe = (...resource_names: string[]) =>
+    client.send({
+      type_url: ENDPOINTS,
+      resource_names,
+      node: { id: 'n', locality: { region: '', zone: 'us', sub_zone: '' }, user_agent_name: 'gRPC Java' },
+    });
+  /** Resolves when the server has handled everything that was sent before. */
+  const handled = async (): Promise<void> => {
+    const before = client.answers.length;
+    client.send({ type_url: typeUrl(Cluster), resource_names: [`probe-${before}`], response_nonce: lastCluster() });
+    await client.answer(before + 1);
+  };
+  const lastCluster = () => client.answers.findLast(({ type_url }) => type_url === typeUrl(Cluster))?.nonce ?? '';
+
+  it('has a listener, a cluster and the usable endpoints for each name', async () => {
+    client.send({ type_url: typeUrl(Listener), resource_names: ['web'] });
+    const [listener] = resourcesOf(Listener, await client.answer(1));
+    expect(listener!.name).toBe('web');
+    client.send({ type_url: typeUrl(Cluster), resource_names: ['web'] });
+    const [cluster] = resourcesOf(Cluster, await client.answer(2));
+    expect(cluster).toMatchObject({ name: 'web', type: 3, eds_cluster_config: { eds_config: { ads: {} } } });
+    subscribe('web', 'none');
+    const answer = await client.answer(3);
+    expect(answer).toMatchObject({ type_url: ENDPOINTS, version_info: '7' });
+    expect(endpointsIn(answer)).toEqual({ web: ['0 us 1: 10.0.0.2:80', '1 eu 1: 10.0.0.1:80'], none: [] });
+  });
+
+  it('answers again only when names or endpoints have changed', async () => {
+    subscribe('web');
+    await client.answer(1);
+    client.acknowledge('web');
+    // Tags are no matter of gRPC's.
+    store.change(json('web', 'a', { ip: '10.0.0.1', attrs: { zone: 'eu' }, tags: ['new'] }));
+    store.change(json('api', 'b', { ip: '10.0.1.2' }));
+    await eventually('both changes', () => store.catalog.revision === 9);
+    await handled();
+    expect(client.answers).toHaveLength(2);
+    subscribe('web', 'api');
+    await handled();
+    // An old nonce: the client has not seen the last answer yet.
+    expect(client.answers).toHaveLength(3);
+    client.send({ type_url: ENDPOINTS, resource_names: ['web', 'api'], response_nonce: client.answers[0]!.nonce });
+    expect(endpointsIn(await client.answer(4))).toEqual({ api: ['0 - 2: 10.0.1.1:80 10.0.1.2:80'] });
+  });
+
+  it('sends a change at once, and later ones together when the client has acknowledged it', async () => {
+    subscribe('web', 'api');
+    await client.answer(1);
+    client.acknowledge('web', 'api');
+    await handled();
+    store.change(json('api', 'a', { ip: '10.0.1.1', state: 'draining' }));
+    expect(endpointsIn(await client.answer(3))).toEqual({ api: [] });
+    store.change(json('api', 'b', { ip: '10.0.1.2' }));
+    store.change(json('api', 'c', { ip: '10.0.1.3' }));
+    store.change(json('web', 'a', { ip: '10.0.0.1', state: 'failing' }));
+    await eventually('all changes', () => store.catalog.revision === 11);
+    await handled();
+    expect(client.answers).toHaveLength(4);
+    client.send({ type_url: ENDPOINTS, resource_names: ['web', 'api'], response_nonce: client.answers[2]!.nonce });
+    expect(endpointsIn(await client.answer(5))).toEqual({
+      api: ['0 - 2: 10.0.1.2:80 10.0.1.3:80'],
+      web: ['0 us 1: 10.0.0.2:80'],
+    });
+  });
+
+  it('logs why a client refuses an answer, once for each reason', async () => {
+    subscribe('web');
+    const { nonce } = await client.answer(1);
+    const refusal = { type_url: ENDPOINTS, response_nonce: nonce, error_detail: { code: 3, message: 'bad endpoint' } };
+    client.send({ ...refusal, resource_names: ['web'] });
+    client.send({ ...refusal, resource_names: ['web'] });
+    await eventually('two refusals', () => usage.refusals === 2);
+    expect(reasons.filter((reason) => reason === 'bad endpoint')).toHaveLength(1);
+    expect(client.answers).toHaveLength(1);
+    store.change(json('web', 'b', { ip: '10.0.0.9', attrs: { zone: 'us' } }));
+    expect(endpointsIn(await client.answer(2)).web).toContain('0 us 1: 10.0.0.9:80');
+  });
+
+  it('keeps instances for a while if all disappear together, as when their agents have lost the store', async () => {
+    store.change(json('api', 'b', { ip: '10.0.1.2' }));
+    await eventually('a second instance', () => store.catalog.revision === 8);
+    subscribe('api');
+    await client.answer(1);
+    client.acknowledge('api');
+    for (const id of ['a', 'b']) store.remove(json('api', id));
+    await eventually('both changes', () => store.catalog.revision === 10);
+    await handled();
+    expect(client.answers).toHaveLength(2);
+  });
+
+  it('keeps the stream of a gRPC client whose first request of a type has no names', async () => {
+    client.send({ type_url: typeUrl(Listener) });
+    subscribe('api');
+    expect(endpointsIn(await client.answer(1))).toEqual({ api: ['0 - 1: 10.0.1.1:80'] });
+    client.send({ type_url: typeUrl(Listener), resource_names: ['web'] });
+    expect(resourcesOf(Listener, await client.answer(2))).toMatchObject([{ name: 'web' }]);
+  });
+
+  it('accepts more than 1,000 connections, because grpc-go opens one for each service', async () => {
+    const sockets: Socket[] = [];
+    try {
+      while (sockets.length < 1001) {
+        const socket = connect(server.port, '127.0.0.1').on('error', () => {});
+        sockets.push(socket);
+        await once(socket, 'connect');
+      }
+      client.close();
+      client = new AdsClient(server.port);
+      subscribe('api');
+      expect(endpointsIn(await client.answer(1))).toHaveProperty('api');
+    } finally {
+      for (const socket of sockets) socket.destroy();
+    }
+  });
+
+  it('refuses too many names, and requests for everything', async () => {
+    subscribe(...Array.from({ length: NAMES_MAX }, (_, i) => `s${i}`));
+    await client.answer(1);
+    client.acknowledge(...Array.from({ length: NAMES_MAX + 1 }, (_, i) => `s${i}`));
+    const end = await eventually('the end', () => client.end);
+    expect(end).toEqual({
+      code: GrpcStatus.RESOURCE_EXHAUSTED,
+      details: 'each client is limited to 1000 services, but this client requested 1001',
+    });
+    expect(usage.clients).toBe(0);
+    const envoy = new AdsClient(server.port);
+    envoy.send({ type_url: typeUrl(Cluster), node: { id: 'e', locality: undefined, user_agent_name: 'envoy' } });
+    expect(await eventually('the end', () => envoy.end)).toMatchObject({ code: GrpcStatus.UNIMPLEMENTED });
+    envoy.close();
+  });
+});

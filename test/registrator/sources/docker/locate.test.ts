@@ -1,0 +1,59 @@
+import { createHash } from 'node:crypto';
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { locateEngine } from '../../../../lib/host/docker/locate.ts';
+
+let folder: string;
+beforeEach(async () => {
+  folder = await mkdtemp(join(tmpdir(), 'roster-locate-'));
+});
+afterEach(() => rm(folder, { recursive: true, force: true }));
+
+const found = (env: Record<string, string>, ...sockets: string[]) =>
+  locateEngine({ DOCKER_CONFIG: folder, ...env }, undefined, (paths) => paths.find((path) => sockets.includes(path)));
+
+async function writeContext(name: string, host: string, tls = false): Promise<void> {
+  const id = createHash('sha256').update(name).digest('hex');
+  await mkdir(join(folder, 'contexts/meta', id), { recursive: true });
+  const meta = { Name: name, Endpoints: { docker: { Host: host } } };
+  await writeFile(join(folder, 'contexts/meta', id, 'meta.json'), JSON.stringify(meta));
+  await writeFile(join(folder, 'config.json'), JSON.stringify({ currentContext: name }));
+  if (!tls) return;
+  const certificates = join(folder, 'contexts/tls', id, 'docker');
+  await mkdir(certificates, { recursive: true });
+  for (const part of ['ca', 'cert', 'key']) await writeFile(join(certificates, `${part}.pem`), part);
+}
+
+it('finds the socket of the system before that of an engine without root', () => {
+  const env = { XDG_RUNTIME_DIR: '/run/user/1000' };
+  const podman = '/run/user/1000/podman/podman.sock';
+  expect(found(env, podman)).toEqual({ docker: podman });
+  expect(found(env, '/run/user/1000/docker.sock', '/run/podman/podman.sock')).toEqual({
+    docker: '/run/podman/podman.sock',
+  });
+  expect(found(env)).toEqual({ docker: '/var/run/docker.sock' });
+});
+
+it('prefers a flag to DOCKER_HOST, and that to a context', async () => {
+  await writeContext('far', 'tcp://10.0.0.9:2376', true);
+  const env = { DOCKER_CONFIG: folder, DOCKER_HOST: 'tcp://10.0.0.8:2375', DOCKER_CONTEXT: 'far' };
+  expect(locateEngine(env, 'tcp://10.0.0.7:2375')).toEqual({ docker: 'tcp://10.0.0.7:2375' });
+  expect(locateEngine(env)).toEqual({ docker: 'tcp://10.0.0.8:2375' });
+  const tls = {
+    ca: Buffer.from('ca'),
+    cert: Buffer.from('cert'),
+    key: Buffer.from('key'),
+    reload: expect.any(Function),
+  };
+  expect(locateEngine({ ...env, DOCKER_HOST: '' })).toEqual({ docker: 'tcp://10.0.0.9:2376', tls });
+});
+
+it('uses the current context of Docker if there is no socket', async () => {
+  await writeContext('rootless', 'unix:///run/user/7/docker.sock');
+  expect(found({})).toEqual({ docker: 'unix:///run/user/7/docker.sock' });
+  expect(found({}, '/var/run/docker.sock')).toEqual({ docker: '/var/run/docker.sock' });
+  expect(found({ DOCKER_CONTEXT: 'default' })).toEqual({ docker: '/var/run/docker.sock' });
+  expect(() => found({ DOCKER_CONTEXT: 'gone' })).toThrow(/cannot use Docker context "gone": .*; set the address with/);
+});

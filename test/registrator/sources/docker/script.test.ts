@@ -1,0 +1,90 @@
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { DockerEngine, EngineError } from '../../../../lib/host/docker/engine.ts';
+import { containerScript } from '../../../../registrator/sources/docker/script.ts';
+import { dockerObstacle, type Engine, startDocker } from '../../../support/docker.ts';
+import { findPeer } from '../../../support/peers.ts';
+import { startPodman } from '../../../support/podman.ts';
+import { eventually } from '../../wait.ts';
+
+const busybox = findPeer('busybox');
+const { signal } = new AbortController();
+
+describe.each([
+  { name: 'Docker', binary: findPeer('dockerd'), start: startDocker },
+  { name: 'Podman', binary: findPeer('podman'), start: startPodman },
+])('a script check with $name', ({ binary, start }) => {
+  if (binary === undefined || busybox === undefined || dockerObstacle() !== undefined) return it.skip('needs peers');
+  let engine: Engine & { stop(): Promise<void> };
+  let client: DockerEngine;
+  let id: string;
+
+  beforeAll(async () => {
+    engine = await start(binary, busybox);
+    id = await engine.start('box', { command: ['/bin/busybox', 'sleep', '100000'] });
+    // Less time for a call than the scripts need.
+    client = new DockerEngine({ socketPath: engine.socketPath }, 2_000);
+    await client.ping(signal);
+  });
+  afterAll(async () => {
+    client?.close();
+    await engine?.stop();
+  });
+
+  /** The processes that the script has started in the container. */
+  const sleepers = async (): Promise<number> => {
+    const output: Buffer[] = [];
+    const list = await client.createExec(id, ['/bin/busybox', 'ps'], [], signal);
+    await client.startExec(list, (chunk) => output.push(chunk), signal);
+    return Buffer.concat(output).toString('latin1').split('sleep 5000').length - 1;
+  };
+
+  it('gives the result of a script that takes longer than a call to the engine', async () => {
+    const script = containerScript(client, id);
+    const ending = (status: string) => script(`/bin/busybox sleep 3; exit ${status}`, {}).run(50_000);
+    const results = await Promise.allSettled([
+      ending('0'),
+      ending('$CODE'),
+      script('exit $CODE', { CODE: '7' }).run(50_000),
+    ]);
+    expect(results.map((result) => (result.status === 'rejected' ? result.reason.message : 'passes'))).toEqual([
+      'passes',
+      'passes',
+      'status 7',
+    ]);
+  });
+
+  it('ends a script that exceeds its time limit, with its children', async () => {
+    const probe = containerScript(client, id)('/bin/busybox sleep 5000 & /bin/busybox sleep 5000; true', {});
+    await expect(probe.run(1_500)).rejects.toThrow('the script timed out after 1500 ms');
+    await eventually('the script is gone', async () => (await sleepers()) === 0);
+  });
+
+  it('goes on after a script that could not be started', async () => {
+    let isBroken = true;
+    const commands = {
+      createExec: client.createExec.bind(client),
+      startExec: (...args: Parameters<DockerEngine['startExec']>) =>
+        isBroken ? Promise.reject(new EngineError('the connection broke')) : client.startExec(...args),
+      execStatus: client.execStatus.bind(client),
+    };
+    const probe = containerScript(commands, id)('true', {});
+    await expect(probe.run(30_000)).rejects.toThrow('the connection broke');
+    isBroken = false;
+    await probe.run(30_000);
+  });
+
+  it('starts no second script while the first one runs', async () => {
+    const commands = {
+      createExec: (...args: Parameters<DockerEngine['createExec']>) => {
+        const isScript = args[1].some((word) => word.includes('sleep'));
+        return isScript ? client.createExec(...args) : Promise.reject(new EngineError('cannot kill'));
+      },
+      startExec: client.startExec.bind(client),
+      execStatus: client.execStatus.bind(client),
+    };
+    const probe = containerScript(commands, id)('exec /bin/busybox sleep 5000', {});
+    await expect(probe.run(3_000)).rejects.toThrow('the script timed out after 3000 ms');
+    for (let i = 0; i < 3; i++) await expect(probe.run(30_000)).rejects.toThrow('a previous check is still running');
+    expect(await sleepers()).toBe(1);
+  });
+});

@@ -1,0 +1,491 @@
+import fc from 'fast-check';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { anyAddress } from '../../../../health-checks/forbidden.ts';
+import { Heartbeats } from '../../../../health-checks/heartbeats.ts';
+import { BODY_BYTES_MAX, EVENT_CHARS_MAX, INSPECTIONS_MAX } from '../../../../lib/host/docker/engine.ts';
+import type { Service } from '../../../../registrator/service/service.ts';
+import {
+  DockerSource,
+  type DockerSourceOptions,
+  fingerprint,
+  podmanPauseMs,
+} from '../../../../registrator/sources/docker/source.ts';
+import { recordingLog } from '../../store.ts';
+import { eventually, pause } from '../../wait.ts';
+import { FakeEngine } from './fake-engine.ts';
+
+let engine: FakeEngine;
+let source: DockerSource | undefined;
+let groups: Map<string, readonly Service[]>;
+/** How often the source has reported something. */
+let reports: number;
+let ready: boolean;
+let log: ReturnType<typeof recordingLog>;
+
+beforeEach(async () => {
+  engine = new FakeEngine();
+  await engine.open();
+  groups = new Map();
+  reports = 0;
+  ready = false;
+  log = recordingLog();
+});
+afterEach(async () => {
+  await source?.close();
+  source = undefined;
+  await engine.close();
+});
+
+async function follow(over: Partial<DockerSourceOptions> = {}): Promise<void> {
+  source = new DockerSource(
+    {
+      engine: { socketPath: engine.socketPath },
+      hostname: 'h1',
+      address: [{ kind: 'host' }],
+      hostAddresses: () => [{ ip: '10.0.0.7', interface: 'eth0' }],
+      allowLoopback: false,
+      allAddresses: false,
+      taggedAddresses: {},
+      explicit: false,
+      suffix: 'auto',
+      tags: [],
+      include: [],
+      exclude: [],
+      checks: { resolve: anyAddress, heartbeats: new Heartbeats() },
+      resyncMs: 60_000,
+      crashHoldsMs: 0,
+      callTimeoutMs: 2_000,
+      ...over,
+    },
+    log,
+  );
+  source.start({
+    set: (group, services) => {
+      groups.set(group, services);
+      reports++;
+    },
+    checkHost() {},
+    ready: () => {
+      ready = true;
+    },
+  });
+}
+
+/** The host ports of services that are up, by container. */
+function published(): Record<string, number[]> {
+  const entries = [...groups].map(([group, services]) => [
+    group.slice('docker:'.length),
+    services.filter((s) => s.state === 'up').map((s) => s.port),
+  ]);
+  return Object.fromEntries(entries.filter(([, ports]) => ports!.length > 0).sort());
+}
+const sees = (expected: Record<string, number[]>) =>
+  eventually(`${JSON.stringify(expected)} published`, () => {
+    return JSON.stringify(published()) === JSON.stringify(Object.fromEntries(Object.entries(expected).sort()));
+  });
+const isReady = () => eventually('ready', () => ready);
+
+describe('DockerSource', () => {
+  it('subscribes to events before it lists containers, and is ready once it knows them all', async () => {
+    const a = engine.start('a');
+    const b = engine.start('b');
+    await follow();
+    await isReady();
+    expect(published()).toEqual({ a: [a], b: [b] });
+    expect(engine.requests.slice(0, 3).map((url) => url.replace(/\?.*/, ''))).toEqual([
+      '/_ping',
+      '/v1.41/events',
+      '/v1.41/containers/json',
+    ]);
+  });
+
+  it("moves containers to the host's new address", async () => {
+    let ip = '10.0.0.7';
+    const port = engine.start('a');
+    await follow({ hostAddresses: () => [{ ip, interface: 'eth0' }] });
+    await sees({ a: [port] });
+    ip = '10.0.0.8';
+    source!.readdress();
+    await expect.poll(() => groups.get('docker:a'), { timeout: 30_000 }).toMatchObject([{ ip, port }]);
+  });
+
+  it('follows start, die, restart on another port, and destroy', async () => {
+    await follow();
+    await isReady();
+    await sees({ a: [engine.start('a')] });
+    engine.die('a', 1);
+    await sees({});
+    await sees({ a: [engine.start('a')] });
+    engine.destroy('a');
+    await sees({});
+  });
+
+  it('follows pause, health, rename and network changes', async () => {
+    await follow();
+    await isReady();
+    const a = engine.start('a', { State: { Health: { Status: 'starting' } } });
+    const container = engine.containers.get('a')!;
+    await eventually('known', () => groups.get('docker:a')?.[0]?.state === 'starting');
+    await sees({});
+    container.State.Health = { Status: 'healthy' };
+    engine.emit('a', 'health_status: healthy');
+    await sees({ a: [a] });
+    container.State.Health = { Status: 'unhealthy' };
+    engine.emit('a', 'health_status: unhealthy');
+    await sees({});
+    container.State.Health = { Status: 'healthy' };
+    engine.emit('a', 'health_status: healthy');
+    await sees({ a: [a] });
+    container.State.Paused = true;
+    engine.emit('a', 'pause');
+    await sees({});
+    container.State.Paused = false;
+    engine.emit('a', 'unpause');
+    await sees({ a: [a] });
+    container.Name = '/b';
+    engine.emit('a', 'rename', { name: 'b' });
+    await eventually('renamed', () => groups.get('docker:a')?.[0]?.id === 'h1:b:80');
+    container.NetworkSettings!.Ports!['80/tcp'] = [{ HostIp: '', HostPort: '99' }];
+    engine.send({ Type: 'network', Action: 'connect', Actor: { ID: 'net', Attributes: { container: 'a' } } });
+    await sees({ a: [99] });
+  });
+
+  it('accepts a network event whose actor is the container, as Podman sends it', async () => {
+    await follow();
+    await isReady();
+    await sees({ a: [engine.start('a')] });
+    engine.containers.get('a')!.NetworkSettings!.Ports!['80/tcp'] = [{ HostIp: '', HostPort: '99' }];
+    engine.send({ Type: 'network', Action: 'connect', Actor: { ID: 'a', Attributes: { name: 'web', network: 'n' } } });
+    await sees({ a: [99] });
+  });
+
+  it('inspects a container again when the one whose network it shares changes', async () => {
+    const publishing = (HostPort: string) => ({ NetworkSettings: { Ports: { '9000/tcp': [{ HostPort }] } } });
+    engine.start('main', publishing('2'));
+    engine.start('side', {
+      HostConfig: { NetworkMode: 'container:main' },
+      Config: { Image: 'side', ExposedPorts: { '9000/tcp': {} } },
+      NetworkSettings: { Ports: {} },
+    });
+    await follow();
+    await eventually('known', () => groups.get('docker:side')?.[0]?.port === 2);
+    engine.start('main', publishing('3'));
+    await eventually('moved', () => groups.get('docker:side')?.[0]?.port === 3);
+  });
+});
+
+describe('stop signals', () => {
+  it('deregister a container before it dies, for that run only', async () => {
+    await follow();
+    await isReady();
+    await sees({ a: [engine.start('a')] });
+    engine.emit('a', 'kill', { signal: '15' });
+    await sees({});
+    expect(engine.containers.get('a')!.State.Running).toBe(true);
+    await sees({ a: [engine.start('a')] });
+  });
+
+  it('are found in the list of Podman every second, and soon after a slow list', () => {
+    expect([1, 40, 2_000].map(podmanPauseMs)).toEqual([1_000, 2_000, 10_000]);
+  });
+
+  it('are ignored if they were sent before the latest start', async () => {
+    await follow();
+    await isReady();
+    engine.deaf = true;
+    engine.start('a');
+    const killedAt = Date.now() * 1e6 - 5e12;
+    engine.deaf = false;
+    const port = engine.start('a');
+    await sees({ a: [port] });
+    const before = reports;
+    engine.send({
+      Type: 'container',
+      Action: 'kill',
+      Actor: { ID: 'a', Attributes: { signal: '15' } },
+      timeNano: killedAt,
+    });
+    await eventually('looked at', () => reports > before);
+    expect(published()).toEqual({ a: [port] });
+  });
+
+  it('a container that ignores its stop signal is registered again after a while', async () => {
+    await follow({ stopHoldsMs: 200 });
+    await isReady();
+    const a = engine.start('a');
+    await sees({ a: [a] });
+    engine.emit('a', 'kill', { signal: '15' });
+    await sees({});
+    await sees({ a: [a] });
+  });
+
+  it('count only if they are the stop signal configured for the container', async () => {
+    await follow();
+    await isReady();
+    const a = engine.start('a');
+    const q = engine.start('q', { Config: { Image: 'nginx', StopSignal: 'SIGQUIT' } });
+    await sees({ a: [a], q: [q] });
+    engine.emit('a', 'kill', { signal: '1' });
+    engine.emit('a', 'kill', { signal: '3' });
+    engine.emit('q', 'kill', { signal: '3' });
+    await sees({ a: [a] });
+  });
+});
+
+describe('Podman', () => {
+  beforeEach(() => {
+    engine.isPodman = true;
+  });
+
+  it('sends no event at a stop signal, but the container is soon draining', async () => {
+    const [a, b] = [engine.start('a'), engine.start('b')];
+    await follow({ crashHoldsMs: 60_000 });
+    await sees({ a: [a], b: [b] });
+    engine.beginStop('a');
+    await sees({ b: [b] });
+    expect(groups.get('docker:a')?.[0]?.state).toBe('draining');
+    // Ended by its stop signal, so it has not crashed.
+    engine.die('a', 1);
+    await eventually('gone', () => groups.get('docker:a')?.length === 0);
+    await sees({ a: [engine.start('a')], b: [b] });
+  });
+
+  it('can stop a container before any list has shown it', async () => {
+    await follow();
+    await isReady();
+    await sees({ a: [engine.start('a')] });
+    engine.beginStop('a');
+    await sees({});
+  });
+
+  it('can turn off its health events, so health is read at intervals', async () => {
+    engine.deaf = true;
+    const a = engine.start('a', { State: { Health: { Status: 'starting' } } });
+    const b = engine.start('b');
+    await follow({ resyncMs: 100 });
+    await eventually('known', () => groups.get('docker:a')?.[0]?.state === 'starting');
+    engine.containers.get('a')!.State.Health = { Status: 'healthy' };
+    await sees({ a: [a], b: [b] });
+    engine.containers.get('a')!.State.Health = { Status: 'unhealthy' };
+    await sees({ b: [b] });
+  });
+
+  it('can have containers whose image is gone, or that never had one', async () => {
+    const [a, b] = [engine.start('a', { Image: 'sha256:gone' }), engine.start('b', { Image: '' })];
+    await follow();
+    await sees({ a: [a], b: [b] });
+  });
+
+  it('says `remove` when a container is removed', async () => {
+    engine.start('a');
+    await follow();
+    await isReady();
+    engine.containers.delete('a');
+    engine.emit('a', 'remove');
+    await sees({});
+  });
+});
+
+describe('a crash with --deregister on-success', () => {
+  it('keeps the services for a while, unlike a clean exit or a signal', async () => {
+    await follow({ crashHoldsMs: 300 });
+    await isReady();
+    const a = engine.start('a');
+    const b = engine.start('b');
+    const c = engine.start('c');
+    await sees({ a: [a], b: [b], c: [c] });
+    engine.die('b', 0);
+    engine.die('c', 137);
+    engine.die('a', 1);
+    await sees({ a: [a] });
+    await sees({});
+  });
+
+  it('the new port is registered after a restart', async () => {
+    await follow({ crashHoldsMs: 60_000 });
+    await isReady();
+    await sees({ a: [engine.start('a')] });
+    const answered = engine.inspectionsAnswered;
+    engine.die('a', 1);
+    await eventually('the crash is noticed', () => engine.inspectionsAnswered > answered);
+    await sees({ a: [engine.start('a')] });
+  });
+});
+
+describe('faults', () => {
+  it('changes missed while the event stream was broken are found afterwards', async () => {
+    await follow();
+    await isReady();
+    let port = engine.start('a');
+    await sees({ a: [port] });
+    for (let i = 0; i < 10; i++) {
+      await eventually('subscribed', () => engine.streams === 1);
+      engine.deaf = true;
+      if (i % 2 === 0) engine.endStreams();
+      else engine.breakStreams();
+      engine.die('a');
+      engine.start(`b${i}`);
+      engine.destroy(`b${i}`);
+      port = engine.start('a');
+      engine.deaf = false;
+      await sees({ a: [port] });
+    }
+  });
+
+  it('services are kept while the engine is away, and updated when it returns', async () => {
+    const a = engine.start('a');
+    engine.start('b');
+    await follow();
+    await isReady();
+    await engine.hide();
+    await eventually('a warning', () => log.lines.some((line) => line.includes('cannot watch Docker')));
+    expect(Object.keys(published())).toEqual(['a', 'b']);
+    engine.die('b');
+    const c = engine.start('c');
+    await engine.open();
+    await sees({ a: [a], c: [c] });
+  });
+
+  it('an engine that answers 500 is retried until it works, and ready waits for that', async () => {
+    engine.failStatus = 500;
+    const a = engine.start('a');
+    await follow();
+    await eventually('three attempts', () => engine.requests.filter((url) => url.includes('/events')).length >= 3);
+    expect(ready).toBe(false);
+    engine.failStatus = 0;
+    await isReady();
+    expect(published()).toEqual({ a: [a] });
+  });
+
+  it('the periodic comparison corrects lost events, and inspects only containers that changed', async () => {
+    const a = engine.start('a');
+    engine.start('b');
+    await follow({ resyncMs: 20 });
+    await isReady();
+    engine.deaf = true;
+    engine.requests.length = 0;
+    const c = engine.start('c');
+    engine.die('b');
+    await sees({ a: [a], c: [c] });
+    const lists = engine.requests.filter((url) => url.endsWith('/containers/json')).length;
+    await eventually('more comparisons', () => {
+      return engine.requests.filter((url) => url.endsWith('/containers/json')).length > lists + 2;
+    });
+    const inspections = engine.requests.filter((url) => /containers\/[abc]\/json$/.test(url)).sort();
+    expect(inspections).toEqual(['/v1.41/containers/b/json', '/v1.41/containers/c/json']);
+  });
+
+  it('a slow inspection does not delay other containers', async () => {
+    engine.inspectDelayMs = (id) => (id === 'slow' ? 1_000 : 0);
+    await follow();
+    await isReady();
+    const slow = engine.start('slow');
+    const quick = engine.start('quick');
+    await sees({ quick: [quick] });
+    await sees({ quick: [quick], slow: [slow] });
+  });
+
+  it('a late response with an outdated state does not replace the current one', async () => {
+    await follow();
+    await isReady();
+    engine.staleInspections = true;
+    engine.inspectDelayMs = () => 100;
+    const asked = engine.requests.length;
+    engine.start('a');
+    await eventually('an inspection', () => engine.requests.length > asked);
+    engine.die('a');
+    const port = engine.start('a');
+    await sees({ a: [port] });
+  });
+
+  it('random starts and stops with late, duplicate, lost and reordered events end in the right state', async () => {
+    await follow({ resyncMs: 50 });
+    await isReady();
+    const step = fc.record({
+      id: fc.constantFrom('a', 'b', 'c'),
+      act: fc.constantFrom('start', 'die', 'kill', 'destroy', 'deaf', 'break', 'pause'),
+    });
+    const steps = fc.sample(fc.array(step, { minLength: 300, maxLength: 300, size: 'max' }), {
+      numRuns: 1,
+      seed: 7,
+    })[0]!;
+    engine.inspectDelayMs = () => (engine.requests.length % 5) * 3;
+    for (const { id, act } of steps) {
+      const known = engine.containers.get(id);
+      if (act === 'start') engine.start(id);
+      else if (act === 'deaf') engine.deaf = !engine.deaf;
+      else if (act === 'break') engine.breakStreams();
+      else if (act === 'pause') await pause(2);
+      else if (known?.State.Running && act === 'die') engine.die(id, 1);
+      else if (known?.State.Running && act === 'kill') {
+        engine.emit(id, 'kill', { signal: '9' });
+        engine.die(id, 137);
+      } else if (known !== undefined && act === 'destroy') {
+        engine.destroy(id);
+        // Events out of order: the start is reported after the end.
+        engine.emit(id, 'start');
+      }
+    }
+    const running = [...engine.containers.values()].filter(({ State }) => State.Running);
+    await sees(
+      Object.fromEntries(running.map((c) => [c.Id, [Number(c.NetworkSettings!.Ports!['80/tcp']![0]!.HostPort)]])),
+    );
+  });
+});
+
+describe('limits', () => {
+  it('at most INSPECTIONS_MAX containers are inspected at a time', async () => {
+    engine.inspectDelayMs = () => 1_000;
+    for (let i = 0; i <= INSPECTIONS_MAX; i++) engine.start(`c${i}`);
+    await follow();
+    await isReady();
+    expect(Object.keys(published())).toHaveLength(INSPECTIONS_MAX + 1);
+    expect(engine.inspectionsAtOnceMax).toBe(INSPECTIONS_MAX);
+  });
+
+  it('the source reconnects after an event that is too long', async () => {
+    await follow();
+    await isReady();
+    engine.emit('a', 'rename', { name: 'x'.repeat(EVENT_CHARS_MAX) });
+    await eventually('a warning', () =>
+      log.reasons.some((reason) => reason.startsWith('received an event longer than')),
+    );
+    await eventually('subscribed again', () => engine.streams === 1);
+    await sees({ a: [engine.start('a')] });
+  });
+
+  it('a response that is too long is refused', async () => {
+    await follow({ callTimeoutMs: 600_000 });
+    await isReady();
+    engine.start('a', { Config: { Image: 'x'.repeat(BODY_BYTES_MAX) } });
+    await eventually('a warning', () => log.reasons.some((reason) => reason.startsWith('the response is larger than')));
+    expect(published()).toEqual({});
+  });
+});
+
+describe('fingerprint()', () => {
+  it('changes with ports, names, health and networks, but not with the age', () => {
+    const base = {
+      Id: 'a',
+      Names: ['/a'],
+      State: 'running',
+      Status: 'Up 3 minutes (healthy)',
+      Ports: [
+        { IP: '0.0.0.0', PublicPort: 1, PrivatePort: 80, Type: 'tcp' },
+        { IP: '::', PublicPort: 1, PrivatePort: 80, Type: 'tcp' },
+      ],
+      NetworkSettings: { Networks: { x: { IPAddress: '10.0.0.2' } } },
+    };
+    const print = fingerprint(base);
+    expect(fingerprint({ ...base, Status: 'Up 2 hours (healthy)', Ports: [...base.Ports].reverse() })).toBe(print);
+    for (const change of [
+      { Status: 'Up 3 minutes (unhealthy)' },
+      { Names: ['/b'] },
+      { State: 'paused' },
+      { Ports: base.Ports.slice(1) },
+      { NetworkSettings: { Networks: { x: { IPAddress: '10.0.0.3' } } } },
+    ]) {
+      expect(fingerprint({ ...base, ...change })).not.toBe(print);
+    }
+  });
+});

@@ -1,0 +1,115 @@
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { anyAddress } from '../../../../health-checks/forbidden.ts';
+import { Heartbeats } from '../../../../health-checks/heartbeats.ts';
+import type { SwarmService } from '../../../../lib/host/docker/engine.ts';
+import { formatEndpoint } from '../../../../model/services/instance.ts';
+import type { Service } from '../../../../registrator/service/service.ts';
+import { SwarmSource, type SwarmSourceOptions } from '../../../../registrator/sources/docker/swarm-source.ts';
+import { eventually } from '../../wait.ts';
+import { FakeEngine } from './fake-engine.ts';
+
+describe('SwarmSource', () => {
+  let engine: FakeEngine;
+  let source: SwarmSource;
+  let groups: Map<string, readonly Service[]>;
+  let ready: boolean;
+
+  beforeEach(async () => {
+    engine = new FakeEngine();
+    await engine.open();
+    groups = new Map();
+    ready = false;
+  });
+  afterEach(async () => {
+    await source.close();
+    await engine.close();
+  });
+
+  function follow(over: Partial<SwarmSourceOptions> = {}): Promise<unknown> {
+    const log = { debug() {}, info() {}, warn() {}, error() {} };
+    const choices = {
+      allowLoopback: false,
+      allAddresses: false,
+      taggedAddresses: {},
+      explicit: false,
+      suffix: 'auto',
+    } as const;
+    source = new SwarmSource(
+      {
+        ...choices,
+        engine: { socketPath: engine.socketPath },
+        hostname: 'h1',
+        address: [{ kind: 'host' }],
+        hostAddresses: () => [{ ip: '10.0.0.7', interface: 'eth0' }],
+        tags: [],
+        include: [],
+        exclude: [],
+        pollMs: 20,
+        checks: { resolve: anyAddress, heartbeats: new Heartbeats() },
+        ...over,
+      },
+      log,
+    );
+    source.start({
+      set: (group, services) => void groups.set(group, services),
+      checkHost() {},
+      ready: () => {
+        ready = true;
+      },
+    });
+    return eventually('ready', () => ready);
+  }
+  const shop = (over: Partial<SwarmService['Spec']> = {}): SwarmService => ({
+    ID: 's1',
+    Spec: { Name: 'shop', TaskTemplate: { ContainerSpec: { Env: ['SERVICE_TAGS=blue'] } }, ...over },
+    Endpoint: {
+      Ports: [
+        { Protocol: 'tcp', TargetPort: 80, PublishedPort: 8080, PublishMode: 'ingress' },
+        { Protocol: 'tcp', TargetPort: 81, PublishedPort: 8081, PublishMode: 'host' },
+      ],
+      VirtualIPs: [{ NetworkID: 'n1', Addr: '10.0.9.5/24' }],
+    },
+  });
+  const running = [{ ServiceID: 's1', Status: { State: 'running' } }];
+  const networks = [{ Id: 'n1', Name: 'front' }];
+  const found = (): string[] =>
+    [...groups.values()].flat().map((one) => `${one.name} ${one.id} ${formatEndpoint(one)} ${one.state} ${one.tags}`);
+
+  it('registers the port that every node answers, while a task runs', async () => {
+    engine.swarm = { '/services': [shop()], '/tasks': [], '/networks': networks };
+    await follow();
+    expect(found()).toEqual(['shop h1:shop:80 10.0.0.7:8080 starting blue']);
+    engine.swarm['/tasks'] = running;
+    await eventually('up', () => found()[0] === 'shop h1:shop:80 10.0.0.7:8080 up blue');
+    engine.swarm['/services'] = [shop({ Labels: { SERVICE_NAME: 'store' } })];
+    await eventually('renamed', () => found()[0] === 'store h1:shop:80 10.0.0.7:8080 up blue');
+    engine.swarm['/services'] = [];
+    await eventually('removed', () => found().length === 0);
+  });
+
+  it('registers the virtual IP with an address rule for its network', async () => {
+    engine.swarm = { '/services': [shop()], '/tasks': running, '/networks': networks };
+    await follow({ address: [{ kind: 'network', name: 'front' }] });
+    expect(found()).toEqual(['shop h1:shop:80 10.0.9.5:80 up blue']);
+  });
+
+  it('never registers the virtual IP on the network that connects the published ports', async () => {
+    const Endpoint = { ...shop().Endpoint, VirtualIPs: [{ NetworkID: 'n0', Addr: '10.0.0.3/24' }] };
+    Endpoint.VirtualIPs.push({ NetworkID: 'n1', Addr: '10.0.9.5/24' });
+    const own = [{ Id: 'n0', Name: 'a-mesh', Ingress: true }, ...networks];
+    engine.swarm = { '/services': [{ ...shop(), Endpoint }], '/tasks': running, '/networks': own };
+    await follow({ address: [{ kind: 'container' }] });
+    expect(found()).toEqual(['shop h1:shop:80 10.0.9.5:80 up blue']);
+  });
+
+  it('keeps the services while the engine fails, and waits for nothing on a node that is not a manager', async () => {
+    await follow();
+    expect(found()).toEqual([]);
+    engine.swarm = { '/services': [shop()], '/tasks': running, '/networks': networks };
+    await eventually('registered', () => found().length === 1);
+    engine.failStatus = 500;
+    const asked = engine.requests.length;
+    await eventually('further questions', () => engine.requests.length > asked + 3);
+    expect(found()).toHaveLength(1);
+  });
+});

@@ -1,0 +1,61 @@
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { batches, type LeaseFacts, planWrites, type StoredPair } from '../../../registrator/write/plan.ts';
+import { BATCH_KEYS_MAX } from '../../../registrator/write/registries/registry.ts';
+
+const key = fc.constantFrom<string>('a', 'b', 'c', 'd', 'e');
+const value = fc.constantFrom('1', '2');
+const OURS = 1n;
+const OLD = 2n;
+const leases: LeaseFacts = { isOwn: (id) => id === OURS || id === OLD, isLive: (id) => id === OURS };
+const pair: fc.Arbitrary<StoredPair> = fc.record({
+  value: fc.option(value, { nil: undefined }),
+  lease: fc.constantFrom(OURS, OLD, 0n, 7n),
+  yielded: fc.boolean(),
+});
+const map = <T>(of: fc.Arbitrary<T>) => fc.array(fc.tuple(key, of)).map((entries) => new Map(entries));
+
+describe('planning writes', () => {
+  it('makes the store match the desired state, leaves foreign keys alone, and then plans nothing', () => {
+    fc.assert(
+      fc.property(map(value), map(pair), (desired, stored) => {
+        const after = new Map(stored);
+        const wanted = new Map([...desired].map(([name, text]) => [name, { value: text }]));
+        for (const write of planWrites(wanted, stored, leases)) {
+          if (write.kind === 'put') {
+            expect([OURS, undefined]).toContain(write.lease);
+            expect(write.holder).toBe(stored.get(write.key)?.lease ?? 0n);
+          }
+          if (write.kind === 'put') after.set(write.key, { value: write.value, lease: OURS, yielded: false });
+          else {
+            expect(write.kind).toBe('delete');
+            expect([OURS, OLD]).toContain(stored.get(write.key)!.lease);
+            after.delete(write.key);
+          }
+        }
+        for (const [name, text] of desired) {
+          if (stored.get(name)?.yielded) expect(after.get(name)).toBe(stored.get(name));
+          else expect(after.get(name)).toEqual({ value: text, lease: OURS, yielded: false });
+        }
+        for (const [name, before] of stored) {
+          if (!desired.has(name) && !leases.isOwn(before.lease)) expect(after.get(name)).toBe(before);
+        }
+        expect(planWrites(wanted, after, leases)).toEqual([]);
+      }),
+    );
+  });
+
+  it('keeps the instances of a service together when it needs several transactions', () => {
+    const names = Array.from({ length: BATCH_KEYS_MAX + 1 }, (_, i) => `/s/${'abc'[i % 3]}/${i}`);
+    const desired = new Map(names.map((name) => [name, { value: 'x' }]));
+    const services = planWrites(desired, new Map(), leases).map((write) => write.key.split('/')[2]);
+    expect(services.join('')).toMatch(/^a+b+c+$/);
+  });
+
+  it('splits writes into transactions of the largest size that the store accepts', () => {
+    const sizes = (count: number): number[] => batches(Array.from({ length: count })).map((batch) => batch.length);
+    expect(sizes(0)).toEqual([]);
+    expect(sizes(BATCH_KEYS_MAX)).toEqual([BATCH_KEYS_MAX]);
+    expect(sizes(BATCH_KEYS_MAX + 1)).toEqual([BATCH_KEYS_MAX, 1]);
+  });
+});

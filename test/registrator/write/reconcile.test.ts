@@ -1,0 +1,530 @@
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { Client, GrpcStatus } from '../../../client/index.ts';
+import type { WatchOptions } from '../../../client/kv/api.ts';
+import { KeptKey } from '../../../client/presence/kept-key.ts';
+import { otherError } from '../../../core/errors.ts';
+import { utf8ToByteString } from '../../../core/util/bytes.ts';
+import { entriesOf } from '../../../registrator/layouts/entries.ts';
+import { parseLayout } from '../../../registrator/layouts/layouts.ts';
+import type { Service, ServiceChange } from '../../../registrator/service/service.ts';
+import { REPAIR_INTERVAL_MS, WATCHED_KEYS_MAX } from '../../../registrator/write/key-watches.ts';
+import { KEYS_PER_LEASE_MAX } from '../../../registrator/write/leases.ts';
+import { Reconciler, type ReconcilerOptions } from '../../../registrator/write/reconcile.ts';
+import { EtcdRegistry, type StoreClient } from '../../../registrator/write/registries/etcd-registry.ts';
+import { BATCH_KEYS_MAX } from '../../../registrator/write/registries/registry.ts';
+import { flush } from '../../../registrator/write/writer.ts';
+import { startRoster } from '../../support/roster.ts';
+import {
+  contents,
+  countingClient,
+  type RunningStore,
+  recordEvents,
+  recordingLog,
+  startRelay,
+  startStore,
+} from '../store.ts';
+import { eventually } from '../wait.ts';
+
+let store: RunningStore;
+let client: Client;
+let prefix: string;
+let round = 0;
+const cleanups: (() => unknown)[] = [];
+
+const service = (name: string, port: number, id = `h1:${name}:80`): Service => ({
+  id,
+  name,
+  ip: '10.0.0.1',
+  port,
+  protocol: 'tcp',
+  state: 'up',
+  tags: [],
+  attrs: {},
+  origin: 'test',
+});
+
+interface Running {
+  reconciler: Reconciler;
+  want(...services: Service[]): Promise<boolean>;
+  /** Marks all sources as complete. */
+  known(): void;
+  changes: string[];
+  log: ReturnType<typeof recordingLog>;
+}
+
+/** A reconciler. With a client of its own, closing that client has the effect of SIGKILL. */
+function run(options: Partial<ReconcilerOptions> = {}, through: StoreClient = client): Running {
+  let services: readonly Service[] = [];
+  let complete = false;
+  const layouts = [parseLayout(`address:${prefix}`)];
+  const changes: string[] = [];
+  const log = recordingLog();
+  const reconciler = new Reconciler(
+    {
+      layouts,
+      hostname: 'h1',
+      ttlSeconds: 15,
+      coalesceMs: 5,
+      verifyMs: 60_000,
+      callTimeoutMs: 3_000,
+      sweepUnleased: false,
+      ...options,
+    },
+    {
+      registry: new EtcdRegistry(through),
+      log,
+      desired: () => entriesOf(services, options.layouts ?? layouts),
+      complete: () => complete,
+      onChange: ({ kind, service: { name }, value, previous }: ServiceChange) =>
+        void changes.push([kind, name, ...(previous === undefined ? [] : [previous]), value].join(' ')),
+    },
+  );
+  reconciler.start();
+  cleanups.push(() => reconciler.close());
+  return {
+    reconciler,
+    changes,
+    log,
+    known() {
+      complete = true;
+      reconciler.trigger();
+    },
+    want(...wanted) {
+      services = wanted;
+      return flush(reconciler, 10_000);
+    },
+  };
+}
+
+function ownClient(endpoint = store.endpoint): Client {
+  const own = new Client({ endpoints: [endpoint] });
+  cleanups.push(() => own.close());
+  return own;
+}
+
+/** `active` counts the watches that the store has created and that have not ended. */
+function trackWatches(tracked: Client): { client: Client; active: () => number } {
+  const created = new Set<object>();
+  const watch = tracked.watch.bind(tracked);
+  tracked.watch = async function* (key, options?: WatchOptions) {
+    const id = {};
+    try {
+      yield* watch(key, { ...options, onCreated: () => created.add(id) });
+    } finally {
+      created.delete(id);
+    }
+  };
+  return { client: tracked, active: () => created.size };
+}
+
+describe('Reconciler', () => {
+  beforeAll(async () => {
+    store = await startStore();
+    client = new Client({ endpoints: [store.endpoint] });
+  });
+  afterAll(async () => {
+    client?.close();
+    await store?.stop();
+  });
+  beforeEach(() => {
+    prefix = `/test-${round++}`;
+  });
+  afterEach(async () => {
+    for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
+  });
+
+  it('writes the desired state in one transaction under one lease, then only differences', async () => {
+    const { want, changes } = run();
+    const before = (await contents(client, prefix)).revision;
+    await want(service('a', 1), service('b', 2), { ...service('c', 3), ip: 'fd00::1' });
+    const first = await contents(client, prefix);
+    expect(first.pairs).toEqual({
+      [`${prefix}/a/h1:a:80`]: '10.0.0.1:1',
+      [`${prefix}/b/h1:b:80`]: '10.0.0.1:2',
+      [`${prefix}/c/h1:c:80`]: '[fd00::1]:3',
+    });
+    expect(first.revision).toBe(before + 1);
+    expect(first.leases.size).toBe(1);
+    expect(first.leases.has(0n)).toBe(false);
+    await want(service('a', 9), service('b', 2));
+    const second = await contents(client, prefix);
+    expect(second.pairs).toEqual({ [`${prefix}/a/h1:a:80`]: '10.0.0.1:9', [`${prefix}/b/h1:b:80`]: '10.0.0.1:2' });
+    expect(second.revision).toBe(before + 2);
+    expect(changes).toEqual([
+      'up a 10.0.0.1:1',
+      'up b 10.0.0.1:2',
+      'up c [fd00::1]:3',
+      'down c [fd00::1]:3',
+      'moved a 10.0.0.1:1 10.0.0.1:9',
+    ]);
+  });
+
+  it('writes nothing while nothing changes', async () => {
+    const counting = countingClient(client);
+    const { want, reconciler } = run({ verifyMs: 5 }, counting.client);
+    await want(service('a', 1), service('b', 2));
+    const { revision } = await contents(client, prefix);
+    const before = counting.transactions();
+    for (let i = 0; i < 10; i++) await flush(reconciler, 10_000);
+    await eventually('ten comparisons', () => counting.transactions() >= before + 10);
+    expect((await contents(client, prefix)).revision).toBe(revision);
+  });
+
+  it('combines changes that arrive together', async () => {
+    const { want, reconciler } = run({ coalesceMs: 40 });
+    await want();
+    const { revision } = await contents(client, prefix);
+    const wants = Array.from({ length: 20 }, (_, i) => {
+      reconciler.trigger();
+      return want(...Array.from({ length: i + 1 }, (_unused, n) => service(`s${n}`, n + 1)));
+    });
+    await Promise.all(wants);
+    const after = await contents(client, prefix);
+    expect(Object.keys(after.pairs)).toHaveLength(20);
+    expect(after.revision).toBe(revision + 1);
+  });
+
+  it('splits large changes into transactions that the store accepts', async () => {
+    const { want, changes } = run();
+    const many = Array.from({ length: BATCH_KEYS_MAX * 2 + 1 }, (_, i) => service(`s${i}`, i + 1));
+    await want();
+    const { revision } = await contents(client, prefix);
+    await want(...many);
+    expect((await contents(client, prefix)).revision).toBe(revision + 3);
+    await want();
+    expect(await contents(client, prefix)).toMatchObject({ pairs: {}, revision: revision + 6 });
+    expect(changes).toHaveLength(many.length * 2);
+  });
+
+  it('holds at most a thousand keys per lease, and restores the keys of a lost lease', async () => {
+    const { want } = run({ verifyMs: 20 });
+    const many = Array.from({ length: KEYS_PER_LEASE_MAX + 1 }, (_, i) => service(`s${i}`, i + 1));
+    await want(...many);
+    const first = await contents(client, prefix);
+    expect({ keys: Object.keys(first.pairs).length, leases: first.leases.size }).toEqual({
+      keys: KEYS_PER_LEASE_MAX + 1,
+      leases: 2,
+    });
+    const [lease] = first.leases;
+    await client.leaseRevoke(lease!);
+    await eventually('all keys are back', async () => {
+      const now = await contents(client, prefix);
+      return Object.keys(now.pairs).length === KEYS_PER_LEASE_MAX + 1 && !now.leases.has(lease!);
+    });
+  });
+
+  it('writes everything again when the lease is lost, without reporting a change', async () => {
+    const { want, changes } = run({ verifyMs: 20 });
+    await want(service('a', 1), service('b', 2));
+    const first = await contents(client, prefix);
+    const [lease] = first.leases;
+    await client.leaseRevoke(lease!);
+    await eventually('registered again', async () => {
+      const now = await contents(client, prefix);
+      return Object.keys(now.pairs).length === 2 && !now.leases.has(lease!);
+    });
+    expect((await contents(client, prefix)).pairs).toEqual(first.pairs);
+    expect(changes).toEqual(['up a 10.0.0.1:1', 'up b 10.0.0.1:2']);
+  });
+
+  it.each([
+    ['deleted', (key: string) => client.delete(key)],
+    ['overwritten', (key: string) => client.put(key, 'nonsense')],
+    ['detached from its lease', (key: string) => client.put(key, '10.0.0.1:1')],
+    [
+      'overwritten on its lease',
+      (key: string) => client.putRequest({ key: utf8ToByteString(key), value: Buffer.from('x'), ignore_lease: true }),
+    ],
+  ])('repairs a key that was %s, without waiting for a periodic check', async (_, damage) => {
+    const relay = await startRelay(store.endpoint);
+    cleanups.push(() => relay.close());
+    const { client: own, active } = trackWatches(ownClient(relay.endpoint));
+    const { want } = run({ verifyMs: 3_600_000 }, own);
+    await want(service('a', 1), service('b', 2));
+    const { pairs, leases } = await contents(client, prefix);
+    const isRepaired = () => expect.poll(() => contents(client, prefix)).toMatchObject({ pairs, leases });
+    await expect.poll(active).toBe(2);
+    await damage(`${prefix}/a/h1:a:80`);
+    await isRepaired();
+    relay.cut();
+    await damage(`${prefix}/a/h1:a:80`);
+    relay.mend();
+    await isRepaired();
+    await expect.poll(active).toBe(2);
+    await damage(`${prefix}/a/h1:a:80`);
+    await isRepaired();
+  });
+
+  it('repairs the keys beyond the watch limit periodically', async () => {
+    const { client: own, active } = trackWatches(ownClient());
+    const { want } = run({ verifyMs: 200 }, own);
+    await want(...Array.from({ length: WATCHED_KEYS_MAX + 1 }, (_, i) => service(`s${i}`, 1)));
+    await expect.poll(active).toBe(WATCHED_KEYS_MAX);
+    const last = `${prefix}/s${WATCHED_KEYS_MAX}/h1:s${WATCHED_KEYS_MAX}:80`;
+    await client.delete(last);
+    await expect.poll(() => client.get(last)).toBeDefined();
+    await want(service('s0', 1));
+    await expect.poll(active).toBe(1);
+  });
+
+  it('limits its writes while another program keeps deleting a key', async () => {
+    const { client: own, active } = trackWatches(ownClient());
+    const { want } = run({}, own);
+    await want(service('a', 1));
+    await expect.poll(active).toBe(1);
+    const key = `${prefix}/a/h1:a:80`;
+    const startedMs = performance.now();
+    for (let repairs = 0; repairs < 4; repairs++) {
+      await client.delete(key);
+      await eventually('repaired', async () => (await client.get(key)) !== undefined);
+    }
+    expect(performance.now() - startedMs).toBeGreaterThan(2 * REPAIR_INTERVAL_MS);
+  });
+
+  it('close() removes all keys in one revision', async () => {
+    const { want, reconciler, changes } = run();
+    await want(service('a', 1), service('b', 2));
+    const { revision } = await contents(client, prefix);
+    await reconciler.close();
+    expect(await contents(client, prefix)).toMatchObject({ pairs: {}, revision: revision + 1 });
+    expect(changes.slice(2)).toEqual(['down a 10.0.0.1:1', 'down b 10.0.0.1:2']);
+  });
+
+  describe('with other agents', () => {
+    it('leaves foreign keys alone, and a contested key to the agent that claimed it last', async () => {
+      const counting = countingClient(client);
+      const first = run({ verifyMs: 20 }, counting.client);
+      const second = run({ hostname: 'h2', verifyMs: 20 });
+      await first.want(service('a', 1, 'same'), service('b', 1));
+      await second.want(service('a', 2, 'same'), service('b', 2, 'h2:b:80'));
+      await eventually('the first yields', () => first.log.lines.some((line) => line.includes('another agent')));
+      const { pairs, revision } = await contents(client, prefix);
+      expect(pairs).toEqual({
+        [`${prefix}/a/same`]: '10.0.0.1:2',
+        [`${prefix}/b/h1:b:80`]: '10.0.0.1:1',
+        [`${prefix}/b/h2:b:80`]: '10.0.0.1:2',
+      });
+      const before = counting.transactions();
+      await eventually('further comparisons', () => counting.transactions() >= before + 3);
+      expect((await contents(client, prefix)).revision).toBe(revision);
+      await second.reconciler.close();
+      await eventually('the first has it back', async () => {
+        return (await contents(client, prefix)).pairs[`${prefix}/a/same`] === '10.0.0.1:1';
+      });
+    });
+
+    it('both agents warn if they run with the same node id', async () => {
+      const first = run({ verifyMs: 50, ttlSeconds: 3 });
+      await first.want(service('a', 1));
+      const second = run({ verifyMs: 50, ttlSeconds: 3 });
+      await second.want(service('a', 2));
+      const warned = ({ log }: Running, text: string) => log.lines.some((line) => line.startsWith(`warn ${text}`));
+      await eventually('a warning of the first', () => warned(first, 'key is owned by another agent'));
+      await eventually('a warning of the second', () =>
+        warned(second, 'another running agent is registering the same'),
+      );
+    });
+
+    it('does not delete a key that another agent has claimed', async () => {
+      const first = run();
+      const second = run({ hostname: 'h2' });
+      await first.want(service('a', 1, 'same'));
+      await second.want(service('a', 2, 'same'));
+      await first.want();
+      expect((await contents(client, prefix)).pairs).toEqual({ [`${prefix}/a/same`]: '10.0.0.1:2' });
+    });
+  });
+
+  describe('after a restart that follows SIGKILL', () => {
+    it('deletes only services that are gone, once every source has reported', async () => {
+      const dead = ownClient();
+      const before = run({}, dead);
+      await before.want(service('a', 1), service('b', 2), service('old', 3), service('custom', 4, 'custom'));
+      const other = run();
+      await other.want(service('exec', 5));
+      dead.close();
+      const stop = new AbortController();
+      cleanups.push(() => stop.abort());
+      const events = await recordEvents(client, prefix, stop.signal);
+
+      const after = run();
+      await after.want(service('a', 1));
+      expect((await contents(client, prefix)).pairs).toHaveProperty([`${prefix}/old/h1:old:80`]);
+      await after.want(service('a', 1), service('b', 9));
+      after.known();
+      await after.want(service('a', 1), service('b', 9));
+      await eventually('the last event', () => events.length === 4);
+      expect(events.slice(0, 2)).toEqual([`put ${prefix}/a/h1:a:80 10.0.0.1:1`, `put ${prefix}/b/h1:b:80 10.0.0.1:9`]);
+      expect(events.slice(2).sort()).toEqual([`delete ${prefix}/custom/custom`, `delete ${prefix}/old/h1:old:80`]);
+      expect((await contents(client, prefix)).pairs).toHaveProperty([`${prefix}/exec/h1:exec:80`]);
+    });
+
+    it('the keys of the killed agent disappear with their lease', async () => {
+      const dead = ownClient();
+      const before = run({ ttlSeconds: 1 }, dead);
+      await before.want(service('a', 1));
+      dead.close();
+      await eventually('gone', async () => Object.keys((await contents(client, prefix)).pairs).length === 0);
+    });
+  });
+
+  it.each([true, false])(
+    'removes keys that registrator left without a TTL only if sweepUnleased is set (%s)',
+    async (sweepUnleased) => {
+      const mine = `${prefix}/web/h1:web-1:80`;
+      const taken = `${prefix}/a/h1:a:80`;
+      const others = [`${prefix}/web/h2:web-1:80`, `${prefix}/web/static`];
+      for (const key of [mine, taken, ...others]) await client.put(key, '10.0.0.1:1');
+      const { want, known } = run({ sweepUnleased });
+      await want(service('a', 1));
+      known();
+      await want(service('a', 1));
+      const left = sweepUnleased ? [taken, ...others] : [taken, mine, ...others];
+      expect(Object.keys((await contents(client, prefix)).pairs).sort()).toEqual(left.sort());
+    },
+  );
+
+  it('logs the state of a service as it is, also in a layout with services that are not up', async () => {
+    const { want, log } = run({ layouts: [parseLayout(`json:${prefix}`)] });
+    const shop = service('shop', 1);
+    for (const next of [
+      { ...shop, state: 'starting' },
+      shop,
+      { ...shop, state: 'failing' },
+      { ...shop, state: 'maintenance' },
+      shop,
+      { ...shop, tags: ['new'] },
+      { ...shop, port: 2 },
+    ] as const)
+      await want(next);
+    await want();
+    expect(log.lines.filter((line) => line.startsWith('info service'))).toEqual([
+      'info service starting',
+      'info service up',
+      'info service failing',
+      'info service in maintenance',
+      'info service up',
+      'info service changed',
+      'info service moved',
+      'info service down',
+    ]);
+  });
+
+  describe('with an unreachable store', () => {
+    it('retries at the start until the store answers', async () => {
+      const relay = await startRelay(store.endpoint, false);
+      cleanups.push(() => relay.close());
+      const { want, log } = run({}, ownClient(relay.endpoint));
+      void want(service('a', 1));
+      await eventually('a warning', () => log.lines.some((line) => line.startsWith('warn')));
+      relay.mend();
+      await eventually('registered', async () => Object.keys((await contents(client, prefix)).pairs).length === 1);
+    });
+
+    it('writes the changes made during an outage when the store is back', async () => {
+      const relay = await startRelay(store.endpoint);
+      cleanups.push(() => relay.close());
+      const { want, log } = run({}, ownClient(relay.endpoint));
+      await want(service('a', 1), service('b', 2));
+      relay.cut();
+      void want(service('b', 3), service('c', 4));
+      await eventually('a warning', () => log.lines.some((line) => line.startsWith('warn')));
+      relay.mend();
+      const wanted = { [`${prefix}/b/h1:b:80`]: '10.0.0.1:3', [`${prefix}/c/h1:c:80`]: '10.0.0.1:4' };
+      await eventually('caught up', async () => {
+        return JSON.stringify((await contents(client, prefix)).pairs) === JSON.stringify(wanted);
+      });
+    });
+
+    it('registers everything again after an outage longer than the TTL', async () => {
+      const relay = await startRelay(store.endpoint);
+      cleanups.push(() => relay.close());
+      const { want } = run({ ttlSeconds: 1 }, ownClient(relay.endpoint));
+      await want(service('a', 1));
+      relay.cut();
+      await eventually('expired', async () => Object.keys((await contents(client, prefix)).pairs).length === 0);
+      relay.mend();
+      await eventually('back', async () => Object.keys((await contents(client, prefix)).pairs).length === 1);
+    });
+
+    it('writes nothing after an outage that its lease survives, and neither does a kept key', async () => {
+      const own = await startRoster();
+      cleanups.push(() => own.stop());
+      const through = ownClient(own.endpoint);
+      const { want, reconciler } = run({ ttlSeconds: 5 }, through);
+      await want(service('a', 1));
+      const kept = await new KeptKey(through, `${prefix}/kept`, 'x', { ttlSeconds: 5 }).start();
+      kept.on('problem', () => {});
+      cleanups.push(() => kept.close());
+      const before = await contents(through, prefix);
+      // A lease that is younger than the others and has the same TTL runs out last.
+      const witness = await through.keepLease(5);
+      await own.kill();
+      await eventually('a whole TTL', () => witness.lost.aborted);
+      await eventually('reported', () => reconciler.status.trouble !== '' && kept.problem !== undefined);
+      await own.start();
+      await eventually('recovered', () => reconciler.status.trouble === '' && kept.problem === undefined);
+      expect(await contents(through, prefix)).toEqual(before);
+    });
+
+    it('says first that the store does not answer, and later that a lease was lost', async () => {
+      const relay = await startRelay(store.endpoint);
+      cleanups.push(() => relay.close());
+      const { want, log, reconciler } = run({ ttlSeconds: 10 }, ownClient(relay.endpoint));
+      await want(service('a', 1));
+      log.lines.length = 0;
+      relay.cut();
+      await eventually('a line', () => log.lines.length > 0);
+      expect({ first: log.lines[0], reason: log.reasons[0] }).toEqual({
+        first: 'warn the cluster is unreachable; retrying',
+        reason: expect.stringContaining(relay.endpoint),
+      });
+      expect(reconciler.status.trouble).toBe(log.reasons[0]);
+      await eventually('expired', async () => Object.keys((await contents(client, prefix)).pairs).length === 0);
+      expect(log.lines.filter((line) => line.includes('lease lost'))).toEqual([]);
+      relay.mend();
+      await eventually('the end', () => log.lines.includes('info the cluster is accepting registrations again'));
+      expect(log.lines.slice(-3)).toEqual([
+        'warn lease lost; rewriting its keys',
+        'info lease granted',
+        'info the cluster is accepting registrations again',
+      ]);
+    });
+
+    it('close() waits only for a limited time', async () => {
+      const relay = await startRelay(store.endpoint);
+      cleanups.push(() => relay.close());
+      const { want, reconciler, log } = run({ callTimeoutMs: 100 }, ownClient(relay.endpoint));
+      await want(service('a', 1));
+      relay.cut();
+      await reconciler.close();
+      expect(log.lines).toContain("warn cannot remove this agent's keys; they will expire with their lease");
+    });
+  });
+
+  it('keeps track of a write whose response was lost, and removes the key when it is no longer wanted', async () => {
+    let lose = 0;
+    const lossy = new Proxy<StoreClient>(client, {
+      get(target, name: keyof StoreClient) {
+        if (name !== 'txn') return target[name].bind(target);
+        return async (...args: Parameters<StoreClient['txn']>) => {
+          const response = await target.txn(...args);
+          if (lose > 0 && lose--) throw otherError(GrpcStatus.UNAVAILABLE, 'the answer was lost');
+          return response;
+        };
+      },
+    });
+    const { want, changes } = run({}, lossy);
+    await want();
+    lose = 1;
+    await want(service('a', 1));
+    expect((await contents(client, prefix)).pairs).toEqual({ [`${prefix}/a/h1:a:80`]: '10.0.0.1:1' });
+    lose = 1;
+    const pending = want(service('a', 1), service('b', 2));
+    await eventually('the loss', () => lose === 0);
+    await want(service('a', 1));
+    await pending;
+    expect((await contents(client, prefix)).pairs).toEqual({ [`${prefix}/a/h1:a:80`]: '10.0.0.1:1' });
+    expect(changes[0]).toBe('up a 10.0.0.1:1');
+  });
+});

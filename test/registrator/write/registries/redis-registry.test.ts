@@ -1,0 +1,51 @@
+import type { Redis } from 'ioredis';
+import RedisMock from 'ioredis-mock';
+import { describe, expect, it } from 'vitest';
+import { UsageError } from '../../../../core/util/usage-error.ts';
+import { redisOptions } from '../../../../registrator/cli/startup/open-registry.ts';
+import { RedisRegistry } from '../../../../registrator/write/registries/redis-registry.ts';
+import { registryConformance } from '../../../conformance/registry.ts';
+
+registryConformance('a simulated Redis', async () => {
+  const open = () => new RedisMock({ host: 'registry' }) as unknown as Redis;
+  const own = open();
+  return {
+    async connect() {
+      const redis = open();
+      return { registry: new RedisRegistry(redis), close: () => redis.disconnect() };
+    },
+    put: async (key, value) => void (await own.set(key, value)),
+    close: async () => own.disconnect(),
+  };
+});
+
+describe('the address of a Redis server', () => {
+  it('has a login, a port and the number of a database', () => {
+    expect(redisOptions('redis://web:p%40ss@[fd00::1]:7000/2', {})).toMatchObject({
+      host: 'fd00::1',
+      port: 7000,
+      db: 2,
+      username: 'web',
+      password: 'p@ss',
+    });
+    expect(redisOptions('rediss://cache', { user: 'u', password: 'p' })).toMatchObject({
+      host: 'cache',
+      port: 6379,
+      db: 0,
+      username: 'u',
+      password: 'p',
+      tls: { rejectUnauthorized: true },
+    });
+  });
+
+  it('is no server name for TLS if it is an IP address', () => {
+    const tls = (text: string) => redisOptions(text, {}).tls;
+    expect(tls('rediss://[::1]')).toEqual({ rejectUnauthorized: true });
+    expect(tls('rediss://10.0.0.7')).toEqual({ rejectUnauthorized: true });
+    expect(tls('rediss://cache.example')).toEqual({ rejectUnauthorized: true, servername: 'cache.example' });
+  });
+
+  it.each(['redis://', 'redis://host/services', 'redis://host:x'])('%s is refused', (text) => {
+    expect(() => redisOptions(text, {})).toThrow(UsageError);
+  });
+});

@@ -1,0 +1,68 @@
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { defaults } from '../../../../core/wire/binary.ts';
+import { toJson } from '../../../../core/wire/json.ts';
+import * as m from '../../../../core/wire/messages.ts';
+import { open, send } from '../kv/http-requests.ts';
+import { TestMember } from '../security/member.ts';
+
+/** Responses over HTTP that are sent while they are read. */
+
+const KEYS = 1500;
+const ALL = { key: '\0', range_end: '\0' };
+const RANGE = '/etcdserverpb.KV/Range';
+let member: TestMember;
+beforeAll(async () => {
+  member = await TestMember.start();
+  for (let i = 0; i < KEYS; i += 100) {
+    const success = Array.from({ length: 100 }, (_, j) => ({
+      request_put: { ...defaults(m.PutRequest), key: `k${((i + j) * 7919) % KEYS}`, value: Buffer.alloc(2000, i + j) },
+    }));
+    await member.ok('/etcdserverpb.KV/Txn', { success });
+  }
+});
+afterAll(() => member.stop());
+
+const { MOD, VALUE } = m.SortTarget.values;
+it.each([
+  ['in key order', {}],
+  ['with a limit', { limit: 1200 }],
+  ['sorted', { sort_target: MOD, sort_order: m.SortOrder.values.DESCEND }],
+  ['sorted with a limit', { sort_target: VALUE, limit: 1100 }],
+  ['of keys only', { keys_only: true }],
+  ['that is empty', { min_mod_revision: 1_000_000 }],
+  ['that only counts, at an earlier revision', { count_only: true, revision: 3 }],
+])('gives the JSON of the whole message for a range %s', async (_, more) => {
+  const request = { ...defaults(m.RangeRequest), ...ALL, ...more };
+  const whole = await member.ok<m.RangeResponse>(RANGE, request);
+  const { text } = await send(member.url, '/v3/kv/range', { method: 'POST', body: toJson(m.RangeRequest, request) });
+  expect(text === toJson(m.RangeResponse, whole), text.slice(0, 200)).toBe(true);
+});
+
+it('lists sorted keys as plain JSON', async () => {
+  const { json } = await send(member.url, '/kv/?prefix&sort=mod&order=desc');
+  const { kvs } = await member.ok<m.RangeResponse>(RANGE, { ...ALL, sort_target: MOD, sort_order: 2 });
+  expect((json.kvs as { key: string }[]).map(({ key }) => key)).toEqual(kvs.map(({ key }) => key));
+  expect(json).toMatchObject({ count: KEYS, more: false });
+});
+
+it('sends the whole result of a large transaction, in pieces', async () => {
+  const request_range = { ...defaults(m.RangeRequest), ...ALL };
+  const body = toJson(m.TxnRequest, { success: [{ request_range }] });
+  const { text } = await send(member.url, '/v3/kv/txn', { method: 'POST', body });
+  const whole = await member.ok<m.TxnResponse>('/etcdserverpb.KV/Txn', { success: [{ request_range }] });
+  expect(text === toJson(m.TxnResponse, whole), text.slice(0, 200)).toBe(true);
+});
+
+it('goes on with other requests when a client leaves in the middle', async () => {
+  const body = toJson(m.RangeRequest, { ...ALL, sort_target: MOD });
+  await new Promise<void>((resolve) => {
+    const request = open(member.url, '/v3/kv/range', { method: 'POST', body }, (response) => {
+      response.on('error', () => {});
+      response.once('data', () => {
+        request.destroy();
+        resolve();
+      });
+    });
+  });
+  expect((await member.ok<m.RangeResponse>(RANGE, ALL)).count).toBe(KEYS);
+});

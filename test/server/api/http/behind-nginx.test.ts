@@ -1,0 +1,97 @@
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
+import { Actor } from '../../../e2e/discovery/stage.ts';
+import { findPeer } from '../../../support/peers.ts';
+import { freePort } from '../../../support/ports.ts';
+import { type RunningRoster, startRoster } from '../../../support/roster.ts';
+
+const nginx = findPeer('nginx');
+const base64 = (text: string) => Buffer.from(text).toString('base64');
+
+/** nginx buffers responses by default. Streams must tell it not to. */
+describe.skipIf(nginx === undefined)('behind nginx with proxy_pass and no other settings', () => {
+  let folder: string;
+  let server: RunningRoster;
+  let proxy: Actor;
+  let url: string;
+  /** Aborts the streams at the end of each test. */
+  let end: AbortController;
+
+  beforeAll(async () => {
+    folder = await mkdtemp(join(tmpdir(), 'roster-nginx-'));
+    server = await startRoster();
+    const port = await freePort();
+    url = `http://127.0.0.1:${port}`;
+    const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((n) => `${n}_temp_path ${folder}/${n};`);
+    await writeFile(
+      join(folder, 'nginx.conf'),
+      `daemon off; worker_processes 1; pid ${folder}/nginx.pid;
+events { worker_connections 64; }
+http {
+  access_log off; ${temporary.join(' ')}
+  server { listen 127.0.0.1:${port}; location / { proxy_pass http://${server.endpoint}; } }
+}
+`,
+    );
+    proxy = new Actor(nginx!, ['-p', folder, '-e', `${folder}/error.log`, '-c', join(folder, 'nginx.conf')]);
+    await vi.waitFor(async () => expect((await fetch(`${url}/health`)).status).toBe(200), { timeout: 10_000 });
+  });
+  afterAll(async () => {
+    await proxy?.end('SIGTERM');
+    await server?.stop();
+    await rm(folder, { recursive: true, force: true });
+  });
+  beforeEach(() => {
+    end = new AbortController();
+    return () => end.abort();
+  });
+
+  /** Starts a request, and collects the response while it arrives. */
+  async function follow(path: string, init: RequestInit = {}): Promise<{ text: string }> {
+    const answer = await fetch(url + path, { ...init, signal: end.signal });
+    const seen = { text: '' };
+    void (async () => {
+      for await (const piece of answer.body!.pipeThrough(new TextDecoderStream())) seen.text += piece;
+    })().catch(() => {});
+    return seen;
+  }
+  const post = (path: string, body: object) => follow(path, { method: 'POST', body: JSON.stringify(body) });
+  const put = (key: string, value: string) =>
+    fetch(`http://${server.endpoint}/v3/kv/put`, {
+      method: 'POST',
+      body: JSON.stringify({ key: base64(key), value: base64(value) }),
+    });
+
+  it('/v3/watch delivers each event immediately', async () => {
+    const watch = await post('/v3/watch', { create_request: { key: base64('a') } });
+    await expect.poll(() => watch.text).toContain('"created":true');
+    for (const value of ['one', 'two']) {
+      await put('a', value);
+      await expect.poll(() => watch.text).toContain(base64(value));
+    }
+  });
+
+  it('/v3/lease/keepalive answers immediately', async () => {
+    const granted = await fetch(`${url}/v3/lease/grant`, { method: 'POST', body: '{"TTL":"600"}' });
+    const { ID } = (await granted.json()) as { ID: string };
+    const renewal = await post('/v3/lease/keepalive', { ID });
+    await expect.poll(() => renewal.text).toContain(`"ID":"${ID}"`);
+  });
+
+  it('a wait of the v2 API delivers each event immediately', async () => {
+    const stream = await follow('/v2/keys/b?wait=true&stream=true&recursive=true');
+    for (const value of ['one', 'two']) {
+      await fetch(`http://${server.endpoint}/v2/keys/b/c`, { method: 'PUT', body: new URLSearchParams({ value }) });
+      await expect.poll(() => stream.text).toContain(`"value":"${value}"`);
+    }
+  });
+
+  it('a watch of /kv delivers each event immediately', async () => {
+    const watch = await follow('/kv/c?watch');
+    await expect.poll(() => watch.text).toContain('watching');
+    await put('c', 'one');
+    await expect.poll(() => watch.text).toContain('one');
+  });
+});

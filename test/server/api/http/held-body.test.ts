@@ -1,0 +1,29 @@
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { heldBody, STALL_MS_MAX } from '../../../../server/api/http/held-body.ts';
+
+it('frees its memory when everything has been read, or the reader leaves', async () => {
+  const bytes = Buffer.alloc(200_000, 'abc');
+  let free = 0;
+  const read = await new Response(heldBody(bytes, () => free++)).arrayBuffer();
+  expect([Buffer.from(read).equals(bytes), free]).toEqual([true, 1]);
+  const reader = heldBody(bytes, () => free++).getReader();
+  await reader.read();
+  expect(free).toBe(1);
+  await reader.cancel();
+  expect(free).toBe(2);
+});
+
+it('frees its memory when the reader has stalled for a minute', async () => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const free = vi.fn();
+  const reader = heldBody(Buffer.alloc(200_000), free).getReader();
+  await reader.read();
+  vi.advanceTimersByTime(STALL_MS_MAX - 1);
+  await reader.read();
+  vi.advanceTimersByTime(STALL_MS_MAX - 1);
+  expect(free).not.toHaveBeenCalled();
+  vi.advanceTimersByTime(1);
+  expect(free).toHaveBeenCalledOnce();
+  await expect(reader.read()).rejects.toThrow('timed out waiting for the client to read the response');
+});

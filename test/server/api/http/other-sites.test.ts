@@ -1,0 +1,67 @@
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { send } from '../kv/http-requests.ts';
+import { TestMember } from '../security/member.ts';
+
+/** What web pages of other sites can do with a store that only their visitor's machine reaches. */
+
+let member: TestMember;
+beforeAll(async () => {
+  member = await TestMember.start();
+});
+afterAll(() => member.stop());
+
+const body = JSON.stringify({ key: btoa('k'), value: btoa('v') });
+const put = async (headers: Record<string, string>, on = member) =>
+  (await send(on.url, '/v3/kv/put', { method: 'POST', headers: { 'content-type': 'text/plain', ...headers }, body }))
+    .status;
+const foreign = { origin: 'https://other.example' };
+
+describe('a local store without users', () => {
+  it('refuses pages of other sites over every API, and says how to allow them', async () => {
+    expect(await put(foreign)).toBe(403);
+    expect(await put({ origin: 'null' })).toBe(403);
+    for (const path of ['/kv/k', '/v2/keys/k', '/metrics', '/config/web/default', '/config/web-default.json']) {
+      const { status, headers, text } = await send(member.url, path, { headers: foreign });
+      expect([status, headers['access-control-allow-origin']]).toEqual([403, undefined]);
+      expect(text).toContain('--cors https://other.example');
+    }
+    const image = { 'sec-fetch-site': 'cross-site', 'sec-fetch-mode': 'no-cors' };
+    expect((await send(member.url, '/kv/k', { headers: image })).status).toBe(403);
+    expect(member.lines.join()).toContain('"origin":"https://other.example"');
+  });
+
+  it('serves its own pages, pages of this machine, pages behind a proxy, links, and programs', async () => {
+    expect(await put({})).toBe(200);
+    expect(await put({ origin: member.url })).toBe(200);
+    for (const origin of ['http://localhost:5173', 'http://127.0.0.1:8080', 'http://app.localhost']) {
+      expect(await put({ origin, 'sec-fetch-site': 'cross-site' })).toBe(200);
+    }
+    expect(await put({ ...foreign, 'sec-fetch-site': 'same-origin' })).toBe(200);
+    const link = { 'sec-fetch-site': 'cross-site', 'sec-fetch-mode': 'navigate' };
+    expect((await send(member.url, '/kv/k', { headers: link })).status).toBe(200);
+  });
+});
+
+it('--cors decides alone once it is given, and so do the permissions of users', async () => {
+  const open = await TestMember.start('--cors', '*');
+  expect(await put(foreign, open)).toBe(200);
+  await open.stop();
+  for (const [path, request] of [
+    ['UserAdd', { name: 'root', password: 'p' }],
+    ['RoleAdd', { name: 'root' }],
+    ['UserGrantRole', { user: 'root', role: 'root' }],
+    ['AuthEnable', {}],
+  ] as const) {
+    await member.ok(`/etcdserverpb.Auth/${path}`, request);
+  }
+  const authorization = await member.login('root', 'p');
+  expect(await put({ ...foreign, authorization })).toBe(200);
+});
+
+it('takes tokens of 40 KB', async () => {
+  const token = 'x'.repeat(40_000);
+  const open = await TestMember.start();
+  expect(await put({ authorization: token }, open)).toBe(200);
+  expect(await open.grpc('/etcdserverpb.KV/Range', { key: 'k' }, { token })).toMatchObject({ message: { count: 1 } });
+  await open.stop();
+});

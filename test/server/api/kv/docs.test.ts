@@ -1,0 +1,61 @@
+import { spawn } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { TestMember } from '../security/member.ts';
+
+/** Runs every example of docs/http.md as it is written, in order, on a new store. */
+
+interface Example {
+  command: string;
+  output: string;
+}
+
+const page = readFileSync(new URL('../../../../docs/http.md', import.meta.url), 'utf8');
+const examples: Example[] = [...page.matchAll(/```console\n([\s\S]*?)```/g)].flatMap(([, block]) =>
+  block!
+    .split(/^\$ /m)
+    .slice(1)
+    .map((part) => {
+      const end = part.indexOf('\n');
+      return { command: part.slice(0, end), output: part.slice(end + 1) };
+    }),
+);
+
+let member: TestMember;
+beforeAll(async () => {
+  member = await TestMember.start();
+});
+afterAll(() => member.stop());
+
+/** Interrupts a watch after the expected output has arrived, because it never ends by itself. */
+function run({ command, output }: Example): Promise<string> {
+  const real = command.replaceAll('localhost:2379', member.endpoint);
+  return new Promise((resolve) => {
+    // A process group of its own, so that SIGINT reaches curl as it does in a terminal.
+    const child = spawn('bash', ['-c', real], { detached: true, stdio: ['ignore', 'pipe', 'ignore'] });
+    let printed = '';
+    let timer: NodeJS.Timeout | undefined;
+    child.stdout.setEncoding('utf8').on('data', (text: string) => {
+      printed += text;
+      // The delay leaves time for output that the page does not show.
+      if (command.includes('watch') && printed.length >= output.length)
+        timer ??= setTimeout(() => process.kill(-child.pid!, 'SIGINT'), 200);
+    });
+    child.once('close', () => {
+      clearTimeout(timer);
+      const settled = printed.replace(/"4b56[0-9a-f]{12}"/g, '"4b56xxxxxxxxxxxx"');
+      resolve(settled.replace(/"time":"[^"]*"/g, '"time":"2026-01-31T12:00:00.000Z"'));
+    });
+  });
+}
+
+describe('docs/http.md', () => {
+  it('has examples', () => {
+    expect(examples.length).toBeGreaterThan(25);
+    expect(page.match(/curl/g)!.length).toBeGreaterThan(examples.length);
+  });
+
+  it('shows the actual output of each example', async () => {
+    for (const example of examples) expect(await run(example), example.command).toBe(example.output);
+  });
+});

@@ -1,0 +1,222 @@
+import { type ClientRequest, type IncomingMessage, request } from 'node:http';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { WebSocket } from 'ws';
+import { type RunningRoster, startRoster } from '../../../support/roster.ts';
+import { byTier, runs, setting } from '../../../support/tier.ts';
+import { send } from './http-requests.ts';
+
+/**
+ * Watches as NDJSON, Server-Sent Events and WebSocket while the server is stopped once and killed once. Each resumes
+ * where it was, and in the end has every change exactly once, complete and in order. ROSTER_KV_WATCHES=1000 is the full
+ * size.
+ */
+
+const WATCHES = setting('ROSTER_KV_WATCHES', runs(30));
+const RETRY_MS = 50;
+/** Writes before the first restart, between the two, and after the second. */
+const WRITES_PER_PHASE = 15;
+const TIMEOUT_MS = byTier({ ci: 120_000, soak: 900_000 });
+
+let server: RunningRoster;
+beforeAll(async () => {
+  server = await startRoster();
+});
+afterAll(() => server.stop());
+
+interface Message {
+  type?: string;
+  revision: number;
+  from?: number;
+  events?: object[];
+}
+
+/** A client that reconnects until it is closed. */
+abstract class Watcher {
+  /** Revisions with their events as JSON. */
+  readonly seen: [number, string][] = [];
+  /** The first revision that the server promised to send. */
+  from: number | undefined;
+  connections = 0;
+  closed = false;
+  /** Everything up to this revision has arrived. */
+  protected last: number | undefined;
+
+  abstract connect(): void;
+
+  protected take(message: Message): void {
+    if (message.type === 'watching') {
+      this.from ??= message.from!;
+      this.last ??= message.from! - 1;
+      this.connections++;
+    } else if (message.events !== undefined) this.seen.push([message.revision, JSON.stringify(message.events)]);
+    // If the server sent an older revision last, the next connection would request it again and the final comparison
+    // would fail.
+    if (message.type === 'events' || message.type === 'progress' || message.events !== undefined)
+      this.last = message.revision;
+  }
+
+  protected again(): void {
+    if (!this.closed) setTimeout(() => this.connect(), RETRY_MS);
+  }
+
+  protected get path(): string {
+    return `/kv/w/?watch&prefix${this.last === undefined ? '' : `&rev=${this.last + 1}`}`;
+  }
+
+  close(): void {
+    this.closed = true;
+  }
+}
+
+/** Shared by the two formats over plain HTTP. */
+abstract class Reader extends Watcher {
+  #request: ClientRequest | undefined;
+
+  protected open(path: string, headers: Record<string, string>, line: (text: string) => void): void {
+    if (this.closed) return;
+    const [host, port] = server.endpoint.split(':');
+    let answered = false;
+    const asked = request({ host, port, path, headers, agent: false }, (response: IncomingMessage) => {
+      answered = true;
+      let rest = '';
+      response.setEncoding('utf8');
+      response.on('data', (text: string) => {
+        const lines = (rest + text).split('\n');
+        rest = lines.pop()!;
+        if (response.statusCode === 200) for (const each of lines) line(each);
+      });
+      response.on('error', () => {});
+      response.on('close', () => this.again());
+    });
+    asked.on('error', () => {
+      if (!answered) this.again();
+    });
+    asked.end();
+    this.#request = asked;
+  }
+
+  override close(): void {
+    super.close();
+    this.#request?.destroy();
+  }
+}
+
+class NdjsonWatcher extends Reader {
+  connect(): void {
+    this.open(this.path, {}, (line) => this.take(JSON.parse(line) as Message));
+  }
+}
+
+/**
+ * Works like EventSource in a browser: the URL never changes, a header carries the last id, and an empty line completes
+ * an event.
+ */
+class SseWatcher extends Reader {
+  #lastEventId = '';
+
+  connect(): void {
+    let [event, id, data] = ['', '', ''];
+    const headers = {
+      Accept: 'text/event-stream',
+      ...(this.#lastEventId === '' ? {} : { 'Last-Event-ID': this.#lastEventId }),
+    };
+    this.open('/kv/w/?watch&prefix', headers, (line) => {
+      if (line.startsWith('event: ')) event = line.slice(7);
+      else if (line.startsWith('id: ')) id = line.slice(4);
+      else if (line.startsWith('data: ')) data = line.slice(6);
+      else if (line === '' && data !== '') {
+        if (id !== '') this.#lastEventId = id;
+        this.take({ type: event === '' ? 'events' : event, ...(JSON.parse(data) as Message) });
+        [event, id, data] = ['', '', ''];
+      }
+    });
+  }
+}
+
+class SocketWatcher extends Watcher {
+  #socket: WebSocket | undefined;
+
+  connect(): void {
+    if (this.closed) return;
+    const socket = new WebSocket(`ws://${server.endpoint}${this.path}`);
+    socket.on('message', (data: Buffer) => this.take(JSON.parse(data.toString()) as Message));
+    socket.on('error', () => {});
+    socket.on('close', () => this.again());
+    this.#socket = socket;
+  }
+
+  override close(): void {
+    super.close();
+    this.#socket?.terminate();
+  }
+}
+
+const url = () => `http://${server.endpoint}`;
+
+/**
+ * Writes until `until` returns true, whether the server runs or not. Every fifth change deletes several keys at once.
+ */
+async function write(until: () => boolean, onWritten: () => void): Promise<void> {
+  for (let i = 0; !until(); i++) {
+    const asked =
+      i % 5 === 4 ? { path: '/kv/w/g/?prefix', method: 'DELETE' } : { path: `/kv/w/g/${i % 5}`, method: 'PUT' };
+    const asking = { method: asked.method, body: `value ${i}` };
+    const answer = await send(url(), asked.path, asking).catch(() => undefined);
+    if (answer?.status === 200) onWritten();
+    await new Promise((resolve) => setTimeout(resolve, 20));
+  }
+}
+
+it(
+  `${WATCHES} watches receive every event exactly once across two restarts`,
+  async () => {
+    const watchers = Array.from({ length: WATCHES }, (_, i) => {
+      if (i % 3 === 0) return new NdjsonWatcher();
+      return i % 3 === 1 ? new SseWatcher() : new SocketWatcher();
+    });
+    let over = false;
+    const everyone = (connections: number) => () =>
+      watchers.filter((watcher) => watcher.connections < connections).length;
+    const patience = { timeout: TIMEOUT_MS / 2, interval: 200 };
+    try {
+      for (const watcher of watchers) watcher.connect();
+      await expect.poll(everyone(1), patience).toBe(0);
+      let written = 0;
+      const writing = write(
+        () => over,
+        () => written++,
+      );
+      const someMore = async () => {
+        const enough = written + WRITES_PER_PHASE;
+        await expect.poll(() => written, patience).toBeGreaterThan(enough);
+      };
+      await someMore();
+      expect(await server.terminate()).toBe(0);
+      await server.start();
+      await expect.poll(everyone(2), patience).toBe(0);
+      await someMore();
+      await server.kill();
+      await server.start();
+      await expect.poll(everyone(3), patience).toBe(0);
+      await someMore();
+      over = true;
+      await writing;
+      const end = (await send(url(), '/kv/w/end', { method: 'PUT', body: 'end' })).json.revision as number;
+      await expect.poll(() => watchers.filter(({ seen }) => seen.at(-1)?.[0] !== end).length, patience).toBe(0);
+
+      const all = new NdjsonWatcher();
+      watchers.push(all);
+      all.from = 1;
+      Object.assign(all, { last: 0 });
+      all.connect();
+      await expect.poll(() => all.seen.at(-1)?.[0], patience).toBe(end);
+      expect(all.seen.length).toBeGreaterThan(3 * WRITES_PER_PHASE);
+      expect(all.seen.filter(([, events]) => (JSON.parse(events) as object[]).length > 1).length).toBeGreaterThan(2);
+      for (const { seen, from } of watchers) expect(seen).toEqual(all.seen.filter(([revision]) => revision >= from!));
+    } finally {
+      over = true;
+      for (const watcher of watchers) watcher.close();
+    }
+  },
+  TIMEOUT_MS,
+);

@@ -1,0 +1,145 @@
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { freePort } from '../../../support/ports.ts';
+import { type RunningCluster, type RunningMember, startCluster } from '../../../support/roster.ts';
+import { ETCD_METRICS } from './etcd-metrics.ts';
+
+/** Compares metrics, probes and alarms of the same member in the states that operators are called for. */
+
+const WAIT = { timeout: 60_000, interval: 200 };
+
+let cluster: RunningCluster;
+let first: RunningMember;
+let second: RunningMember;
+let monitoring: string;
+beforeAll(async () => {
+  monitoring = `127.0.0.1:${await freePort()}`;
+  cluster = await startCluster(1, ['--metrics', 'extensive', '--quota-backend-bytes', '200000']);
+  first = cluster.members[0]!;
+  second = await cluster.place('second');
+  await call('cluster/member/add', { peerURLs: [second.peerUrl], isLearner: true });
+  await second.start();
+});
+afterAll(() => cluster.stop());
+
+async function call(path: string, body: object): Promise<Record<string, unknown>> {
+  const response = await fetch(`http://${first.endpoint}/v3/${path}`, { method: 'POST', body: JSON.stringify(body) });
+  return (await response.json()) as Record<string, unknown>;
+}
+
+interface Scrape {
+  readonly types: ReadonlyMap<string, string>;
+  /** `value('name', { label: 'value' })` returns the first series with these labels. */
+  value(name: string, labels?: Readonly<Record<string, string>>): number | undefined;
+  readonly series: readonly { readonly name: string; readonly labels: Readonly<Record<string, string>> }[];
+}
+
+async function scrape(endpoint: string): Promise<Scrape> {
+  const types = new Map<string, string>();
+  const series: { name: string; labels: Record<string, string>; value: number }[] = [];
+  for (const line of (await (await fetch(`http://${endpoint}/metrics`)).text()).split('\n')) {
+    const [, typed, type] = /^# TYPE (\S+) (\S+)$/.exec(line) ?? [];
+    if (typed !== undefined) types.set(typed, type!);
+    const [, name, inner = '', value] = /^(\w+)(?:\{(.*)\})? (\S+)$/.exec(line) ?? [];
+    if (name === undefined) continue;
+    const labels = Object.fromEntries([...inner.matchAll(/(\w+)="([^"]*)"/g)].map(([, label, text]) => [label, text]));
+    series.push({ name, labels, value: Number(value!.replace('+Inf', 'Infinity')) });
+  }
+  return {
+    types,
+    series,
+    value: (wanted, labels = {}) =>
+      series.find(
+        (one) => one.name === wanted && Object.entries(labels).every(([label, value]) => one.labels[label] === value),
+      )?.value,
+  };
+}
+
+async function probe(endpoint: string, path: string): Promise<{ status: number; text: string }> {
+  const response = await fetch(`http://${endpoint}${path}`);
+  return { status: response.status, text: (await response.text()).trim() };
+}
+
+describe('metrics', () => {
+  it("have etcd's names, types, labels and buckets", async () => {
+    const scrapes = await Promise.all([first, second].map(({ endpoint }) => scrape(endpoint)));
+    const series = scrapes.flatMap((one) => one.series);
+    const wrong: object[] = [];
+    for (const { name, type, labels, buckets } of ETCD_METRICS) {
+      const found = scrapes[0]!.types.get(name);
+      if (found !== type) wrong.push({ name, type: found });
+      const own = series.filter((one) => one.name.replace(/_(bucket|sum|count)$/, '') === name);
+      const others = own.map((one) => Object.keys(one.labels).filter((label) => label !== 'le'));
+      const other = others.find((names) => names.sort().join() !== [...labels].sort().join());
+      if (other !== undefined) wrong.push({ name, labels: other });
+      if (buckets === undefined || own.length === 0) continue;
+      const bounds = new Set(own.map((one) => one.labels.le));
+      const both = bounds.has(String(buckets.first)) && bounds.has(String(buckets.last));
+      if (!both || bounds.size <= buckets.count) wrong.push({ name, bounds: [...bounds] });
+    }
+    expect(wrong).toEqual([]);
+  });
+
+  it('count the snapshot that was sent to a new member, on both sides', async () => {
+    const [sent, received] = await Promise.all([first, second].map(({ endpoint }) => scrape(endpoint)));
+    expect(sent!.value('etcd_network_snapshot_send_success')).toBeGreaterThan(0);
+    expect(sent!.value('etcd_network_snapshot_send_inflights_total')).toBe(0);
+    expect(received!.value('etcd_network_snapshot_receive_success')).toBeGreaterThan(0);
+    expect(received!.value('etcd_network_snapshot_receive_total_duration_seconds_count')).toBeGreaterThan(0);
+    expect(received!.value('etcd_snap_db_save_total_duration_seconds_count')).toBeGreaterThan(0);
+  });
+});
+
+describe('metrics and probes agree', () => {
+  it('about a learner', async () => {
+    expect(await probe(second.endpoint, '/health')).toMatchObject({ status: 200 });
+    expect((await probe(second.endpoint, '/readyz')).text).toContain('[-]non_learner failed');
+    const metrics = await scrape(second.endpoint);
+    expect({
+      learner: metrics.value('etcd_server_is_learner'),
+      hasLeader: metrics.value('etcd_server_has_leader'),
+      ready: metrics.value('etcd_server_healthcheck', { type: 'readyz', name: 'non_learner' }),
+    }).toEqual({ learner: 1, hasLeader: 1, ready: 0 });
+  });
+
+  it('about a full store, and about one that is only large on disk', async () => {
+    const value = Buffer.alloc(10_000).toString('base64');
+    const used = (metrics: Scrape) =>
+      metrics.value('etcd_mvcc_db_total_size_in_bytes')! / metrics.value('etcd_server_quota_backend_bytes')!;
+    // The quota is checked periodically, so the number of puts until the refusal varies.
+    while (!('code' in (await call('kv/put', { key: 'aw==', value }))));
+    await expect
+      .poll(async () => (await probe(first.endpoint, '/health')).text, WAIT)
+      .toBe('{"health":"false","reason":"ALARM NOSPACE"}');
+    const full = await scrape(first.endpoint);
+    expect(full.value('etcd_debugging_server_alarms', { alarm_type: 'NOSPACE' })).toBe(1);
+    expect(used(full)).toBeGreaterThan(0.9);
+    const { header } = (await call('kv/range', { key: 'aw==' })) as { header: { revision: string } };
+    await call('kv/compaction', { revision: header.revision, physical: true });
+    await expect.poll(async () => (await probe(first.endpoint, '/health')).status, WAIT).toBe(200);
+    const compacted = await scrape(first.endpoint);
+    expect(used(compacted)).toBeLessThan(0.2);
+    expect(compacted.value('etcd_debugging_server_alarms')).toBeUndefined();
+    const status = await call('maintenance/status', {});
+    expect(Number(status.dbSize)).toBe(compacted.value('etcd_mvcc_db_total_size_in_bytes'));
+    // The file keeps the pages for later use.
+    expect(compacted.value('roster_db_file_bytes')).toBeGreaterThan(compacted.value('roster_store_used_bytes')!);
+  });
+
+  it('about a member that lost its peers, or waits for them at its start', async () => {
+    const { members } = (await call('cluster/member/list', {})) as { members: { ID: string; isLearner?: boolean }[] };
+    const ID = members.find(({ isLearner }) => isLearner === true)!.ID;
+    await expect.poll(async () => 'code' in (await call('cluster/member/promote', { ID })), WAIT).toBe(false);
+    expect((await scrape(first.endpoint)).value('etcd_server_learner_promote_successes')).toBe(1);
+    await first.kill();
+    await expect
+      .poll(async () => (await probe(second.endpoint, '/health')).text, WAIT)
+      .toBe('{"health":"false","reason":"RAFT NO LEADER"}');
+    expect((await scrape(second.endpoint)).value('etcd_server_has_leader')).toBe(0);
+    expect(await probe(second.endpoint, '/livez')).toMatchObject({ status: 200 });
+    await second.kill();
+    second.launch(['--listen-metrics-urls', `http://${monitoring}`]);
+    const answers = () => probe(monitoring, '/health').catch(() => undefined);
+    await expect.poll(answers, WAIT).toMatchObject({ status: 503, text: expect.stringContaining('RAFT NO LEADER') });
+    expect((await scrape(monitoring)).value('etcd_server_has_leader')).toBe(0);
+  });
+});

@@ -1,0 +1,143 @@
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { Registry } from 'prom-client';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { Client } from '../../../../client/etcd/client.ts';
+import { workMetrics } from '../../../../server/api/monitoring/work-metrics.ts';
+import { Measurements } from '../../../../server/member/measurements/measurements.ts';
+import { findPeer } from '../../../support/peers.ts';
+import { type RunningCluster, type RunningMember, startCluster } from '../../../support/roster.ts';
+import { ALERTS, type Alert, PANELS, type Panel, SLOWNESS } from './mixin.ts';
+import { Prometheus } from './prometheus.ts';
+
+/** etcd's official dashboard and alerts for a cluster of Roster, evaluated by a real Prometheus. */
+
+const program = findPeer('prometheus');
+const WAIT = { timeout: 60_000, interval: 500 };
+
+describe.skipIf(program === undefined)("etcd's dashboard and alerts", () => {
+  let cluster: RunningCluster;
+  let prometheus: Prometheus;
+  let client: Client;
+  beforeAll(async () => {
+    cluster = await startCluster(3, ['--metrics', 'extensive']);
+    prometheus = await Prometheus.start(program!, { etcd: cluster.endpoints });
+    client = new Client({ endpoints: cluster.endpoints });
+  });
+  afterAll(async () => {
+    client?.close();
+    await prometheus?.stop();
+    await cluster?.stop();
+  });
+
+  async function emptyPanels(isThere: (value: number) => boolean = () => true): Promise<string[]> {
+    const empty: string[] = [];
+    for (const [name, expression] of Object.entries(PANELS)) {
+      const samples = await prometheus.query(expression);
+      if (!samples.some(({ value }) => isThere(value))) empty.push(name);
+    }
+    return empty;
+  }
+  async function alarms(): Promise<Alert[]> {
+    const raised: Alert[] = [];
+    for (const [name, expression] of Object.entries(ALERTS)) {
+      if ((await prometheus.query(expression)).length > 0) raised.push(name as Alert);
+    }
+    return raised;
+  }
+  const panel = async (name: Panel) => (await prometheus.query(PANELS[name])).map(({ value }) => value);
+  const isLeader = async ({ endpoint }: RunningMember) => {
+    const samples = await prometheus.query(`etcd_server_is_leader{instance="${endpoint}"}`);
+    return samples[0]?.value === 1;
+  };
+  async function load(): Promise<void> {
+    for (let i = 0; i < 100; i++) await client.put(`k${i % 10}`, 'v'.repeat(100));
+  }
+
+  it('have a value in every panel from the start, and raise no alert', async () => {
+    await expect.poll(() => emptyPanels(), WAIT).toEqual([]);
+    await expect.poll(() => panel('up'), WAIT).toEqual([3]);
+    expect(await panel('watchStreams')).toEqual([0]);
+    expect(await alarms()).toEqual([]);
+  });
+
+  it('show open streams, and values under load', async () => {
+    const watch = await fetch(`http://${cluster.endpoints[0]}/v3/watch`, {
+      method: 'POST',
+      body: JSON.stringify({ create_request: { key: 'aw==' } }),
+    });
+    await expect.poll(() => panel('watchStreams'), WAIT).toEqual([1]);
+    // The database commits only every few seconds, so the load is repeated until every panel has a value.
+    await expect
+      .poll(async () => {
+        await load();
+        return emptyPanels(Number.isFinite);
+      }, WAIT)
+      .toEqual([]);
+    for (const { value } of Object.values(SLOWNESS)) {
+      await expect
+        .poll(async () => {
+          await load();
+          return (await prometheus.query(value)).some((one) => Number.isFinite(one.value));
+        }, WAIT)
+        .toBe(true);
+    }
+    await watch.body!.cancel();
+    await expect.poll(() => panel('watchStreams'), WAIT).toEqual([0]);
+    expect(await alarms()).toEqual([]);
+  });
+
+  it('raise no alert after a compaction, and show the smaller store', async () => {
+    const before = Math.max(...(await panel('dbSize')));
+    const { header } = await client.put('last', 'v');
+    await client.compact(header!.revision);
+    await expect.poll(async () => Math.max(...(await panel('dbSize'))), WAIT).toBeLessThan(before);
+    expect(await emptyPanels()).toEqual([]);
+    expect(await alarms()).toEqual([]);
+  });
+
+  it('report a member that is down, and a missing leader', async () => {
+    const leads = await Promise.all(cluster.members.map(isLeader));
+    const followers = cluster.members.filter((_member, i) => !leads[i]);
+    await followers[0]!.kill();
+    await expect.poll(alarms, WAIT).toEqual(['etcdMembersDown']);
+    // The part of the rule that uses the metrics of the other members and does not scrape the member itself.
+    const unreachable = 'sum without (instance) (rate(etcd_network_peer_sent_failures_total[120s])) > 0.01';
+    await expect.poll(async () => (await prometheus.query(unreachable)).length, WAIT).toBe(1);
+    expect(await emptyPanels()).toEqual([]);
+    const active = 'min by (Remote) (etcd_network_active_peers) == 0';
+    await expect.poll(async () => (await prometheus.query(active)).length, WAIT).toBe(1);
+    await cluster.members.find((_member, i) => leads[i])!.kill();
+    await expect
+      .poll(alarms, WAIT)
+      .toEqual(expect.arrayContaining(['etcdMembersDown', 'etcdInsufficientMembers', 'etcdNoLeader']));
+  });
+});
+
+describe.skipIf(program === undefined)('a slow disk', () => {
+  it('raises the alerts about slow fsyncs and commits', async () => {
+    const measurements = new Measurements({ slowApplyMs: 0, onSlowApply: () => {} });
+    const registry = new Registry();
+    workMetrics(registry, measurements);
+    const server = createServer((_request, response) => {
+      // Every scrape finds further slow writes.
+      for (let i = 0; i < 10; i++) {
+        measurements.walWritten(700, 100);
+        measurements.backendCommit.observe(700);
+      }
+      void registry.metrics().then((text) => response.setHeader('Content-Type', registry.contentType).end(text));
+    });
+    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+    const { port } = server.address() as AddressInfo;
+    const prometheus = await Prometheus.start(program!, { etcd: [`127.0.0.1:${port}`] });
+    try {
+      for (const { value, above } of [SLOWNESS.etcdHighFsyncDurations, SLOWNESS.etcdHighCommitDurations]) {
+        await expect.poll(async () => (await prometheus.query(`${value} > ${above}`)).length, WAIT).toBe(1);
+      }
+    } finally {
+      await prometheus.stop();
+      server.closeAllConnections();
+      server.close();
+    }
+  });
+});

@@ -1,0 +1,65 @@
+/** A Prometheus on loopback that scrapes the targets of a test once a second. */
+import { type ChildProcess, spawn } from 'node:child_process';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { vi } from 'vitest';
+import { freePort } from '../../../support/ports.ts';
+
+export interface Sample {
+  readonly labels: Readonly<Record<string, string>>;
+  readonly value: number;
+}
+
+export class Prometheus {
+  readonly #url: string;
+  readonly #folder: string;
+  readonly #child: ChildProcess;
+
+  private constructor(url: string, folder: string, child: ChildProcess) {
+    this.#url = url;
+    this.#folder = folder;
+    this.#child = child;
+  }
+
+  /** `jobs` has the targets (`host:port`) of each job, or its settings. */
+  static async start(program: string, jobs: Readonly<Record<string, readonly string[] | object>>): Promise<Prometheus> {
+    const folder = await mkdtemp(join(tmpdir(), 'roster-prometheus-'));
+    // JSON is valid YAML.
+    const scrape_configs = Object.entries(jobs).map(([job_name, targets]) => ({
+      job_name,
+      ...(Array.isArray(targets) ? { static_configs: [{ targets }] } : targets),
+    }));
+    const config = { global: { scrape_interval: '1s', scrape_timeout: '1s' }, scrape_configs };
+    await writeFile(join(folder, 'prometheus.yml'), JSON.stringify(config));
+    const address = `127.0.0.1:${await freePort()}`;
+    const flags = ['--config.file', join(folder, 'prometheus.yml'), '--storage.tsdb.path', join(folder, 'data')];
+    const child = spawn(program, [...flags, '--web.listen-address', address], { stdio: 'ignore' });
+    const prometheus = new Prometheus(`http://${address}`, folder, child);
+    const check = async () => {
+      if (!(await fetch(`http://${address}/-/ready`)).ok) throw new Error('Prometheus is not ready');
+    };
+    await vi.waitFor(check, { timeout: 30_000, interval: 100 }).catch(async (error: unknown) => {
+      await prometheus.stop();
+      throw error;
+    });
+    return prometheus;
+  }
+
+  async query(expression: string): Promise<Sample[]> {
+    const body = new URLSearchParams({ query: expression });
+    const response = await fetch(`${this.#url}/api/v1/query`, { method: 'POST', body });
+    const answer = (await response.json()) as {
+      error?: string;
+      data?: { result: { metric: Record<string, string>; value: [number, string] }[] };
+    };
+    if (answer.data === undefined) throw new Error(`${expression}: ${answer.error}`);
+    return answer.data.result.map(({ metric, value }) => ({ labels: metric, value: Number(value[1]) }));
+  }
+
+  async stop(): Promise<void> {
+    const gone = new Promise((resolve) => this.#child.once('exit', resolve));
+    if (this.#child.exitCode === null && this.#child.kill('SIGKILL')) await gone;
+    await rm(this.#folder, { recursive: true, force: true });
+  }
+}

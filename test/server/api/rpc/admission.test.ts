@@ -1,0 +1,154 @@
+import { describe, expect, it, vi } from 'vitest';
+import { RosterError } from '../../../../core/errors.ts';
+import { rpcs } from '../../../../core/rpc/table.ts';
+import { defaults } from '../../../../core/wire/binary.ts';
+import { type CallContext, unary } from '../../../../lib/grpc/call/service.ts';
+import { guarded } from '../../../../server/api/rpc/guard.ts';
+import type { Tokens } from '../../../../server/api/security/tokens.ts';
+import { bytes, codeOf, putRequest, rangeRequest } from '../../../core/apply/harness.ts';
+import { Rig } from './rig.ts';
+
+/** Tests calls that are in progress while auth changes. The token `u` identifies user u. */
+const KV = '/etcdserverpb.KV/';
+const ITSELF = { user: '', auth_revision: 0, internal: true };
+
+/** Every token is the name of its user. With `revision`, tokens are only valid at that auth revision. */
+function tokens(revision?: number): Tokens {
+  return {
+    identify: (token, done) => done({ user: token, revision }),
+    issue: (_user, _revision, done) => done('none'),
+    end: (_token, done) => done(),
+    start: () => {},
+    close: () => {},
+  };
+}
+
+function rig(revision?: number) {
+  const r = new Rig();
+  Object.assign(r.context.security, { tokens: tokens(revision) });
+  const change = (request: object) => r.node.propose({ requester: ITSELF, ...request }, () => {});
+  for (const name of ['root', 'u']) change({ auth_user_add: { name, password_hash: bytes('x'), no_password: false } });
+  change({ auth_user_grant_role: { user: 'root', role: 'root' } });
+  change({ auth_role_add: { name: 'r' } });
+  change({ auth_role_grant_permission: { name: 'r', perm: { permType: 2, key: 'a', range_end: 'c' } } });
+  change({ auth_user_grant_role: { user: 'u', role: 'r' } });
+  r.settle();
+  const enable = () => change({ auth_enable: {} });
+  /** Starts a call. The returned function completes it and returns its error code. */
+  const begin = (path: string, request: object, token: string | undefined = 'u') => {
+    const method = r.methods.find((each) => each.path === path)!;
+    if (method.kind !== 'unary') throw new Error('a stream');
+    const call: CallContext = {
+      metadata: (name) => (name === 'token' ? token : undefined),
+      remote: '',
+      cancelled: false,
+      onCancel: () => {},
+    };
+    const results: object[] = [];
+    method.handle(call, { ...defaults(method.request), ...request }, (result: object) => results.push(result));
+    return () => {
+      r.settle();
+      expect(results).toHaveLength(1);
+      return codeOf(results[0]);
+    };
+  };
+  return { r, change, enable, begin };
+}
+
+/** Runs `run` on a member that lags behind: it applies pending changes only before its next linearizable read. */
+function behind<T>(r: Rig, run: () => T): T {
+  const reads = vi.spyOn(r.node, 'linearizableRead').mockImplementationOnce((done) => {
+    reads.mockRestore();
+    r.settle();
+    r.node.linearizableRead(done);
+  });
+  return run();
+}
+
+const put = (key = 'a') => putRequest(key);
+
+describe('a write', () => {
+  it('succeeds if auth changes during the call do not concern its user', () => {
+    const { r, change, enable, begin } = rig();
+    enable();
+    r.settle();
+    change({ auth_role_add: { name: 'another' } });
+    const code = begin(`${KV}Put`, put());
+    expect(code()).toBe('ok');
+    expect(r.context.machine.store.revision, 'applied once').toBe(2);
+  });
+
+  it('is authorized with the permissions at its place in the log', () => {
+    const { r, change, enable, begin } = rig();
+    enable();
+    r.settle();
+    change({ auth_user_revoke_role: { name: 'u', role: 'r' } });
+    const late = begin(`${KV}Put`, put());
+    expect(late()).toBe('PermissionDenied');
+    change({ auth_user_grant_role: { user: 'u', role: 'r' } });
+    const early = behind(r, () => begin(`${KV}Put`, put()));
+    expect(early(), 'a rejection is checked again after a read index').toBe('ok');
+  });
+
+  it('is rejected if auth has changed since the revision in its token', () => {
+    const { r, change, enable, begin } = rig(7);
+    enable();
+    r.settle();
+    expect(r.context.machine.auth.revision).toBe(7);
+    expect(begin(`${KV}Put`, put())()).toBe('ok');
+    change({ auth_role_add: { name: 'another' } });
+    expect(begin(`${KV}Put`, put())()).toBe('AuthOldRevision');
+    expect(begin(`${KV}Range`, rangeRequest('a'))()).toBe('AuthOldRevision');
+    expect(begin('/etcdserverpb.Auth/UserList', {}, 'root')(), 'rejected for root too').toBe('AuthOldRevision');
+  });
+
+  it('that starts while auth is off is rejected if auth is on when it is applied', () => {
+    const { enable, begin, r } = rig();
+    enable();
+    expect(begin(`${KV}Put`, put())()).toBe('UserEmpty');
+    expect(r.context.machine.store.revision).toBe(1);
+  });
+
+  it('that starts while auth is on succeeds if auth is off when it is applied', () => {
+    const { r, change, enable, begin } = rig();
+    enable();
+    r.settle();
+    change({ auth_disable: {} });
+    expect(behind(r, () => begin(`${KV}Put`, put('z')))()).toBe('ok');
+  });
+});
+
+describe('a read', () => {
+  it('is authorized when it is executed', () => {
+    const { r, change, enable, begin } = rig();
+    const before = begin(`${KV}Range`, rangeRequest('z'));
+    expect(before(), 'auth is off').toBe('ok');
+    enable();
+    r.settle();
+    change({ auth_user_revoke_role: { name: 'u', role: 'r' } });
+    r.settle();
+    expect(begin(`${KV}Range`, rangeRequest('a'))()).toBe('PermissionDenied');
+  });
+});
+
+describe('the guard', () => {
+  it('throws if a handler answers without an authorization check', () => {
+    const { r, enable } = rig();
+    enable();
+    r.settle();
+    const forgetful = unary(rpcs.range, (_call, _request, done) => done({ kvs: [], more: false, count: 0 }));
+    const [method] = guarded(r.context, [forgetful]);
+    const call: CallContext = { metadata: () => 'u', remote: '', cancelled: false, onCancel: () => {} };
+    if (method!.kind !== 'unary') throw new Error('a stream');
+    const { handle } = method!;
+    expect(() => handle(call, rangeRequest('z'), () => {})).toThrow(/without an authorization check/);
+    const refusing = unary(rpcs.range, (_call, _request, done) => done(new RosterError('Other', 2, 'no')));
+    const [other] = guarded(r.context, [refusing]);
+    if (other!.kind !== 'unary') throw new Error('a stream');
+    let result: object | undefined;
+    other!.handle(call, rangeRequest('z'), (answer: object) => {
+      result = answer;
+    });
+    expect(codeOf(result)).toBe('Other');
+  });
+});

@@ -1,0 +1,81 @@
+import { describe, expect, it } from 'vitest';
+import { rosterError } from '../../../../core/errors.ts';
+import { REQUESTS_WAITING_PAUSE, RequestGate } from '../../../../lib/grpc/call/request-gate.ts';
+import type { CheckDone } from '../../../../lib/grpc/call/service.ts';
+import { CHECKS_WAITING_MAX, CheckedStream } from '../../../../server/api/rpc/checked-stream.ts';
+import { Stream } from './rig.ts';
+
+function open(requests?: RequestGate) {
+  const seen: unknown[] = [];
+  const checks: CheckDone[] = [];
+  const responder = new Stream();
+  const stream = new CheckedStream(responder, (_request, done) => void checks.push(done), requests).begin({
+    message: (request) => void seen.push(request),
+    halfClose: () => void seen.push('half closed'),
+    cancel: () => void seen.push('cancelled'),
+  });
+  return { seen, checks, responder, stream };
+}
+
+describe('a checked stream', () => {
+  it('delivers messages in order, however long a check takes', () => {
+    const { seen, checks, stream } = open();
+    for (const i of [1, 2]) stream.message({ i });
+    stream.halfClose();
+    expect({ seen, checksCount: checks.length }).toEqual({ seen: [], checksCount: 1 });
+    checks[0]!(undefined);
+    expect({ seen, checksCount: checks.length }).toEqual({ seen: [{ i: 1 }], checksCount: 2 });
+    checks[1]!(undefined);
+    expect(seen).toEqual([{ i: 1 }, { i: 2 }, 'half closed']);
+  });
+
+  it('ends for both sides when a message is rejected', () => {
+    const { seen, checks, responder, stream } = open();
+    for (const i of [1, 2]) stream.message({ i });
+    checks[0]!(rosterError('PermissionDenied'));
+    stream.message({ i: 3 });
+    stream.halfClose();
+    expect({ seen, ended: responder.ended, checksCount: checks.length }).toEqual({
+      seen: ['cancelled'],
+      ended: 'PermissionDenied',
+      checksCount: 1,
+    });
+  });
+
+  it('ignores the result of a check after it has ended', () => {
+    const { seen, checks, responder, stream } = open();
+    stream.message({ i: 1 });
+    stream.end();
+    checks[0]!(rosterError('PermissionDenied'));
+    expect({ seen, ended: responder.ended }).toEqual({ seen: [], ended: 'ok' });
+    const other = open();
+    other.stream.message({ i: 1 });
+    other.stream.cancel();
+    other.checks[0]!(undefined);
+    expect({ seen: other.seen, ended: other.responder.ended }).toEqual({ seen: ['cancelled'], ended: undefined });
+  });
+
+  it('pauses its client while many messages wait, and resumes once half of them are checked', () => {
+    const requests = new RequestGate();
+    let opened = 0;
+    requests.onOpen = () => opened++;
+    const { checks, stream } = open(requests);
+    // The first message is being checked, and the others wait for it.
+    for (let i = 0; i < REQUESTS_WAITING_PAUSE; i++) stream.message({ i });
+    expect(requests.open).toBe(true);
+    stream.message({});
+    expect(requests.open).toBe(false);
+    for (let i = 0; i < REQUESTS_WAITING_PAUSE / 2; i++) checks[i]!(undefined);
+    expect({ open: requests.open, opened }).toEqual({ open: false, opened: 0 });
+    checks.at(-1)!(undefined);
+    expect({ open: requests.open, opened }).toEqual({ open: true, opened: 1 });
+  });
+
+  it('ends with an error when too many messages wait', () => {
+    const { responder, stream } = open();
+    for (let i = 0; i <= CHECKS_WAITING_MAX; i++) stream.message({ i });
+    expect(responder.ended).toBeUndefined();
+    stream.message({ i: -1 });
+    expect(responder.ended).toBe('Other');
+  });
+});

@@ -1,0 +1,163 @@
+import { describe, expect, it } from 'vitest';
+import type { RosterError } from '../../../../core/errors.ts';
+import { defaults } from '../../../../core/wire/binary.ts';
+import * as m from '../../../../core/wire/messages.ts';
+import type { PiecedReply } from '../../../../lib/grpc/call/pieced-reply.ts';
+import { PACED_READ_BYTES, ReadBudget, Share, SMALL_READ_BYTES } from '../../../../server/api/rpc/read-budget.ts';
+import { Pending, Rig } from './rig.ts';
+
+const MiB = 2 ** 20;
+const staying = { cancelled: false, onCancel: () => {} };
+
+describe('the budget of reads', () => {
+  const made = (waitMs = 60_000) => new ReadBudget({ bytesMax: 100, waitMs, waitingMax: 2 });
+  const reserve = (budget: ReadBudget, bytes: number, caller: Pick<Pending, 'onCancel' | 'cancelled'> = staying) => {
+    const answers: (Share | string)[] = [];
+    budget.reserve(bytes, caller, (result) => answers.push(result instanceof Share ? result : result.message));
+    return answers;
+  };
+
+  it('lets reads wait until others have ended, smaller ones first if they fit', () => {
+    const budget = made();
+    const [first, second, large, small] = [60, 40, 80, 30].map((bytes) => reserve(budget, bytes));
+    expect([first!.length, second!.length, large!.length, small!.length, budget.taken]).toEqual([1, 1, 0, 0, 100]);
+    (second![0] as Share).release();
+    expect([large!.length, small!.length, budget.taken]).toEqual([0, 1, 90]);
+    (first![0] as Share).release();
+    (first![0] as Share).release();
+    (small![0] as Share).release();
+    expect([large!.length, budget.taken, budget.waiting]).toEqual([1, 80, 0]);
+  });
+
+  it('gives a read that needs more all there is, when it is alone', () => {
+    const budget = made();
+    const [small] = reserve(budget, 1);
+    const large = reserve(budget, 1000);
+    expect(large).toEqual([]);
+    (small as Share).release();
+    expect((large[0] as Share).bytes).toBe(100);
+    expect((large[0] as Share).grow(101)).toBe(false);
+  });
+
+  it('refuses reads when too many wait, or for too long, and forgets those that leave', async () => {
+    const budget = made(20);
+    const [first] = reserve(budget, 100);
+    const [leaving, patient] = [new Pending({}), new Pending({})];
+    const [gone, waited] = [reserve(budget, 10, leaving), reserve(budget, 10, patient)];
+    expect(reserve(budget, 10)).toEqual([expect.stringContaining('too many large reads')]);
+    leaving.cancel();
+    expect(gone).toEqual(['etcdserver: request canceled']);
+    await expect.poll(() => waited).toEqual([expect.stringContaining('wait a moment and try again')]);
+    patient.cancel();
+    (first as Share).release();
+    expect([budget.taken, budget.waiting, waited.length, gone.length]).toEqual([0, 0, 1, 1]);
+  });
+});
+
+/** A member with 30 MiB in 3000 keys, of which all reads together may hold 20. */
+function filled(): Rig {
+  const r = new Rig({ reads: new ReadBudget({ bytesMax: 20 * MiB, waitMs: 60_000, waitingMax: 100 }) });
+  for (let i = 0; i < 300; i++) {
+    const value = Buffer.alloc(10 * 1024, i);
+    const success = Array.from({ length: 10 }, (_, j) => ({
+      request_put: { ...defaults(m.PutRequest), key: `k${i}/${j}`, value },
+    }));
+    r.ok('/etcdserverpb.KV/Txn', { success });
+  }
+  return r;
+}
+
+class PiecesCall extends Pending {
+  readonly takesPieces = true;
+}
+
+const ALL = { key: '\0', range_end: '\0' };
+const RANGE = '/etcdserverpb.KV/Range';
+
+describe('large reads', () => {
+  const r = filled();
+  const { reads } = r.context;
+  const begin = (request: object, path = RANGE) => r.begin(path, { ...ALL, ...request }, {}, new PiecesCall({}));
+
+  it('hold no more than the budget together, and the others wait', async () => {
+    const half = { key: 'k0', range_end: 'k2', sort_target: m.SortTarget.values.MOD };
+    const calls = Array.from({ length: 6 }, () => begin(half));
+    let most = 0;
+    let answered = 0;
+    while (answered < calls.length) {
+      await r.rest();
+      most = Math.max(most, reads.taken);
+      const open = calls.filter(({ result }) => result !== undefined);
+      expect(open.length - answered, 'each needs more than half of the budget').toBeLessThanOrEqual(1);
+      if (open.length > answered) {
+        answered = open.length;
+        (open.at(-1)!.result as PiecedReply).cancel();
+      }
+    }
+    expect(most).toBeGreaterThan(10 * MiB);
+    expect(most).toBeLessThanOrEqual(20 * MiB);
+    expect([reads.taken, reads.waiting]).toEqual([0, 0]);
+  });
+
+  it('are refused if the result alone does not fit', async () => {
+    const call = begin({ sort_target: m.SortTarget.values.VALUE });
+    await expect.poll(() => call.outcome).toContain('the result needs more than 20 MiB of memory');
+    expect(reads.taken).toBe(0);
+    // In key order, the result is sent while it is read.
+    const paced = begin({});
+    await expect.poll(() => paced.outcome).toBe('ok');
+    expect(reads.taken).toBe(PACED_READ_BYTES);
+    (paced.result as PiecedReply).cancel();
+    expect(reads.taken).toBe(0);
+  });
+
+  it('need little memory for a sorted result with a limit, and none of the values that are left out', async () => {
+    for (const request of [{ sort_target: m.SortTarget.values.MOD, sort_order: 2, limit: 3 }, { keys_only: true }]) {
+      const call = begin(request);
+      let most = 0;
+      while (call.result === undefined) {
+        await r.rest();
+        most = Math.max(most, reads.taken);
+      }
+      expect(call.outcome).toBe('ok');
+      expect(most).toBeLessThan(6 * MiB);
+      expect(reads.taken).toBe(0);
+    }
+  });
+
+  it('count as well if they are part of a transaction, or return deleted pairs', () => {
+    const request_range = { ...defaults(m.RangeRequest), ...ALL };
+    const txn = r.call('/etcdserverpb.KV/Txn', { success: [{ request_range }] });
+    expect((txn as RosterError).message).toContain('the result needs more than 20 MiB');
+    const deletion = r.call('/etcdserverpb.KV/DeleteRange', { ...ALL, prev_kv: true });
+    expect((deletion as RosterError).message).toContain('the result needs more than 20 MiB');
+    expect(r.ok<m.RangeResponse>(RANGE, { ...ALL, count_only: true }).count).toBe(3000);
+  });
+
+  it('are not held up by small ones, which reserve nothing', () => {
+    const { bytesMax } = reads.limits;
+    const all: Share[] = [];
+    reads.reserve(bytesMax, staying, (share) => all.push(share as Share));
+    expect(r.ok<m.RangeResponse>(RANGE, { key: 'k1/1' }).kvs).toHaveLength(1);
+    expect(r.ok<m.RangeResponse>(RANGE, { key: 'k1/', range_end: 'k10' }).kvs).toHaveLength(10);
+    // A few large values are no small read.
+    const large = begin({ limit: Math.ceil(SMALL_READ_BYTES / 10_000) + 1 });
+    expect([large.outcome, reads.waiting]).toEqual(['waits', 1]);
+    large.cancel();
+    expect(large.outcome).toBe('etcdserver: request canceled');
+    all[0]!.release();
+  });
+});
+
+it('the memory of a transaction stays reserved until its response has been sent', async () => {
+  const r = new Rig({ reads: new ReadBudget({ bytesMax: 20 * MiB, waitMs: 60_000, waitingMax: 100 }) });
+  for (let i = 0; i < 10; i++) r.ok('/etcdserverpb.KV/Put', { key: `k${i}`, value: Buffer.alloc(500_000) });
+  const sent: (() => void)[] = [];
+  const call = Object.assign(new Pending({}), { whenSent: (free: () => void) => void sent.push(free) });
+  const request_range = { ...defaults(m.RangeRequest), ...ALL };
+  r.begin('/etcdserverpb.KV/Txn', { success: [{ request_range }] }, {}, call);
+  await r.rest();
+  expect([call.outcome, sent.length, r.context.reads.taken > 5_000_000]).toEqual(['ok', 1, true]);
+  sent[0]!();
+  expect(r.context.reads.taken).toBe(0);
+});

@@ -1,0 +1,28 @@
+import { expect, it } from 'vitest';
+import { StoredSchemas } from '../../../../server/api/schemas/stored-schemas.ts';
+import { Harness } from '../../../core/apply/harness.ts';
+
+const SCHEMAS = '/_roster/schemas/';
+
+it('follows the schemas of a store through writes, leases and a snapshot', () => {
+  const [member, leader] = [new Harness(), new Harness()];
+  const stored = new StoredSchemas(member.machine);
+  const texts = () => Object.fromEntries(stored.texts);
+  expect(texts()).toEqual({});
+  member.grant(1n);
+  member.put(`${SCHEMAS}/a/`, 'a');
+  member.put(`${SCHEMAS}/b/`, 'b', { lease: 1n });
+  // As an older member would have taken it.
+  member.put(`${SCHEMAS}/`, 'all');
+  expect(texts()).toEqual({ '/a/': 'a', '/b/': 'b' });
+  member.revoke(1n);
+  expect(texts()).toEqual({ '/a/': 'a' });
+
+  for (let i = 0; i < 10; i++) leader.put(`${SCHEMAS}/c/`, `c${i}`);
+  leader.commit();
+  member.commit();
+  member.installFrom(leader);
+  expect(texts()).toEqual({ '/c/': 'c9' });
+  member.del(`${SCHEMAS}/c/`);
+  expect(texts()).toEqual({});
+});

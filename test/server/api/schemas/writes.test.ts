@@ -1,0 +1,194 @@
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { RosterError } from '../../../../core/errors.ts';
+import { CHECK_BYTES_MAX, CHECKS_MAX, Checker, SLOW_CHECKS_MAX } from '../../../../server/api/schemas/checker.ts';
+import { send } from '../kv/http-requests.ts';
+import { TestMember } from '../security/member.ts';
+
+const PUT = '/etcdserverpb.KV/Put';
+const TXN = '/etcdserverpb.KV/Txn';
+const SCHEMAS = '/_roster/schemas/';
+const PORTS = '{"additionalProperties": {"type": "integer"}}';
+const ENDLESS = '{"additionalProperties": {"pattern": "^(a+)+$"}}';
+const NEVER_ENDS = `${'a'.repeat(100)}!`;
+
+const pair = (key: string, value: string) => ({ key, value: Buffer.from(value) });
+const putOp = (key: string, value: string) => ({
+  request_put: { ...pair(key, value), lease: 0n, prev_kv: false, ignore_value: false, ignore_lease: false },
+});
+const refusal = (key: string, rule = 'expected an integer', prefix = '/ports/') => ({
+  code: 3,
+  text: `etcdserver: ${key}: ${rule} (schema of ${prefix})`,
+});
+
+let member: TestMember;
+const put = (key: string, value: string, headers = {}) => member.grpc(PUT, pair(key, value), headers);
+const form = async (method: string, path: string, body: string) => {
+  const headers = { 'content-type': 'application/x-www-form-urlencoded' };
+  const response = await fetch(`${member.url}/v2/keys${path}`, { method, headers, body });
+  return { status: response.status, ...((await response.json()) as { errorCode?: number; cause?: string }) };
+};
+
+beforeAll(async () => {
+  member = await TestMember.start();
+  // The members agree on their release soon after the start.
+  await vi.waitUntil(async () => 'message' in (await put(`${SCHEMAS}/ports/`, PORTS)), { timeout: 60_000 });
+});
+afterAll(() => member.stop());
+
+describe('a value that does not fit', () => {
+  it('is refused over gRPC, the JSON gateway and plain HTTP', async () => {
+    expect(await put('/ports/a', 'hunter2')).toEqual(refusal('/ports/a'));
+    expect(await member.json(PUT, pair('/ports/a', 'hunter2'))).toEqual(refusal('/ports/a'));
+    const response = await fetch(`${member.url}/kv//ports/a`, { method: 'PUT', body: 'hunter2' });
+    expect(response.status).toBe(400);
+    expect(await response.json()).toMatchObject({ error: refusal('/ports/a').text, code: 'SchemaRefused' });
+    expect((await send(member.url, '/kv//ports/a')).status).toBe(404);
+    expect(await member.holds('hunter2')).toBe(false);
+    expect(await put('/ports/a', '1')).toHaveProperty('message');
+    expect(await put('/portsa', 'x')).toHaveProperty('message');
+  });
+
+  it('is refused in any branch of a transaction, which then writes nothing', async () => {
+    const inner = { request_txn: { compare: [], success: [], failure: [putOp('/ports/c', 'x')] } };
+    const success = [putOp('/free', 'x'), putOp('/ports/b', '1')];
+    expect(await member.grpc(TXN, { success, failure: [inner] })).toEqual(refusal('/ports/c'));
+    expect((await send(member.url, '/kv//free')).status).toBe(404);
+    expect(await member.grpc(TXN, { success })).toHaveProperty('message.succeeded', true);
+  });
+
+  it('is refused by every write of the v2 API, with a status that clients do not repeat', async () => {
+    await put('/ports/v2', '1');
+    for (const [method, path, body] of [
+      ['PUT', '/ports/v2', 'value=x'],
+      ['PUT', '/ports/new', 'value=x&prevExist=false'],
+      ['PUT', '/ports/v2', 'value=x&prevExist=true'],
+      ['PUT', '/ports/v2', 'value=x&prevValue=1'],
+      ['POST', '/ports', 'value=x'],
+    ] as const) {
+      const cause = expect.stringContaining('expected an integer (schema of /ports/)');
+      expect(await form(method, path, body), body).toMatchObject({ status: 400, errorCode: 209, cause });
+    }
+  });
+
+  it('is refused as the proposal of an election', async () => {
+    await member.ok('/etcdserverpb.Lease/LeaseGrant', { ID: 10n, TTL: 600n });
+    const campaign = { name: '/ports', lease: 10n, value: Buffer.from('x') };
+    // As in etcd, the errors of elections have the status UNKNOWN.
+    expect(await member.grpc('/v3electionpb.Election/Campaign', campaign)).toEqual({ ...refusal('/ports/a'), code: 2 });
+  });
+
+  it('is refused after a restart', async () => {
+    await member.pause();
+    await member.start();
+    expect(await put('/ports/a', 'x')).toEqual(refusal('/ports/a'));
+  });
+});
+
+it('checks no write that brings no value', async () => {
+  await put('/ports/kept', '1');
+  expect(await member.grpc(PUT, { key: '/ports/kept', ignore_value: true })).toHaveProperty('message');
+  expect(await form('PUT', '/ports/kept', 'ttl=600&refresh=true&prevExist=true')).toMatchObject({ status: 200 });
+  expect(await form('PUT', '/ports/folder', 'dir=true')).toMatchObject({ status: 201 });
+  expect(await form('PUT', '/ports/folder', 'dir=true&ttl=600&prevExist=true')).toMatchObject({ status: 200 });
+});
+
+it('applies the nearest schema, and the outer one again when that is deleted', async () => {
+  await put(`${SCHEMAS}/ports/named/`, '{"additionalProperties": {"enum": ["http"]}}');
+  expect(await put('/ports/named/a', 'http')).toHaveProperty('message');
+  expect(await put('/ports/named/a', '1')).toEqual(refusal('/ports/named/a', 'expected "http"', '/ports/named/'));
+  await member.ok('/etcdserverpb.KV/DeleteRange', { key: `${SCHEMAS}/ports/named/` });
+  expect(await put('/ports/named/a', 'http')).toHaveProperty('text', expect.stringMatching(/schema of \/ports\/\)$/));
+});
+
+describe('a new schema', () => {
+  it.each([
+    ['/a/', '{"properties": {"a": {"typ": "integer"}}}', 'is not a known keyword: did you mean type?'],
+    ['/a/', `{"title": "${'a'.repeat(65_536)}"}`, 'schemas are limited to 64 KiB'],
+    ['/a', PORTS, 'a schema prefix must end with a slash'],
+    ['/', PORTS, "cannot apply to Roster's internal keys under /_roster/"],
+    ['/roster/apply/', PORTS, "cannot apply to Roster's internal keys under /roster/"],
+    [`/${'a'.repeat(1_023)}/`, PORTS, 'limited to 1024 bytes'],
+  ])('is refused: %#', async (prefix, schema, rule) => {
+    expect(await put(SCHEMAS + prefix, schema)).toEqual({ code: 3, text: expect.stringContaining(rule) });
+  });
+
+  it('is refused as the 1,001st, while the others can still be changed', async () => {
+    for (let first = 1; first < 1_000; first += 111) {
+      const success = Array.from({ length: 111 }, (_, i) => putOp(`${SCHEMAS}/many/${first + i}/`, PORTS));
+      await member.ok(TXN, { success });
+    }
+    expect(await put(`${SCHEMAS}/more/`, PORTS)).toHaveProperty(
+      'text',
+      expect.stringContaining('limited to 1000 schemas'),
+    );
+    expect(await put(`${SCHEMAS}/many/1/`, '{}')).toHaveProperty('message');
+    await member.ok('/etcdserverpb.KV/DeleteRange', { key: `${SCHEMAS}/many/`, range_end: `${SCHEMAS}/many0` });
+  });
+
+  it('is refused while a member may be older', async () => {
+    const own = await TestMember.start();
+    try {
+      const schema = pair(`${SCHEMAS}/a/`, PORTS);
+      await expect.poll(() => own.grpc(PUT, schema)).toHaveProperty('message');
+      await own.ok('/etcdserverpb.Maintenance/Downgrade', { action: 1, version: '0.1' });
+      expect(await own.grpc(PUT, schema)).toEqual({ code: 9, text: expect.stringContaining('not capable') });
+    } finally {
+      await own.stop();
+    }
+  });
+});
+
+describe('a pattern that never ends', () => {
+  it('refuses its write, and other writes do not wait for it', async () => {
+    await put(`${SCHEMAS}/names/`, ENDLESS);
+    const rule = expect.stringMatching(/^etcdserver: \/names\/a: validation timed out; .*\(schema of \/names\/\)$/);
+    expect(await put('/names/a', NEVER_ENDS)).toEqual({ code: 3, text: rule });
+    let refused = 0;
+    const endless = Array.from({ length: SLOW_CHECKS_MAX }, () => put('/names/a', NEVER_ENDS).then(() => refused++));
+    for (const key of ['/free', '/ports/a']) expect(await put(key, '1')).toHaveProperty('message');
+    expect(await put('/names/b', 'aaa')).toHaveProperty('message');
+    // In one queue, all would have been refused by now.
+    expect(refused).toBeLessThan(SLOW_CHECKS_MAX);
+    await member.pause();
+    await Promise.all(endless);
+    await member.start();
+  });
+});
+
+describe('the checks that wait', () => {
+  const add = (checker: Checker, schema: string, key: string, value: string) =>
+    new Promise<unknown>((resolve) => {
+      const done = (result: unknown) => resolve(result instanceof RosterError ? result.code : result);
+      checker.add({ prefix: schema, key, job: { schema, values: [[key, value]] }, done });
+    });
+
+  it('are limited in number and in bytes', async () => {
+    const checker = new Checker();
+    const many = await Promise.all(Array.from({ length: CHECKS_MAX + 1 }, () => add(checker, PORTS, 'a', '1')));
+    expect(many.slice(-2)).toEqual([null, 'RequestTooManyRequests']);
+    const large = add(checker, '{}', 'a', 'a'.repeat(CHECK_BYTES_MAX - 1));
+    expect(await add(checker, '{}', 'a', '')).toBe('RequestTooManyRequests');
+    await checker.close();
+    expect(await large).toBe('Stopped');
+  });
+
+  it('all leave the quick thread when several keys of their schema are slow', async () => {
+    const checker = new Checker();
+    const endless = Array.from({ length: 200 }, (_, i) => add(checker, ENDLESS, `k${i}`, NEVER_ENDS));
+    expect(await add(checker, PORTS, 'a', '1')).toBeNull();
+    await checker.close();
+    const refused = (await Promise.all(endless)).filter((result) => result === 'RequestTooManyRequests');
+    expect(refused.length).toBeGreaterThan(180);
+  });
+});
+
+it('tells the rules only to those who may write the key', async () => {
+  const auth = (name: string, request: object) => member.ok(`/etcdserverpb.Auth/${name}`, request);
+  for (const name of ['root', 'ann']) await auth('UserAdd', { name, password: 'p' });
+  await auth('UserGrantRole', { user: 'root', role: 'root' });
+  await auth('AuthEnable', {});
+  const as = async (name: string) => put('/ports/a', 'x', { token: await member.login(name, 'p') });
+  expect(await as('ann')).toEqual({ code: 7, text: 'etcdserver: permission denied' });
+  expect(await as('root')).toEqual(refusal('/ports/a'));
+  expect(await put('/ports/a', '2', { token: await member.login('root', 'p') })).toHaveProperty('message');
+});

@@ -1,0 +1,237 @@
+import { readFileSync } from 'node:fs';
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { RosterError } from '../../../../core/errors.ts';
+import type { UnaryMethod } from '../../../../lib/grpc/call/service.ts';
+import { authenticate } from '../../../../server/api/rpc/login.ts';
+import {
+  FAILURE_INTERVAL_MS,
+  FAILURES_AT_ONCE_MAX,
+  FAILURES_REMEMBERED_MAX,
+  LOGINS_PER_ADDRESS_MAX,
+  LoginGate,
+} from '../../../../server/api/security/login-gate.ts';
+import {
+  isSame,
+  PASSWORD_CALLERS_MAX,
+  type PasswordCaller,
+  WorkerPasswords,
+} from '../../../../server/api/security/passwords.ts';
+import { bytes, text } from '../../../core/apply/harness.ts';
+
+let passwords: WorkerPasswords | undefined;
+afterEach(() => passwords?.close());
+
+function made(jobsMax?: number): WorkerPasswords {
+  passwords = new WorkerPasswords(4, jobsMax);
+  return passwords;
+}
+const hash = (on: WorkerPasswords, password: string) =>
+  new Promise<Uint8Array | RosterError>((resolve) => {
+    on.hash(password, resolve);
+  });
+const compare = (on: WorkerPasswords, password: string, stored?: Uint8Array) =>
+  new Promise<boolean | RosterError>((resolve) => {
+    on.compare(password, stored, resolve);
+  });
+
+describe('concurrent logins', () => {
+  const logIn = (on: WorkerPasswords, user: string, password: string, stored?: Uint8Array, caller?: PasswordCaller) =>
+    new Promise((resolve) => {
+      on.compare(
+        password,
+        stored,
+        (result) => resolve(result instanceof RosterError ? result.code : result),
+        caller,
+        user,
+      );
+    });
+
+  it('share a hash only with the same user and password, whether or not the user exists', async () => {
+    const on = made(4);
+    const stored = (await hash(on, 'right')) as Uint8Array;
+    const attempts = [
+      ['a', 'right', stored],
+      ['a', 'wrong', stored],
+      ['unknown', 'right', undefined],
+    ] as const;
+    const round = () => Promise.all(attempts.map(([user, password, of]) => logIn(on, user, password, of)));
+    const rounds = Array.from({ length: 100 }, round);
+    const [fourth, rejected] = [logIn(on, 'also-unknown', 'right'), round()];
+    expect(await Promise.all(rounds)).toEqual(Array(100).fill([true, false, false]));
+    expect(await fourth).toBe(false);
+    expect(await rejected, 'a full queue reveals nothing').toEqual(Array(3).fill('RequestTooManyRequests'));
+  });
+
+  it('are limited in number, and are not affected when the first one is canceled', async () => {
+    const on = made();
+    const stored = (await hash(on, 'right')) as Uint8Array;
+    let cancel = () => {};
+    const first = logIn(on, 'a', 'right', stored, {
+      onCancel: (listener) => {
+        cancel = listener;
+      },
+    });
+    const others = Array.from({ length: PASSWORD_CALLERS_MAX }, () => logIn(on, 'a', 'right', stored));
+    cancel();
+    expect([await first, await others.pop()]).toEqual(['Other', 'RequestTooManyRequests']);
+    expect(new Set(await Promise.all(others))).toEqual(new Set([true]));
+  });
+
+  it('are rejected at once if the queue would outlast their deadline', async () => {
+    const on = new WorkerPasswords();
+    passwords = on;
+    await hash(on, 'sets the estimate');
+    const within = (remainingMs: number, user: number) =>
+      logIn(on, `${user}`, '', undefined, { remainingMs, onCancel() {} });
+    expect(await Promise.all([1, 1, 1, 600_000].map(within))).toEqual([false, false, 'RequestTooManyRequests', false]);
+  });
+
+  it('cost no round trip to the leader while the queue is full', async () => {
+    const on = made(1);
+    const [linearizableRead, done] = [vi.fn(), vi.fn()];
+    const context = { node: { linearizableRead }, machine: { auth: { enabled: true } }, security: { passwords: on } };
+    const method = authenticate(context as never) as UnaryMethod;
+    const attempt = () => method.handle({} as never, { name: 'b', password: '' }, done);
+    const queued = logIn(on, 'a', '');
+    attempt();
+    expect(done.mock.calls).toMatchObject([[{ code: 'RequestTooManyRequests' }]]);
+    expect(linearizableRead).not.toHaveBeenCalled();
+    await queued;
+    attempt();
+    expect(linearizableRead).toHaveBeenCalledOnce();
+  });
+});
+
+describe('passwords', () => {
+  it('are hashed in the format of etcd, each with its own salt', async () => {
+    const on = made();
+    const [one, two] = [(await hash(on, 'pässword')) as Uint8Array, (await hash(on, 'pässword')) as Uint8Array];
+    expect(text(one)).toMatch(/^\$2a\$04\$[./A-Za-z0-9]{53}$/);
+    expect(text(two)).not.toBe(text(one));
+    expect([await compare(on, 'pässword', one), await compare(on, 'password', one)]).toEqual([true, false]);
+    expect(await compare(on, '', (await hash(on, '')) as Uint8Array)).toBe(true);
+    expect(await compare(on, '', one)).toBe(false);
+    expect(await compare(on, 'a\0b', (await hash(on, 'a\0c')) as Uint8Array), 'text after a zero byte counts').toBe(
+      false,
+    );
+  });
+
+  it('match hashes made by other programs', async () => {
+    const on = made();
+    // From the test suites of OpenBSD and of golang.org/x/crypto/bcrypt, which etcd uses.
+    expect(await compare(on, 'allmine', bytes('$2a$10$XajjQvNhvvRt5GSeFk1xFeyqRrsxkhBkUiQeg0dt.wU1qD4aFDcga'))).toBe(
+      true,
+    );
+    expect(await compare(on, 'U*U', bytes('$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW'))).toBe(true);
+    expect(await compare(on, 'U*U*', bytes('$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW'))).toBe(
+      false,
+    );
+  });
+
+  it('do not match an invalid hash', async () => {
+    const on = made();
+    for (const stored of [
+      undefined,
+      bytes(''),
+      bytes('x'),
+      bytes('$2a$04$'),
+      bytes('$9a$04$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW'),
+    ]) {
+      expect(await compare(on, '', stored)).toBe(false);
+    }
+    expect([isSame('', ''), isSame('a', 'b'), isSame('a', 'a'), isSame('ab', 'a')]).toEqual([
+      false,
+      false,
+      true,
+      false,
+    ]);
+  });
+
+  it('wait in a queue of limited length', async () => {
+    const on = made(3);
+    const answers = await Promise.all(Array.from({ length: 4 }, () => compare(on, 'x')));
+    expect(answers.map((answer) => (answer instanceof RosterError ? answer.code : answer))).toEqual([
+      false,
+      false,
+      false,
+      'RequestTooManyRequests',
+    ]);
+    expect(await compare(on, 'x'), 'there is room again').toBe(false);
+  });
+
+  it('are no longer checked after their caller has cancelled', async () => {
+    const on = made(3);
+    const leave: (() => void)[] = [];
+    const caller = { onCancel: (listener: () => void) => leave.push(listener) };
+    // The first check would take weeks, and the others wait for it.
+    const settings = bytes(`$2a$31$${'C'.repeat(22)}`);
+    const answers = [settings, undefined, undefined].map(
+      (stored) =>
+        new Promise((resolve) => {
+          on.compare('x', stored, resolve, caller);
+        }),
+    );
+    expect(await compare(on, 'x')).toMatchObject({ code: 'RequestTooManyRequests' });
+    leave[1]!();
+    expect(await answers[1]).toMatchObject({ message: 'the client canceled the request' });
+    leave[0]!();
+    expect(await answers[0]).toMatchObject({ message: 'the client canceled the request' });
+    expect(await answers[2]).toBe(false);
+    for (const again of leave) again();
+    expect(await compare(on, 'x'), 'later passwords are checked').toBe(false);
+  });
+
+  it('are no longer checked once the server stops', async () => {
+    const on = made();
+    const waiting = compare(on, 'x');
+    await on.close();
+    expect([await waiting, await compare(on, 'x')]).toMatchObject([{ code: 'Stopped' }, { code: 'Stopped' }]);
+  });
+
+  it('are never hashed on the main thread', () => {
+    const source = readFileSync(new URL('../../../../server/api/security/passwords.ts', import.meta.url), 'utf8');
+    const outside = source.replace(/const THREAD = `[\s\S]*?`;/, '');
+    expect(outside).not.toMatch(/hashSync|compareSync/);
+  });
+});
+
+describe('the login limits', () => {
+  it('allow some failures at once and then one per interval, for each user and address', () => {
+    let ms = 0;
+    const gate = new LoginGate({ nowMs: () => ms });
+    const attempt = (remote: string, user: string, failed = true) => {
+      if (!gate.enter(remote, user)) return false;
+      gate.leave(remote, user, failed);
+      return true;
+    };
+    for (let i = 0; i < FAILURES_AT_ONCE_MAX; i++) expect(attempt(`1.2.3.4:${i}`, 'u')).toBe(true);
+    expect(attempt('1.2.3.4:99', 'u')).toBe(false);
+    expect(attempt('1.2.3.4:99', 'v')).toBe(true);
+    expect(attempt('[::1]:99', 'u')).toBe(true);
+    ms += FAILURE_INTERVAL_MS;
+    expect([attempt('1.2.3.4:1', 'u'), attempt('1.2.3.4:1', 'u')]).toEqual([true, false]);
+    for (let i = 0; i < 100; i++)
+      expect(attempt('9.9.9.9', 'u', false), 'successful logins are not limited').toBe(true);
+  });
+
+  it('restrict the number of logins in progress per address', () => {
+    const gate = new LoginGate({ nowMs: () => 0 });
+    for (let i = 0; i < LOGINS_PER_ADDRESS_MAX; i++) expect(gate.enter('1.2.3.4:5', `u${i}`)).toBe(true);
+    expect([gate.enter('1.2.3.4:6', 'v'), gate.enter('1.2.3.5:6', 'v')]).toEqual([false, true]);
+    gate.leave('1.2.3.4:5', 'u0', false);
+    expect(gate.enter('1.2.3.4:6', 'v')).toBe(true);
+  });
+
+  it('forget the oldest failures if there are too many', () => {
+    const gate = new LoginGate({ nowMs: () => 0 });
+    const fail = (user: string) => {
+      if (!gate.enter('a', user)) return false;
+      gate.leave('a', user, true);
+      return true;
+    };
+    for (let i = 0; i < FAILURES_AT_ONCE_MAX; i++) fail('first');
+    expect(fail('first')).toBe(false);
+    for (let i = 0; i < FAILURES_REMEMBERED_MAX; i++) fail(`u${i}`);
+    expect(fail('first')).toBe(true);
+  });
+});

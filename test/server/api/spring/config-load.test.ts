@@ -1,0 +1,320 @@
+/** The work and memory that `/config` and the other HTTP watches use for many clients, and the limits of a request. */
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: placeholders of Spring
+import { setMaxListeners } from 'node:events';
+import fc from 'fast-check';
+import { Hono } from 'hono';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { parse } from 'yaml';
+import { rosterError } from '../../../../core/errors.ts';
+import { defaults } from '../../../../core/wire/binary.ts';
+import { PutRequest } from '../../../../core/wire/messages.ts';
+import { DEPTH_MAX } from '../../../../lib/formats/depth.ts';
+import { writeJson, writeYaml } from '../../../../model/config/writers.ts';
+import { mountGateway } from '../../../../server/api/gateway/gateway.ts';
+import { kvApp } from '../../../../server/api/kv/app.ts';
+import { ReadBudget } from '../../../../server/api/rpc/read-budget.ts';
+import { configApp } from '../../../../server/api/spring/app.ts';
+import { PLACEHOLDERS_MAX } from '../../../../server/api/spring/placeholders.ts';
+import { buildTree, CONTAINERS_MAX } from '../../../../server/api/spring/properties.ts';
+import { KEYS_MAX } from '../../../../server/api/spring/sources.ts';
+import { type Work, WorkQueue } from '../../../../server/api/spring/work-queue.ts';
+import { mountV2, type V2Options } from '../../../../server/api/v2/mount.ts';
+import { Rig } from '../rpc/rig.ts';
+
+const MIB = 2 ** 20;
+
+let rig: Rig;
+let app: Hono;
+let budget: ReadBudget;
+let pump: NodeJS.Timeout;
+let leave: AbortController;
+let reads: () => number;
+
+beforeEach(() => {
+  budget = new ReadBudget({ bytesMax: 256 * MIB, waitMs: 600_000, waitingMax: 1000 });
+  rig = new Rig({ reads: budget });
+  const options = { context: rig.context, methods: rig.methods };
+  app = new Hono().route('/', configApp(options));
+  app.route('/', kvApp({ ...options, maxRequestBytes: MIB, gateway: true }));
+  mountGateway(app, rig.methods, MIB, undefined);
+  mountV2(app, { ...options, stats: {} as V2Options['stats'] });
+  leave = new AbortController();
+  setMaxListeners(0, leave.signal);
+  pump = setInterval(() => rig.settle(), 1);
+  const spy = vi.spyOn(rig.context.machine, 'rangeReader');
+  reads = () => spy.mock.calls.filter(([{ key }]) => key === '/config/web/').length;
+});
+afterEach(() => {
+  leave.abort();
+  clearInterval(pump);
+  vi.restoreAllMocks();
+});
+
+function put(values: Record<string, string>): void {
+  const puts = Object.entries(values).map(([name, value]) => ({
+    request_put: { ...defaults(PutRequest), key: `/config/web/${name}`, value: Buffer.from(value) },
+  }));
+  for (let i = 0; i < puts.length; i += 100) rig.ok('/etcdserverpb.KV/Txn', { success: puts.slice(i, i + 100) });
+}
+const numbered = (count: number, entry: (i: number) => [string, string]) =>
+  Object.fromEntries(Array.from({ length: count }, (_, i) => entry(i)));
+const putLarge = () => {
+  for (const name of ['a', 'b', 'c']) put({ [name]: 'x'.repeat(MIB / 2) });
+};
+
+const send = async (path: string, init: RequestInit = {}) =>
+  app.fetch(new Request(`http://localhost${path}`, { signal: leave.signal, ...init }), {});
+const get = (path = 'web-default.json', init?: RequestInit) => send(`/config/${path}`, init);
+const getEtag = async () => (await get(undefined, { method: 'HEAD' })).headers.get('etag')!;
+const poll = (etag: string) => get(`web-default.json?wait=300`, { headers: { 'If-None-Match': etag } });
+const until = (condition: () => boolean) => vi.waitUntil(condition, { timeout: 60_000, interval: 5 });
+const isWatching = () => rig.context.machine.hub.watchersBytes > 0;
+
+describe('long polls of /config', () => {
+  it('share one read, hold no memory while they wait, and share the response', async () => {
+    putLarge();
+    const etag = await getEtag();
+    const polls = [poll(etag)];
+    await until(() => reads() === 2 && budget.taken === 0);
+    polls.push(...Array.from({ length: 30 }, () => poll(etag)));
+    await rig.rest();
+    expect([reads(), budget.taken]).toEqual([2, 0]);
+
+    put({ port: '80' });
+    const [last, ...others] = await Promise.all(polls);
+    expect(reads()).toBe(3);
+    for (const response of others) await response.body!.cancel();
+    expect(budget.taken).toBeGreaterThan(1.5 * MIB);
+    expect(budget.taken).toBeLessThan(4 * MIB);
+    expect(await last!.json()).toMatchObject({ port: '80' });
+    expect([budget.taken, isWatching()]).toEqual([0, false]);
+  });
+
+  it('confirm with a quorum that nothing has changed before they return 304', async () => {
+    put({ port: '1' });
+    const init = { headers: { 'If-None-Match': await getEtag() } };
+    expect((await get('web-default.json?wait=1', init)).status).toBe(304);
+    const { node } = rig.context;
+    const read = node.linearizableRead.bind(node);
+    vi.spyOn(node, 'linearizableRead')
+      .mockImplementation((done) => done(rosterError('NoLeader')))
+      .mockImplementationOnce(read);
+    expect((await get('web-default.json?wait=2', init)).status).toBe(503);
+  });
+
+  it('never make another request miss an acknowledged write', async () => {
+    put({ port: '1' });
+    const etag = await getEtag();
+    const waiting = poll(etag);
+    await until(() => reads() === 2);
+    put({ port: '2' });
+    expect(await (await get(undefined, { headers: { 'If-None-Match': etag } })).json()).toEqual({ port: '2' });
+    expect(await (await waiting).json()).toEqual({ port: '2' });
+  });
+
+  it('wait for the read budget, and release everything when their clients leave', async () => {
+    putLarge();
+    const taken = budget.share();
+    taken.grow(256 * MIB);
+    const unread = get();
+    const abandoned = new AbortController();
+    const cancelled = get('web-other.json', { signal: abandoned.signal });
+    await until(() => budget.waiting === 2);
+    abandoned.abort();
+    await cancelled;
+    expect([budget.waiting, reads()]).toEqual([1, 0]);
+    taken.release();
+    const response = await unread;
+    expect(budget.taken).toBeGreaterThan(0);
+    leave.abort();
+    expect([budget.taken, isWatching()]).toEqual([0, false]);
+    await response.body!.cancel();
+  });
+
+  it('are not shared between users, and send nothing after a permission is revoked', async () => {
+    const auth = (method: string, request: object = {}) => rig.ok(`/etcdserverpb.Auth/${method}`, request);
+    put({ port: '1' });
+    const etag = await getEtag();
+    for (const name of ['root', 'web']) {
+      auth('UserAdd', { name, options: { no_password: true } });
+      auth('RoleAdd', { name });
+      auth('UserGrantRole', { user: name, role: name });
+    }
+    auth('RoleGrantPermission', { name: 'web', perm: { permType: 0, key: '/config/', range_end: '/config0' } });
+    auth('AuthEnable');
+    vi.spyOn(rig.context.security.tokens, 'identify').mockImplementation((user, done) =>
+      done({ user, revision: undefined }),
+    );
+    const [root, web] = ['root', 'web'].map((user) =>
+      get('web-default.json?wait=300', { headers: { 'If-None-Match': etag, 'X-Config-Token': user } }),
+    );
+    await until(() => reads() === 3);
+    const asRoot = (path: string, request: object) => expect(rig.code(path, request, { token: 'root' })).toBe('ok');
+    asRoot('/etcdserverpb.Auth/UserRevokeRole', { name: 'web', role: 'web' });
+    asRoot('/etcdserverpb.KV/Put', { key: '/config/web/port', value: Buffer.from('2') });
+    expect([(await root!).status, (await web!).status]).toEqual([200, 403]);
+  });
+});
+
+it('returns to the event loop within a long job and between short ones', async () => {
+  let nowMs = 0;
+  vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
+  let [steps, longest] = [0, 0];
+  function* work(length: number): Work<void> {
+    for (let i = 0; i < length; i++) {
+      nowMs++;
+      if (steps++ === 0) {
+        queueMicrotask(() => {
+          steps = 0;
+        });
+      }
+      longest = Math.max(longest, steps);
+      yield;
+    }
+  }
+  const queue = new WorkQueue(rig.context);
+  await Promise.all(
+    [100, ...Array<number>(100).fill(1)].map((length) => queue.run(work(length), { cancelled: false })),
+  );
+  expect([nowMs, longest]).toEqual([200, 5]);
+});
+
+function finish<T>(work: Work<T>): T {
+  for (;;) {
+    const step = work.next();
+    if (step.done) return step.value;
+  }
+}
+
+describe('a request to /config', () => {
+  async function expectError(path: string, status: number, text: string): Promise<void> {
+    const response = await get(path);
+    expect([response.status, await response.text()]).toEqual([status, expect.stringContaining(text)]);
+    expect(budget.taken).toBe(0);
+  }
+
+  it('limits the depth of JSON and YAML', async () => {
+    put({ [`${'a/'.repeat(DEPTH_MAX - 1)}a`]: '1' });
+    expect((await get('web-default.yaml')).status).toBe(200);
+    put({ [`${'b.'.repeat(DEPTH_MAX)}b`]: '1' });
+    for (const format of ['json', 'yaml']) await expectError(`web-default.${format}`, 400, 'more than 100 levels');
+    expect((await get('web-default.properties')).status).toBe(200);
+  });
+
+  it('limits the maps and lists of a document', async () => {
+    put(numbered(CONTAINERS_MAX / 50 + 1, (i) => [`k${i}${'/a'.repeat(50)}`, '']));
+    await expectError('web-default.json', 413, '200000 maps and lists');
+  });
+
+  it('limits the number of keys', async () => {
+    vi.spyOn(rig.context.machine.store, 'knownCount').mockImplementation((key) =>
+      key === '/config/web/' ? KEYS_MAX + 1 : 0,
+    );
+    await expectError('web/default', 413, '100000 keys');
+  });
+
+  it('limits the size of the names', async () => {
+    for (let i = 0; i < 16; i++) put({ [`${i}${'k'.repeat(MIB / 2)}`]: '' });
+    await expectError('web/default', 413, '8 MiB of names');
+  });
+
+  it('limits the size of the response', async () => {
+    for (let i = 0; i < 12; i++) put({ [`${i}${'\x01'.repeat(MIB / 2)}`]: '' });
+    for (let i = 0; i < 12; i++) put({ [`k${i}`]: '\x01'.repeat(MIB / 2) });
+    await expectError('web-default.json', 413, 'exceeds the 64 MiB limit');
+  });
+
+  it.each([
+    ['too deeply nested', `${'${'.repeat(200_000)}${'}'.repeat(200_000)}`],
+    ['200000 placeholders', '${}'.repeat(PLACEHOLDERS_MAX + 1)],
+  ])('limits the work for placeholders: %s', async (text, value) => {
+    put({ value });
+    await expectError('web-default.json', 400, text);
+    expect((await get('web-default.json?resolvePlaceholders=false', { method: 'HEAD' })).status).toBe(200);
+  });
+
+  it('gets the same strings as JSON and as YAML of either version', () => {
+    const words = [
+      '0',
+      '1',
+      '2',
+      'a',
+      'y',
+      'No',
+      'null',
+      '~',
+      '<<',
+      'e3',
+      '_',
+      '1e3',
+      '-',
+      '__proto__',
+      'k'.repeat(1100),
+    ];
+    const text = fc.oneof(fc.constantFrom(...words, '\x85\u2028\ufeff'), fc.string(), fc.string({ unit: 'binary' }));
+    const name = fc.array(text, { minLength: 1, maxLength: 3 }).map((parts) => parts.join('.'));
+    fc.assert(
+      fc.property(fc.array(fc.tuple(name, text), { maxLength: 6 }), (properties) => {
+        const tree = finish(
+          buildTree(
+            properties.map(([key, value]) => ({ key, name: key, value })),
+            new Map(properties),
+          ),
+        );
+        const json = JSON.stringify(JSON.parse([...writeJson(tree)].join('')));
+        const yaml = [...writeYaml(tree)].join('');
+        for (const version of ['1.1', '1.2'] as const) expect(JSON.stringify(parse(yaml, { version }))).toBe(json);
+      }),
+    );
+  });
+
+  it('keeps surrogate pairs of a long value', async () => {
+    const value = `x${'\u{1f600}'.repeat(40_000)}`;
+    put({ value });
+    expect(await (await get('web-default.properties')).text()).toBe(`value: ${value}\n`);
+  });
+});
+
+describe('HTTP watchers of the same change', () => {
+  const create_request = { key: btoa('/config/web/port') };
+
+  /** Returns the first chunk that has the value. */
+  async function readEvent(response: Response): Promise<Uint8Array> {
+    for await (const chunk of response.body as unknown as AsyncIterable<Uint8Array>) {
+      if (/"value"/.test(Buffer.from(chunk).toString())) return chunk;
+    }
+    throw new Error('the watch ended without an event');
+  }
+
+  it.each<[string, RequestInit]>([
+    ['/kv//config/web/port?watch', {}],
+    ['/v2/keys/config/web/port?wait=true', {}],
+    ['/v3/watch', { method: 'POST', body: JSON.stringify({ create_request }) }],
+  ])('share one buffer on %s', async (path, init) => {
+    const responses = await Promise.all([send(path, init), send(path, init)]);
+    put({ port: '80' });
+    const [first, second] = await Promise.all(responses.map(readEvent));
+    expect(first).toBe(second);
+  });
+
+  it('each get their own format and fields', async () => {
+    put({ port: '1' });
+    const path = '/kv//config/web/port?watch';
+    const events = { headers: { Accept: 'text/event-stream' } };
+    const responses = await Promise.all([
+      send(path),
+      send(`${path}&authors`),
+      send(`${path}&prev`),
+      send(path, events),
+    ]);
+    put({ port: '2' });
+    const chunks = await Promise.all(responses.map(readEvent));
+    expect(new Set(chunks.map((chunk) => Buffer.from(chunk).toString())).size).toBe(4);
+  });
+});
+
+it('releases the read budget after a HEAD request for a large v2 directory', async () => {
+  putLarge();
+  expect((await send('/v2/keys/config?recursive=true', { method: 'HEAD' })).status).toBe(200);
+  expect(budget.taken).toBe(0);
+});

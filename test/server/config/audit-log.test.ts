@@ -1,0 +1,58 @@
+import { existsSync, mkdtempSync, readFileSync, renameSync, rmSync, statSync, symlinkSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, describe, expect, it } from 'vitest';
+import { UsageError } from '../../../core/util/usage-error.ts';
+import { AuditLog, WAITING_MAX } from '../../../server/config/audit-log.ts';
+
+const folder = mkdtempSync(join(tmpdir(), 'roster-audit-'));
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+const linesOf = (path: string) =>
+  readFileSync(path, 'utf8')
+    .split('\n')
+    .slice(0, -1)
+    .map((line) => JSON.parse(line));
+
+describe('the file of --audit-log', () => {
+  it('gets every line, also in a new file after a rotation', async () => {
+    const path = join(folder, 'rotated');
+    const audit = await AuditLog.open(path, { warn: () => {} });
+    for (let n = 0; n < 1000; n++) audit.add({ n });
+    await expect.poll(() => linesOf(path).length).toBe(1000);
+    renameSync(path, `${path}.1`);
+    audit.add({ n: 1000 });
+    audit.reopen();
+    await expect.poll(() => existsSync(path)).toBe(true);
+    audit.add({ n: 1001 });
+    await audit.close();
+    const all = [...linesOf(`${path}.1`), ...linesOf(path)];
+    expect(all.map(({ n }) => n)).toEqual(Array.from({ length: 1002 }, (_, n) => n));
+    expect(all[0]).toEqual({ ts: expect.stringMatching(/^\d{4}-\d\d-\d\dT[\d:.]+Z$/), n: 0 });
+    expect(statSync(path).mode & 0o777).toBe(0o600);
+  });
+
+  it.runIf(existsSync('/dev/full'))('keeps lines while the disk is full, and tells how many were lost', async () => {
+    const path = join(folder, 'full');
+    symlinkSync('/dev/full', path);
+    const warnings: string[] = [];
+    const audit = await AuditLog.open(path, { warn: (_fields: object, text: string) => warnings.push(text) } as never);
+    const text = 'x'.repeat(WAITING_MAX / 8);
+    for (let n = 0; n < 20; n++) audit.add({ n, text });
+    await expect.poll(() => warnings).toEqual(['cannot write the audit log; retrying']);
+    rmSync(path);
+    audit.reopen();
+    await expect.poll(() => existsSync(path) && linesOf(path).length).toBe(7);
+    audit.add({ n: 20 });
+    await audit.close();
+    const lines = linesOf(path);
+    expect(lines.map(({ n, lost }) => n ?? { lost })).toEqual([0, 1, 2, 3, 4, 5, 6, { lost: 13 }, 20]);
+    expect(warnings).toHaveLength(1);
+  });
+
+  it('must be one that can be opened', async () => {
+    const opened = AuditLog.open(join(folder, 'no', 'file'), { warn: () => {} });
+    await expect(opened).rejects.toThrow(UsageError);
+    await expect(opened).rejects.toThrow('--audit-log: ENOENT');
+  });
+});

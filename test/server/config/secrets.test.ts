@@ -1,0 +1,45 @@
+import { expect, it } from 'vitest';
+import { shownArguments, shownValue } from '../../../server/config/secrets.ts';
+
+it('hides passwords in every way to give them', () => {
+  const given = [
+    'serve',
+    '--name',
+    'a',
+    '--discovery-password',
+    'S1',
+    '-discovery-password=S2',
+    '--enable-pprof',
+    '--discovery-user=u:S3',
+    '--discovery-user',
+    'u:S4',
+    '--discovery-password',
+    '--name',
+    '--data-dir=d',
+  ];
+  expect(shownArguments(given)).toEqual([
+    'serve',
+    '--name',
+    'a',
+    '--discovery-password',
+    '(hidden)',
+    '-discovery-password=(hidden)',
+    '--enable-pprof',
+    '--discovery-user=u:(hidden)',
+    '--discovery-user',
+    'u:(hidden)',
+    '--discovery-password',
+    '(hidden)',
+    '--data-dir=d',
+  ]);
+});
+
+it('shows nothing of a program with a member inside that is no flag of a member', () => {
+  expect(shownArguments(['run', '--api-key=S1', '--db', 'S2', '-x', '--toString', '__proto__'])).toEqual(
+    Array(7).fill('(hidden)'),
+  );
+});
+
+it('shows an empty password as empty', () => {
+  expect(shownValue('discovery-password', '')).toBe('');
+});

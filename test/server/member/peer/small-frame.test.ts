@@ -1,0 +1,14 @@
+import { once } from 'node:events';
+import { createRequire } from 'node:module';
+import { expect, it } from 'vitest';
+import { SMALL_FRAME_BYTES_MAX, smallFrame } from '../../../../server/member/peer/small-frame.ts';
+
+const { Receiver } = createRequire(import.meta.url)('ws');
+
+it.each([1, 125, 126, 127, 256, SMALL_FRAME_BYTES_MAX])('a server of ws reads a frame of %i bytes', async (length) => {
+  const payload = Buffer.alloc(length, 'abc');
+  const receiver = new Receiver({ isServer: true });
+  const received = once(receiver, 'message');
+  receiver.write(smallFrame(payload));
+  expect(await received).toEqual([payload, true]);
+});

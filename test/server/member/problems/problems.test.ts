@@ -1,0 +1,117 @@
+import { afterAll, describe, expect, it } from 'vitest';
+import { defaults } from '../../../../core/wire/binary.ts';
+import { Member } from '../../../../core/wire/messages.ts';
+import {
+  type CertificateLife,
+  certificateLives,
+  lifeProblem,
+} from '../../../../server/member/problems/certificates.ts';
+import { keepLogging, type ProblemSources, problemsOf } from '../../../../server/member/problems/sources.ts';
+import type { TlsPolicy } from '../../../../server/transport/tls/policy.ts';
+import { Tls } from '../../../../server/transport/tls/tls.ts';
+import { Authority, hasOpenssl } from '../../transport/tls/authority.ts';
+import { recordingLog } from '../../transport/tls/server.ts';
+
+const DAY_MS = 24 * 60 * 60 * 1000;
+const well: ProblemSources = {
+  tls: [],
+  isDiskFull: () => false,
+  members: () => [],
+  urlOf: () => undefined,
+  isAuditFailing: () => false,
+  settings: () => [],
+};
+const named = (sources: Partial<ProblemSources>) => problemsOf({ ...well, ...sources });
+
+describe('a member reports', () => {
+  it('nothing while all is well', () => {
+    const members = [{ ...defaults(Member), ID: 2n, name: 'b', peerURLs: ['http://b:2380'] }];
+    expect(named({ members: () => members, urlOf: () => 'http://b:2380' })).toEqual([]);
+    expect(named({ members: () => members, urlOf: () => undefined })).toEqual([]);
+  });
+
+  it('a full disk, an audit log that cannot be written, and settings', () => {
+    const found = named({ isDiskFull: () => true, isAuditFailing: () => true, settings: () => ['--x: do y'] });
+    expect(found.map(({ name, severity }) => [name, severity])).toEqual([
+      ['disk_full', 'wrong'],
+      ['audit_log_not_written', 'wrong'],
+      ['settings', 'warning'],
+    ]);
+  });
+
+  it('another member at an address that the cluster does not know', () => {
+    const members = [{ ...defaults(Member), ID: 0xbn, name: 'b', peerURLs: ['http://old:2380'] }];
+    expect(named({ members: () => members, urlOf: () => 'http://new:2380' })).toMatchObject([
+      {
+        name: 'member_moved',
+        severity: 'wrong',
+        text: expect.stringMatching(/^member b is reachable at http:\/\/new:2380 but registered at http:\/\/old:2380/),
+        remedy: 'Run rosterctl member update b --peer-urls=http://new:2380.',
+      },
+    ]);
+  });
+
+  const life = (fromDays: number, toDays: number): CertificateLife => ({
+    flag: 'cert-file',
+    fromMs: fromDays * DAY_MS,
+    toMs: toDays * DAY_MS,
+  });
+  it.each([
+    ['a certificate that has ended', life(-90, -1), 'certificate_ended', /expired on 1969-12-31 00:00 UTC$/],
+    ['one that ends soon', life(-77, 13), 'certificate_ends', /expires on 1970-01-14 00:00 UTC$/],
+    ['one that is not valid yet', life(1, 90), 'certificate_not_valid_yet', /not valid before 1970-01-02/],
+    ['nothing of one that is renewed in time', life(-60, 30), undefined, undefined],
+    ['nothing of a short one in the middle of its life', life(-0.5, 0.5), undefined, undefined],
+    ['a short one that should have been renewed', life(-0.9, 0.1), 'certificate_ends', /1970-01-01 02:24/],
+  ])('%s', (_, one, name, text) => {
+    const problem = lifeProblem(one, 0);
+    expect(problem?.name).toBe(name);
+    if (text !== undefined) expect(problem?.text).toMatch(text);
+  });
+
+  it.skipIf(!hasOpenssl)('each certificate that it uses, and changed files that it cannot use', () => {
+    const authority = new Authority('ours');
+    afterAll(() => authority.remove());
+    const past = { start: '20200101000000Z', end: '20210101000000Z' };
+    const tls = new Tls({}, { own: authority.issue('a', past), dial: authority.issue('b'), ca: [authority.cert] });
+    const side = { side: 'peer', tls } as const;
+    expect(certificateLives(side).map(({ flag }) => flag)).toEqual([
+      'peer-cert-file',
+      'peer-client-cert-file',
+      'peer-trusted-ca-file',
+    ]);
+    expect(named({ tls: [side] }).map(({ name }) => name)).toEqual(['certificate_ended']);
+    tls.replace({ own: authority.issue('a') });
+    tls.unusable = 'no key';
+    expect(named({ tls: [side] }).map(({ name }) => name)).toEqual(['tls_files_unusable']);
+  });
+
+  it.skipIf(!hasOpenssl)('a peer port that accepts client certificates', ({ onTestFinished }) => {
+    const [users, members] = [new Authority('ours'), new Authority('ours')];
+    for (const authority of [users, members]) onTestFinished(() => authority.remove());
+    const found = (clientCa: string[], peerCa: string[], policy: Partial<TlsPolicy> = {}) => {
+      const client = { side: 'client', tls: new Tls({}, { ca: clientCa }) } as const;
+      const peer = { side: 'peer', tls: new Tls(policy, { ca: peerCa }) } as const;
+      return named({ tls: [client, peer] }).map(({ name }) => name);
+    };
+    const problem = ['peer_port_accepts_clients'];
+    expect(found([users.cert], [users.cert])).toEqual(problem);
+    expect(found([users.cert], [members.cert, users.cert])).toEqual(problem);
+    expect(found([members.issue('intermediate').cert], [members.cert])).toEqual(problem);
+    expect(found([users.cert], [])).toEqual(problem);
+    expect(found([users.cert], [members.cert])).toEqual([]);
+    expect(found([], [members.cert])).toEqual([]);
+    expect(found([users.cert], [users.cert], { allowedCn: ['a'] })).toEqual([]);
+    expect(found([users.cert], [users.cert], { allowedHostname: ['a.example'] })).toEqual([]);
+  });
+});
+
+it('logs a certificate that ends soon at the start, and leaves to others what they log', () => {
+  const { log, lines } = recordingLog();
+  const end = new AbortController();
+  const ends = lifeProblem({ flag: 'cert-file', fromMs: 0, toMs: 90 * DAY_MS }, 80 * DAY_MS)!;
+  const full = { ...ends, name: 'disk_full', text: 'its disk is full' };
+  keepLogging(() => [ends, full], log, end.signal);
+  end.abort();
+  expect(lines.map(({ msg }) => msg)).toEqual([`${ends.text}. ${ends.remedy}`]);
+});

@@ -1,0 +1,106 @@
+import pino from 'pino';
+import { describe, expect, it } from 'vitest';
+import * as m from '../../../../core/wire/messages.ts';
+import {
+  type CorruptionWorld,
+  checkBeforeStart,
+  compareMembers,
+  judge,
+  type MemberHash,
+} from '../../../../server/member/upkeep/corruption-check.ts';
+import { Rig } from '../../api/rpc/rig.ts';
+
+const hash = (value: number, more: Partial<MemberHash> = {}): MemberHash => ({
+  hash: value,
+  revision: 9,
+  compactRevision: -1,
+  currentRevision: 9,
+  ...more,
+});
+const judged = (...hashes: MemberHash[]) => judge(new Map(hashes.map((one, i) => [BigInt(i + 1), one])), 10);
+
+describe('judge()', () => {
+  it('returns the members that differ from the majority', () => {
+    expect(judged(hash(1), hash(1), hash(1))).toEqual([]);
+    expect(judged(hash(1), hash(2), hash(1))).toEqual([2n]);
+    expect(judged(hash(2), hash(1), hash(1))).toEqual([1n]);
+    expect(judged(hash(1), hash(1), hash(1), hash(2), hash(3)).sort()).toEqual([4n, 5n]);
+  });
+
+  it('returns 0 instead of a member if no hash has a majority', () => {
+    expect(judged(hash(1), hash(2))).toEqual([0n]);
+    expect(judged(hash(1), hash(2), hash(3))).toEqual([0n]);
+    expect(judged(hash(1), hash(1), hash(2), hash(2))).toEqual([0n]);
+  });
+
+  it('compares hashes only at the same revision and compaction, and reports a member that is ahead', () => {
+    expect(judged(hash(1), hash(2, { compactRevision: 3 }))).toEqual([]);
+    expect(judged(hash(1), hash(2, { revision: 8 }))).toEqual([]);
+    expect(judged(hash(1), hash(1), hash(1, { currentRevision: 11 }))).toEqual([3n]);
+  });
+});
+
+/** A member with some keys. The other members answer with the given hashes. */
+function world(others: (own: number) => number[]) {
+  const ids = [1n];
+  const r = new Rig({ voters: [1n], learners: [2n, 3n, 4n] });
+  for (let i = 0; i < 20; i++) r.ok('/etcdserverpb.KV/Put', { key: `k${i}` });
+  const { hash: own } = r.ok<m.HashKVResponse>('/etcdserverpb.Maintenance/HashKV');
+  const answers = others(own);
+  const asked: number[] = [];
+  const corruption: CorruptionWorld = {
+    selfId: ids[0]!,
+    node: r.node,
+    machine: r.context.machine,
+    askHash: (url, revision) => {
+      asked.push(revision);
+      const answer = answers[Number(/m(\d)/.exec(url)![1]) - 2];
+      return answer === undefined
+        ? Promise.reject(new Error('silent'))
+        : Promise.resolve(hash(answer, { revision, currentRevision: revision }));
+    },
+    log: pino({ level: 'silent' }),
+  };
+  /** Runs the member until `work` is complete. */
+  const run = async <T>(work: Promise<T>): Promise<T> => {
+    let over = false;
+    const watched = work.finally(() => {
+      over = true;
+    });
+    watched.catch(() => {});
+    while (!over) await r.rest();
+    return watched;
+  };
+  return { r, corruption, asked, run };
+}
+
+describe('compareMembers()', () => {
+  it('raises CORRUPT once for a member whose hash differs', async () => {
+    const { r, corruption, asked, run } = world((own) => [own, own ^ 1, own]);
+    expect(await run(compareMembers(corruption))).toEqual([3n]);
+    expect(asked).toEqual([21, 21, 21]);
+    expect(r.context.machine.alarms.list()).toEqual([{ memberID: 3n, alarm: m.AlarmType.values.CORRUPT }]);
+    expect(r.code('/etcdserverpb.KV/Put', { key: 'x' })).toBe('Corrupt');
+    await run(compareMembers(corruption));
+    expect(r.context.machine.alarms.list()).toHaveLength(1);
+  });
+
+  it('ignores members that do not answer', async () => {
+    const { r, corruption, run } = world(() => []);
+    expect(await run(compareMembers(corruption))).toEqual([]);
+    expect(r.context.machine.alarms.list()).toEqual([]);
+  });
+});
+
+describe('checkBeforeStart()', () => {
+  it('fails if this member differs from most of the others', async () => {
+    const start = (others: (own: number) => number[]) => {
+      const { corruption, run } = world(others);
+      return run(checkBeforeStart(corruption));
+    };
+    await expect(start((own) => [own, own])).resolves.toBeUndefined();
+    await expect(start(() => [])).resolves.toBeUndefined();
+    await expect(start((own) => [own, own, own ^ 1])).resolves.toBeUndefined();
+    await expect(start((own) => [own ^ 1, own ^ 1, own])).rejects.toThrow('found data inconsistency with peers');
+  });
+});

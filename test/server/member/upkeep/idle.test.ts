@@ -1,0 +1,78 @@
+import { beforeEach, describe, expect, it } from 'vitest';
+import { IdleTurns, QUIET_TURN_MS } from '../../../../server/member/upkeep/idle.ts';
+
+let nowMs: number;
+let immediates: (() => void)[];
+let timers: { task: () => void; ms: number }[];
+let turns: IdleTurns;
+
+beforeEach(() => {
+  nowMs = 0;
+  immediates = [];
+  timers = [];
+  turns = new IdleTurns({
+    nowMs: () => nowMs,
+    immediate: (task) => void immediates.push(task),
+    later: (task, ms) => void timers.push({ task, ms }),
+  });
+});
+
+/** Schedules work that takes `workMs`, while other tasks take `othersMs`. Returns whether it has run. */
+function piece(workMs: number, othersMs: number): boolean {
+  let ran = false;
+  turns.schedule(() => {
+    ran = true;
+    nowMs += workMs;
+  });
+  nowMs += othersMs;
+  immediates.shift()!();
+  return ran;
+}
+
+describe('IdleTurns', () => {
+  it('continues at once while nothing else happens', () => {
+    for (let i = 0; i < 10; i++) expect(piece(5, QUIET_TURN_MS / 2)).toBe(true);
+    expect(timers).toEqual([]);
+  });
+
+  it('pauses for as long as the work took if other tasks ran in the meantime', () => {
+    expect(piece(5, 1)).toBe(true);
+    expect(piece(5, 1)).toBe(false);
+    expect(timers.map(({ ms }) => ms)).toEqual([5]);
+    timers[0]!.task();
+    expect(nowMs).toBe(12);
+    expect(piece(5, 1)).toBe(false);
+  });
+
+  it('adds up pauses that are too short for a timer', () => {
+    expect([0, 0, 0].map(() => piece(0.4, 1))).toEqual([true, true, true]);
+    expect(piece(0.4, 1)).toBe(false);
+    expect(timers[0]!.ms).toBeCloseTo(1.2);
+  });
+
+  it('needs no pause after a turn without other tasks', () => {
+    piece(0.9, 1);
+    expect(piece(0.9, 0)).toBe(true);
+    expect(piece(0.9, 1)).toBe(true);
+  });
+
+  it('begins work with a delay only after it', () => {
+    let runs = 0;
+    turns.schedule(() => runs++, 30);
+    expect([immediates.length, timers.map(({ ms }) => ms)]).toEqual([0, [30]]);
+    timers[0]!.task();
+    immediates.shift()!();
+    expect(runs).toBe(1);
+  });
+
+  it('runs all scheduled work in order', () => {
+    const order: number[] = [];
+    turns.schedule(() => {
+      order.push(1);
+      turns.schedule(() => order.push(3));
+    });
+    turns.schedule(() => order.push(2));
+    for (let task = immediates.shift(); task !== undefined; task = immediates.shift()) task();
+    expect(order).toEqual([1, 2, 3]);
+  });
+});

@@ -1,0 +1,155 @@
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { Client } from '../../../../client/etcd/client.ts';
+import { Namespace } from '../../../../client/etcd/namespace.ts';
+import { ResponseBudget } from '../../../../client/transport/grpc/response-budget.ts';
+import { GrpcStatus, type RosterError } from '../../../../core/errors.ts';
+import { defaults } from '../../../../core/wire/binary.ts';
+import * as m from '../../../../core/wire/messages.ts';
+import type { CallContext, Responder, StreamHandler, StreamMethod } from '../../../../lib/grpc/call/service.ts';
+import { leaseMethods, RENEWALS_MAX } from '../../../../server/programs/grpc-proxy/lease.ts';
+import { ReadCache } from '../../../../server/programs/grpc-proxy/read-cache.ts';
+import { Revisions } from '../../../../server/programs/grpc-proxy/revisions.ts';
+import {
+  STREAM_REQUESTS_MAX,
+  STREAM_WATCHES_MAX,
+  UNREAD_ANSWERS_MAX,
+  watchMethods,
+} from '../../../../server/programs/grpc-proxy/watch.ts';
+import { Upstream } from '../../../../server/transport/upstream/upstream.ts';
+import { freePort } from '../../../support/ports.ts';
+import { type RunningRoster, startRoster } from '../../../support/roster.ts';
+
+/** Fills each limit of the proxy exactly, then exceeds it by one. */
+
+const call: CallContext = { metadata: () => undefined, remote: 'a test', cancelled: false, onCancel: () => {} };
+
+/** Records the responses of a stream. */
+class Answers<Res extends object> implements Responder<Res> {
+  onDrain: (() => void) | undefined;
+  readonly responses: Res[] = [];
+  ended: RosterError | undefined;
+  reads = true;
+
+  send(response: Res): boolean {
+    this.responses.push(response);
+    return this.reads;
+  }
+
+  end(error?: RosterError): void {
+    this.ended = error;
+  }
+}
+
+let store: RunningRoster;
+const undo: (() => unknown)[] = [];
+beforeAll(async () => {
+  store = await startRoster();
+});
+afterEach(async () => {
+  for (const step of undo.splice(0).reverse()) await step();
+});
+afterAll(() => store.stop());
+
+function upstreamOf(endpoint: string): Upstream {
+  const upstream = new Upstream({ endpoints: [endpoint], dialTimeoutMs: 1000 });
+  undo.push(() => upstream.close());
+  return upstream;
+}
+
+it('large responses of all clients have one limit, which small ones do not need', async () => {
+  const mebibyte = 1024 * 1024;
+  const responseBudget = new ResponseBudget(4 * mebibyte);
+  const client = new Client({ endpoints: [store.endpoint], connection: { responseBudget } });
+  undo.push(() => client.close());
+  for (const key of ['large/1', 'large/2']) await client.put(key, Buffer.alloc(mebibyte));
+  const free = responseBudget.reserve(3 * mebibyte);
+  await expect(client.getPrefix('large/')).rejects.toMatchObject({ status: GrpcStatus.RESOURCE_EXHAUSTED });
+  expect((await client.range({ key: 'large/1', keys_only: true })).kvs).toHaveLength(1);
+  free();
+  expect((await client.getPrefix('large/')).kvs).toHaveLength(2);
+  // The memory is free again after each response.
+  for (let i = 0; i < 3; i++) expect((await client.getPrefix('large/')).kvs).toHaveLength(2);
+});
+
+function watchStream(endpoint: string): { handler: StreamHandler<m.WatchRequest>; answers: Answers<m.WatchResponse> } {
+  const world = {
+    upstream: upstreamOf(endpoint),
+    namespace: new Namespace(''),
+    cache: new ReadCache({ ageMaxMs: 0, bytesMax: 0, entriesMax: 0 }),
+    revisions: new Revisions(),
+    counts: { receivers: 0, broadcasts: 0, created: 0, eventsShared: 0 },
+  };
+  const answers = new Answers<m.WatchResponse>();
+  const method = watchMethods(world)[0] as StreamMethod<m.WatchRequest, m.WatchResponse>;
+  const handler = method.open(call, answers);
+  undo.push(() => handler.cancel());
+  return { handler, answers };
+}
+
+const create = { create_request: { ...defaults(m.WatchCreateRequest), key: 'k' } };
+
+describe('a watch stream', () => {
+  it(`accepts ${STREAM_WATCHES_MAX} watches, and rejects one more`, async () => {
+    const { handler, answers } = watchStream(store.endpoint);
+    handler.message(create);
+    await expect.poll(() => answers.responses.length, { timeout: 30_000 }).toBe(1);
+    for (let i = 1; i < STREAM_WATCHES_MAX; i++) handler.message(create);
+    expect(answers.responses.every(({ created, canceled }) => created && !canceled)).toBe(true);
+    expect(answers.responses).toHaveLength(STREAM_WATCHES_MAX);
+    handler.message(create);
+    expect(answers.responses.at(-1)).toMatchObject({
+      canceled: true,
+      cancel_reason: `grpc-proxy: too many watches on one stream (limit ${STREAM_WATCHES_MAX})`,
+    });
+    expect(answers.ended).toBeUndefined();
+  });
+
+  it(`lets ${STREAM_REQUESTS_MAX} requests wait for the store, and ends at one more`, async () => {
+    const { handler, answers } = watchStream(`127.0.0.1:${await freePort()}`);
+    // The first request reaches the store; the others wait for its response.
+    for (let i = 0; i <= STREAM_REQUESTS_MAX; i++) handler.message(create);
+    expect(answers.ended).toBeUndefined();
+    handler.message(create);
+    expect(answers.ended?.status).toBe(GrpcStatus.RESOURCE_EXHAUSTED);
+  });
+
+  it(`keeps ${UNREAD_ANSWERS_MAX} responses for a client that does not read, and ends at one more`, () => {
+    const { handler, answers } = watchStream(store.endpoint);
+    answers.reads = false;
+    const refused = { create_request: { ...create.create_request, start_revision: -1 } };
+    // The first response does not count: only then does the proxy notice that the client is not reading.
+    for (let i = 0; i <= UNREAD_ANSWERS_MAX; i++) handler.message(refused);
+    expect(answers.ended).toBeUndefined();
+    handler.message(refused);
+    expect(answers.ended?.status).toBe(GrpcStatus.RESOURCE_EXHAUSTED);
+  });
+});
+
+describe('lease renewals', () => {
+  it(`wait for the store, at most ${RENEWALS_MAX} at a time`, async () => {
+    const upstream = upstreamOf(`127.0.0.1:${await freePort()}`);
+    const methods = leaseMethods({ upstream, namespace: new Namespace(''), leases: { asked: 0, sent: 0 } });
+    const method = methods.find(({ kind }) => kind === 'stream') as StreamMethod<
+      m.LeaseKeepAliveRequest,
+      m.LeaseKeepAliveResponse
+    >;
+    const answers = [new Answers<m.LeaseKeepAliveResponse>(), new Answers<m.LeaseKeepAliveResponse>()] as const;
+    const [first, second] = answers.map((one) => method.open(call, one)) as [
+      StreamHandler<m.LeaseKeepAliveRequest>,
+      StreamHandler<m.LeaseKeepAliveRequest>,
+    ];
+    undo.push(() => {
+      first.cancel();
+      second.cancel();
+    });
+    for (let i = 1; i < RENEWALS_MAX; i++) first.message({ ID: BigInt(i % 1000) });
+    second.message({ ID: 1n });
+    expect(answers[1].ended).toBeUndefined();
+    const third = new Answers<m.LeaseKeepAliveResponse>();
+    const handler = method.open(call, third);
+    handler.message({ ID: 1n });
+    expect(third.ended?.status).toBe(GrpcStatus.RESOURCE_EXHAUSTED);
+    // Waiting renewals fail once the store has been out of reach for long enough.
+    await expect.poll(() => answers[1].ended?.status, { timeout: 60_000 }).toBe(GrpcStatus.UNAVAILABLE);
+  });
+});

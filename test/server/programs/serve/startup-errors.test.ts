@@ -1,0 +1,153 @@
+import { execFile } from 'node:child_process';
+import { cp, rm } from 'node:fs/promises';
+import { promisify } from 'node:util';
+import { afterEach, describe, expect, it } from 'vitest';
+import { Client } from '../../../../client/etcd/client.ts';
+import {
+  type RunningCluster,
+  type RunningMember,
+  rosterctlMain,
+  rosterMain,
+  startCluster,
+} from '../../../support/roster.ts';
+
+/**
+ * Mistakes that operators make with data directories. Each must end with one sentence that says what to do, not with an
+ * assertion.
+ */
+const run = promisify(execFile);
+
+let cluster: RunningCluster;
+afterEach(() => cluster.stop());
+
+const ctl = (member: RunningMember, ...args: string[]) =>
+  run(process.execPath, [rosterctlMain, '--endpoints', member.endpoint, ...args]);
+
+async function put(member: RunningMember, from: number, count: number): Promise<void> {
+  const client = new Client({ endpoints: [member.endpoint] });
+  for (let i = from; i < from + count; i++) await client.put(`k${i}`, 'x', { timeoutMs: 30_000 });
+  client.close();
+}
+
+async function countKeys(member: RunningMember): Promise<number> {
+  const client = new Client({ endpoints: [member.endpoint] });
+  const { kvs } = await client.getPrefix('k');
+  client.close();
+  return kvs.length;
+}
+
+/** Starts a member that is expected to exit, and returns its last error message. */
+async function lastWords(member: RunningMember, ...flags: string[]): Promise<string> {
+  member.launch(flags);
+  expect(await member.gone, member.log).toBe(1);
+  expect(member.log).not.toContain('AssertionError');
+  return member.log.split('\n').findLast((line) => line.startsWith('roster: ')) ?? member.log;
+}
+
+/** Waits for a leader and returns it. */
+async function leader(): Promise<RunningMember> {
+  let found: RunningMember | undefined;
+  await expect
+    .poll(
+      async () => {
+        for (const member of cluster.members) {
+          const text = await (await fetch(`http://${member.endpoint}/metrics`)).text();
+          if (/^etcd_server_is_leader 1$/m.test(text)) found = member;
+        }
+        return found;
+      },
+      { timeout: 60_000 },
+    )
+    .toBeDefined();
+  return found!;
+}
+
+/** Follows the advice of {@link lastWords}: runs the commands in backticks, then starts with an empty directory. */
+async function followAdvice(sentence: string, member: RunningMember, through: RunningMember): Promise<void> {
+  const commands = [...sentence.matchAll(/`rosterctl ([^`]+)`/g)].map((match) => match[1]!);
+  expect(commands).toHaveLength(2);
+  for (const command of commands) await ctl(through, ...command.split(' '));
+  await rm(member.dataDir, { recursive: true });
+  await member.start(['--initial-cluster-state', 'existing']);
+}
+
+describe('mistakes with data directories', () => {
+  it('a member with an old copy of its directory is refused at every start until it is added again', async () => {
+    cluster = await startCluster(3);
+    const lead = await leader();
+    const member = cluster.members.find((one) => one !== lead)!;
+    await member.terminate();
+    await cp(member.dataDir, `${member.dataDir}.old`, { recursive: true });
+    await member.start();
+    await put(member, 0, 20);
+    await member.kill();
+    await rm(member.dataDir, { recursive: true });
+    await cp(`${member.dataDir}.old`, member.dataDir, { recursive: true });
+    const sentence = await lastWords(member);
+    expect(sentence).toMatch(/previously acknowledged entries up to \d+ .*the data directory is an old copy/);
+    expect(await lastWords(member)).toBe(sentence);
+    await followAdvice(sentence, member, lead);
+    expect(await countKeys(member)).toBe(20);
+  });
+
+  it('a member restored alone from a snapshot is refused until it is added again', async () => {
+    cluster = await startCluster(3);
+    const [first, member] = cluster.members as [RunningMember, RunningMember];
+    await put(first, 0, 5);
+    const file = `${first.dataDir}.snapshot`;
+    await ctl(first, 'snapshot', 'save', file);
+    await put(first, 5, 5);
+    await member.terminate();
+    await rm(member.dataDir, { recursive: true });
+    const initial = cluster.members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(',');
+    const restore = ['snapshot', 'restore', file, '--data-dir', member.dataDir, '--name', member.name];
+    const place = ['--initial-cluster', initial, '--initial-advertise-peer-urls', member.peerUrl];
+    await run(process.execPath, [rosterMain, ...restore, ...place]);
+    const sentence = await lastWords(member);
+    expect(sentence).toContain('you cannot restore an individual member from a snapshot');
+    await followAdvice(sentence, member, first);
+    expect(await countKeys(member)).toBe(10);
+  });
+
+  it('--force-new-cluster and the directory of another member are refused while the cluster works', async () => {
+    cluster = await startCluster(3);
+    const [first, second] = cluster.members as [RunningMember, RunningMember];
+    await put(first, 0, 5);
+    await second.terminate();
+    expect(await lastWords(second, '--force-new-cluster')).toMatch(/is healthy, so the cluster still has quorum/);
+    const own = `${second.dataDir}.own`;
+    await cp(second.dataDir, own, { recursive: true });
+    const third = cluster.members[2]!;
+    await third.terminate();
+    await rm(second.dataDir, { recursive: true });
+    await cp(third.dataDir, second.dataDir, { recursive: true });
+    expect(await lastWords(second)).toMatch(/belongs to member m3 \([0-9a-f]+\), but --name .* member m2/);
+    await rm(second.dataDir, { recursive: true });
+    await cp(own, second.dataDir, { recursive: true });
+    await Promise.all([second.start(), third.start()]);
+    expect(await countKeys(second)).toBe(5);
+  });
+
+  it('a member stops when the others have lost committed writes, and keeps its data', async () => {
+    cluster = await startCluster(3);
+    const [keeper, forgetful, absent] = cluster.members as [RunningMember, RunningMember, RunningMember];
+    await put(keeper, 0, 5);
+    await forgetful.terminate();
+    await cp(forgetful.dataDir, `${forgetful.dataDir}.old`, { recursive: true });
+    await forgetful.start();
+    await absent.kill();
+    await put(keeper, 5, 20);
+    await Promise.all([keeper.kill(), forgetful.kill()]);
+    await rm(forgetful.dataDir, { recursive: true });
+    await cp(`${forgetful.dataDir}.old`, forgetful.dataDir, { recursive: true });
+    // Neither of these members has the twenty writes.
+    await Promise.all([forgetful.start(), absent.start()]);
+    expect(await countKeys(absent)).toBe(5);
+    expect(await lastWords(keeper)).toMatch(
+      /has committed entry \d+, but .* has not: .* Keep .* until you have confirmed/,
+    );
+    await Promise.all([forgetful.kill(), absent.kill()]);
+    await keeper.start(['--force-new-cluster']);
+    expect(await countKeys(keeper)).toBe(25);
+  });
+});

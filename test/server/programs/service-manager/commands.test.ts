@@ -1,0 +1,92 @@
+import { mkdir, mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { Actor } from '../../../e2e/discovery/stage.ts';
+import { findPeer } from '../../../support/peers.ts';
+import { freePort } from '../../../support/ports.ts';
+import { type RunningRoster, rosterMain, startRoster } from '../../../support/roster.ts';
+import { NotifiedSocket } from './notified.ts';
+
+const python = findPeer('python3');
+const SOON = { timeout: 30_000 };
+
+/** What a unit with `Type=notify` and `WatchdogSec=` relies on, for each command that runs as a service. */
+describe.skipIf(python === undefined)('notifications to the service manager', () => {
+  let store: RunningRoster;
+  let folder: string;
+  let commands: Record<string, string[]>;
+  beforeAll(async () => {
+    store = await startRoster();
+    folder = await mkdtemp(join(tmpdir(), 'roster-managed-'));
+    await mkdir(join(folder, 'conf.d'));
+    await mkdir(join(folder, 'services'));
+    const [client, peer] = [`http://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`];
+    commands = {
+      serve: [
+        '--data-dir',
+        join(folder, 'data'),
+        '--listen-client-urls',
+        client,
+        '--advertise-client-urls',
+        client,
+        '--listen-peer-urls',
+        peer,
+        '--initial-advertise-peer-urls',
+        peer,
+      ],
+      registrator: ['--no-docker', '--files', join(folder, 'services'), '--endpoints', store.endpoint],
+      confd: ['--watch', '--confdir', folder, '--node', store.endpoint],
+      gateway: ['start', '--listen-addr', `127.0.0.1:${await freePort()}`, '--endpoints', store.endpoint],
+      'grpc-proxy': ['start', '--listen-addr', `127.0.0.1:${await freePort()}`, '--endpoints', store.endpoint],
+    };
+  });
+  afterAll(async () => {
+    await store?.stop();
+    await rm(folder, { recursive: true, force: true });
+  });
+
+  async function start(socket: NotifiedSocket, command: string, args: readonly string[], env = {}): Promise<Actor> {
+    const actor = new Actor(process.execPath, [rosterMain, command, ...args], {
+      NOTIFY_SOCKET: socket.address,
+      ...env,
+    });
+    actor.child.stdout!.resume();
+    return actor;
+  }
+
+  it.each(['serve', 'registrator', 'confd', 'gateway', 'grpc-proxy'])(
+    '%s reports when it is ready, alive and stopping',
+    async (command) => {
+      const socket = await NotifiedSocket.open(python!);
+      const actor = await start(socket, command, commands[command]!, { WATCHDOG_USEC: '200000' });
+      try {
+        await expect.poll(() => socket.lines, SOON).toContain('READY=1');
+        await expect.poll(() => socket.lines.filter((line) => line === 'WATCHDOG=1').length, SOON).toBeGreaterThan(2);
+        await actor.end('SIGTERM');
+        await expect.poll(() => socket.lines, SOON).toContain('STOPPING=1');
+        expect(socket.lines.filter((line) => /^(?:READY|STOPPING)/.test(line))).toEqual(['READY=1', 'STOPPING=1']);
+        // With NotifyAccess=main, the default, systemd accepts notifications of the main process only.
+        expect(new Set(socket.received.map(({ pid }) => pid))).toEqual(new Set([actor.child.pid]));
+        expect(actor.errors).not.toContain('service manager');
+      } finally {
+        await actor.end('SIGKILL');
+        await socket.close();
+      }
+    },
+    60_000,
+  );
+
+  it('serve sends its status, also to an abstract socket', async () => {
+    const socket = await NotifiedSocket.open(python!, true);
+    const actor = await start(socket, 'serve', commands.serve!);
+    try {
+      await expect.poll(() => socket.lines, SOON).toContain('READY=1');
+      expect(socket.lines).toContain('STATUS=single-member cluster');
+      expect(socket.lines, 'there is no watchdog').not.toContain('WATCHDOG=1');
+    } finally {
+      await actor.end('SIGKILL');
+      await socket.close();
+    }
+  });
+});

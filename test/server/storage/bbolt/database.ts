@@ -1,0 +1,36 @@
+/** Writes and reads etcd's database files in memory. */
+import { BboltReader } from '../../../../server/storage/bbolt/reader.ts';
+import { BboltWriter, type Emit, type Layout, metaPages } from '../../../../server/storage/bbolt/writer.ts';
+
+export interface Rows {
+  readonly key: string;
+  readonly value: Uint8Array;
+}
+
+/** The buckets and rows may be in any order. */
+export function databaseFile(buckets: readonly { name: string; rows: readonly Rows[] }[]): Buffer {
+  const byName = [...buckets].sort((a, b) => (a.name < b.name ? -1 : 1));
+  const write = (emit?: Emit): Layout => {
+    const writer = new BboltWriter(emit);
+    for (const { name, rows } of byName) {
+      writer.begin(name);
+      let last = '';
+      for (const { key, value } of [...rows].sort((a, b) => (a.key < b.key ? -1 : 1))) {
+        if (key > last) writer.add(key, value);
+        last = key;
+      }
+    }
+    return writer.finish();
+  };
+  const pages: Buffer[] = [metaPages(write())];
+  write((page) => pages.push(Buffer.from(page)));
+  return Buffer.concat(pages);
+}
+
+export function readerOf(file: Buffer): BboltReader {
+  const read = (offset: number, length: number) => {
+    if (offset + length > file.length) throw new Error('read beyond the end of the file');
+    return Buffer.from(file.subarray(offset, offset + length));
+  };
+  return new BboltReader({ bytes: file.length, read });
+}

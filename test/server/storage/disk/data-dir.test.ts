@@ -1,0 +1,157 @@
+import { spawn, spawnSync } from 'node:child_process';
+import fs from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { openDataDir } from '../../../../server/storage/disk/data-dir.ts';
+import { DATA_FORMAT } from '../../../../server/storage/disk/marker.ts';
+
+let root: string;
+let path: string;
+beforeEach(() => {
+  root = fs.mkdtempSync(join(tmpdir(), 'roster-data-'));
+  path = join(root, 'a', 'data');
+});
+afterEach(() => fs.rmSync(root, { recursive: true, force: true }));
+
+const locks = () => fs.readdirSync(path).filter((name) => name.startsWith('lock.'));
+const ownLock = async () => {
+  const dir = await openDataDir(path);
+  const [name] = locks();
+  dir.close();
+  return name!;
+};
+
+describe('openDataDir', () => {
+  it('creates a private directory with its layout and marker', async () => {
+    const dir = await openDataDir(path);
+    expect(dir).toMatchObject({ path, walPath: join(path, 'member', 'wal'), dbPath: join(path, 'member', 'db') });
+    for (const folder of [path, dir.walPath, dir.dbPath]) expect(fs.statSync(folder).mode & 0o777).toBe(0o700);
+    expect(JSON.parse(fs.readFileSync(join(path, 'roster.json'), 'utf8'))).toEqual({ format: DATA_FORMAT });
+    dir.close();
+    expect(fs.readdirSync(path).sort()).toEqual(['member', 'roster.json']);
+    (await openDataDir(path)).close();
+  });
+
+  it('warns of a directory that other users can read, but uses it', async () => {
+    fs.mkdirSync(path, { recursive: true });
+    fs.chmodSync(path, 0o755);
+    const warnings: string[] = [];
+    (await openDataDir(path, { warn: (message) => warnings.push(message) })).close();
+    expect(warnings).toEqual([
+      `the data directory ${path} is accessible to other users (mode 755); run chmod 700 ${path}`,
+    ]);
+    fs.chmodSync(path, 0o700);
+    (await openDataDir(path, { warn: (message) => warnings.push(message) })).close();
+    expect(warnings).toHaveLength(1);
+  });
+
+  it('does not warn of the group access that Kubernetes grants with fsGroup', async () => {
+    fs.mkdirSync(path, { recursive: true });
+    fs.chownSync(path, process.geteuid!(), process.getegid!());
+    const warnings: string[] = [];
+    for (const mode of [0o2770, 0o2775, 0o770]) {
+      fs.chmodSync(path, mode);
+      (await openDataDir(path, { warn: (message) => warnings.push(message) })).close();
+    }
+    expect(warnings).toEqual([expect.stringContaining('mode 775'), expect.stringContaining('mode 770')]);
+  });
+
+  it('finishes an interrupted first start', async () => {
+    fs.mkdirSync(join(path, 'member', 'wal'), { recursive: true });
+    fs.writeFileSync(join(path, 'roster.json.tmp'), '{"for');
+    fs.mkdirSync(join(path, 'lost+found'));
+    (await openDataDir(path)).close();
+    expect(fs.existsSync(join(path, 'roster.json'))).toBe(true);
+  });
+
+  it('rejects directories that are not valid Roster data, and changes nothing in them', async () => {
+    const refused = async (prepare: () => void, message: string) => {
+      fs.rmSync(path, { recursive: true, force: true });
+      fs.mkdirSync(path, { recursive: true });
+      prepare();
+      const before = fs.readdirSync(path, { recursive: true });
+      await expect(openDataDir(path)).rejects.toThrow(message);
+      expect(fs.readdirSync(path, { recursive: true })).toEqual(before);
+    };
+    await refused(() => fs.writeFileSync(join(path, 'notes.txt'), ''), 'is not empty (found notes.txt)');
+    await refused(() => fs.mkdirSync(join(path, 'member', 'snap'), { recursive: true }), 'is an etcd data directory');
+    await refused(() => {
+      fs.mkdirSync(join(path, 'member', 'wal'), { recursive: true });
+      fs.writeFileSync(join(path, 'member', 'wal', '0.wal'), '');
+    }, 'roster.json is missing');
+    await refused(
+      () => fs.writeFileSync(join(path, 'roster.json'), '{"format":2}'),
+      'written by a newer version of Roster',
+    );
+    for (const text of ['', '{', '{"format":"1"}', '{"format":0}', 'null', '{}']) {
+      await refused(() => fs.writeFileSync(join(path, 'roster.json'), text), 'is damaged');
+    }
+  });
+
+  it('reports a path that is a file or lies below one', async () => {
+    fs.writeFileSync(join(root, 'file'), '');
+    await expect(openDataDir(join(root, 'file'))).rejects.toThrow('is not a directory');
+    await expect(openDataDir(join(root, 'file', 'data'))).rejects.toThrow(/cannot open .*ENOTDIR/);
+  });
+});
+
+describe('the lock of a data directory', () => {
+  it('prevents this process from opening the directory twice', async () => {
+    const dir = await openDataDir(path);
+    await expect(openDataDir(path)).rejects.toThrow(`the data directory ${path} is in use by this process`);
+    dir.close();
+    (await openDataDir(path)).close();
+    expect(locks()).toEqual([]);
+  });
+
+  it('excludes other processes until the owner has ended', async () => {
+    const own = await ownLock();
+    const child = spawn('sleep', ['60'], { stdio: 'ignore' });
+    try {
+      const stat = fs.readFileSync(`/proc/${child.pid}/stat`, 'latin1');
+      const started = stat.slice(stat.lastIndexOf(')') + 2).split(' ')[19];
+      const boot = own.split('.')[3];
+      const theirs = `lock.${child.pid}.${started}.${boot}`;
+      fs.writeFileSync(join(path, theirs), '');
+      await expect(openDataDir(path)).rejects.toThrow(`in use by process ${child.pid}`);
+      expect(locks()).toEqual([theirs]);
+      const gone = new Promise((resolve) => child.once('exit', resolve));
+      child.kill('SIGKILL');
+      await gone;
+      (await openDataDir(path)).close();
+      expect(locks()).toEqual([]);
+    } finally {
+      child.kill('SIGKILL');
+    }
+  });
+
+  it('ignores locks of dead processes: other boot, reused pid, no such process', async () => {
+    const [, pid, started, boot] = (await ownLock()).split('.');
+    const dead = [
+      `lock.${pid}.${Number(started) + 1}.${boot}`,
+      `lock.${pid}.${started}.00000000-0000-0000-0000-000000000000`,
+      `lock.1.1.${boot}`,
+      `lock.999999999.5.${boot}`,
+    ];
+    for (const name of dead) fs.writeFileSync(join(path, name), '');
+    const dir = await openDataDir(path);
+    expect(locks()).toEqual([`lock.${pid}.${started}.${boot}`]);
+    dir.close();
+  });
+
+  it('recognises an owner whose command has spaces and parentheses', async () => {
+    const script = join(root, ') S 1 (x');
+    fs.copyFileSync('/bin/sleep', script);
+    fs.chmodSync(script, 0o700);
+    const boot = (await ownLock()).split('.')[3];
+    const child = spawn(script, ['60'], { stdio: 'ignore' });
+    try {
+      const started = spawnSync('sh', ['-c', `sed 's/.*) //' /proc/${child.pid}/stat | cut -d' ' -f20`]);
+      fs.writeFileSync(join(path, `lock.${child.pid}.${String(started.stdout).trim()}.${boot}`), '');
+      await expect(openDataDir(path)).rejects.toThrow(`in use by process ${child.pid}`);
+    } finally {
+      child.kill('SIGKILL');
+    }
+  });
+});

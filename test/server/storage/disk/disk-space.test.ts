@@ -1,0 +1,61 @@
+import { tmpdir } from 'node:os';
+import pino from 'pino';
+import { describe, expect, it } from 'vitest';
+import { DiskSpace } from '../../../../server/storage/disk/disk-space.ts';
+
+const GIB = 1024 ** 3;
+
+function space() {
+  const lines: string[] = [];
+  const databases = { pendingBytes: 0, reusableBytes: 0, isCommitting: false, lacksRoom: false };
+  const wal = { lacksSpace: false, roomBytes: 0, retries: 0, retrySpace: () => void wal.retries++ };
+  const log = pino({}, { write: (line: string) => void lines.push(JSON.parse(line).msg) });
+  const disk = new DiskSpace({ databasePath: () => tmpdir(), databases, logPath: '/log', wal, log });
+  return { disk, databases, wal, lines };
+}
+
+describe('DiskSpace', () => {
+  it('is full while a commit waits for space, and logs that once', async () => {
+    const { disk, databases, lines } = space();
+    await disk.look();
+    expect(disk.fits(1)).toBe(true);
+    databases.lacksRoom = true;
+    expect(disk.fits(1)).toBe(false);
+    await disk.look();
+    expect(disk.isFull).toBe(true);
+    databases.lacksRoom = false;
+    expect(disk.fits(1)).toBe(false);
+    await disk.look();
+    expect(disk.fits(1)).toBe(true);
+    expect(lines).toEqual([
+      expect.stringContaining(`no space left on ${tmpdir()}`),
+      expect.stringContaining('space is available again'),
+    ]);
+  });
+
+  it('counts the bytes that wait to be written and the space that the database can reuse', async () => {
+    const { disk, databases } = space();
+    await disk.look();
+    databases.pendingBytes = 1e6 * GIB;
+    expect(disk.fits(1)).toBe(false);
+    databases.pendingBytes = 0;
+    databases.reusableBytes = 1e7 * GIB;
+    await disk.look();
+    expect(disk.fits(1e6 * GIB)).toBe(true);
+  });
+
+  it('is full when the log can add no file and its last one is nearly full', async () => {
+    const { disk, wal, lines } = space();
+    wal.lacksSpace = true;
+    wal.roomBytes = GIB;
+    expect(disk.fits(1)).toBe(true);
+    wal.roomBytes = 1000;
+    expect(disk.fits(1)).toBe(false);
+    expect(lines[0]).toContain('no space left on /log');
+    await disk.look();
+    expect(wal.retries).toBe(1);
+    wal.lacksSpace = false;
+    await disk.look();
+    expect(disk.isFull).toBe(false);
+  });
+});

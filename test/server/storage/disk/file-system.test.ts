@@ -1,0 +1,16 @@
+import { tmpdir } from 'node:os';
+import { expect, it } from 'vitest';
+import { remoteFileSystem, remoteWarning } from '../../../../server/storage/disk/file-system.ts';
+
+it('recognises remote file systems by their type number, signed or not', () => {
+  const ext4 = 0xef53;
+  const tmpfs = 0x01021994;
+  expect([ext4, tmpfs].map(remoteFileSystem)).toEqual([undefined, undefined]);
+  expect([0x6969, 0x65735546, 0xff534d42, 0xff534d42 | 0].map(remoteFileSystem)).toEqual([
+    'NFS',
+    'FUSE',
+    'CIFS',
+    'CIFS',
+  ]);
+  expect(remoteWarning(tmpdir())).toBeUndefined();
+});

@@ -1,0 +1,93 @@
+import { spawn } from 'node:child_process';
+import fs from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { openDataDir } from '../../../../server/storage/disk/data-dir.ts';
+import { type FolderLock, lockFolder } from '../../../../server/storage/disk/folder-lock.ts';
+import { claimFolder } from '../../../../server/storage/disk/owner-socket.ts';
+
+let folder: string;
+beforeEach(() => {
+  folder = fs.mkdtempSync(join(tmpdir(), 'roster-lock-'));
+});
+afterEach(() => fs.rmSync(folder, { recursive: true, force: true }));
+
+const warnings: string[] = [];
+const lock = (wait?: AbortSignal, path = folder): Promise<FolderLock> =>
+  lockFolder(path, { what: 'data directory', warn: (message) => warnings.push(message), wait });
+
+describe('the lock on a folder', () => {
+  it('has one owner when several callers claim it at once', async () => {
+    for (let round = 0; round < 20; round++) {
+      const claims = await Promise.all(Array.from({ length: 8 }, () => claimFolder(folder)));
+      const owners = claims.filter((claim) => claim !== undefined && 'release' in claim);
+      expect(owners).toHaveLength(1);
+      for (const owner of owners) owner.release();
+      expect(fs.readdirSync(folder)).toEqual([]);
+    }
+  });
+
+  it('passes to a waiting caller when the owner releases it', async () => {
+    const owner = await lock();
+    warnings.length = 0;
+    const order: string[] = [];
+    const next = lock(new AbortController().signal).then((taken) => {
+      order.push('taken');
+      return taken;
+    });
+    await expect
+      .poll(() => warnings)
+      .toEqual([`the data directory ${folder} is in use by this process; waiting for it to exit`]);
+    order.push('released');
+    owner.release();
+    (await next).release();
+    expect(order).toEqual(['released', 'taken']);
+  });
+
+  it('stops waiting when the signal fires', async () => {
+    const owner = await lock();
+    const stop = new AbortController();
+    const waiting = lock(stop.signal);
+    stop.abort();
+    await expect(waiting).rejects.toThrow('stopped while the data directory');
+    owner.release();
+  });
+
+  it('belongs to a process until that is killed, also for a path too long for a socket', {
+    timeout: 60_000,
+  }, async () => {
+    const long = join(folder, 'x'.repeat(120));
+    fs.mkdirSync(long);
+    const module = new URL('../../../../dist/server/storage/disk/owner-socket.js', import.meta.url).href;
+    const script = `import('${module}').then((m) => m.claimFolder(process.argv[1])).then(() => {
+      console.log('owner');
+      setInterval(() => {}, 1000);
+    });`;
+    const child = spawn(process.execPath, ['-e', script, long], { stdio: ['ignore', 'pipe', 'inherit'] });
+    const gone = new Promise((resolve) => child.once('exit', resolve));
+    try {
+      await new Promise((resolve) => child.stdout.once('data', resolve));
+      await expect(lock(undefined, long)).rejects.toThrow(`in use by process ${child.pid}`);
+      // A stopped process cannot answer, but still holds the lock.
+      child.kill('SIGSTOP');
+      await expect(lock(undefined, long)).rejects.toThrow('in use by an unresponsive process');
+      child.kill('SIGKILL');
+      await gone;
+      (await lock(undefined, long)).release();
+      expect(fs.readdirSync(long)).toEqual([]);
+    } finally {
+      child.kill('SIGKILL');
+    }
+  });
+
+  it('protects a log outside the data directory from a copy of that directory', async () => {
+    const [data, copy, walDir] = [join(folder, 'data'), join(folder, 'copy'), join(folder, 'wal')];
+    (await openDataDir(data, { walDir })).close();
+    fs.cpSync(data, copy, { recursive: true, verbatimSymlinks: true });
+    const owner = await openDataDir(data);
+    await expect(openDataDir(copy)).rejects.toThrow(`the WAL directory ${walDir} is in use by this process`);
+    owner.close();
+    (await openDataDir(copy)).close();
+  });
+});

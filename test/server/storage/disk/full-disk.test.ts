@@ -1,0 +1,74 @@
+import fs from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import type { Backend } from '../../../../core/mvcc/backend.ts';
+import { DbFolder } from '../../../../server/storage/disk/db-folder.ts';
+import { LmdbBackend } from '../../../../server/storage/disk/lmdb-backend.ts';
+import { LmdbStaging } from '../../../../server/storage/disk/lmdb-staging.ts';
+import { requireNamespaces, SmallDisk } from '../../../support/namespaces.ts';
+
+const MIB = 1024 * 1024;
+let folder: string;
+let disk: SmallDisk;
+beforeEach(async (context) => {
+  requireNamespaces(context, 'mount');
+  folder = fs.mkdtempSync(join(tmpdir(), 'roster-full-'));
+  disk = await SmallDisk.mount(folder, 16);
+});
+afterEach(async () => {
+  await disk?.close();
+  fs.rmSync(folder, { recursive: true, force: true });
+});
+
+const committed = (backend: Backend) =>
+  new Promise<string>((resolve) => backend.commit((error) => resolve(error?.message ?? 'ok')));
+
+describe('the database on a full disk', () => {
+  it('cannot be created without free space', () => {
+    disk.fill('ballast');
+    expect(() => new LmdbBackend({ directory: join(disk.path, 'db') })).toThrow(/no space left/);
+  });
+
+  it('fails a commit that does not fit, and keeps the previous one', async () => {
+    const directory = join(disk.path, 'db');
+    const backend = new LmdbBackend({ directory });
+    backend.put('key', 'a', Buffer.alloc(MIB, 'a'));
+    expect(await committed(backend)).toBe('ok');
+    backend.put('key', 'b', Buffer.alloc(20 * MIB));
+    expect(await committed(backend)).toMatch(/^cannot write .*data.mdb: no space left on the disk/);
+    await new Promise((resolve) => backend.close(resolve));
+    const again = new LmdbBackend({ directory });
+    expect(again.get('key', 'a')?.length).toBe(MIB);
+    expect(again.get('key', 'b')).toBeUndefined();
+    await new Promise((resolve) => again.close(resolve));
+  });
+
+  it('waits for free space, also while a snapshot is received', async () => {
+    fs.mkdirSync(join(disk.path, 'member'));
+    const staging = new LmdbStaging({
+      folder: new DbFolder(join(disk.path, 'member')),
+      warn: (error) => expect.fail(error.message),
+    });
+    const received = staging.begin();
+    for (const backend of [staging.first, received]) {
+      disk.fill('ballast');
+      backend.put('key', 'a', Buffer.alloc(MIB));
+      const result = committed(backend);
+      await expect.poll(() => staging.lacksRoom).toBe(true);
+      expect(backend.get('key', 'a')?.length).toBe(MIB);
+      fs.rmSync(join(disk.path, 'ballast'));
+      expect(await result).toBe('ok');
+      expect(staging.lacksRoom).toBe(false);
+    }
+    disk.fill('ballast');
+    received.put('key', 'b', Buffer.alloc(MIB));
+    const result = committed(received);
+    await expect.poll(() => staging.lacksRoom).toBe(true);
+    // Discarding the transfer must not wait for free space.
+    staging.discard(received);
+    expect(await result).toMatch(/no space left/);
+    await staging.close();
+    expect(fs.readdirSync(join(disk.path, 'member'))).toEqual(['db']);
+  });
+});

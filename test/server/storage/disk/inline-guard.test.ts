@@ -1,0 +1,73 @@
+import { describe, expect, it } from 'vitest';
+import {
+  CREDIT_MILLISECONDS_MAX,
+  FORGIVEN_WRITES,
+  INLINE_BYTES_MAX,
+  INLINE_MILLISECONDS_MAX,
+  InlineGuard,
+  PAUSE_WRITES_MAX,
+  PAUSE_WRITES_MIN,
+} from '../../../../server/storage/disk/inline-guard.ts';
+
+const FAST = INLINE_MILLISECONDS_MAX;
+const SLOW = INLINE_MILLISECONDS_MAX + 0.001;
+
+/** The number of writes that the guard rejects before it allows the next one. */
+function pause(guard: InlineGuard): number {
+  let writes = 0;
+  while (!guard.allows(100)) writes++;
+  return writes;
+}
+
+describe('InlineGuard', () => {
+  it('allows small writes while the disk is fast', () => {
+    const guard = new InlineGuard();
+    for (let i = 0; i < 1000; i++) {
+      expect(guard.allows(INLINE_BYTES_MAX)).toBe(true);
+      guard.took(FAST);
+    }
+    expect(guard.allows(INLINE_BYTES_MAX + 1)).toBe(false);
+  });
+
+  it('bears a slower write after faster ones, up to a limit', () => {
+    const guard = new InlineGuard();
+    const pauseAfter = (milliseconds: number) => {
+      for (let i = 0; i < 100; i++) guard.took(FAST / 2);
+      guard.took(milliseconds);
+      return pause(guard);
+    };
+    expect(pauseAfter(FAST + CREDIT_MILLISECONDS_MAX)).toBe(0);
+    expect(pauseAfter(SLOW + CREDIT_MILLISECONDS_MAX)).toBe(PAUSE_WRITES_MIN);
+  });
+
+  it('pauses after each slow write, for longer each time up to a limit, and then tries again', () => {
+    const guard = new InlineGuard();
+    const pauses: number[] = [];
+    for (let i = 0; i < 12; i++) {
+      expect(guard.allows(100) || i > 0).toBe(true);
+      guard.took(SLOW);
+      pauses.push(pause(guard));
+    }
+    expect(pauses.slice(0, 4)).toEqual([
+      PAUSE_WRITES_MIN,
+      PAUSE_WRITES_MIN * 2,
+      PAUSE_WRITES_MIN * 4,
+      PAUSE_WRITES_MIN * 8,
+    ]);
+    expect(pauses.slice(-3)).toEqual([PAUSE_WRITES_MAX, PAUSE_WRITES_MAX, PAUSE_WRITES_MAX]);
+  });
+
+  it('shortens the pauses step by step once the disk is fast again', () => {
+    const guard = new InlineGuard();
+    for (let i = 0; i < 3; i++) {
+      guard.took(SLOW);
+      pause(guard);
+    }
+    for (let i = 0; i < FORGIVEN_WRITES; i++) guard.took(FAST);
+    guard.took(SLOW);
+    expect(pause(guard)).toBe(PAUSE_WRITES_MIN * 4);
+    for (let i = 0; i < FORGIVEN_WRITES * 20; i++) guard.took(FAST);
+    guard.took(SLOW);
+    expect(pause(guard)).toBe(PAUSE_WRITES_MIN);
+  });
+});

@@ -1,0 +1,30 @@
+import { describe, expect, it } from 'vitest';
+import { CACHED_WRITE_BYTES_MAX } from '../../../../core/mvcc/pairs.ts';
+import { BLOCK_BYTES, BLOCKS_MAX, LargeValues } from '../../../../server/storage/disk/large-values.ts';
+
+describe('the memory for large values', () => {
+  const value = Buffer.alloc(CACHED_WRITE_BYTES_MAX + 1, 'v');
+
+  it('is reused only when its values are freed', () => {
+    const large = new LargeValues();
+    const first = large.hold(value);
+    const free = large.seal();
+    expect(large.hold(value).buffer === first.buffer).toBe(false);
+    large.seal();
+    const kept = large.lasting(first);
+    free();
+    expect(large.hold(Buffer.alloc(value.length)).buffer === first.buffer).toBe(true);
+    expect(value.equals(kept)).toBe(true);
+  });
+
+  it('takes no small value, none larger than a block, and none past its limit', () => {
+    const large = new LargeValues();
+    const isHeld = (bytes: Uint8Array) => large.hold(bytes) !== bytes;
+    const huge = Buffer.alloc(BLOCK_BYTES + 1);
+    expect([isHeld(value.subarray(1)), isHeld(huge)]).toEqual([false, false]);
+    for (let i = 0; i < BLOCKS_MAX; i++) expect(isHeld(huge.subarray(1))).toBe(true);
+    expect(isHeld(value)).toBe(false);
+    large.seal()();
+    expect(isHeld(value)).toBe(true);
+  });
+});

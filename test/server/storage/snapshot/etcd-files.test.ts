@@ -1,0 +1,231 @@
+import { execFile } from 'node:child_process';
+import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import fc from 'fast-check';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { snapshotStatus } from '../../../../server/storage/snapshot/status.ts';
+import { startEtcd } from '../../../support/etcd.ts';
+import { findPeer } from '../../../support/peers.ts';
+import { rosterMain, startRoster } from '../../../support/roster.ts';
+import { runs } from '../../../support/tier.ts';
+import { Rig } from '../../api/rpc/rig.ts';
+import { savedSnapshot } from './saved.ts';
+
+/** Snapshots exchanged between Debian's etcd and Roster, in both directions. */
+const etcd = findPeer('etcd') ?? '';
+const etcdctl = findPeer('etcdctl') ?? '';
+const execute = promisify(execFile);
+
+interface Server {
+  readonly endpoint: string;
+  stop(): Promise<void>;
+}
+
+let folder: string;
+const servers: Server[] = [];
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'roster-etcd-files-'));
+});
+afterEach(async () => {
+  for (const server of servers.splice(0)) await server.stop();
+  rmSync(folder, { recursive: true, force: true });
+});
+
+function started<S extends Server>(server: S): S {
+  servers.push(server);
+  return server;
+}
+
+/** Returns the output of `etcdctl`, which must succeed. */
+async function ctl(args: readonly string[], endpoint = ''): Promise<string> {
+  const env = { ...process.env, ETCDCTL_API: '3', ETCDCTL_ENDPOINTS: endpoint };
+  return (await execute(etcdctl, args, { env })).stdout;
+}
+
+const ROOT = ['--user', 'root:rootpw'];
+
+async function post<T>({ endpoint }: Server, path: string, body: object): Promise<T> {
+  const response = await fetch(`http://${endpoint}/v3/${path}`, { method: 'POST', body: JSON.stringify(body) });
+  if (!response.ok) throw new Error(`${path}: ${await response.text()}`);
+  return (await response.json()) as T;
+}
+
+const base64 = (text: string) => Buffer.from(text).toString('base64');
+
+/** HashKV at every revision from `from` on. */
+async function hashes({ endpoint }: Server, from: number): Promise<Record<number, string>> {
+  const found: Record<number, string> = {};
+  const status = JSON.parse(await ctl([...ROOT, 'endpoint', 'status', '-w', 'json'], endpoint));
+  for (let revision = from; revision <= status[0].Status.header.revision; revision++) {
+    const said = await ctl([...ROOT, 'endpoint', 'hashkv', '--rev', String(revision)], endpoint);
+    found[revision] = said.trim().split(', ')[1]!;
+  }
+  return found;
+}
+
+/** Users, roles, leases and the keys on a lease, as printed by etcdctl. */
+async function administration(server: Server, lease: string): Promise<string[]> {
+  const commands = ['user list', 'user get bob', 'role get reader', 'lease list', `lease timetolive ${lease} --keys`];
+  const said: string[] = [];
+  for (const command of commands) {
+    const text = await ctl([...ROOT, ...command.split(' ')], server.endpoint);
+    // etcd lists the keys of a lease in random order.
+    const sorted = text.replace(/(?<=keys\(\[)[^\]]*/, (keys) => keys.split(' ').sort().join(' '));
+    said.push(sorted.replace(/remaining\(\d+s\)/, 'remaining'));
+  }
+  said.push(await ctl(['--user', 'bob:bobpw', 'get', '/app/1'], server.endpoint));
+  return said;
+}
+
+/**
+ * Writes keys with history, transactions, a compaction at the revision of a delete, leases, users and roles, and
+ * enables authentication. `readable` is the first revision that etcd 3.4 can hash.
+ */
+async function fill(server: Server): Promise<{ readable: number; lease: string }> {
+  const put = (key: string, value: string, lease = '0') => ({ key: base64(key), value: base64(value), lease });
+  const range = (key: string) => ({ key: base64(`${key}/`), range_end: base64(`${key}0`) });
+  const { ID: lease } = await post<{ ID: string }>(server, 'lease/grant', { TTL: 5000 });
+  await post(server, 'lease/grant', { TTL: 6000 });
+  for (let i = 0; i < 60; i++) await post(server, 'kv/put', put(`/app/${i % 20}`, `value ${i}`));
+  const success = [1, 2, 3].map((i) => ({ request_put: put(`/txn/${i}`, 'x'.repeat(3000 * i)) }));
+  await post(server, 'kv/txn', { success: [...success, { request_delete_range: { key: base64('/app/9') } }] });
+  await post(server, 'kv/put', put('/leased', 'x', lease));
+  const deleted = await post<{ header: { revision: string } }>(server, 'kv/deleterange', range('/txn'));
+  await post(server, 'kv/put', put('/txn/1', 'again'));
+  await post(server, 'kv/put', put('/app/9', 'again', lease));
+  const compacted = Number(deleted.header.revision);
+  await post(server, 'kv/compaction', { revision: compacted, physical: true });
+  await post(server, 'kv/deleterange', { key: base64('/app/5') });
+  for (const command of [
+    'role add reader',
+    'role grant-permission reader read /app/ /app0',
+    'role grant-permission reader readwrite /x',
+    'user add root:rootpw',
+    'user grant-role root root',
+    'user add bob:bobpw',
+    'user grant-role bob reader',
+    'auth enable',
+  ]) {
+    await ctl(command.split(' '), server.endpoint);
+  }
+  return { readable: compacted + 1, lease: BigInt(lease).toString(16) };
+}
+
+describe.skipIf(etcd === '' || etcdctl === '')('a snapshot of etcd', () => {
+  it('restores in Roster and then again in etcd with the same HashKV at every revision, users, roles and leases', async () => {
+    const first = started(await startEtcd(etcd));
+    const { readable, lease } = await fill(first);
+    const expected = { hashes: await hashes(first, readable), administration: await administration(first, lease) };
+    expect(Object.keys(expected.hashes).length).toBeGreaterThan(2);
+    const [fromEtcd, fromRoster] = [join(folder, 'etcd.snap'), join(folder, 'roster.snap')];
+    await ctl([...ROOT, 'snapshot', 'save', fromEtcd], first.endpoint);
+    await first.stop();
+
+    const dataDir = join(folder, 'roster');
+    await execute(process.execPath, [rosterMain, 'snapshot', 'restore', fromEtcd, '--data-dir', dataDir]);
+    const roster = started(await startRoster(['--data-dir', dataDir]));
+    const state = async (server: Server) => ({
+      hashes: await hashes(server, readable),
+      administration: await administration(server, lease),
+    });
+    expect(await state(roster)).toEqual(expected);
+    await ctl([...ROOT, 'snapshot', 'save', fromRoster], roster.endpoint);
+
+    const again = join(folder, 'etcd');
+    await ctl(['snapshot', 'restore', fromRoster, '--data-dir', again]);
+    const second = started(await startEtcd(etcd, ['--data-dir', again]));
+    expect(await state(second)).toEqual(expected);
+    // The server continues after the last revision, and can compact the pages that Roster has written.
+    await ctl([...ROOT, 'put', '/app/1', 'new'], second.endpoint);
+    const next = Math.max(...Object.keys(expected.hashes).map(Number)) + 1;
+    expect(Object.keys(await hashes(second, next))).toEqual([String(next)]);
+    await ctl([...ROOT, 'compaction', String(next), '--physical'], second.endpoint);
+    await ctl([...ROOT, 'defrag'], second.endpoint);
+    expect(await ctl([...ROOT, 'get', '/app/1'], second.endpoint)).toBe('/app/1\nnew\n');
+  });
+
+  it('can be a copy of the database in the data directory', async () => {
+    const server = started(await startEtcd(etcd, ['--data-dir', join(folder, 'live')]));
+    const { readable, lease } = await fill(server);
+    const expected = await hashes(server, readable);
+    const users = await administration(server, lease);
+    await server.kill();
+    const db = join(folder, 'db');
+    copyFileSync(join(folder, 'live', 'member', 'snap', 'db'), db);
+    const { hash, revision, totalKeys } = await snapshotStatus(db);
+    expect(JSON.parse(await ctl(['snapshot', 'status', db, '-w', 'json']))).toMatchObject({
+      hash,
+      revision,
+      totalKey: totalKeys,
+    });
+    const dataDir = join(folder, 'roster');
+    const restore = [rosterMain, 'snapshot', 'restore', db, '--data-dir', dataDir];
+    await expect(execute(process.execPath, restore)).rejects.toThrow('--skip-hash-check');
+    await execute(process.execPath, [...restore, '--skip-hash-check']);
+    const roster = started(await startRoster(['--data-dir', dataDir]));
+    // The last changes exist only in etcd's log, which is not part of the copy.
+    const actual = await hashes(roster, readable);
+    for (const [at, each] of Object.entries(actual))
+      expect({ at, hash: each }).toEqual({ at, hash: expected[Number(at)] });
+    expect(await administration(roster, lease)).toEqual(users);
+  });
+});
+
+type Change = (rig: Rig) => void;
+
+const KV = '/etcdserverpb.KV';
+const key = fc.integer({ min: 0, max: 30 }).map((i) => `/k/${i}`);
+/** Keys of the reserved range, in which the v2 API keeps its directories. */
+const reserved = fc.integer({ min: 0, max: 9 }).map((i) => `\0roster/v2/dir/${i}/`);
+const value = fc.integer({ min: 0, max: 9000 }).map((length) => Buffer.alloc(length, 'v'));
+const ignored: Change = () => {};
+const changes: fc.Arbitrary<Change> = fc.oneof(
+  {
+    weight: 8,
+    arbitrary: fc.tuple(fc.oneof(key, key, reserved), value).map(
+      ([k, v]) =>
+        (rig: Rig) =>
+          void rig.call(`${KV}/Put`, { key: k, value: v }),
+    ),
+  },
+  {
+    weight: 3,
+    arbitrary: fc.oneof(key, reserved).map((k) => (rig: Rig) => void rig.call(`${KV}/DeleteRange`, { key: k })),
+  },
+  fc.nat(9).map((ID) => (rig: Rig) => void rig.call('/etcdserverpb.Lease/LeaseGrant', { ID: BigInt(ID), TTL: 100n })),
+  fc.tuple(key, fc.nat(9)).map(
+    ([k, id]) =>
+      (rig: Rig) =>
+        void rig.call(`${KV}/Put`, { key: k, lease: BigInt(id) }),
+  ),
+  fc.nat(9).map((back) => (rig: Rig) => {
+    rig.call(`${KV}/Compact`, { revision: rig.context.machine.store.revision - back });
+  }),
+  fc.string({ minLength: 1 }).map((name) => (rig: Rig) => void rig.call('/etcdserverpb.Auth/RoleAdd', { name })),
+  fc.string({ minLength: 1 }).map((name) => (rig: Rig) => {
+    rig.call('/etcdserverpb.Auth/UserAdd', { name, options: { no_password: true } });
+  }),
+  fc.nat(3).map((id) => (rig: Rig) => {
+    rig.call('/etcdserverpb.Maintenance/Alarm', { action: 1, memberID: BigInt(id) * 99n, alarm: 2 });
+  }),
+  fc.constant(ignored),
+);
+
+describe.skipIf(etcdctl === '')('a snapshot of Roster in any state', () => {
+  it('has the same status in etcdctl', async () => {
+    await fc.assert(
+      fc.asyncProperty(fc.array(changes, { maxLength: 150, size: 'max' }), async (steps) => {
+        const rig = new Rig();
+        for (const step of steps) step(rig);
+        const path = join(folder, 'any.snap');
+        writeFileSync(path, await savedSnapshot(rig));
+        const { hash, revision, totalKeys, totalBytes } = await snapshotStatus(path);
+        const said = JSON.parse(await ctl(['snapshot', 'status', path, '-w', 'json']));
+        expect(said).toEqual({ hash, revision, totalKey: totalKeys, totalSize: totalBytes });
+      }),
+      { numRuns: runs(30) },
+    );
+  });
+});

@@ -1,0 +1,19 @@
+import type { SnapshotResponse } from '../../../../core/wire/messages.ts';
+import type { Rig, Stream } from '../../api/rpc/rig.ts';
+
+/** Returns the messages of a Snapshot stream until its end. */
+export async function received(rig: Rig, stream: Stream): Promise<SnapshotResponse[]> {
+  stream.handler.message({});
+  while (stream.ended === undefined) {
+    rig.settle();
+    await new Promise((resolve) => setImmediate(resolve));
+  }
+  if (stream.ended !== 'ok') throw new Error(`the snapshot ended with ${stream.ended}`);
+  return stream.sent as SnapshotResponse[];
+}
+
+/** Returns the bytes that a client of the Snapshot RPC writes to a file. */
+export async function savedSnapshot(rig: Rig): Promise<Buffer> {
+  const parts = await received(rig, rig.open('/etcdserverpb.Maintenance/Snapshot'));
+  return Buffer.concat(parts.map(({ blob }) => blob));
+}

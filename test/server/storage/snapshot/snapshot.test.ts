@@ -1,0 +1,373 @@
+import { createHash } from 'node:crypto';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { RosterError } from '../../../../core/errors.ts';
+import { revisionKey } from '../../../../core/mvcc/revision.ts';
+import { UsageError } from '../../../../core/util/usage-error.ts';
+import { AUTHOR_HEADER } from '../../../../core/wire/history.ts';
+import * as m from '../../../../core/wire/messages.ts';
+import { clusterId, memberId } from '../../../../server/config/identity.ts';
+import type { Storage } from '../../../../server/member/start/storage.ts';
+import { runSnapshotCommand } from '../../../../server/programs/snapshot/snapshot.ts';
+import { type RestoreOptions, restoreSnapshot } from '../../../../server/storage/snapshot/restore.ts';
+import { BLOB_BYTES } from '../../../../server/storage/snapshot/sender.ts';
+import { snapshotStatus } from '../../../../server/storage/snapshot/status.ts';
+import { Rig } from '../../api/rpc/rig.ts';
+import { databaseFile } from '../bbolt/database.ts';
+import { hashOf, openRestored } from './restored.ts';
+import { received, savedSnapshot } from './saved.ts';
+
+const URLS = ['http://127.0.0.1:2390', 'http://127.0.0.1:2391', 'http://127.0.0.1:2392'];
+
+let folder: string;
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'roster-snapshots-'));
+});
+afterEach(() => rmSync(folder, { recursive: true, force: true }));
+
+const KV = '/etcdserverpb.KV';
+
+/** A member with history, leases, an alarm and a compaction. */
+function source(pairs = 300): Rig {
+  const r = new Rig();
+  r.ok('/etcdserverpb.Lease/LeaseGrant', { ID: 5n, TTL: 100n });
+  for (let i = 0; i < pairs; i++) {
+    r.ok(`${KV}/Put`, { key: `k${i % 100}`, value: Buffer.alloc(500, i), lease: i % 10 === 0 ? 5n : 0n });
+  }
+  r.ok(`${KV}/DeleteRange`, { key: 'k7' });
+  r.ok(`${KV}/Compact`, { revision: Math.min(50, pairs) });
+  r.ok('/etcdserverpb.Maintenance/Alarm', { action: 1, memberID: 1n, alarm: m.AlarmType.values.NOSPACE });
+  return r;
+}
+
+async function saved(r: Rig, name = 'snapshot.db'): Promise<string> {
+  const path = join(folder, name);
+  writeFileSync(path, await savedSnapshot(r));
+  return path;
+}
+
+function options(file: string, more: Partial<RestoreOptions> = {}): RestoreOptions {
+  return {
+    file,
+    dataDir: join(folder, 'data'),
+    name: 'a',
+    'initial-cluster': `a=${URLS[0]}`,
+    'initial-cluster-token': 'again',
+    'initial-advertise-peer-urls': [URLS[0]!],
+    skipHashCheck: false,
+    bumpRevision: 0,
+    ...more,
+  };
+}
+
+/** Opens a restored directory with the server's storage. */
+const open = (dataDir = join(folder, 'data')) => openRestored(dataDir);
+
+/** Returns a hash of all key-value pairs at every revision from `from` on. */
+function contents({ store }: Storage['machine'], from: number): string[] {
+  const digests: string[] = [];
+  for (let revision = from; revision <= store.revision; revision++) {
+    const read = store.range('\0', '\0', { revision });
+    if (typeof read === 'string') throw new Error(read);
+    const hash = createHash('sha256');
+    for (const { key, create_revision, mod_revision, version, value, lease } of read.kvs) {
+      hash.update(`${key} ${create_revision} ${mod_revision} ${version} ${lease} ${value.length}`).update(value);
+    }
+    digests.push(`${revision} ${read.count} ${hash.digest('hex')}`);
+  }
+  return digests;
+}
+
+describe('the authors of changes', () => {
+  const signed = (r: Rig, key: string, name: string) =>
+    r.call(`${KV}/Put`, { key, value: Buffer.from(name) }, { [AUTHOR_HEADER]: name });
+  const sign = () => {
+    const r = new Rig();
+    r.node.propose({ cluster_version: { version: '3.7.0', release: '0.2.0' } }, () => {});
+    r.settle();
+    for (let i = 0; i < 300; i++) signed(r, `k${i}`, `writer${i % 7}`);
+    return r;
+  };
+
+  it('survive a restore', async () => {
+    const r = sign();
+    await restoreSnapshot(options(await saved(r)));
+    const storage = await open();
+    const { store } = storage.machine;
+    const { authors } = r.context.machine.store;
+    for (let revision = 2; revision <= 301; revision++) {
+      expect(store.authors.of(revision)).toMatchObject({ name: `writer${(revision - 2) % 7}`, time_ms: r.ms });
+      expect(store.authors.of(revision)).toEqual(authors.of(revision));
+    }
+    await storage.close();
+  });
+});
+
+describe('the Snapshot stream', () => {
+  it('sends blobs of 32 KiB with the number of remaining bytes, then their SHA-256', async () => {
+    const r = source();
+    const parts = await received(r, r.open('/etcdserverpb.Maintenance/Snapshot'));
+    const blobs = parts.slice(0, -1);
+    const total = blobs.reduce((sum, { blob }) => sum + blob.length, 0);
+    expect(total % 512).toBe(0);
+    expect(total).toBeGreaterThan(4 * BLOB_BYTES);
+    let left = total;
+    for (const [i, { blob, remaining_bytes, version, header }] of blobs.entries()) {
+      if (i < blobs.length - 1) expect(blob.length).toBe(BLOB_BYTES);
+      left -= blob.length;
+      expect({ remaining_bytes, version, header }).toEqual({
+        remaining_bytes: left,
+        version: '3.7.0',
+        header: undefined,
+      });
+    }
+    const hash = createHash('sha256');
+    for (const { blob } of blobs) hash.update(blob);
+    expect(parts.at(-1)).toMatchObject({ remaining_bytes: 0, version: '3.7.0' });
+    expect(Buffer.from(parts.at(-1)!.blob)).toEqual(hash.digest());
+  });
+
+  it('contains a single revision, whatever is written while it is sent', async () => {
+    const r = source();
+    r.ok('/etcdserverpb.Maintenance/Alarm', { action: 2, memberID: 1n, alarm: m.AlarmType.values.NOSPACE });
+    const stream = r.open('/etcdserverpb.Maintenance/Snapshot');
+    stream.handler.message({});
+    for (let i = 0; stream.ended === undefined; i++) {
+      r.ok(`${KV}/Put`, { key: `later${i}`, value: Buffer.alloc(2000) });
+      r.settle();
+      await new Promise((resolve) => setImmediate(resolve));
+    }
+    const path = join(folder, 'moment');
+    writeFileSync(path, Buffer.concat((stream.sent as m.SnapshotResponse[]).map(({ blob }) => blob)));
+    expect(await snapshotStatus(path)).toMatchObject({ revision: 302 });
+  });
+
+  it('waits for a slow client, and stops when the client cancels', async () => {
+    const r = source(600);
+    const stream = r.open('/etcdserverpb.Maintenance/Snapshot');
+    stream.send = (response) => {
+      stream.sent.push(response);
+      return stream.sent.length !== 3;
+    };
+    stream.handler.message({});
+    const settle = async () => {
+      for (let i = 0; i < 50; i++) {
+        r.settle();
+        await new Promise((resolve) => setImmediate(resolve));
+      }
+    };
+    await settle();
+    expect(stream.sent).toHaveLength(3);
+    stream.onDrain?.();
+    await settle();
+    expect(stream.ended).toBe('ok');
+    const gone = r.open('/etcdserverpb.Maintenance/Snapshot');
+    gone.handler.message({});
+    await new Promise((resolve) => setImmediate(resolve));
+    gone.handler.cancel();
+    await settle();
+    expect(gone.ended).toBeUndefined();
+    expect(gone.sent.length).toBeLessThan(8);
+  });
+
+  it('is open at most 16 times at once', async () => {
+    const r = source(10);
+    const streams = Array.from({ length: 17 }, () => r.open('/etcdserverpb.Maintenance/Snapshot'));
+    for (const stream of streams) stream.handler.message({});
+    expect(streams.map(({ ended }) => ended)).toEqual([...Array(16).fill(undefined), 'RequestTooManyRequests']);
+    for (const stream of streams.slice(0, 16)) stream.handler.cancel();
+    expect((await received(r, r.open('/etcdserverpb.Maintenance/Snapshot'))).length).toBeGreaterThan(1);
+  });
+});
+
+describe('status', () => {
+  it('describes the file', async () => {
+    const r = source();
+    const path = await saved(r);
+    const { hash, totalKeys, totalBytes, ...status } = await snapshotStatus(path);
+    expect(status).toMatchObject({ revision: 302, version: '' });
+    expect(status.facts).toMatchObject({ cluster_id: 77n, index: r.context.machine.appliedIndex });
+    expect(await runSnapshotCommand(['status', path, '-write-out=json'])).toBe(
+      `{"hash":${hash},"revision":302,"totalKey":${totalKeys},"totalSize":${totalBytes},"version":""}\n`,
+    );
+    expect(await runSnapshotCommand(['status', path])).toMatch(/^[0-9a-f]+, 302, \d+, \d+ kB, \n$/);
+  });
+
+  it("agrees with etcd's tools on a file made by hand", async () => {
+    const value = Buffer.from('0a0568656c6c6f1002180220012a05776f726c64', 'hex');
+    const path = join(folder, 'hello');
+    const key = [{ key: revisionKey(2, 0), value }];
+    writeFileSync(
+      path,
+      databaseFile([
+        { name: 'key', rows: key },
+        { name: 'meta', rows: [] },
+      ]),
+    );
+    expect(await snapshotStatus(path)).toMatchObject({ hash: 0x4cf651da, revision: 2, totalKeys: 1 });
+  });
+
+  it('works for a store without any writes, which can also be restored', async () => {
+    const path = await saved(new Rig());
+    expect(await snapshotStatus(path)).toMatchObject({ revision: 0 });
+    await restoreSnapshot(options(path));
+    const storage = await open();
+    expect({ revision: storage.machine.store.revision, keyCount: storage.machine.store.keyCount }).toEqual({
+      revision: 1,
+      keyCount: 0,
+    });
+    await storage.close();
+  });
+});
+
+describe('a restore', () => {
+  it('keeps keys, history and leases of the old cluster, but has new members and ids and no alarms', async () => {
+    const r = source();
+    const path = await saved(r);
+    const initial = ['a', 'b', 'c'].map((name, i) => `${name}=${URLS[i]}`).join(',');
+    const ids = URLS.map((url) => memberId([url], 'again'));
+    const hashes = [];
+    for (const [i, name] of ['a', 'b', 'c'].entries()) {
+      const dataDir = join(folder, name);
+      const urls = [URLS[i]!];
+      const flags = { dataDir, name, 'initial-cluster': initial, 'initial-advertise-peer-urls': urls };
+      const restored = await restoreSnapshot(options(path, flags));
+      const identity = { memberId: ids[i]!, clusterId: clusterId(ids) };
+      expect(restored).toMatchObject({ identity, revision: 302, facts: { cluster_id: 77n } });
+      const { machine, recovered, identity: found, isNew, close } = await open(dataDir);
+      expect([found, isNew]).toMatchObject([identity, false]);
+      expect(machine.membership.members.map((member) => [member.ID, member.name, member.peerURLs])).toEqual(
+        ids.map((id, k) => [id, 'abc'[k], [URLS[k]]]).sort((x, y) => (x[0]! < y[0]! ? -1 : 1)),
+      );
+      expect(machine.membership.removed.size).toBe(0);
+      expect(machine.membership.clusterVersion).toBe('');
+      expect(machine.alarms.list()).toEqual([]);
+      expect(machine.confState.voters).toEqual([...ids].sort((x, y) => (x < y ? -1 : 1)));
+      expect({
+        appliedIndex: machine.appliedIndex,
+        prevIndex: recovered.prevIndex,
+        prevTerm: recovered.prevTerm,
+        recovered: recovered.entries,
+      }).toEqual({ appliedIndex: 1, prevIndex: 1, prevTerm: 1, recovered: [] });
+      expect(contents(machine, 50)).toEqual(contents(r.context.machine, 50));
+      expect(machine.store.range('k', 'l', { revision: 49 })).toBe('Compacted');
+      expect([...machine.lessor.timeToLive(5n)!.keys()].sort()).toEqual(
+        [...r.context.machine.lessor.timeToLive(5n)!.keys()].sort(),
+      );
+      hashes.push(await hashOf(machine));
+      await close();
+    }
+    expect(new Set(hashes.map(({ hash }) => hash)).size).toBe(1);
+    expect(readdirSync(join(folder, 'a')).sort()).toEqual(['member', 'roster.json']);
+  });
+
+  it('can raise the revision above any that clients may have seen', async () => {
+    const path = await saved(source());
+    const output = await runSnapshotCommand(
+      ['restore', path, '--data-dir', join(folder, 'data'), '--bump-revision', '1000', '--mark-compacted'].concat(
+        '--initial-cluster-token=again',
+      ),
+    );
+    expect(output).toContain('revision 1302');
+    const { machine, close } = await open();
+    expect({ revision: machine.store.revision, compactRevision: machine.store.compactRevision }).toEqual({
+      revision: 1302,
+      compactRevision: 1302,
+    });
+    expect(machine.store.range('k', 'l', { revision: 1301 })).toBe('Compacted');
+    expect(machine.store.range('k', 'l', { revision: 1302, countOnly: true })).toMatchObject({ count: 99 });
+    await close();
+  });
+
+  it('can put the log into another directory, and cleans that up, too, when it fails', async () => {
+    const path = await saved(source(10));
+    const [dataDir, walDir] = [join(folder, 'data'), join(folder, 'disk', 'wal')];
+    const damaged = join(folder, 'damaged.db');
+    const bytes = readFileSync(path);
+    bytes.fill(0, bytes.length - 32 - 4096);
+    writeFileSync(damaged, bytes);
+    mkdirSync(join(walDir, 'lost+found'), { recursive: true });
+    await expect(restoreSnapshot(options(damaged, { walDir, skipHashCheck: true }))).rejects.toThrow(RosterError);
+    expect({ dataDir: existsSync(dataDir), walDir: readdirSync(walDir) }).toEqual({
+      dataDir: false,
+      walDir: ['lost+found'],
+    });
+    await runSnapshotCommand(['restore', path, '--data-dir', dataDir, '--wal-dir', walDir]);
+    expect(readdirSync(walDir)).toContain('lost+found');
+    expect(readdirSync(walDir).length).toBeGreaterThan(1);
+    const { machine, recovered, close } = await open();
+    expect({ revision: machine.store.revision, prevIndex: recovered.prevIndex }).toEqual({
+      revision: 12,
+      prevIndex: 1,
+    });
+    await close();
+    const used = options(path, { walDir, dataDir: join(folder, 'other') });
+    await expect(restoreSnapshot(used)).rejects.toThrow(`wal-dir "${walDir}" not empty`);
+    expect(existsSync(used.dataDir)).toBe(false);
+  });
+
+  it('refuses contradictory flags, and a directory that is not empty', async () => {
+    const path = await saved(source(10));
+    const restore = (...more: string[]) =>
+      runSnapshotCommand(['restore', path, '--data-dir', join(folder, 'x'), ...more]);
+    await expect(restore('--bump-revision', '5')).rejects.toThrow(UsageError);
+    await expect(restore('--mark-compacted')).rejects.toThrow(UsageError);
+    await expect(restore('--initial-cluster', 'b=http://b:1')).rejects.toThrow(/couldn't find local name/);
+    await expect(restore('another')).rejects.toThrow('requires one argument');
+    await expect(runSnapshotCommand(['save'])).rejects.toThrow('use status or restore');
+    expect(await runSnapshotCommand([])).toContain('--skip-hash-check');
+    const dataDir = join(folder, 'used');
+    mkdirSync(dataDir);
+    writeFileSync(join(dataDir, 'f'), '');
+    await expect(restoreSnapshot(options(path, { dataDir }))).rejects.toThrow(`data-dir "${dataDir}" not empty`);
+    expect(readdirSync(dataDir)).toEqual(['f']);
+    mkdirSync(join(folder, 'empty'));
+    await restoreSnapshot(options(path, { dataDir: join(folder, 'empty') }));
+    expect(existsSync(join(folder, 'empty', 'roster.json'))).toBe(true);
+  });
+});
+
+describe('a damaged file', () => {
+  const sealed = (bytes: Buffer) => Buffer.concat([bytes, createHash('sha256').update(bytes).digest()]);
+
+  it('is refused with the reason, and leaves no files behind', async () => {
+    const whole = readFileSync(await saved(source(100)));
+    const file = whole.subarray(0, -32);
+    const flipped = Buffer.from(whole);
+    flipped[50_000]! ^= 1;
+    const cases: [string, Buffer, RegExp][] = [
+      ['a flipped bit', flipped, /SHA-256 mismatch/],
+      [
+        'truncated, with a new hash',
+        sealed(file.subarray(0, 10_240)),
+        /the file is truncated: found 10240 of \d+ bytes/,
+      ],
+      [
+        'a lost page, with a new hash',
+        sealed(Buffer.from(file).fill(0, 8 * 4096, 9 * 4096)),
+        /page 8 has the header of page 0/,
+      ],
+      ['another kind of file', sealed(Buffer.alloc(4096, 'text')), /the file has no valid meta page/],
+    ];
+    const path = join(folder, 'damaged');
+    for (const [what, bytes, reason] of cases) {
+      writeFileSync(path, bytes);
+      await expect(restoreSnapshot(options(path)), what).rejects.toThrow(reason);
+      await expect(snapshotStatus(path), what).rejects.toThrow(reason);
+      expect(existsSync(join(folder, 'data')), what).toBe(false);
+    }
+    await expect(snapshotStatus(join(folder, 'none'))).rejects.toThrow(/none: no such file or directory$/);
+    await expect(snapshotStatus(folder)).rejects.toThrow('it is a directory, not a file');
+  });
+
+  it('needs --skip-hash-check if its hash is missing', async () => {
+    const whole = readFileSync(await saved(source(100)));
+    const path = join(folder, 'bare');
+    writeFileSync(path, whole.subarray(0, -32));
+    expect(await snapshotStatus(path)).toMatchObject({ revision: 102 });
+    await expect(restoreSnapshot(options(path))).rejects.toThrow('--skip-hash-check');
+    await restoreSnapshot(options(path, { skipHashCheck: true }));
+  });
+});

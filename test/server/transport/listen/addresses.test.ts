@@ -1,0 +1,138 @@
+import { existsSync } from 'node:fs';
+import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
+import http2 from 'node:http2';
+import { connect } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { connect as connectTls } from 'node:tls';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { Actor } from '../../../e2e/discovery/stage.ts';
+import { freePort } from '../../../support/ports.ts';
+import { rosterMain } from '../../../support/roster.ts';
+
+let folder: string;
+beforeAll(async () => {
+  folder = await mkdtemp(join(tmpdir(), 'roster-listen-'));
+});
+afterAll(() => rm(folder, { recursive: true, force: true }));
+
+const serve = (name: string, args: readonly string[]) =>
+  new Actor(process.execPath, [rosterMain, 'serve', '--name', name, '--data-dir', join(folder, name), ...args]);
+
+type Place = { path: string } | { host: string; port: number };
+
+/** `grpc-status` of a read, over HTTP/2 with or without TLS. */
+function grpcStatus(place: Place, secure: boolean): Promise<string> {
+  const createConnection = () =>
+    secure ? connectTls({ ...place, rejectUnauthorized: false, ALPNProtocols: ['h2'] }) : connect(place);
+  return new Promise((resolve, reject) => {
+    const session = http2.connect('http://localhost', { createConnection });
+    session.once('error', reject);
+    const headers = {
+      ':method': 'POST',
+      ':path': '/etcdserverpb.KV/Range',
+      'content-type': 'application/grpc',
+      te: 'trailers',
+    };
+    const stream = session.request(headers);
+    stream.once('trailers', (trailers) => {
+      resolve(String(trailers['grpc-status']));
+      session.close();
+    });
+    stream.resume();
+    stream.end(Buffer.from([0, 0, 0, 0, 3, 0x0a, 1, 0x61]));
+  });
+}
+
+describe('client URLs', () => {
+  it('may be unix sockets, and http:// and https:// may share an address', async () => {
+    const port = await freePort();
+    const socket = join(folder, 'client.sock');
+    const urls = [
+      `http://127.0.0.1:${port}`,
+      `https://127.0.0.1:${port}`,
+      `unix://${socket}`,
+      `unixs://${socket}`,
+    ].join();
+    const args = [
+      '--listen-client-urls',
+      urls,
+      '--advertise-client-urls',
+      urls,
+      '--listen-peer-urls',
+      'http://127.0.0.1:0',
+    ];
+    const server = serve('shared', [...args, '--auto-tls']);
+    try {
+      await server.says('"msg":"serving clients"');
+      for (const place of [{ host: '127.0.0.1', port }, { path: socket }]) {
+        for (const secure of [false, true]) {
+          expect(await grpcStatus(place, secure), JSON.stringify({ place, secure })).toBe('0');
+        }
+      }
+      expect((await fetch(`http://127.0.0.1:${port}/health`)).status).toBe(200);
+      const members = await fetch(`http://127.0.0.1:${port}/v3/cluster/member/list`, { method: 'POST', body: '{}' });
+      expect(await members.text()).toContain(`"unixs://${socket}"`);
+      await server.end('SIGTERM');
+      expect(server.child.exitCode).toBe(0);
+      expect(existsSync(socket), 'the socket file remains').toBe(false);
+    } finally {
+      await server.end('SIGKILL');
+    }
+  });
+
+  it('may name the socket left by a killed process, but no socket in use and no other file', async () => {
+    const socket = join(folder, 'left.sock');
+    const args = ['--listen-client-urls', `unix://${socket}`, '--advertise-client-urls', `unix://${socket}`];
+    const start = (name: string) => serve(name, [...args, '--listen-peer-urls', 'http://127.0.0.1:0']);
+    const first = start('first');
+    await first.says('"msg":"serving clients"');
+    const second = start('second');
+    expect(await second.gone).toBe(1);
+    expect(second.errors).toContain(`cannot listen on unix://${socket}: address already in use`);
+    await first.end('SIGKILL');
+    expect(existsSync(socket)).toBe(true);
+    const third = start('first');
+    await third.says('"msg":"serving clients"');
+    await third.end('SIGTERM');
+
+    await writeFile(socket, 'notes');
+    const fourth = start('first');
+    expect(await fourth.gone).toBe(1);
+    expect(fourth.errors).toContain('the file exists and is not a socket');
+    await rm(socket);
+  });
+});
+
+it.each(['unix', 'unixs'])(
+  'members reach each other by %s:// URLs',
+  async (scheme) => {
+    const names = [`${scheme}-a`, `${scheme}-b`];
+    const urlOf = (name: string) => `${scheme}://${join(folder, `${name}.peer`)}`;
+    const cluster = names.map((name) => `${name}=${urlOf(name)}`).join();
+    const members = names.map((name) => {
+      const client = `unix://${join(folder, `${name}.client`)}`;
+      return serve(name, [
+        '--listen-client-urls',
+        client,
+        '--advertise-client-urls',
+        client,
+        '--initial-cluster',
+        cluster,
+        '--listen-peer-urls',
+        urlOf(name),
+        '--initial-advertise-peer-urls',
+        urlOf(name),
+        '--peer-auto-tls',
+      ]);
+    });
+    try {
+      for (const member of members) await member.says('"msg":"serving clients"');
+      for (const name of names) expect(await grpcStatus({ path: join(folder, `${name}.client`) }, false)).toBe('0');
+    } finally {
+      for (const member of members) await member.end('SIGTERM');
+    }
+    expect((await readdir(folder)).filter((name) => /\.(?:peer|client)$/.test(name))).toEqual([]);
+  },
+  60_000,
+);

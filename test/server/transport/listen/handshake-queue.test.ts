@@ -1,0 +1,76 @@
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import { PassThrough } from 'node:stream';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
+import {
+  ACCEPTS_PER_HANDSHAKE_MAX,
+  HandshakeQueue,
+  WAIT_MS_MAX,
+  YIELD_MS_MAX,
+} from '../../../../server/transport/listen/handshake-queue.ts';
+
+const SILENCE_MS = 1_000;
+
+beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] }));
+afterEach(() => void vi.useRealTimers());
+
+function addSocket(queue: HandshakeQueue, hello = 'hello') {
+  const socket = new PassThrough();
+  socket.write(hello);
+  queue.add(socket as unknown as Socket, SILENCE_MS);
+  return socket;
+}
+
+async function turns(count: number) {
+  for (let turn = 0; turn < count; turn++) await nextTurn();
+}
+
+it('begins handshakes behind queued requests, newest first, and none for a client that has left', async () => {
+  const backlog: (() => void)[] = [];
+  const begun: string[] = [];
+  const requests = { admit: () => begun.length > 0, add: (run: () => void) => void backlog.push(run) };
+  const queue = new HandshakeQueue((socket) => begun.push(String(socket.read())), requests);
+  const server = createServer((socket) => queue.add(socket, SILENCE_MS)).listen(0, '127.0.0.1');
+  onTestFinished(() => void server.close());
+  await once(server, 'listening');
+  for (const name of ['first', 'left', 'second', 'left', 'third']) {
+    const client = connect((server.address() as AddressInfo).port, '127.0.0.1');
+    const [socket] = await once(server, 'connection');
+    onTestFinished(() => void [client.destroy(), socket.destroy()]);
+    client.write(name);
+    if (name === 'left') client.end();
+    await once(socket, name === 'left' ? 'close' : 'data');
+  }
+  await turns(2);
+  expect(backlog).toHaveLength(1);
+  expect(begun).toEqual([]);
+  backlog[0]!();
+  await turns(2);
+  expect(begun).toEqual(['third', 'second', 'first']);
+});
+
+it('prefers accepting, but makes progress while connections keep arriving', async () => {
+  let begun = 0;
+  const queue = new HandshakeQueue(() => begun++);
+  for (let turn = 0; turn < 3 * ACCEPTS_PER_HANDSHAKE_MAX; turn++) {
+    addSocket(queue);
+    await nextTurn();
+  }
+  expect(begun).toBe(3);
+  await turns(3 * ACCEPTS_PER_HANDSHAKE_MAX);
+  expect(begun).toBe(3 * ACCEPTS_PER_HANDSHAKE_MAX);
+});
+
+it('yields to requests for a limited time, and closes connections that are silent or have waited too long', async () => {
+  const begun: unknown[] = [];
+  const queue = new HandshakeQueue((socket) => begun.push(socket), { admit: () => false, add() {} });
+  const sockets = ['old', 'new', ''].map((hello) => addSocket(queue, hello));
+  await turns(2);
+  vi.advanceTimersByTime(YIELD_MS_MAX);
+  expect(sockets.map((socket) => begun.includes(socket))).toEqual([false, true, false]);
+  vi.advanceTimersByTime(SILENCE_MS);
+  expect(sockets.map(({ destroyed }) => destroyed)).toEqual([false, false, true]);
+  vi.advanceTimersByTime(WAIT_MS_MAX);
+  expect(sockets.map(({ destroyed }) => destroyed)).toEqual([true, false, true]);
+});

@@ -1,0 +1,280 @@
+import type { AddressInfo } from 'node:net';
+import { connect, type Socket } from 'node:net';
+import { Duplex } from 'node:stream';
+import { connect as connectTls, type PeerCertificate } from 'node:tls';
+import { afterEach, describe, expect, it } from 'vitest';
+import { UsageError } from '../../../../core/util/usage-error.ts';
+import { openSslCiphers } from '../../../../server/config/cipher-suites.ts';
+import { readServeFlags } from '../../../../server/config/serve-flags.ts';
+import {
+  addressRejection,
+  LOOKUP_TIMEOUT_MS,
+  NAMES_LOOKED_UP_MAX,
+} from '../../../../server/transport/tls/address-check.ts';
+import { elements, readElement, readTime, Tag } from '../../../../server/transport/tls/der.ts';
+import { addressBytes } from '../../../../server/transport/tls/ip-address.ts';
+import {
+  LINES_MAX,
+  PAIRS_MAX,
+  REPEAT_INTERVAL_MS,
+  type Refusal,
+  RefusalLog,
+} from '../../../../server/transport/tls/refusals.ts';
+import { Tls } from '../../../../server/transport/tls/tls.ts';
+import { createTlsServer, type HandshakeLimits } from '../../../../server/transport/tls/tls-server.ts';
+import { CERTIFICATE, PRIVATE_KEY } from '../../../lib/grpc/http2/certificate.ts';
+import { get, recordingLog, until } from './server.ts';
+
+const closing: (() => unknown)[] = [];
+afterEach(async () => {
+  for (const close of closing.splice(0)) await close();
+});
+
+async function openServer(policy: object, limits: Partial<HandshakeLimits> = {}) {
+  const refused: Refusal[] = [];
+  const server = createTlsServer({
+    tls: new Tls(policy, { own: { cert: CERTIFICATE, key: PRIVATE_KEY } }),
+    limits: { handshakeTimeoutMs: 60_000, handshakesMax: 100, handshakePatienceMs: 0, ...limits },
+    onSecure: (socket) => {
+      socket.resume();
+      socket.end('HTTP/1.1 200 OK\r\ncontent-length: 0\r\nconnection: close\r\n\r\n');
+    },
+    onRefused: (refusal) => refused.push(refusal),
+  });
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  const { port } = server.address() as AddressInfo;
+  const raw: Socket[] = [];
+  closing.push(() => {
+    for (const socket of raw) socket.destroy();
+    return new Promise((resolve) => server.close(resolve));
+  });
+  const idle = async () => {
+    const socket = connect(port, '127.0.0.1');
+    raw.push(socket);
+    socket.on('error', () => {});
+    await new Promise((resolve) => socket.once('connect', resolve));
+    return socket;
+  };
+  return { port, refused, idle };
+}
+
+describe('handshakes', () => {
+  it('are explained when the client rejects the certificate, with any OpenSSL version', async () => {
+    const { port, refused } = await openServer({});
+    // A fatal bad_certificate alert, as Go sends it (RFC 8446, 6).
+    const alert = Buffer.of(0x15, 3, 3, 0, 2, 2, 42);
+    const socket = connect(port, '127.0.0.1').on('error', () => {});
+    const firstFlight = new Duplex({ read() {}, write: (hello: Buffer) => void socket.write(hello) });
+    const client = connectTls({ socket: firstFlight, maxVersion: 'TLSv1.2' }).on('error', () => {});
+    socket.once('data', () => socket.write(alert));
+    await until(() => refused.length > 0);
+    socket.destroy();
+    client.destroy();
+    expect(refused[0]!.reason).toMatch(/^the client rejected this member's certificate/);
+  });
+
+  it('are closed after the timeout', async () => {
+    const { refused, idle } = await openServer({}, { handshakeTimeoutMs: 50 });
+    const socket = await idle();
+    await new Promise((resolve) => socket.once('close', resolve));
+    expect(refused).toEqual([{ remote: '127.0.0.1', reason: 'the TLS handshake took longer than 50 ms' }]);
+  });
+
+  it('over the limit close the oldest one, if it has had its time', async () => {
+    const { port, refused, idle } = await openServer({}, { handshakesMax: 3 });
+    const sockets = [await idle(), await idle(), await idle()];
+    const fourth = await idle();
+    await new Promise((resolve) => sockets[0]!.once('close', resolve));
+    expect([sockets[1]!, sockets[2]!, fourth].map(({ destroyed }) => destroyed)).toEqual([false, false, false]);
+    expect(await get(port, { ca: CERTIFICATE })).toBe(200);
+    expect(refused.every(({ harmless }) => harmless === true)).toBe(true);
+  });
+
+  it('over the limit are closed while the oldest one still has time', async () => {
+    const { refused, idle } = await openServer({}, { handshakesMax: 3, handshakePatienceMs: 60_000 });
+    const sockets = [await idle(), await idle(), await idle()];
+    const fourth = await idle();
+    await new Promise((resolve) => (fourth.destroyed ? resolve(0) : fourth.once('close', resolve)));
+    expect(refused[0]).toEqual({ remote: '127.0.0.1', reason: 'too many concurrent TLS handshakes' });
+    expect(sockets.map(({ destroyed }) => destroyed)).toEqual([false, false, false]);
+  });
+
+  it('do not count once they are complete', async () => {
+    const { port } = await openServer({}, { handshakesMax: 1, handshakePatienceMs: 60_000 });
+    for (let i = 0; i < 5; i++) expect(await get(port, { ca: CERTIFICATE })).toBe(200);
+  });
+
+  it('succeed only with allowed versions and cipher suites', async () => {
+    const suites = openSslCiphers(['TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384']);
+    const { port, refused } = await openServer({ maxVersion: 'TLSv1.2', ciphers: suites });
+    const ca = CERTIFICATE;
+    expect(await get(port, { ca, ciphers: 'ECDHE-ECDSA-AES256-GCM-SHA384' })).toBe(200);
+    await expect(get(port, { ca, ciphers: 'ECDHE-ECDSA-AES128-GCM-SHA256' })).rejects.toThrow();
+    await until(() => refused.some(({ reason }) => reason.includes('--cipher-suites')));
+    await expect(get(port, { ca, minVersion: 'TLSv1.3' })).rejects.toThrow();
+    await until(() => refused.some(({ reason }) => reason.includes('--tls-min-version')));
+  });
+});
+
+describe('RefusalLog', () => {
+  const start = () => {
+    const { lines, log } = recordingLog();
+    let now = 0;
+    const refusals = new RefusalLog(log, 'client', () => now);
+    return { lines, refusals, pass: (ms: number) => (now += ms) };
+  };
+
+  it('logs each refusal once, then once per interval with the number of repetitions', () => {
+    const { lines, refusals, pass } = start();
+    for (let i = 0; i < 5; i++) refusals.add({ remote: 'a', reason: 'x' });
+    refusals.add({ remote: 'b', reason: 'x' });
+    refusals.add({ remote: 'a', reason: 'y' });
+    expect(lines.map(({ remote, reason }) => [remote, reason])).toEqual([
+      ['a', 'x'],
+      ['b', 'x'],
+      ['a', 'y'],
+    ]);
+    pass(REPEAT_INTERVAL_MS);
+    refusals.add({ remote: 'a', reason: 'x' });
+    expect(lines.at(-1)).toMatchObject({ remote: 'a', 'times-before': 4 });
+  });
+
+  it('limits the lines per interval, and reports how many it has left out', () => {
+    const { lines, refusals, pass } = start();
+    for (let i = 0; i <= LINES_MAX; i++) refusals.add({ remote: `a${i}`, reason: 'x' });
+    expect(lines).toHaveLength(LINES_MAX);
+    pass(REPEAT_INTERVAL_MS);
+    refusals.add({ remote: 'c', reason: 'x' });
+    expect(lines.at(-1)).toMatchObject({ remote: 'c', 'others-not-logged': 1 });
+  });
+
+  it('remembers a limited number of refusals, and forgets the oldest', () => {
+    const { lines, refusals, pass } = start();
+    const logged = (remote: string) => {
+      const before = lines.length;
+      refusals.add({ remote, reason: 'x' });
+      return lines.length > before;
+    };
+    // Entries are dropped only when there are too many, so the clock may advance.
+    for (let i = 0; i < PAIRS_MAX; i++) {
+      if (i % LINES_MAX === 0) pass(REPEAT_INTERVAL_MS);
+      expect(logged(`a${i}`)).toBe(true);
+      if (i === 0) refusals.add({ remote: 'a0', reason: 'x' });
+    }
+    pass(REPEAT_INTERVAL_MS);
+    expect(logged('one more')).toBe(true);
+    expect(logged('a0')).toBe(true);
+    // Its count was dropped with it.
+    expect(lines.at(-1)).not.toHaveProperty('times-before');
+  });
+});
+
+describe('the address of a member', () => {
+  const certificate = (subjectaltname: string | undefined) =>
+    ({ subject: { CN: 'x' }, ...(subjectaltname && { subjectaltname }) }) as unknown as PeerCertificate;
+  const nowhere = {
+    addressesOf: () => Promise.reject(new Error('none')),
+    namesOf: () => Promise.reject(new Error('none')),
+  };
+  const check = (remote: string, names: string | undefined, resolver = nowhere as never) =>
+    addressRejection(remote, certificate(names), resolver);
+
+  it('is accepted if its certificate contains it', async () => {
+    expect(await check('10.0.0.1', 'IP Address:10.0.0.2, IP Address:10.0.0.1')).toBeUndefined();
+    expect(await check('::ffff:10.0.0.1', 'IP Address:10.0.0.1')).toBeUndefined();
+    expect(await check('10.0.0.3', 'IP Address:10.0.0.1')).toMatch(
+      /valid for 10\.0\.0\.1, but the connection is from 10\.0\.0\.3/,
+    );
+    expect(await check('10.0.0.3', undefined)).toBeUndefined();
+  });
+
+  it('is accepted if a DNS name of its certificate resolves to it, or a wildcard matches its reverse lookup', async () => {
+    const resolver = {
+      addressesOf: async (name: string) => (name === 'm.example' ? ['fe80::1', '10.0.0.3'] : []),
+      namesOf: async (address: string) => (address === '10.0.0.4' ? ['a.wild.example.', 'b.a.other.example'] : []),
+    } as never;
+    expect(await check('10.0.0.3', 'DNS:x.example, DNS:m.example', resolver)).toBeUndefined();
+    expect(await check('10.0.0.5', 'DNS:x.example, DNS:m.example', resolver)).toBeDefined();
+    expect(await check('10.0.0.4', 'DNS:*.wild.example', resolver)).toBeUndefined();
+    expect(await check('10.0.0.4', 'DNS:*.other.example', resolver)).toBeDefined();
+  });
+
+  it('is checked with a limited number of lookups, in a limited time', {
+    timeout: LOOKUP_TIMEOUT_MS + 60_000,
+  }, async () => {
+    let asked = 0;
+    const slow = { addressesOf: () => new Promise(() => asked++), namesOf: () => new Promise(() => {}) } as never;
+    const names = Array.from({ length: NAMES_LOOKED_UP_MAX + 1 }, (_, i) => `DNS:n${i}.example`);
+    expect(await check('10.0.0.3', names.join(', '), slow)).toBeDefined();
+    expect(asked).toBe(NAMES_LOOKED_UP_MAX);
+  });
+
+  it('is compared by its bytes', () => {
+    expect(addressBytes('1.2.3.4').toString('hex')).toBe('01020304');
+    expect(addressBytes('::1').toString('hex')).toBe(`${'00'.repeat(15)}01`);
+    expect(addressBytes('2001:DB8::ff00:42:8329').toString('hex')).toBe('20010db8000000000000ff0000428329');
+    expect(addressBytes('1:2:3:4:5:6:7:8').toString('hex')).toBe('00010002000300040005000600070008');
+  });
+});
+
+describe('TLS flags', () => {
+  it.each([
+    [['--cipher-suites', 'TLS_NONE'], 'unexpected TLS cipher suite "TLS_NONE"'],
+    [['--cipher-suites', 'TLS_RSA_WITH_RC4_128_SHA'], 'no longer supported'],
+    [['--tls-min-version', 'TLS1.3', '--cipher-suites', 'TLS_RSA_WITH_AES_128_CBC_SHA'], 'applies only to TLS 1.2'],
+    [['--tls-min-version', 'TLS1.3', '--tls-max-version', 'TLS1.2'], 'is higher than'],
+    [['--tls-min-version', 'TLS1.1'], 'must be one of TLS1.2, TLS1.3'],
+    [['--client-crl-file', 'a'], '--client-crl-file has no effect without --trusted-ca-file'],
+    [['--peer-crl-file', 'a'], '--peer-crl-file has no effect without --peer-trusted-ca-file'],
+    [['--client-cert-allowed-hostname', 'a'], '--client-cert-allowed-hostname requires --trusted-ca-file'],
+    [['--client-cert-file', 'a'], '--client-cert-file and --client-key-file must be set together'],
+    [['--peer-client-key-file', 'a'], '--peer-client-cert-file and --peer-client-key-file must be set together'],
+    [['--self-signed-cert-validity', '0'], 'must be an integer from 1'],
+    [['--listen-peer-urls', 'https://a:1'], '--peer-auto-tls'],
+  ])('%j is refused with an explanation', (args, message) => {
+    expect(() => readServeFlags(args, {})).toThrow(UsageError);
+    expect(() => readServeFlags(args, {})).toThrow(message);
+  });
+
+  it("map Go's cipher suites to those of OpenSSL, and leave those of TLS 1.3 enabled", () => {
+    expect(openSslCiphers([])).toBeUndefined();
+    const all = openSslCiphers(['TLS_AES_128_GCM_SHA256', 'TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256'])!;
+    expect(all.split(':')).toEqual([
+      'TLS_AES_256_GCM_SHA384',
+      'TLS_CHACHA20_POLY1305_SHA256',
+      'TLS_AES_128_GCM_SHA256',
+      'ECDHE-RSA-CHACHA20-POLY1305',
+    ]);
+    expect(readServeFlags(['--auto-tls', '--listen-peer-urls', 'https://a:1', '--peer-auto-tls'], {})['auto-tls']).toBe(
+      true,
+    );
+  });
+});
+
+describe('DER', () => {
+  const sequence = (lengthHex: string, body: Buffer) => Buffer.concat([Buffer.from(`30${lengthHex}`, 'hex'), body]);
+
+  it('reads every width of the length', () => {
+    const lengths = { '00': 0, '01': 1, '7f': 127, '8180': 128, '81ff': 255, '820100': 256, '82ffff': 65_535 };
+    for (const [hex, length] of Object.entries(lengths)) {
+      const body = Buffer.alloc(length, 7);
+      expect(readElement(sequence(hex, body)).body.equals(body)).toBe(true);
+    }
+  });
+
+  it('refuses truncated data', () => {
+    const whole = sequence('82012c', Buffer.alloc(300, 1));
+    for (let cut = 1; cut < whole.length; cut++)
+      expect(() => elements(whole.subarray(0, cut))).toThrow(/^(truncated|invalid) DER/);
+    expect(() => readElement(Buffer.from([0x30, 0x80, 0, 0]))).toThrow('invalid DER length');
+    expect(() => readElement(Buffer.from([0x30, 0x85, 0, 0, 0, 0, 0]))).toThrow('invalid DER length');
+  });
+
+  it('keeps times to the second, in both time formats', () => {
+    const read = (tag: number, text: string) =>
+      readTime(readElement(Buffer.from([tag, text.length, ...Buffer.from(text)])));
+    expect(read(Tag.UTC_TIME, '991231235959Z')).toBe(Date.parse('1999-12-31T23:59:59Z'));
+    expect(read(Tag.UTC_TIME, '491231235959Z')).toBe(Date.parse('2049-12-31T23:59:59Z'));
+    expect(read(Tag.GENERALIZED_TIME, '20500101000000Z')).toBe(Date.parse('2050-01-01T00:00:00Z'));
+  });
+});

@@ -1,0 +1,50 @@
+/**
+ * Compiles the simulator to JavaScript in a folder of its own, so that tests can run it as a user does and patch its
+ * text.
+ */
+import { execFile } from 'node:child_process';
+import { copyFile, mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+
+const run = promisify(execFile);
+const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
+const OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
+
+export interface Ran {
+  code: number;
+  output: string;
+}
+
+export interface Compiled {
+  readonly folder: string;
+  /** Runs `npm run sim -- ARGS`. */
+  sim(...args: string[]): Promise<Ran>;
+  remove(): Promise<void>;
+}
+
+export async function compile(): Promise<Compiled> {
+  const folder = await mkdtemp(join(tmpdir(), 'roster-sim-'));
+  const tsc = join(ROOT, 'node_modules', '.bin', 'tsc');
+  // `npm run check` checks the types.
+  const options = ['--noCheck', '--outDir', folder, '--tsBuildInfoFile', join(folder, '.tsbuildinfo')];
+  await run(tsc, ['-p', join(ROOT, 'test', 'simulation', 'cluster', 'tsconfig.json'), ...options]);
+  // package.json declares that the files are ES modules.
+  await copyFile(join(ROOT, 'package.json'), join(folder, 'package.json'));
+  return {
+    folder,
+    async sim(...args) {
+      const main = join(folder, 'test', 'simulation', 'cluster', 'main.js');
+      try {
+        const { stdout, stderr } = await run(process.execPath, [main, ...args], { maxBuffer: OUTPUT_BYTES_MAX });
+        return { code: 0, output: stdout + stderr };
+      } catch (error) {
+        const { code, stdout, stderr } = error as { code: number; stdout: string; stderr: string };
+        return { code, output: `${stdout}${stderr}` };
+      }
+    },
+    remove: () => rm(folder, { recursive: true, force: true }),
+  };
+}

@@ -1,0 +1,106 @@
+/** Hashes and texts that stand for larger values, for comparisons. Not for secrets. */
+
+import type { StateMachine } from '../../../core/apply/state-machine.ts';
+import { RosterError } from '../../../core/errors.ts';
+import { isAuthorsRow } from '../../../core/mvcc/authors.ts';
+import type { Bucket } from '../../../core/mvcc/backend.ts';
+
+/** A running hash with two lanes of FNV-1a. Equal runs have equal hashes. */
+export class Digest {
+  #a = 0x811c9dc5;
+  #b = 0x1234567;
+
+  number(value: number): this {
+    this.#a = Math.imul(this.#a ^ (value | 0), 0x01000193);
+    this.#b = Math.imul(this.#b ^ ((value / 2 ** 20) | 0) ^ this.#a, 0x01000193) + 1;
+    return this;
+  }
+
+  text(value: string): this {
+    for (let i = 0; i < value.length; i++) this.number(value.charCodeAt(i));
+    return this.number(value.length);
+  }
+
+  bytes(value: Uint8Array): this {
+    for (const byte of value) this.number(byte);
+    return this.number(value.length);
+  }
+
+  get value(): string {
+    const hex = (lane: number) => (lane >>> 0).toString(16).padStart(8, '0');
+    return hex(this.#a) + hex(this.#b);
+  }
+}
+
+/** JSON with byte arrays as text and bigints as "123n". Written by hand because it runs for every entry. */
+function jsonOf(value: unknown): string | undefined {
+  switch (typeof value) {
+    case 'string':
+      return JSON.stringify(value);
+    case 'number':
+    case 'boolean':
+      return `${value}`;
+    case 'bigint':
+      return `"${value}n"`;
+    case 'object':
+      break;
+    default:
+      return undefined;
+  }
+  if (value === null) return 'null';
+  if (value instanceof Uint8Array) return JSON.stringify(Buffer.from(value).toString('latin1'));
+  if (Array.isArray(value)) return `[${value.map((each) => jsonOf(each) ?? 'null').join()}]`;
+  let text = '';
+  for (const name in value) {
+    const inner = jsonOf((value as Record<string, unknown>)[name]);
+    if (inner !== undefined) text += `${text === '' ? '' : ','}"${name}":${inner}`;
+  }
+  return `{${text}}`;
+}
+
+/** Converts a result of the state machine or of its model to text, so that equal results are equal texts. */
+export function resultText(result: object | undefined): string {
+  if (result === undefined) return '';
+  if (result instanceof RosterError) return `{"refused":"${result.code}"}`;
+  return jsonOf(result)!;
+}
+
+/** A hash of the readable state. Equal on all members that have applied the same entries. */
+export function stateDigest({ store, lessor }: StateMachine): string {
+  const digest = new Digest().number(store.revision).number(store.compactRevision);
+  const all = store.range('\0', '\0');
+  if (typeof all === 'string') throw new Error('the latest revision can always be read');
+  for (const kv of all.kvs) digest.text(`${resultText(kv)} ${authorText(store, kv.mod_revision)}`);
+  for (const id of lessor.list().sort((a, b) => (a < b ? -1 : 1))) {
+    const life = lessor.timeToLive(id);
+    digest.text(`${id} ${life?.ttlSeconds} ${life?.keys().sort().join()}`);
+  }
+  return digest.value;
+}
+
+/** Who changed the keys at `revision`, when and why. */
+export function authorText({ authors }: StateMachine['store'], revision: number): string {
+  return jsonOf(authors.of(revision)) ?? '';
+}
+
+const ROWS: readonly Bucket[] = ['key', 'lease', 'members', 'members_removed', 'cluster'];
+
+/**
+ * A hash of all rows, including history. Equal on all members that have applied the same entries and finished
+ * compacting.
+ */
+export function rowsDigest({ backend, store }: StateMachine): string {
+  const digest = new Digest();
+  store.authors.flush();
+  backend.scan('meta', '', undefined, (key, row) => {
+    if (isAuthorsRow(key)) digest.text(key).bytes(row);
+    return true;
+  });
+  for (const bucket of ROWS) {
+    backend.scan(bucket, '', undefined, (key, row) => {
+      digest.text(key).bytes(row);
+      return true;
+    });
+  }
+  return digest.value;
+}

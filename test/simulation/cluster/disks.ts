@@ -1,0 +1,141 @@
+/**
+ * The disks of one member: one for the log, which can tear writes, stall, fill up, lose data and flip bits, and one for
+ * the state. This file decides what survives a crash; when faults happen is up to the nemesis and the seed.
+ */
+
+import { type Recovered, recover } from '../../../core/log/recover.ts';
+import { BTree } from '../../../core/util/btree.ts';
+import type { Prng } from '../../../core/util/prng.ts';
+import { MemoryDisk as BackendDisk } from '../../../server/storage/memory/memory-backend.ts';
+import { MemoryPlace } from '../../../server/storage/memory/memory-staging.ts';
+import { MemoryDisk as LogDisk } from '../../support/memory-disk.ts';
+import type { Host } from './host.ts';
+import { check } from './violation.ts';
+
+/** Runs all steps of a production start at once. */
+export function run<R>(steps: Generator<unknown, R>): R {
+  for (;;) {
+    const step = steps.next();
+    if (step.done === true) return step.value;
+  }
+}
+
+export class Disks {
+  readonly place: MemoryPlace;
+  readonly #host: Host;
+  readonly #prng: Prng;
+  #log: LogDisk;
+  #stalledUntilMs = 0;
+  /** Repairs the present damage, which a start must refuse. Undefined if there is none. */
+  #rot: (() => void) | undefined;
+  /** Copies of what a lying disk has really stored, oldest first. */
+  #copies: LogDisk[] = [];
+
+  /** `later` runs a task on the member if it is still alive then. */
+  constructor(host: Host, prng: Prng, later: (delayMs: number, task: () => void) => void) {
+    this.#host = host;
+    this.#prng = prng;
+    const { sectorBytes, diskMs } = host.settings;
+    const defer = (finish: () => void) => {
+      const stalledMs = Math.max(0, this.#stalledUntilMs - host.time.nowMs);
+      later(stalledMs + prng.float() * diskMs, finish);
+    };
+    this.#log = new LogDisk({ sectorBytes, defer });
+    this.place = new MemoryPlace(this.#newBackendDisk());
+  }
+
+  get log(): LogDisk {
+    return this.#log;
+  }
+
+  #newBackendDisk(): BackendDisk {
+    const disk = new BackendDisk();
+    if (this.#host.bug.commitLosesKeys !== true) return disk;
+    const write = disk.write.bind(disk);
+    disk.write = (generation) => write({ rows: { ...generation.rows, key: new BTree() } } as typeof generation);
+    return disk;
+  }
+
+  /** Crashes the process or the whole machine. Which writes in progress survive is random. */
+  crash(powerLoss: boolean): void {
+    const chance = this.#prng.int(4);
+    const survives = () => (chance === 0 ? false : chance === 1 ? true : this.#prng.int(2) === 0);
+    if (this.#log.pending.length > 0) this.#host.tally.count('crashWithPendingWrites');
+    const real = powerLoss ? this.#log.afterPowerLoss(survives) : this.#log.afterKill(survives);
+    this.#log = (powerLoss ? this.#copies[0]?.afterPowerLoss(() => false) : undefined) ?? real;
+  }
+
+  /** Delays all operations of the log's disk until then. */
+  stallUntil(ms: number): void {
+    this.#stalledUntilMs = Math.max(this.#stalledUntilMs, ms);
+  }
+
+  /** Leaves no free space on the disk. */
+  fill(): void {
+    this.#log.capacityBytes = this.#log.list().reduce((bytes, name) => bytes + this.#log.size(name), 0);
+  }
+
+  free(): void {
+    this.#log.capacityBytes = Number.POSITIVE_INFINITY;
+    this.#stalledUntilMs = 0;
+  }
+
+  /** Whether the log is damaged so that a start must refuse it. */
+  get rotten(): boolean {
+    return this.#rot !== undefined;
+  }
+
+  /** Repairs the damage, as from a backup. */
+  restore(): void {
+    this.#rot?.();
+    this.#rot = undefined;
+  }
+
+  /** Gives up the damaged log. */
+  accept(): void {
+    this.#rot = undefined;
+  }
+
+  /** Makes the next write to the log fail. */
+  failSync(): void {
+    this.#log.failNext('write', new Error('sync: input/output error'));
+  }
+
+  /** From now on a power loss takes back what was confirmed since the call before the last one. */
+  keepCopy(): void {
+    this.#copies = [...this.#copies, this.#log.afterPowerLoss(() => false)].slice(-2);
+  }
+
+  /**
+   * Flips one bit in the log of a dead member. A start must refuse the log or find everything in it, except for the
+   * last record, where damage cannot be distinguished from an incomplete write: that case is undone. With `forGood`,
+   * damage that a start refuses remains.
+   */
+  rot(forGood: boolean): void {
+    const before = run(recover(this.#log));
+    const names = this.#log.list();
+    if (before.kind !== 'recovered' || names.length === 0) return;
+    const name = names[this.#prng.int(names.length)]!;
+    const [offset, mask] = [this.#prng.int(this.#log.size(name)), 1 << this.#prng.int(8)];
+    this.#log.corrupt(name, offset, mask);
+    const after = run(recover(this.#log));
+    const refused = after.kind === 'damaged';
+    this.#host.tally.count(refused ? 'rotRefused' : 'rotHarmless');
+    if (!refused) {
+      const kept = after.kind === 'recovered' && after.tail.sequence >= before.tail.sequence - 1;
+      check(kept, 'log', () => `a bit of ${name} at ${offset} takes more than the last record without an error`);
+      if (after.tail.sequence === before.tail.sequence) sameLog(before, after, `${name} at ${offset}`);
+    }
+    const undo = () => this.#log.corrupt(name, offset, mask);
+    if (refused && forGood) this.#rot = undo;
+    else undo();
+  }
+}
+
+function sameLog(before: Recovered, after: Recovered, where: string): void {
+  const textOf = ({ entries, hardState, prevIndex, prevTerm }: Recovered) =>
+    `${prevIndex} ${prevTerm} ${hardState.term} ${hardState.vote} ${hardState.commit} ${entries
+      .map(({ index, term, type, data }) => `${index} ${term} ${type} ${Buffer.from(data).toString('latin1')}`)
+      .join()}`;
+  check(textOf(before) === textOf(after), 'log', () => `a bit of ${where} changes what the log says`);
+}

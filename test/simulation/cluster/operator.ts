@@ -1,0 +1,252 @@
+/**
+ * The operator of the cluster. Adds, promotes, removes and replaces members through any member, and starts and stops
+ * their processes. Its decisions use what the cluster reports, not what the checkers know; only the processes follow
+ * the real configuration.
+ */
+import { RosterError } from '../../../core/errors.ts';
+import type { ApplyResult } from '../../../core/machine/machine.ts';
+import type { Node } from '../../../core/node/node.ts';
+import { changed, confChangeOf } from '../../../core/raft/conf-change.ts';
+import type { ConfState } from '../../../core/raft/messages.ts';
+import type { Prng } from '../../../core/util/prng.ts';
+import { defaults } from '../../../core/wire/binary.ts';
+import { Member as MemberRow } from '../../../core/wire/messages.ts';
+import type { MemberChange } from '../../../core/wire/stored.ts';
+import type { Host } from './host.ts';
+import { type Member, peerUrl } from './member.ts';
+import { Turnover } from './turnover.ts';
+
+/** The largest number of processes, including those of removed members. */
+const PROCESSES_MAX = 8;
+const VOTERS_MAX = 5;
+/** Changes requested at the same time. The cluster makes them one after the other. */
+const CHANGES_MAX = 2;
+/** The process of a removed member that does not notice its removal (a ghost) is stopped after at most this time. */
+const GHOST_MS_MAX = 8_000;
+const LOOK_MS = 250;
+/** A change without a response may stay pending this long in a paused member. */
+const OPEN_MS = 20_000;
+const FIRST_NEW_ID = 11n;
+/** The longest time that a moved member keeps listening on its old address. */
+const MOVE_MS_MAX = 8_000;
+
+export class Operator {
+  readonly #host: Host;
+  readonly #prng: Prng;
+  #nextId = FIRST_NEW_ID;
+  /** The number of changes in progress. */
+  #busy = 0;
+  #over = false;
+  /** Members that are being added, until the outcome is known. */
+  readonly #adding = new Set<bigint>();
+  readonly #ghosts = new Set<Member>();
+  /** Members whose address is being changed, or may still change. */
+  readonly #moving = new Set<bigint>();
+  #moves = 0;
+  readonly #turnover: Turnover | undefined;
+  /** Requested changes whose outcome is not known yet. */
+  readonly open = new Set<Omit<MemberChange, 'id'>>();
+
+  constructor(host: Host, prng: Prng) {
+    this.#host = host;
+    this.#prng = prng;
+    this.#turnover = host.settings.turnover ? new Turnover(host, prng) : undefined;
+  }
+
+  start(): void {
+    if (this.#host.settings.memberChangeMs === 0) return;
+    this.#turnover?.start();
+    this.#look();
+    this.#plan();
+  }
+
+  /** Requests no more changes. Processes still follow the configuration. */
+  end(): void {
+    this.#over = true;
+    this.#turnover?.end();
+    this.#follow();
+    for (const ghost of this.#ghosts) if (this.#prng.int(2) === 0) this.#host.discard(ghost);
+  }
+
+  /** Stops the remaining processes of removed members. */
+  rest(): void {
+    for (const ghost of this.#ghosts) this.#host.discard(ghost);
+  }
+
+  #plan(): void {
+    this.#host.time.after(this.#prng.float() * 2 * this.#host.settings.memberChangeMs, () => {
+      if (this.#over) return;
+      if (this.#busy < CHANGES_MAX) this.#act();
+      this.#plan();
+    });
+  }
+
+  #look(): void {
+    this.#host.time.after(LOOK_MS, () => {
+      this.#follow();
+      this.#look();
+    });
+  }
+
+  /** Starts a process for every member of the configuration, and stops all others after a while. */
+  #follow(): void {
+    const { conf, entries } = this.#host.state;
+    if (conf === undefined) return;
+    const ids = new Set([...conf.voters, ...conf.voters_outgoing, ...conf.learners, ...conf.learners_next]);
+    if (this.#over) for (const id of this.#coming(conf)) ids.add(id);
+    for (const id of this.#adding) {
+      if (!ids.has(id)) continue;
+      this.#adding.delete(id);
+      this.#host.newMember(id).start();
+    }
+    for (const member of this.#host.members) {
+      const gone = !ids.has(member.id) && entries.some(({ change }) => change?.remove === member.id);
+      if (!gone || this.#ghosts.has(member)) continue;
+      this.#ghosts.add(member);
+      if (this.#over) continue;
+      this.#host.time.after(this.#prng.float() * GHOST_MS_MAX, () => this.#host.discard(member));
+    }
+  }
+
+  /** Voters that are in an uncommitted change. The change may not be committed without them. */
+  #coming(conf: ConfState): bigint[] {
+    const { raft, state } = this.#host;
+    return raft.changesAfter(state.confIndex).flatMap((entry) => {
+      const next = changed(conf, confChangeOf(entry));
+      return next instanceof Error ? [] : next.voters;
+    });
+  }
+
+  #pick<T>(from: readonly T[]): T | undefined {
+    return from.length === 0 ? undefined : from[this.#prng.int(from.length)];
+  }
+
+  /** Requests one change, based on the configuration that a random member knows. */
+  #act(): void {
+    const through = this.#pick(this.#host.members.filter(({ node }) => node !== undefined));
+    if (through === undefined) return;
+    through.enter(() => {
+      const { node, machine } = through;
+      if (node === undefined || machine === undefined) return;
+      const { voters, learners } = machine.confState;
+      const change = this.#choose(voters, learners);
+      if (change === undefined) {
+        this.#update(node, this.#pick([...voters, ...learners])!);
+        return;
+      }
+      this.#busy++;
+      this.open.add(change);
+      let waits = true;
+      const over = () => {
+        if (waits) this.#busy--;
+        waits = false;
+      };
+      const { run } = through;
+      node.changeMembers(change, (result) => {
+        over();
+        this.#told(change, result);
+      });
+      // A crashed process sends no response.
+      const look = () => {
+        if (through.run !== run) {
+          if (waits) this.#forgetLater(change);
+          over();
+        } else if (waits) this.#host.time.after(LOOK_MS, look);
+      };
+      look();
+    });
+  }
+
+  /** Changes the address of a member or the cluster version. */
+  #update(node: Node, id: bigint): void {
+    if (this.#prng.int(2) > 0 && !this.#moving.has(id)) {
+      this.#move(node, id);
+      return;
+    }
+    const cluster_version = { version: `3.${this.#prng.int(9)}.0`, release: `0.${this.#prng.int(9)}.0` };
+    node.propose({ cluster_version }, (result) =>
+      this.#host.tally.count(result instanceof Error ? 'updateFailed' : 'updated'),
+    );
+  }
+
+  /** The member listens on its new address before the cluster learns it, and leaves the old one some time later. */
+  #move(node: Node, id: bigint): void {
+    const { places, tally, time } = this.#host;
+    const url = `http://m${id}-${++this.#moves}:2380`;
+    const before = places.of(id);
+    places.open(id, url);
+    this.#moving.add(id);
+    node.propose({ member_update: { ID: id, peerURLs: [url] } }, (result) => {
+      tally.count(result instanceof Error ? 'moveFailed' : 'moved');
+      if (isOpen(result)) return;
+      const left = result instanceof Error ? [url] : before;
+      const delayMs = result instanceof Error ? 0 : this.#prng.float() * MOVE_MS_MAX;
+      time.after(delayMs, () => {
+        for (const each of left) places.close(id, each);
+        this.#moving.delete(id);
+      });
+    });
+  }
+
+  #told(change: Omit<MemberChange, 'id'>, result: ApplyResult): void {
+    const what = change.add?.isLearner === true ? 'addLearner' : Object.keys(change)[0]!;
+    const outcome = result instanceof RosterError ? `refused:${result.code}` : what;
+    this.#host.tally.count(`member:${outcome}`);
+    this.#host.tally.note(this.#host.time.nowMs, 0, `member change ${what}: ${outcome}`);
+    if (isOpen(result)) this.#forgetLater(change);
+    else this.open.delete(change);
+  }
+
+  #forgetLater(change: Omit<MemberChange, 'id'>): void {
+    this.#host.time.after(OPEN_MS, () => this.open.delete(change));
+  }
+
+  /**
+   * Voters do not change from the loss of a log to the end of its refill, because that could cost the majority
+   * (core/raft/refill.ts). The cluster cannot know of the loss before the member starts again.
+   */
+  get #isLogLost(): boolean {
+    return this.#host.members.some(({ disks, refilling }) => disks.rotten || refilling);
+  }
+
+  #choose(voters: readonly bigint[], learners: readonly bigint[]): Omit<MemberChange, 'id'> | undefined {
+    const rotten = this.#host.members.find(({ disks }) => disks.rotten);
+    if (rotten !== undefined && voters.includes(rotten.id)) return { remove: rotten.id };
+    const dice = this.#prng.int(12);
+    if (dice >= 10) return undefined;
+    if (this.#turnover !== undefined) return this.#replace(this.#turnover, voters, learners);
+    const isHurt = this.#isLogLost;
+    const room = this.#host.members.length + this.#adding.size < PROCESSES_MAX && voters.length < VOTERS_MAX;
+    if (dice < 3 && room) return this.#add(true);
+    if (dice < 4 && room) return this.#add(isHurt);
+    if (dice < 7 && learners.length > 0 && !isHurt) return { promote: this.#pick(learners)! };
+    // The learner may have been promoted in the meantime.
+    if (dice < 8 && learners.length > 0 && !isHurt) return { remove: this.#pick(learners)! };
+    if (voters.length > this.#host.settings.votersMin && !isHurt) return { remove: this.#pick(voters)! };
+    return room ? this.#add(this.#prng.int(2) === 0 || isHurt) : undefined;
+  }
+
+  #replace(
+    turnover: Turnover,
+    voters: readonly bigint[],
+    learners: readonly bigint[],
+  ): Omit<MemberChange, 'id'> | undefined {
+    if (this.#isLogLost) return undefined;
+    const step = turnover.next(voters);
+    if (step !== 'add') return step;
+    if (learners.length > 0) return { promote: this.#pick(learners)! };
+    const room = this.#host.members.length + this.#adding.size < PROCESSES_MAX;
+    return room ? this.#add(this.#prng.int(3) === 0) : undefined;
+  }
+
+  #add(isLearner: boolean): Omit<MemberChange, 'id'> {
+    const ID = this.#nextId++;
+    this.#adding.add(ID);
+    return { add: { ...defaults(MemberRow), ID, peerURLs: [peerUrl(ID)], isLearner } };
+  }
+}
+
+/** Whether the change may still take effect. */
+function isOpen(result: ApplyResult): boolean {
+  return result instanceof RosterError && (result.code === 'Timeout' || result.code === 'Stopped');
+}

@@ -1,0 +1,82 @@
+/** Builds the requests of clients, and derives their effects on each key. */
+
+import type { ProposedRequest } from '../../../core/machine/machine.ts';
+import { defaults } from '../../../core/wire/binary.ts';
+import * as m from '../../../core/wire/messages.ts';
+import type { InternalRequest } from '../../../core/wire/stored.ts';
+import type { KeyAction } from './history.ts';
+import type { Member } from './member.ts';
+
+const bytes = (text: string) => Uint8Array.from(Buffer.from(text, 'latin1'));
+
+export function putOf(key: string, value: string, lease = 0n): m.PutRequest {
+  return { ...defaults(m.PutRequest), key, value: bytes(value), lease };
+}
+
+export function deleteOf(key: string): m.DeleteRangeRequest {
+  return { ...defaults(m.DeleteRangeRequest), key };
+}
+
+function rangeOf(key: string): m.RangeRequest {
+  return { ...defaults(m.RangeRequest), key };
+}
+
+/** If the first key has the value `expected`, puts `value` to all keys. Otherwise reads them. */
+export function casOf(keys: readonly string[], expected: string | undefined, value: string): m.TxnRequest {
+  const { CREATE, VALUE } = m.CompareTarget.values;
+  const base = { ...defaults(m.Compare), key: keys[0]!, result: m.CompareResult.values.EQUAL };
+  const absent = { ...base, target: CREATE, create_revision: 0 };
+  const compare = expected === undefined ? absent : { ...base, target: VALUE, value: bytes(expected) };
+  return {
+    compare: [compare],
+    success: keys.map((key) => ({ request_put: putOf(key, value) })),
+    failure: keys.map((key) => ({ request_range: rangeOf(key) })),
+  };
+}
+
+/** Reads the key at an earlier revision in a replicated transaction, which must give the same result on all members. */
+export function pastOf(key: string, revision: number, value: string): m.TxnRequest {
+  const past = { request_range: { ...rangeOf(key), revision } };
+  return { compare: [], success: [past, { request_put: putOf(key, value) }], failure: [] };
+}
+
+/** Reads all keys from the state of the member. */
+export function readAll(member: Member): { seen: Map<string, string>; revision: number } {
+  const result = member.machine!.range({ ...rangeOf('\0'), range_end: '\0' });
+  if (result instanceof Error) throw result;
+  const seen = new Map(result.kvs.map((kv) => [kv.key, Buffer.from(kv.value).toString('latin1')]));
+  return { seen, revision: result.header!.revision };
+}
+
+interface ResultShape {
+  refused?: string;
+  deleted?: number;
+  succeeded?: boolean;
+  responses?: { response_range?: { kvs: { value: string }[] } }[];
+}
+
+/** Returns the effect of a write on each of its keys, given its result as text. */
+export function actionsOf(request: Omit<InternalRequest, 'id'> | ProposedRequest, text: string): [string, KeyAction][] {
+  const result = JSON.parse(text) as ResultShape;
+  if (result.refused !== undefined) return [];
+  const { put, delete_range, txn } = request;
+  const textOf = (value: Uint8Array) => Buffer.from(value).toString('latin1');
+  if (put !== undefined) return [[put.key, { kind: 'put', value: textOf(put.value) }]];
+  if (delete_range !== undefined) return [[delete_range.key, { kind: 'delete', found: result.deleted === 1 }]];
+  if (txn === undefined) return [];
+  const [compare] = txn.compare;
+  if (compare === undefined) {
+    const { request_put } = txn.success[1]!;
+    return [[request_put!.key, { kind: 'put', value: textOf(request_put!.value) }]];
+  }
+  const expected = compare.value === undefined ? undefined : textOf(compare.value);
+  const swapped = result.succeeded === true;
+  return txn.success.map(({ request_put }, place) => {
+    const { key } = request_put!;
+    const value = textOf(request_put!.value);
+    if (place === 0 && swapped) return [key, { kind: 'cas', expected, value, swapped }];
+    if (swapped) return [key, { kind: 'put', value }];
+    // The value that it read says more than the failed comparison.
+    return [key, { kind: 'read', value: result.responses?.[place]?.response_range?.kvs[0]?.value }];
+  });
+}

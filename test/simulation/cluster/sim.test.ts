@@ -1,0 +1,62 @@
+/** Runs whole clusters through `npm run sim`, and tests how it handles failing runs. */
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { byTier } from '../../support/tier.ts';
+import { BUGS } from './bugs.ts';
+import { type Compiled, compile } from './compiled.ts';
+import { runSeed, type Task } from './seed-run.ts';
+import { FAULTS, settingsOf } from './settings.ts';
+import { SHRINK_RUNS_MAX, shrink } from './shrink.ts';
+
+const SEEDS = byTier({ ci: 60, soak: 2_000 });
+const SEED_TIMEOUT_MS = 4_000;
+
+let compiled: Compiled;
+beforeAll(async () => {
+  compiled = await compile();
+});
+afterAll(() => compiled.remove());
+
+describe('a cluster of production code', () => {
+  it(`keeps every promise over ${SEEDS} seeds`, { timeout: SEEDS * SEED_TIMEOUT_MS }, async () => {
+    const { code, output } = await compiled.sim('--seeds', `${SEEDS}`, '--no-shrink');
+    console.log(output);
+    expect(output).toMatch(new RegExp(`^${SEEDS} of ${SEEDS} seeds, 0 failed; \\d+ a minute`, 'm'));
+    expect(code).toBe(0);
+    // Every fault must have happened at least once, or the run proves nothing about it.
+    const fired = /^faults that fired: (.*)$/m.exec(output)![1];
+    for (const fault of FAULTS) expect(fired).toContain(`${fault} `);
+    for (const what of ['snapshotInstalled', 'member:promote', 'refillDone', 'leasesExpired'])
+      expect(output).toContain(what);
+  });
+
+  it('runs the same way for a seed in any process', async () => {
+    for (const seed of [3, 4]) {
+      const { output } = await compiled.sim('--seed', `${seed}`);
+      expect(JSON.parse(output)).toEqual(runSeed({ seed }));
+    }
+    expect(runSeed({ seed: 3 })).not.toEqual(runSeed({ seed: 4 }));
+  });
+});
+
+describe('a run that fails', () => {
+  it('is reduced to a smaller one that breaks the same promise', async () => {
+    const run = (task: Task) => Promise.resolve(runSeed(task, BUGS.hastyLog()));
+    const failed = await run({ seed: 22 });
+    if (failed.ok) return expect.fail('the bug was not found');
+    const small = await shrink({ seed: 22 }, failed, run);
+    expect(small.settings).toMatchObject({ faults: [], clients: 1, keys: 1, members: 3 });
+    expect(small.settings.faultMs).toBeLessThan(settingsOf(22).faultMs / 4);
+    expect(small.outcome.checker).toBe('raft');
+    expect(small.runs).toBeLessThanOrEqual(SHRINK_RUNS_MAX);
+    expect(runSeed({ seed: 22, settings: small.settings }, BUGS.hastyLog())).toEqual(small.outcome);
+  });
+
+  it('can be replayed with --seed and --settings', async () => {
+    const changes = JSON.stringify({ faultMs: 100, clients: 0, watchers: 0, loss: 1, staysDead: 0 });
+    const { code, output } = await compiled.sim('--seed', '1', '--settings', changes);
+    expect(output).toContain('"ok":true');
+    expect(code).toBe(0);
+    expect(await compiled.sim('--seeds', 'many')).toMatchObject({ code: 2 });
+    expect((await compiled.sim('--help')).output).toContain('--settings JSON');
+  });
+});

@@ -1,0 +1,35 @@
+/** Virtual time: runs tasks in an order that depends only on how they were scheduled. */
+import { Heap, type HeapItem, NOT_IN_HEAP } from '../../../core/util/heap.ts';
+
+interface Happening extends HeapItem {
+  readonly atMs: number;
+  readonly order: number;
+  readonly run: () => void;
+}
+
+export class Timeline {
+  /** True time in milliseconds. */
+  nowMs = 0;
+  /** The number of tasks that have run. */
+  steps = 0;
+  readonly #queue = new Heap<Happening>((a, b) => a.atMs < b.atMs || (a.atMs === b.atMs && a.order < b.order));
+  #order = 0;
+
+  /** Runs `run` after `delayMs`. Tasks with the same time run in the order in which they were scheduled. */
+  after(delayMs: number, run: () => void): void {
+    this.#queue.push({ atMs: this.nowMs + delayMs, order: this.#order++, run, heapIndex: NOT_IN_HEAP });
+  }
+
+  /** Runs all tasks until `untilMs`, or until `enough` returns true after a task. */
+  runUntil(untilMs: number, enough: () => boolean = () => false): boolean {
+    for (let next = this.#queue.peek(); next !== undefined && next.atMs <= untilMs; next = this.#queue.peek()) {
+      this.#queue.pop();
+      this.nowMs = next.atMs;
+      this.steps++;
+      next.run();
+      if (enough()) return true;
+    }
+    this.nowMs = untilMs;
+    return false;
+  }
+}

@@ -1,0 +1,30 @@
+/** Without faults, every output agrees with the truth. */
+import { check } from '../../cluster/violation.ts';
+import { LEADER_PORT_MIN } from '../system/leader.ts';
+import { READMISSION_MS, RECONNECT_MS } from './bounds.ts';
+import type { View } from './view.ts';
+
+/** Applies to each instance as soon as no fault has affected it or the reader for `calmMs`. */
+export function checkListed(view: View, calmMs: number): void {
+  for (const { instance, usable, writable } of view.instances) {
+    const isDue = Math.min(writable.ms, view.connectedMs, calmMs) >= RECONNECT_MS + READMISSION_MS;
+    check(
+      !isDue || usable.ms < READMISSION_MS || view.ports?.includes(instance.port) === true,
+      'convergence',
+      () => `${view}, although ${instance.id} is usable and nothing is in its way`,
+    );
+  }
+}
+
+/** Applies at the end of a run. */
+export function checkExact(view: View): void {
+  const expected = view.instances.filter(({ usable }) => usable.ms >= 0).map(({ instance }) => instance.port);
+  const isOptional = (port: number) =>
+    port >= LEADER_PORT_MIN ||
+    view.instances.some((truth) => truth.instance.port === port && truth.usable.ms < 0 && truth.isShadowed(view));
+  check(
+    view.ports?.filter((port) => !isOptional(port)).join() === expected.join(),
+    'convergence',
+    () => `${view} after all faults have ended, instead of [${expected.join(' ')}]`,
+  );
+}

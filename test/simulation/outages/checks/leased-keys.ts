@@ -1,0 +1,75 @@
+/** A leased key without a marker is never held, although its port stays open. Some outputs keep it for a fixed time. */
+import { check } from '../../cluster/violation.ts';
+import { nowMs } from '../platform/scheduler.ts';
+import { LEADER_PORT_MIN, LEASED_KEYS } from '../system/leader.ts';
+import type { Store } from '../system/store.ts';
+import { GUARD_MS, READER_MS, RECONNECT_MS, RETENTION_MS, UNPROVEN_MS } from './bounds.ts';
+import type { View } from './view.ts';
+
+export class LeasedKeys {
+  /** When the store last had each value, by `<list>:<port>`. */
+  readonly #storedMs = new Map<string, number>();
+  /** When each list of `legacy` last showed the stored key. */
+  readonly #currentMs = new Map<View, number>();
+  #servingMs = 0;
+  #rollback = { atMs: -1, lastServingMs: 0 };
+
+  /** Exception: only a rebuild is certain to be noticed, because a restore with a small bump looks like a compaction. */
+  noteRollback(isRebuild: boolean): void {
+    // Exception: a key that a reader first saw after a rollback is not retained in the next one.
+    const isCertain = isRebuild && (this.#rollback.atMs < 0 || nowMs() - this.#rollback.atMs > UNPROVEN_MS);
+    this.#rollback = { atMs: nowMs(), lastServingMs: isCertain ? this.#servingMs : Number.POSITIVE_INFINITY };
+  }
+
+  /** A deletion or compaction can hide a rebuild. */
+  noteGap(): void {
+    this.#rollback.lastServingMs = Number.POSITIVE_INFINITY;
+  }
+
+  update(store: Store): void {
+    if (!store.isServing) return;
+    this.#servingMs = nowMs();
+    for (const [name, key] of Object.entries(LEASED_KEYS)) {
+      this.#storedMs.set(`${name}:${store.get(key)?.split(':')[1]}`, nowMs());
+    }
+  }
+
+  check(view: View): void {
+    if (view.query.service === 'legacy' && view.output.unmarked !== undefined) this.#checkKept(view);
+    if (view.connectedMs < RECONNECT_MS) return;
+    const { unmarked } = view.output;
+    for (const port of view.ports ?? []) {
+      if (port < LEADER_PORT_MIN) continue;
+      const storedMs = this.#storedMs.get(`${view.query.service}:${port}`) ?? 0;
+      const isKept = unmarked === 'guard' || (unmarked === 'retain' && storedMs <= this.#rollback.atMs);
+      const goneMs = Math.min(view.connectedMs, nowMs() - Math.max(storedMs, this.#rollback.atMs));
+      check(
+        isKept ? goneMs < RECONNECT_MS + GUARD_MS : nowMs() - storedMs <= READER_MS,
+        'leased-keys',
+        () => `${view}, although the store no longer has the leased key with port ${port}`,
+      );
+    }
+  }
+
+  #checkKept(view: View): void {
+    const { ports, reader, output } = view;
+    if (ports === undefined || reader.denial !== undefined) this.#currentMs.delete(view);
+    else if (
+      view.connectedMs >= RECONNECT_MS &&
+      ports.some((port) => this.#storedMs.get(`legacy:${port}`) === nowMs())
+    ) {
+      this.#currentMs.set(view, nowMs());
+    }
+    const currentMs = this.#currentMs.get(view);
+    if (currentMs === undefined || ports?.length !== 0) return;
+    const { atMs, lastServingMs } = this.#rollback;
+    const isLost = currentMs >= lastServingMs && currentMs < atMs && nowMs() - atMs < RETENTION_MS;
+    // Exception: a key that only a restore has brought back is not guarded.
+    const isGuarded = nowMs() - currentMs < GUARD_MS - READER_MS && (atMs < 0 || currentMs - atMs > UNPROVEN_MS);
+    check(
+      !(output.unmarked === 'guard' ? isGuarded : isLost),
+      'leased-keys',
+      () => `${view}, although its only instance has just disappeared`,
+    );
+  }
+}

@@ -1,0 +1,75 @@
+/** Held instances only fill a list to its earlier size, and do not return once others have replaced them. */
+import { check } from '../../cluster/violation.ts';
+import { nowMs } from '../platform/scheduler.ts';
+import type { Traits } from '../system/instance.ts';
+import { READER_MS, RECONNECT_MS } from './bounds.ts';
+import type { InstanceTruth } from './truth.ts';
+import type { View } from './view.ts';
+
+export class Surplus {
+  readonly #view: View;
+  /** An upper bound on the instances before the current expiries: all that had been registered by the latest removal. */
+  #earlier: readonly InstanceTruth[] = [];
+  #changedMs = 0;
+  /** The expired instances that the list has shown. */
+  readonly #held = new Set<InstanceTruth>();
+  readonly #replaced = new Set<InstanceTruth>();
+
+  constructor(view: View) {
+    this.#view = view;
+  }
+
+  reset(): void {
+    this.#replaced.clear();
+  }
+
+  check(): void {
+    const view = this.#view;
+    const { service, connectedMs, reader } = view;
+    if (service.length === 0) return;
+    for (const truth of this.#held) {
+      if (truth.expired.ms < 0) for (const set of [this.#held, this.#replaced]) set.delete(truth);
+    }
+    const isUnsettled = connectedMs < RECONNECT_MS || reader.denial !== undefined;
+    if (isUnsettled || service.some(({ leftMs }) => leftMs >= this.#changedMs)) {
+      this.#changedMs = nowMs() + 1;
+      this.#earlier = service.filter(({ registeredMs }) => registeredMs >= 0);
+    }
+    // Exceptions: a renamed host counts twice, and `db` also has the leader key.
+    if (service.some(({ twin, mayBeUnmarked }) => twin !== undefined || mayBeUnmarked)) {
+      this.reset();
+      return;
+    }
+    for (const truth of this.#replaced) {
+      check(!view.lists(truth), 'surplus', () => `${view}, although ${truth.instance.id} had been replaced`);
+    }
+    if (nowMs() - this.#changedMs < READER_MS || !service.some(({ expired }) => expired.ms >= READER_MS)) return;
+
+    const held = view.instances.filter((truth) => truth.expired.ms >= READER_MS && view.lists(truth));
+    for (const truth of held) this.#held.add(truth);
+    const registered = service.filter((truth) => truth.serving.ms >= 2 * READER_MS);
+    const size = held.length + registered.filter((truth) => view.lists(truth)).length;
+    const sizeMax = this.#earlier.filter(({ instance }) => view.matches(instance)).length;
+    // Exception: weight 0 displaces nothing that receives traffic.
+    if (!view.isWeighted && view.output.weights !== 'hidden') return;
+    // Reserves are listed together, for as long as they are the majority.
+    check(
+      held.length === 0 || size <= sizeMax + this.#strangers || 2 * held.length > size,
+      'surplus',
+      () => `${view}, but had only ${sizeMax} instances before`,
+    );
+
+    const isFull = (isMember: (traits: Traits) => boolean) =>
+      registered.filter(({ instance: { traits } }) => traits.weight !== 0 && isMember(traits)).length >=
+      this.#earlier.filter(({ instance }) => isMember(instance.traits)).length + this.#strangers;
+    for (const truth of this.#held) {
+      const { tag, zone } = truth.instance.traits;
+      if (!this.#earlier.includes(truth) || !isFull(() => true)) continue;
+      if (isFull((other) => other.tag === tag) && isFull((other) => other.zone === zone)) this.#replaced.add(truth);
+    }
+  }
+
+  get #strangers(): number {
+    return this.#view.query.service === 'db' ? 1 : 0;
+  }
+}

@@ -1,0 +1,69 @@
+/** Permissions that are revoked and granted again. A run with any of these faults has authentication enabled. */
+import type { Client } from '../../../../client/etcd/client.ts';
+import { sleep } from '../../../../lib/host/wait.ts';
+import type { Grant } from '../../../../model/access/presets.ts';
+import { AGENT_GRANTS, READER_GRANTS } from '../system/fleet.ts';
+import type { Denial } from '../system/reader.ts';
+import { grant, revoke } from '../system/users.ts';
+import type { Fault, FaultContext } from './context.ts';
+
+/** Programs try again once a minute, with jitter. */
+const NOTICE_MS = 65_000;
+
+const READER_DENIALS: readonly (readonly [Denial, prefix: string])[] = [
+  ['everything', '/'],
+  ['details', '/catalog/'],
+  ['holds', '/_roster/holds/'],
+  ['holds', '/_roster/overrides/'],
+];
+
+async function deny(
+  context: FaultContext,
+  user: string,
+  grants: readonly Grant[],
+  onDenied: () => void,
+): Promise<void> {
+  // A rebuilt store has no users.
+  const change = (command: (client: Client) => Promise<void>) =>
+    context.operate(async (client) => context.fleet.store.hasAuth && command(client));
+  const prefixes = grants.length > 1 ? 'everything' : grants[0]!.prefix;
+  await change((client) => {
+    onDenied();
+    context.note(`revoke the permission of ${user} for ${prefixes}`);
+    return revoke(client, user, grants);
+  });
+  await context.wait();
+  await change((client) => {
+    context.note(`grant ${user} the permission for ${prefixes}`);
+    return grant(client, user, grants);
+  });
+  await sleep(NOTICE_MS);
+}
+
+export const ACCESS_FAULTS = {
+  async denyReaders(context) {
+    const [denial, prefix] = context.pick(READER_DENIALS);
+    const grants = READER_GRANTS.filter((each) => each.prefix.startsWith(prefix));
+    const denials = context.pickSome(context.fleet.readers).map((reader) =>
+      context.ifFree(reader.answers, async () => {
+        await deny(context, reader.name, grants, () => {
+          reader.denial = denial;
+        });
+        reader.denial = undefined;
+      }),
+    );
+    await Promise.all(denials);
+  },
+
+  async denyAgents(context) {
+    const denials = context.pickSome(context.fleet.hosts).map((host) =>
+      context.ifFree(host.instances, async () => {
+        await deny(context, host.user, AGENT_GRANTS, () => {
+          host.isDenied = true;
+        });
+        host.isDenied = false;
+      }),
+    );
+    await Promise.all(denials);
+  },
+} satisfies Record<string, Fault>;

@@ -1,0 +1,72 @@
+/** Runs the outage simulator as a user does. Seeds are deterministic, so a failure can be replayed with `--seed`. */
+import { execFile } from 'node:child_process';
+import { copyFile, mkdtemp, readFile, rm, symlink } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { byTier } from '../../support/tier.ts';
+import { patched } from '../cluster/patch-loader.ts';
+import { BUGS } from './bugs.ts';
+
+const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
+
+let folder: string;
+
+beforeAll(async () => {
+  folder = await mkdtemp(join(tmpdir(), 'roster-outages-'));
+  // `npm run check` checks the types.
+  const options = ['--noCheck', '--outDir', folder, '--tsBuildInfoFile', join(folder, '.tsbuildinfo')];
+  const tsc = join(ROOT, 'node_modules', '.bin', 'tsc');
+  await promisify(execFile)(tsc, ['-p', join(ROOT, 'test', 'simulation', 'outages', 'tsconfig.json'), ...options]);
+  await copyFile(join(ROOT, 'package.json'), join(folder, 'package.json'));
+  await symlink(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
+});
+afterAll(() => rm(folder, { recursive: true, force: true }));
+
+function simulate(...args: string[]): Promise<{ code: unknown; output: string }> {
+  const main = join(folder, 'test', 'simulation', 'outages', 'main.js');
+  return new Promise((resolve) => {
+    execFile(process.execPath, [main, '--workers', '1', ...args], (error, stdout, stderr) =>
+      resolve({ code: error === null ? 0 : error.code, output: stdout + stderr }),
+    );
+  });
+}
+
+describe('the outage simulator', { timeout: byTier({ ci: 600_000, soak: 3_600_000 }) }, () => {
+  it('finds no violation in the first seeds', async () => {
+    const seeds = byTier({ quick: 2, ci: 8, soak: 300 });
+    expect(await simulate('--seeds', String(seeds))).toEqual({ code: 0, output: `${seeds} passed, 0 failed\n` });
+  });
+
+  it('finds no violation in the first seeds of rollouts', async () => {
+    const seeds = byTier({ quick: 2, ci: 10, soak: 200 });
+    const result = await simulate('--scenario', 'rollouts', '--seeds', String(seeds));
+    expect(result).toEqual({ code: 0, output: `${seeds} passed, 0 failed\n` });
+  });
+
+  it('needs at most twelve times the requests for a rollout to ten times the instances', async () => {
+    const count = async (instances: number) => {
+      const { code, output } = await simulate('--scenario', 'rollouts', '--instances', String(instances));
+      expect(code, output).toBe(0);
+      return Number(/(\d+) requests/.exec(output)![1]);
+    };
+    const size = byTier({ quick: 12, ci: 12, soak: 100 });
+    expect((await count(10 * size)) / (await count(size))).toBeLessThanOrEqual(12);
+  });
+
+  it('can plant every bug', async () => {
+    for (const patch of BUGS.flatMap(({ patches }) => patches)) {
+      const text = await readFile(join(folder, `${patch.file}.js`), 'utf8');
+      expect(patched(text, patch)).not.toBe(text);
+    }
+  });
+
+  const bugs = byTier({ ci: BUGS.filter(({ isRare }) => !isRare), soak: BUGS });
+  it.each(bugs)('finds the bug $name with the check $checker', async ({ name, checker }) => {
+    const { code, output } = await simulate('--bug', name, '--seeds', '50');
+    expect(output).toMatch(new RegExp(`^seed \\d+ failed at [\\d.]+ s, ${checker}: `));
+    expect(code).toBe(1);
+  });
+});

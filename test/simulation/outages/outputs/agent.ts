@@ -1,0 +1,132 @@
+/** What an agent serves from its catalog, without the listeners. */
+import type { Hono } from 'hono';
+import { decode } from '../../../../core/wire/binary.ts';
+import { sleep } from '../../../../lib/host/wait.ts';
+import { Catalog } from '../../../../registrator/catalog/catalog.ts';
+import { NodeDirectory } from '../../../../registrator/catalog/nodes.ts';
+import { OnDemandCatalog } from '../../../../registrator/catalog/on-demand.ts';
+import type { ServiceLookup } from '../../../../registrator/catalog/service-lookup.ts';
+import { defaultLayouts } from '../../../../registrator/layouts/layouts.ts';
+import { catalogRoutes } from '../../../../registrator/serve/consul/catalog/routes.ts';
+import { Waits } from '../../../../registrator/serve/consul/protocol/waits.ts';
+import { Zone } from '../../../../registrator/serve/dns/zone.ts';
+import { prometheusTargets } from '../../../../registrator/serve/prometheus/targets.ts';
+import { Assignments } from '../../../../registrator/serve/xds/assignments.ts';
+import { ClusterLoadAssignment } from '../../../../registrator/serve/xds/messages.ts';
+import { SIMULATED_DIRECTORY } from '../platform/files.ts';
+import {
+  BY_TAG,
+  coalesce,
+  formatQuery,
+  type Output,
+  type Program,
+  type ProgramContext,
+  type Query,
+  SERVICES,
+} from './output.ts';
+
+const RETRY_MS = 1_000;
+/** In an encoded SRV record: after the name, type, class, TTL, length, priority and weight. */
+const SRV_PORT_OFFSET = 16;
+
+const queries = [...SERVICES, ...BY_TAG];
+const DNS: Output = { name: 'dns', queries, weights: 'shown' };
+const CONSUL: Output = { name: 'consul', queries, weights: 'shown' };
+const PROMETHEUS: Output = { name: 'prometheus', queries, weights: 'shown' };
+const XDS: Output = { name: 'xds', queries: SERVICES, weights: 'applied', unmarked: 'guard' };
+const ON_DEMAND_DNS: Output = { ...DNS, name: 'on-demand' };
+
+export const AGENT: Program = {
+  name: 'agent',
+  outputs: [DNS, XDS, CONSUL, PROMETHEUS],
+  seesAllServices: true,
+  start(context) {
+    const { client, log, storage, show } = context;
+    const catalog = new Catalog(client, defaultLayouts(), log, { hold: { storage } });
+    const nodes = new NodeDirectory(catalog, { client, log });
+    nodes.start();
+    askDns(DNS, catalog, context);
+    followXds(catalog, context);
+    const consul = catalogRoutes({ catalog, nodes, waits: new Waits(), callers: { async checkLocal() {} } });
+    const prometheus = prometheusTargets(catalog);
+    for (const query of queries) {
+      void blockOnConsul(consul, query, (ports) => show(CONSUL, query, ports));
+      askOnChange(catalog, query, () => scrape(prometheus, query, (ports) => show(PROMETHEUS, query, ports)));
+    }
+    return () => catalog.freshness;
+  },
+};
+
+export const ON_DEMAND_AGENT: Program = {
+  name: 'on-demand',
+  outputs: [ON_DEMAND_DNS],
+  seesAllServices: false,
+  start(context) {
+    const directory = `${SIMULATED_DIRECTORY}/catalog.d`;
+    const catalog = new OnDemandCatalog(context.client, defaultLayouts(), context.log, { directory });
+    askDns(ON_DEMAND_DNS, catalog, context);
+    return () => catalog.freshness;
+  },
+};
+
+/** Stands for a client that asks all the time. */
+function askOnChange(catalog: ServiceLookup, { service }: Query, ask: () => Promise<void>): void {
+  const askSoon = coalesce(() => void ask());
+  catalog.subscribe(service, askSoon);
+  askSoon();
+}
+
+function askDns(output: Output, catalog: ServiceLookup, { show }: ProgramContext): void {
+  const zone = new Zone({ domain: 'roster', catalog, ownAddress: () => undefined });
+  for (const query of output.queries) {
+    askOnChange(catalog, query, async () => {
+      const question = { name: `${formatQuery(query)}.service.roster`, type: 'SRV' };
+      await zone.prepare(question.name);
+      const { rcode, answers } = zone.answer(question);
+      const ports = answers.map((record) => record.readUInt16BE(SRV_PORT_OFFSET));
+      if (rcode !== 'SERVFAIL') show(output, query, ports);
+    });
+  }
+}
+
+function followXds(catalog: ServiceLookup, { show }: ProgramContext): void {
+  const assignments = new Assignments(catalog);
+  for (const query of XDS.queries) {
+    assignments.subscribe(query.service, (name) => {
+      const { endpoints } = decode(ClusterLoadAssignment, assignments.of(name, '')!.value);
+      const ports = endpoints
+        .flatMap(({ lb_endpoints }) => lb_endpoints)
+        .map(({ endpoint }) => endpoint!.address!.socket_address!.port_value!);
+      show(XDS, query, ports);
+    });
+  }
+}
+
+/** Asks only with blocking queries, so a change that fails to wake one goes unseen. */
+async function blockOnConsul(app: Hono, { service, tag }: Query, show: (ports: number[]) => void): Promise<void> {
+  const path = `/v1/health/service/${service}?passing${tag === undefined ? '' : `&tag=${tag}`}`;
+  for (let index = 0; ; ) {
+    const response = await app.request(`${path}&index=${index}`);
+    if (!response.ok) {
+      await sleep(RETRY_MS);
+      continue;
+    }
+    const entries = (await response.json()) as { Service: { Port: number } }[];
+    show(entries.map(({ Service }) => Service.Port));
+    const next = Number(response.headers.get('x-consul-index'));
+    index = next < index ? 0 : next;
+  }
+}
+
+async function scrape(app: Hono, query: Query, show: (ports: number[]) => void): Promise<void> {
+  const { service, tag } = query;
+  const response = await app.request(`/sd/prometheus?service=${service}${tag === undefined ? '' : `&tag=${tag}`}`);
+  if (!response.ok) {
+    // The end of a denial need not change the service.
+    if ((await response.text()).includes('permission')) setTimeout(() => void scrape(app, query, show), RETRY_MS);
+    return;
+  }
+  const groups = (await response.json()) as { targets: [string]; labels: Record<string, string> }[];
+  const healthy = groups.filter(({ labels }) => labels.__meta_roster_state === 'up');
+  show(healthy.map(({ targets }) => Number(targets[0].split(':')[1])));
+}

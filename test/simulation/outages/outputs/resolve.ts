@@ -1,0 +1,38 @@
+/** An application that calls `client.resolve`. */
+import { Service } from '../../../../client/catalog/service.ts';
+import { RosterError } from '../../../../core/errors.ts';
+import { sleep } from '../../../../lib/host/wait.ts';
+import { SIMULATED_DIRECTORY } from '../platform/files.ts';
+import { type Output, type Program, type Query, SERVICES } from './output.ts';
+
+const RETRY_MS = 1_000;
+const RESOLVE: Output = { name: 'resolve', queries: SERVICES, weights: 'shown', unmarked: 'guard' };
+
+export const APPLICATION: Program = {
+  name: 'app',
+  outputs: [RESOLVE],
+  seesAllServices: false,
+  start({ client, show }) {
+    const services = new Map<string, Service>();
+    const subscribe = async (query: Query): Promise<void> => {
+      const { service: name } = query;
+      try {
+        // This is `client.resolve` without its dynamic import, which would take real time.
+        const service = await new Service(client, name, { snapshot: `${SIMULATED_DIRECTORY}/${name}.json` }).start();
+        const report = () =>
+          show(
+            RESOLVE,
+            query,
+            service.value.map(({ port }) => port),
+          );
+        services.set(name, service.on('change', report));
+        report();
+      } catch (error) {
+        if (!(error instanceof RosterError)) throw error;
+        void sleep(RETRY_MS).then(() => subscribe(query));
+      }
+    };
+    for (const query of SERVICES) void subscribe(query);
+    return (name) => services.get(name)?.freshness;
+  },
+};

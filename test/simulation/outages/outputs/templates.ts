@@ -1,0 +1,107 @@
+/** Templates, rendered after every change. The real renderer batches changes, so it writes only some of these states. */
+import { KeyTree } from '../../../../confd/keys/key-tree.ts';
+import { Mirror } from '../../../../confd/keys/mirror.ts';
+import { Reader as KeyReader } from '../../../../confd/keys/reader.ts';
+import { ServiceCatalog } from '../../../../confd/services/service-catalog.ts';
+import { ServiceReader } from '../../../../confd/services/service-reader.ts';
+import { compileTemplate } from '../../../../confd/templates/template-engine.ts';
+import {
+  BY_TAG,
+  BY_ZONE,
+  coalesce,
+  type Output,
+  type Program,
+  type Query,
+  SERVICES,
+  TENANT_SERVICE,
+} from './output.ts';
+
+const NAMES = { addresses: () => [], services: () => [] };
+const NEVER = new AbortController().signal;
+
+const compile = (text: string) => compileTemplate('upstream.tmpl', Buffer.from(text), 'go');
+const readPorts = (file: Buffer): number[] =>
+  Array.from(file.toString().matchAll(/:(\d+);/g), ([, port]) => Number(port));
+
+const GETS: Output = {
+  name: 'gets',
+  queries: [...SERVICES, { service: 'lock' }],
+  weights: 'hidden',
+  unmarked: 'retain',
+  isFile: true,
+};
+const KEY_RESOURCES = GETS.queries.map((query) => {
+  const scope = query.service === 'lock' ? '/locks' : `/services/${query.service}`;
+  return { query, scope, template: compile(`{{range gets "${scope}/*"}}server {{.Value}};\n{{end}}`) };
+});
+
+export const KEY_RENDERER: Program = {
+  name: 'keys',
+  outputs: [GETS],
+  seesAllServices: true,
+  start({ client, log, storage, show }) {
+    const mirror = new Mirror(client, log, { watch: true, hold: { storage } });
+    const render = () => {
+      for (const { query, scope, template } of KEY_RESOURCES) {
+        void mirror.snapshot([scope], NEVER, (tree) => {
+          show(
+            GETS,
+            query,
+            readPorts(template.render(new KeyReader(tree, '', [scope]), { names: NAMES, now: new Date() })),
+          );
+        });
+      }
+    };
+    mirror.onChange(coalesce(render));
+    mirror.setScopes([...KEY_RESOURCES.map(({ scope }) => scope), `/services/${TENANT_SERVICE}`]);
+    render();
+    return () => mirror.freshness;
+  },
+};
+
+const SERVICE: Output = {
+  name: 'service',
+  queries: [...SERVICES, ...BY_TAG, ...BY_ZONE],
+  weights: 'shown',
+  unmarked: 'retain',
+  isFile: true,
+};
+const SERVICE_RESOURCES = [...SERVICE.queries, { service: TENANT_SERVICE }].map((query: Query) => {
+  const { service, tag, zone } = query;
+  const call = `service "${tag === undefined ? '' : `${tag}.`}${service}"${zone === undefined ? '' : ` "zone=${zone}"`}`;
+  return { query, template: compile(`{{range ${call}}}server {{.Address}}:{{.Port}};\n{{end}}`) };
+});
+
+export const SERVICE_RENDERER: Program = {
+  name: 'renderer',
+  outputs: [SERVICE],
+  seesAllServices: true,
+  start({ client, log, storage, show }) {
+    const render = coalesce(() => {
+      let isIncomplete = false;
+      for (const { query, template } of SERVICE_RESOURCES) {
+        const keys = new KeyReader(new KeyTree(), '', []);
+        const services = new ServiceReader(catalog, keys, true);
+        try {
+          const file = template.render(keys, { names: NAMES, now: new Date(), services });
+          if (!services.isIncomplete) show(SERVICE, query, readPorts(file));
+        } catch (error) {
+          // The file stays as it is.
+          if (!String(error).includes('permission denied')) throw error;
+        }
+        isIncomplete ||= services.isIncomplete;
+      }
+      if (!isIncomplete || isLoading) return;
+      isLoading = true;
+      void catalog.load(NEVER).then(renderLoaded);
+    });
+    let isLoading = false;
+    const renderLoaded = () => {
+      isLoading = false;
+      render();
+    };
+    const catalog = new ServiceCatalog({ client, hold: { storage } }, log, { onTouch() {}, onChange: render });
+    render();
+    return () => catalog.freshness;
+  },
+};

@@ -1,0 +1,97 @@
+/**
+ * Runs simulated processes in virtual time. All promise callbacks of a task run before the next task, and processes share
+ * no promises, so the owner of the latest task owns whatever code is running.
+ */
+import { Timeline } from '../../cluster/timeline.ts';
+
+const realImmediate = setImmediate;
+/** Node.js runs pending promise callbacks between immediates, so one turn of the event loop can run many tasks. */
+const TASKS_PER_TURN = 512;
+/** Detects a loop that keeps virtual time from advancing. */
+const TASKS_MAX = 3_000_000;
+
+let timeline = new Timeline();
+const cpu: { running?: Process } = {};
+
+export const nowMs = (): number => timeline.nowMs;
+export const currentProcess = (): Process => cpu.running!;
+
+/** Runs `task` outside of any process, as the kernel does. */
+export function after(delayMs: number, task: () => void): void {
+  timeline.after(delayMs, task);
+}
+
+export class Process {
+  readonly host: string;
+  /** Called when the process ends, to close its sockets. */
+  readonly onExit = new Set<() => void>();
+  isAlive = true;
+  /** Defined while the process is frozen. */
+  #backlog: (() => void)[] | undefined;
+
+  constructor(host: string) {
+    this.host = host;
+  }
+
+  schedule(delayMs: number, task: () => void): void {
+    timeline.after(delayMs, () => {
+      if (!this.isAlive) return;
+      cpu.running = this;
+      if (this.#backlog === undefined) task();
+      else this.#backlog.push(task);
+    });
+  }
+
+  /** Runs `work` in this process, and returns the result to the calling process. Never settles if this one ends. */
+  call<T>(work: () => T | Promise<T>): Promise<T> {
+    const caller = currentProcess();
+    return new Promise((resolve) => {
+      const run = async () => {
+        const result = await work();
+        caller.schedule(0, () => resolve(result));
+      };
+      this.schedule(0, () => void run());
+    });
+  }
+
+  freeze(): void {
+    this.#backlog ??= [];
+  }
+
+  resume(): void {
+    for (const task of this.#backlog ?? []) this.schedule(0, task);
+    this.#backlog = undefined;
+  }
+
+  kill(): void {
+    this.isAlive = false;
+    for (const close of this.onExit) close();
+  }
+}
+
+/** Runs `main` from time 0. Rejects with the first uncaught error of any process. */
+export function simulate(host: string, main: () => Promise<void>): Promise<void> {
+  timeline = new Timeline();
+  return new Promise((resolve, reject) => {
+    let isOver = false;
+    const end = (error?: unknown) => {
+      isOver = true;
+      if (error === undefined) resolve();
+      else reject(error);
+    };
+    const step = () => {
+      if (isOver) return;
+      if (timeline.steps > TASKS_MAX) end(new Error(`the run has not ended after ${TASKS_MAX} tasks`));
+      else if (!timeline.runUntil(Number.POSITIVE_INFINITY, () => true)) end(new Error('all processes are waiting'));
+    };
+    const turn = () => {
+      if (isOver) return;
+      for (let i = 0; i < TASKS_PER_TURN; i++) realImmediate(step);
+      realImmediate(turn);
+    };
+    // Stays until the next run, because callbacks that are already queued can throw after the first error.
+    process.removeAllListeners('uncaughtException').on('uncaughtException', end);
+    new Process(host).schedule(0, () => void main().then(() => end()));
+    turn();
+  });
+}

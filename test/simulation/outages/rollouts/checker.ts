@@ -1,0 +1,207 @@
+/**
+ * Checks the promises of docs/rollouts.md against what the programs really do. It reads no rollout record, except to tell
+ * whether an instance reports and whether a halt is stored.
+ */
+import { countAllowedTurns, type RolloutPolicy } from '../../../../model/rollouts/policy.ts';
+import { formatGroupPrefix, SECTIONS } from '../../../../model/rollouts/records.ts';
+import { Violation } from '../../cluster/violation.ts';
+import { canReach } from '../platform/network.ts';
+import { nowMs } from '../platform/scheduler.ts';
+import { STORE_HOST, type Store } from '../system/store.ts';
+import { GROUP, type Instance, isGood, type Observer, PREFIX } from './instance.ts';
+import type { Operator } from './operator.ts';
+
+const ROOT = formatGroupPrefix({ prefix: PREFIX, group: GROUP });
+/** After this time without a fault, an instance has reconnected and repaired its records. */
+const CALM_MS = 25_000;
+const CURE_MS = 5_000;
+
+/** Throws from another task, because the product would catch an error in its own callback. */
+function check(condition: boolean, checker: string, text: () => string): void {
+  if (condition) return;
+  const violation = new Violation(checker, text());
+  queueMicrotask(() => {
+    throw violation;
+  });
+}
+
+export class Checker implements Observer {
+  instances: readonly Instance[] = [];
+  isFull = false;
+  readonly #store: Store;
+  readonly #operator: Operator;
+  readonly #policy: RolloutPolicy;
+  /** The instances that were serving when their restart began, until they are stable again. */
+  readonly #turns = new Map<Instance, { readonly value: string; isProtected: boolean }>();
+  /** By bad value: how many more serving instances may be restarted with it. */
+  readonly #budgets = new Map<string, number>();
+  readonly #troubledMs = new Map<Instance, number>();
+  readonly #cutOffMs = new Map<Instance, number>();
+  /** By instance: the values that it has been started with since it booted, and since when it needs a cure. */
+  readonly #tried = new Map<Instance, Set<string>>();
+  readonly #uncuredSinceMs = new Map<Instance, number>();
+  #storeTroubledMs = 0;
+  #changedMs = 0;
+  #hasBaseline = false;
+  #wasCompacted = false;
+  #wasRewritten = false;
+  #wasRestored = false;
+
+  constructor(store: Store, operator: Operator, policy: RolloutPolicy) {
+    this.#store = store;
+    this.#operator = operator;
+    this.#policy = policy;
+  }
+
+  onRestart(instance: Instance, value: string): void {
+    this.observe();
+    if (instance.servingSinceMs === undefined) return;
+    const isProtected = nowMs() - (this.#cutOffMs.get(instance) ?? -CALM_MS) >= CALM_MS;
+    this.#turns.set(instance, { value, isProtected });
+    const names = [...this.#turns].filter(([, turn]) => turn.isProtected).map(([{ name }]) => name);
+    // A restore revives the records of earlier processes, which count until their leases expire.
+    const size = Math.max(this.instances.length, this.#wasRestored ? this.#store.count(ROOT + SECTIONS.members) : 0);
+    const allowed = countAllowedTurns(this.#policy.maxParallel, size);
+    check(
+      names.length <= allowed,
+      'parallelism',
+      () => `${names.join(', ')} restart together, but only ${allowed} may`,
+    );
+    if (isGood(value)) return;
+    const budget = this.#budgets.get(value) ?? 0;
+    check(budget > 0, 'containment', () => `${value} takes down ${instance.name}, too`);
+    this.#budgets.set(value, budget - 1);
+  }
+
+  onStart(instance: Instance, isFirst: boolean): void {
+    this.observe();
+    const value = instance.value!;
+    if (isFirst) this.#tried.set(instance, new Set());
+    this.#tried.get(instance)!.add(value);
+    if (!isFirst || !this.#hasBaseline || !this.#isCalm(instance)) return;
+    check(isGood(value), 'start', () => `${instance.name} boots with ${value} although its group runs good values`);
+  }
+
+  /** A newer change may fail on one instance, also with a value that has failed before. So may a resumed one. */
+  noteChange(): void {
+    this.#changedMs = nowMs();
+    for (const value of this.#operator.values) this.#grant(value, 1);
+  }
+
+  /** Without the history, writing the same value again is a newer change. */
+  noteRewrite(): void {
+    this.#changedMs = nowMs();
+    this.#wasRewritten = true;
+    if (this.#wasCompacted) this.noteChange();
+  }
+
+  noteCompaction(): void {
+    // A rewrite can precede the compaction.
+    if (this.#wasRewritten) this.noteChange();
+    this.#wasCompacted = true;
+    // Values that were never released exist only in the history.
+    if (!this.#operator.values.every(isGood)) this.#hasBaseline = false;
+  }
+
+  /** A deliberate stop is no failure, so the next instance tries. */
+  noteStop(instance: Instance): void {
+    const turn = this.#turns.get(instance);
+    if (turn !== undefined) for (const value of new Set([turn.value, ...this.#operator.values])) this.#grant(value, 1);
+    this.#turns.delete(instance);
+  }
+
+  /** A restore loses turns and halts. */
+  noteRestore(isCompacted: boolean): void {
+    for (const turn of this.#turns.values()) turn.isProtected = false;
+    this.#hasBaseline = false;
+    this.#wasCompacted ||= isCompacted;
+    this.#wasRestored = true;
+    this.#changedMs = nowMs();
+    for (const value of this.#budgets.keys()) this.#grant(value, 1);
+  }
+
+  /** Must be called before and after each fault, and regularly. */
+  observe(): void {
+    const now = nowMs();
+    if (!this.#store.isServing || this.isFull) this.#storeTroubledMs = now;
+    for (const instance of this.instances) {
+      const { servingSinceMs = now, isFrozen, isBroken, bootedMs } = instance;
+      const isCutOff = isFrozen || !canReach(instance.ip, STORE_HOST);
+      if (isCutOff) this.#cutOffMs.set(instance, now);
+      if (isCutOff || isBroken) this.#troubledMs.set(instance, now);
+      const turn = this.#turns.get(instance);
+      // The turn of an unreachable instance expires, and that of a broken one ends at its deadline.
+      if (turn !== undefined && (isCutOff || isBroken)) turn.isProtected = false;
+      const isStable = now - servingSinceMs >= this.#policy.minHealthyMs && instance.value !== undefined;
+      if (bootedMs === undefined || (isStable && this.#tried.get(instance)?.has(instance.value!)))
+        this.#turns.delete(instance);
+    }
+    const anchors = this.instances.filter(
+      (each) => this.#isCalm(each) && now - (each.servingSinceMs ?? now) >= CALM_MS,
+    );
+    if (anchors.some(({ value }) => value === this.#operator.values[0])) this.#hasBaseline = true;
+    if (!this.instances.some((instance) => this.#reports(instance))) this.#hasBaseline = false;
+  }
+
+  /** An unhealthy instance restarts without a turn, because the change may be its cure. */
+  checkCures(): void {
+    const isHalted = this.#store.count(ROOT + SECTIONS.halts) > 0;
+    for (const instance of this.instances) {
+      const { name, value, isBroken, bootedMs = nowMs() } = instance;
+      const due = this.#operator.findDue(name);
+      const isWaiting =
+        isBroken && value !== undefined && !this.#tried.get(instance)!.has(due) && due === this.#operator.values[0];
+      const isExcused =
+        isHalted ||
+        nowMs() - Math.max(this.#storeTroubledMs, this.#cutOffMs.get(instance) ?? 0) < CALM_MS ||
+        // Until its deadline, an instance may be just slow to start.
+        nowMs() - bootedMs < 2 * this.#policy.healthyDeadlineMs ||
+        !isGood(due);
+      if (!isWaiting || isExcused) this.#uncuredSinceMs.delete(instance);
+      else if (!this.#uncuredSinceMs.has(instance)) this.#uncuredSinceMs.set(instance, nowMs());
+      const sinceMs = Math.max(this.#uncuredSinceMs.get(instance) ?? nowMs(), this.#changedMs);
+      check(nowMs() - sinceMs <= CURE_MS, 'cure', () => `${name} is unhealthy, but still waits for ${due}`);
+    }
+  }
+
+  /** Called when `--wait` has succeeded. */
+  checkWait(startMs: number, isForCanary: boolean): void {
+    // The last poll may have preceded another change.
+    const changedMs = Math.max(this.#changedMs, this.#storeTroubledMs);
+    if (changedMs > startMs && nowMs() - changedMs < 1_000) return;
+    for (const instance of this.instances) {
+      const { name, value, bootedMs = nowMs() } = instance;
+      if (nowMs() - bootedMs < 1_000 || !this.#reports(instance) || !this.#isCalm(instance, 0)) continue;
+      const due = this.#operator.findDue(name);
+      const isAwaited = !isForCanary || this.#operator.isCanary(name);
+      check(
+        !isAwaited || value === undefined || value === due,
+        'wait',
+        () => `--wait succeeded while ${name} runs ${value}, not ${due}`,
+      );
+    }
+  }
+
+  /** The instances that work, but not with the values that they should run. */
+  listBehind(): Instance[] {
+    return this.instances.filter(({ name, value, isEnabled, isBroken, servingSinceMs }) => {
+      if (!isEnabled || isBroken) return false;
+      const due = this.#operator.findDue(name);
+      return isGood(due)
+        ? value !== due || servingSinceMs === undefined
+        : servingSinceMs !== undefined && value !== due;
+    });
+  }
+
+  #grant(value: string, count: number): void {
+    this.#budgets.set(value, (this.#budgets.get(value) ?? 0) + count);
+  }
+
+  #reports({ name }: Instance): boolean {
+    return this.#store.get(ROOT + SECTIONS.members + name) !== undefined;
+  }
+
+  #isCalm(instance: Instance, forMs = CALM_MS): boolean {
+    return nowMs() - Math.max(this.#storeTroubledMs, this.#troubledMs.get(instance) ?? 0) >= forMs;
+  }
+}

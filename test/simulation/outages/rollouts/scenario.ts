@@ -1,0 +1,139 @@
+/** One run: start a group, mix changes with faults, end the faults, and wait for the group to converge. */
+import type { Prng } from '../../../../core/util/prng.ts';
+import { sleep } from '../../../../lib/host/wait.ts';
+import { DEFAULT_POLICY, parseParallelism, type RolloutPolicy } from '../../../../model/rollouts/policy.ts';
+import { check } from '../../cluster/violation.ts';
+import { Journal } from '../journal.ts';
+import { nowMs } from '../platform/scheduler.ts';
+import { Store } from '../system/store.ts';
+import type { Task } from '../task.ts';
+import { Checker } from './checker.ts';
+import { CHANGES, FAULTS, World, type WorldEvent } from './events.ts';
+import { Instance } from './instance.ts';
+import { Operator } from './operator.ts';
+
+const EVENTS: Record<string, WorldEvent> = { ...CHANGES, ...FAULTS };
+
+const WARM_UP_MS = 30_000;
+const EVENTS_MS = 420_000;
+const PAUSES_MS_MAX = [8_000, 25_000, 60_000];
+/** Shorter than the default, so that a run sees more of them. */
+const DEADLINE_MS = 45_000;
+/** Enough for leases to expire, deadlines to pass, and ten instances to restart one by one. */
+const SETTLE_MS = 480_000;
+/** Includes the delay of reports. */
+const QUIET_MS = 45_000;
+
+export async function run(prng: Prng, task: Task, journal: Journal): Promise<void> {
+  if (task.instances !== undefined) return measure(task.instances, journal);
+  const names =
+    task.faults ?? Object.keys(EVENTS).filter((name) => name === 'publish' || prng.int(5) < (name in CHANGES ? 3 : 2));
+  const unknown = names.find((name) => !Object.hasOwn(EVENTS, name));
+  if (unknown !== undefined) throw new Error(`unknown fault ${unknown}; use ${Object.keys(EVENTS).join(', ')}`);
+  const maxParallel = parseParallelism(['25%', '2', '3'][prng.int(3)]!)!;
+  const policy = { ...DEFAULT_POLICY, maxParallel, healthyDeadlineMs: DEADLINE_MS };
+  const size = 2 + prng.int(7);
+  journal.note(
+    'run',
+    `${size} instances, ${maxParallel.amount} ${maxParallel.unit} at a time; events: ${names.join(', ')}`,
+  );
+
+  const store = new Store();
+  await store.start();
+  const operator = new Operator(store);
+  const checker = new Checker(store, operator, policy);
+  const instances = Array.from(
+    { length: size + 2 },
+    (_, index) => new Instance(index + 1, policy, 500 + prng.int(4_000), checker, journal),
+  );
+  const ending = new AbortController();
+  const world = new World({ store, operator, checker, instances, prng, journal, ending: ending.signal });
+  checker.instances = instances;
+  await operator.publish(world.newValue('good'));
+  for (const instance of instances.slice(0, size)) instance.boot(prng.int(2_000));
+  setInterval(() => {
+    checker.observe();
+    checker.checkCures();
+  }, 500);
+  await sleep(WARM_UP_MS);
+
+  const pauseMsMax = world.pick(PAUSES_MS_MAX);
+  const running: Promise<void>[] = [];
+  setTimeout(() => ending.abort(), EVENTS_MS);
+  while (!ending.signal.aborted) {
+    running.push(EVENTS[world.pick(names)]!(world));
+    // Races need events in quick succession.
+    await sleep(1 + prng.int(prng.int(4) === 0 ? 2_000 : pauseMsMax), ending.signal);
+  }
+  await Promise.all(running);
+  world.note('all faults have ended');
+  await checkEnd(world);
+}
+
+async function checkEnd(world: World): Promise<void> {
+  const { store, operator, checker, instances } = world.parts;
+  // Concurrent scale-downs can remove every instance.
+  if (!instances.some(({ isEnabled }) => isEnabled)) instances[0]!.boot();
+  const converge = async (isDone: () => Promise<boolean>, state: string): Promise<void> => {
+    await sleep(QUIET_MS);
+    for (const endMs = nowMs() + SETTLE_MS; !(await isDone()); await sleep(5_000)) {
+      const names = checker.listBehind().map(({ name, value }) => `${name} (${value})`);
+      check(nowMs() < endMs, 'convergence', () => `${state}; these instances are behind: ${names.join(', ')}`);
+    }
+  };
+  const isHalted = async () => (await operator.readHalts()).length > 0;
+  // An instance does not retry a canary that it has failed with, and its rejection is reported instead.
+  await converge(
+    async () => checker.listBehind().length === 0 || (await isHalted()) || (await operator.isRejected()),
+    'no halt is reported',
+  );
+
+  // One broken host must not block the others, and a newer change must clear any halt.
+  const broken = instances.filter(({ isEnabled }) => isEnabled).length > 1 && world.pick([true, false]);
+  await operator.endCanary(false);
+  checker.noteChange();
+  await sleep(2 * DEADLINE_MS + QUIET_MS);
+  if (broken) instances.find(({ isEnabled }) => isEnabled)!.setBroken(true);
+  await sleep(1_000);
+  await operator.publish(world.newValue('good'));
+  checker.noteChange();
+  world.note('publish the final value');
+  await converge(async () => checker.listBehind().length === 0, 'a good change has not arrived');
+  for (const instance of instances) instance.setBroken(false);
+  await sleep(QUIET_MS);
+  const error = await operator.wait(SETTLE_MS);
+  check(error === undefined, 'convergence', () => `--wait fails at the end: ${error}`);
+  await checkIdle(store);
+}
+
+async function checkIdle(store: Store): Promise<void> {
+  await sleep(QUIET_MS);
+  const { revision } = store;
+  await sleep(QUIET_MS);
+  check(store.revision === revision, 'idle', () => `an idle group has made ${store.revision - revision} writes`);
+}
+
+/** Counts every request from a change until `--wait` returns, with the default policy. */
+async function measure(size: number, journal: Journal): Promise<void> {
+  const policy: RolloutPolicy = DEFAULT_POLICY;
+  const store = new Store();
+  await store.start();
+  const operator = new Operator(store);
+  await operator.publish('good-1');
+  const observer = { onRestart() {}, onStart() {} };
+  const instances = Array.from(
+    { length: size },
+    (_, index) => new Instance(index + 1, policy, 3_000, observer, new Journal()),
+  );
+  for (const [index, instance] of instances.entries()) instance.boot((index * 10_000) / size);
+  await sleep(WARM_UP_MS + 10_000);
+  const [startMs, { requests }] = [nowMs(), store];
+  await operator.publish('good-2');
+  const error = await operator.wait(SETTLE_MS);
+  const isComplete = error === undefined && instances.every(({ value }) => value === 'good-2');
+  check(isComplete, 'convergence', () => `the rollout has failed: ${error}`);
+  journal.note(
+    'run',
+    `${size} instances: ${store.requests - requests} requests in ${Math.round((nowMs() - startMs) / 1_000)} s`,
+  );
+}

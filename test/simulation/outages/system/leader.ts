@@ -1,0 +1,41 @@
+/** An application that keeps keys without hold markers on one lease: a leader among the instances of `db`, a lock, and all of `legacy`. */
+import { put } from '../../../../client/kv/txn.ts';
+import { RosterError } from '../../../../core/errors.ts';
+import { aborted, sleep } from '../../../../lib/host/wait.ts';
+import { listen } from '../platform/network.ts';
+import { Process } from '../platform/scheduler.ts';
+import { connect } from './users.ts';
+
+export const LEADER_HOST = '10.0.3.1';
+/** The value of each key is an address with a new port for each lease. The ports of former leaders stay open. */
+export const LEASED_KEYS = {
+  db: '/services/db/leader',
+  lock: '/locks/migration',
+  legacy: '/services/legacy/1',
+} as const;
+export const LEADER_PORT_MIN = 20_000;
+const TTL_SECONDS = 10;
+const RETRY_MS = 5_000;
+
+export function startLeader(): void {
+  new Process(LEADER_HOST).schedule(0, () => void lead());
+}
+
+async function lead(): Promise<void> {
+  const client = connect('root');
+  for (let port = LEADER_PORT_MIN; ; port++) {
+    listen(LEADER_HOST, port);
+    try {
+      const lease = await client.keepLease(TTL_SECONDS);
+      const value = Buffer.from(`${LEADER_HOST}:${port}`);
+      const success = Object.values(LEASED_KEYS).map((key) => put(key, value, lease.id));
+      await client
+        .txn({ success })
+        .then(() => aborted(lease.lost))
+        .finally(() => lease.close());
+    } catch (error) {
+      if (!(error instanceof RosterError)) throw error;
+    }
+    await sleep(RETRY_MS);
+  }
+}

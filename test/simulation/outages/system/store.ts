@@ -1,0 +1,207 @@
+/** A cluster of one member: the real Raft node, state machine and RPC handlers, on a disk in memory. */
+import { writeApplied } from '../../../../core/apply/applied.ts';
+import { createStateMachine } from '../../../../core/apply/create.ts';
+import type { StateMachine } from '../../../../core/apply/state-machine.ts';
+import { BUCKETS } from '../../../../core/mvcc/backend.ts';
+import { scheduleCompaction } from '../../../../core/mvcc/compaction.ts';
+import { Node } from '../../../../core/node/node.ts';
+import { nodeConfig, type RecoveredLog, type World } from '../../../../core/node/world.ts';
+import { confStateOf } from '../../../../core/raft/conf-change.ts';
+import { prefixEnd } from '../../../../core/util/bytes.ts';
+import { crc32 } from '../../../../core/util/crc32.ts';
+import { Prng } from '../../../../core/util/prng.ts';
+import { defaults } from '../../../../core/wire/binary.ts';
+import { Member } from '../../../../core/wire/messages.ts';
+import { rpcContext } from '../../../../server/api/rpc/context.ts';
+import { allMethods } from '../../../../server/api/rpc/methods.ts';
+import type { Passwords } from '../../../../server/api/security/passwords.ts';
+import { Security } from '../../../../server/api/security/security.ts';
+import { RunningClock } from '../../../../server/programs/serve/running-clock.ts';
+import { calledBack } from '../../../../server/storage/disk/called-back.ts';
+import { MemoryBackend, MemoryDisk } from '../../../../server/storage/memory/memory-backend.ts';
+import { canReach, listen } from '../platform/network.ts';
+import { Process } from '../platform/scheduler.ts';
+import { RpcConnection } from './rpc-connection.ts';
+import type { WatchLag } from './watch-lag.ts';
+
+export const STORE_HOST = '10.0.0.1';
+const PORT = 2379;
+export const ENDPOINTS = [`${STORE_HOST}:${PORT}`];
+
+const IDENTITY = { clusterId: 7n, memberId: 1n };
+const VOTERS = confStateOf([IDENTITY.memberId]);
+const TICK_MS = 100;
+const ELECTION_MS = 1_000;
+
+export interface Backup {
+  readonly disk: MemoryDisk;
+  readonly revision: number;
+}
+
+const emptyLog = (start: number): RecoveredLog => ({
+  hardState: undefined,
+  prevIndex: start,
+  prevTerm: start,
+  entries: [],
+});
+
+/** Without bcrypt, whose thread would finish at an arbitrary virtual time. */
+const PLAIN_PASSWORDS: Passwords = {
+  hash: (password, done) => void setImmediate(() => done(Buffer.from(password))),
+  compare: (password, hash, done) => void setImmediate(() => done(Buffer.from(hash ?? []).toString() === password)),
+  isOverloaded: () => false,
+  async close() {},
+};
+
+export class Store {
+  isServing = false;
+  /** The quota is exhausted. */
+  isFull = false;
+  lag: WatchLag | undefined;
+  /** Unary calls and messages on streams. */
+  requests = 0;
+  #disk = new MemoryDisk();
+  #log = emptyLog(0);
+  #process = new Process(STORE_HOST);
+  #machine!: StateMachine;
+
+  get revision(): number {
+    return this.#machine.store.revision;
+  }
+
+  get hasAuth(): boolean {
+    return this.#machine.auth.enabled;
+  }
+
+  /** The value that a client would read. */
+  get(key: string): string | undefined {
+    const found = this.#machine.store.at(key, this.revision);
+    return found && Buffer.from(found.value).toString();
+  }
+
+  /** In hexadecimal, as in a marker. */
+  leaseOf(key: string): string | undefined {
+    return this.#machine.store.at(key, this.revision)?.lease.toString(16);
+  }
+
+  count(prefix: string): number {
+    const found = this.#machine.store.range(prefix, prefixEnd(prefix));
+    return typeof found === 'string' ? 0 : found.kvs.length;
+  }
+
+  isReachableFrom(ip: string): boolean {
+    return this.isServing && canReach(ip, STORE_HOST);
+  }
+
+  onRequest(): void {
+    this.requests++;
+  }
+
+  async start(): Promise<void> {
+    this.#process = new Process(STORE_HOST);
+    await this.#process.call(() => this.#serve());
+    this.isServing = true;
+  }
+
+  kill(): void {
+    this.isServing = false;
+    this.#process.kill();
+  }
+
+  freeze(): void {
+    this.isServing = false;
+    this.#process.freeze();
+  }
+
+  resume(): void {
+    this.isServing = true;
+    this.#process.resume();
+  }
+
+  backUp(): Promise<Backup> {
+    return this.#process.call(async () => {
+      const { revision } = this;
+      await calledBack((done) => this.#machine.commit(done));
+      return { disk: copy(this.#disk), revision };
+    });
+  }
+
+  /** Replaces the data of the stopped member as server/storage/snapshot/restore.ts does. */
+  restore(backup: Backup, bumpRevision: number): void {
+    this.#disk = copy(backup.disk);
+    this.#log = emptyLog(1);
+    const backend = new MemoryBackend((task) => task(), this.#disk);
+    writeApplied(backend, { index: 1, term: 1, release: '', conf: VOTERS });
+    if (bumpRevision > 0) scheduleCompaction(backend, backup.revision + bumpRevision);
+    backend.commit(() => {});
+  }
+
+  /** Deletes the data of the stopped member. The cluster ID stays, as it does with unchanged flags. */
+  wipe(): void {
+    this.#disk = new MemoryDisk();
+    this.#log = emptyLog(0);
+  }
+
+  async #serve(): Promise<void> {
+    const process = this.#process;
+    const defer = (task: () => void) => process.schedule(0, task);
+    const backend = new MemoryBackend(defer, this.#disk);
+    const machine = createStateMachine({ backend, clock: new RunningClock(ELECTION_MS / 2) });
+    Array.from(machine.restore());
+    if (this.#disk.commits === 0) {
+      machine.bootstrap([{ ...defaults(Member), ID: IDENTITY.memberId }], VOTERS);
+      await calledBack((done) => machine.commit(done));
+    }
+    const world: World = {
+      wal: {
+        lacksSpace: false,
+        append: (entries, hardState, done) => {
+          const log = this.#log;
+          this.#log = { ...log, hardState: hardState ?? log.hardState, entries: [...log.entries, ...entries] };
+          defer(() => done());
+        },
+        reset() {},
+        release() {},
+        close() {},
+      },
+      machine,
+      transport: { send() {} },
+      schedule: defer,
+      scheduleIdle: (task, delayMs = 0) => process.schedule(delayMs, task),
+      crc32,
+      clock: { nowMs: Date.now },
+      prng: new Prng(1),
+      onFatal: (error) => {
+        throw error;
+      },
+    };
+    const node = new Node(nodeConfig(IDENTITY.memberId), world, { ...this.#log, entries: [...this.#log.entries] });
+    machine.onWork = () => node.requestWork();
+    const limits = { maxTxnOps: 128, maxRequestBytes: 1_500_000 };
+    const security = new Security({ node, machine, passwords: PLAIN_PASSWORDS });
+    const quota = { bytesMax: 0, fits: () => !this.isFull, raise: (done: () => void) => done() };
+    const methods = allMethods(rpcContext({ identity: IDENTITY, node, machine, limits, security, quota }));
+    node.start();
+    security.start();
+    setInterval(() => {
+      node.tick();
+      machine.hub.tick();
+    }, TICK_MS);
+    await calledBack((done) => node.linearizableRead(done));
+    this.#machine = machine;
+    process.onExit.add(listen(STORE_HOST, PORT, (out) => new RpcConnection(process, methods, out, this)));
+  }
+}
+
+function copy(disk: MemoryDisk): MemoryDisk {
+  const result = new MemoryDisk();
+  const backend = new MemoryBackend((task) => task(), result);
+  for (const bucket of BUCKETS) {
+    disk.rows[bucket].scan('', undefined, (key, value) => {
+      backend.put(bucket, key, value);
+      return true;
+    });
+  }
+  backend.commit(() => {});
+  return result;
+}

@@ -1,0 +1,49 @@
+/** A process that runs seeds on request. Its arguments name the scenario, and a bug to plant before the product is loaded. */
+import { register } from 'node:module';
+import { Prng } from '../../../core/util/prng.ts';
+import type { Patch } from '../cluster/patch-loader.ts';
+import { Violation } from '../cluster/violation.ts';
+import { findBug } from './bugs.ts';
+import { formatTime, Journal } from './journal.ts';
+import { installPlatform, resetPlatform } from './platform/install.ts';
+import { nowMs, simulate } from './platform/scheduler.ts';
+import type { Outcome, Task } from './task.ts';
+
+/** A dynamic import completes at an arbitrary virtual time. */
+const STATIC_IMPORTS: readonly Patch[] = [
+  { file: 'client/config/config', find: "await import('./release-subscription.js')", replace: 'subscriptions' },
+  {
+    file: 'client/config/config',
+    find: 'export const LAYERS_MAX',
+    replace: 'import * as subscriptions from "./release-subscription.js"; export const LAYERS_MAX',
+  },
+];
+
+const [scenario, bug] = process.argv.slice(2);
+const patches = [...STATIC_IMPORTS, ...(bug === undefined ? [] : findBug(bug).patches)];
+register('../cluster/patch-loader.js', import.meta.url, { data: patches });
+installPlatform();
+
+const { run } = await (scenario === 'rollouts' ? import('./rollouts/scenario.ts') : import('./scenario.ts'));
+const { STORE_HOST } = await import('./system/store.ts');
+
+async function runSeed(task: Task): Promise<Outcome> {
+  const { seed, trace } = task;
+  const journal = new Journal();
+  let failure: Outcome['failure'];
+  resetPlatform(seed);
+  // Every timeout and failed check creates an error.
+  Error.stackTraceLimit = trace ? 10 : 0;
+  try {
+    // The operator works on the store's host, which no partition separates from the store.
+    await simulate(STORE_HOST, () => run(new Prng(seed), task, journal));
+  } catch (error) {
+    const isViolation = error instanceof Violation;
+    const text = isViolation ? error.message : `error: ${(error as Error).stack}`;
+    failure = { checker: isViolation ? error.checker : 'error', message: `at ${formatTime(nowMs())}, ${text}` };
+  }
+  return { seed, failure, digest: journal.digest, timeline: trace ? journal.lines : [] };
+}
+
+process.on('message', (task: Task) => void runSeed(task).then((outcome) => process.send!(outcome)));
+process.on('disconnect', () => process.exit());
