@@ -94,10 +94,6 @@ export class CatalogFeed {
     return this.#layouts.some(({ access, isOptional }) => access === 'denied' && !isOptional);
   }
 
-  get isComplete(): boolean {
-    return this.#layouts.every(({ access }) => access === 'listed');
-  }
-
   get isRevoked(): boolean {
     return this.#layouts.some(({ access }) => access === 'revoked');
   }
@@ -114,17 +110,14 @@ export class CatalogFeed {
 
   /** Whether the list has an instance whose tags and attributes may be in a layout that the reader cannot see. */
   hidesDetails({ instances }: InstanceList): boolean {
-    return this.#layouts.some(({ root, access, revision }) => {
-      if (access === 'listed') return false;
-      let hasBareAddress = false;
+    return this.#layouts.some((layout) => {
+      const readUntil = this.#parts.reader.blindSpots.get(this.#directoryOf(layout));
+      if (readUntil === undefined) return false;
       for (const { isMissing, record } of instances.values()) {
-        if (isMissing) continue;
-        const isBare = record.layout === 'address' && record.prefix !== root;
-        // A saved list with any document was saved by a reader that could see them all.
-        if (!isBare && access !== 'revoked') return false;
-        hasBareAddress ||= isBare && (access !== 'revoked' || record.modified > revision);
+        const isBare = record.layout === 'address' && record.prefix !== layout.root;
+        if (!isMissing && isBare && record.modified > readUntil) return true;
       }
-      return hasBareAddress;
+      return false;
     });
   }
 
@@ -141,13 +134,15 @@ export class CatalogFeed {
     });
   }
 
+  /** For a service that is no longer needed. */
   close(): void {
     this.#stop.abort();
+    for (const layout of this.#layouts) this.#setBlindSpot(layout, undefined);
   }
 
   async #follow(layout: LayoutState, signal: AbortSignal, onAnswer?: () => void): Promise<void> {
     const { reader, mirrorOptions } = this.#parts;
-    const range = prefixRange(formatDirectory(layout.root, this.name));
+    const range = prefixRange(this.#directoryOf(layout));
     const onError = (error: RosterError): void => {
       if (isDenial(error) && layout.access === 'listed') this.#deny(layout, 'revoked');
       mirrorOptions.onError?.(error);
@@ -191,6 +186,7 @@ export class CatalogFeed {
   #deny(layout: LayoutState, access: 'denied' | 'revoked'): void {
     const { reader, onDenied } = this.#parts;
     layout.access = access;
+    if (access === 'revoked') this.#setBlindSpot(layout, layout.revision);
     cancelRereads(layout);
     for (const [key, { records, instance }] of this.#instancesIn(layout)) {
       // The record that another layout has deleted may be back, and then this one still has the details.
@@ -199,7 +195,7 @@ export class CatalogFeed {
     }
     layout.tombstones.clear();
     this.#dropDenied();
-    if (access === 'denied' && !layout.isOptional) onDenied?.(formatDirectory(layout.root, this.name));
+    if (access === 'denied' && !layout.isOptional) onDenied?.(this.#directoryOf(layout));
     void this.#notify();
   }
 
@@ -208,6 +204,7 @@ export class CatalogFeed {
     if (this.#layouts.some(({ access, isOptional }) => !isOptional && access !== 'listed')) return;
     for (const layout of this.#layouts.filter(({ access }) => access === 'denied')) {
       for (const [key] of this.#instancesIn(layout)) this.#parts.reader.state.delete(key);
+      this.#setBlindSpot(layout, 0);
     }
   }
 
@@ -234,6 +231,7 @@ export class CatalogFeed {
     // Revisions cannot be compared across a restore.
     if (isReset) for (const { tombstones } of this.#layouts) tombstones.clear();
     layout.access = 'listed';
+    this.#setBlindSpot(layout, undefined);
     cancelRereads(layout);
     for (const kv of kvs) {
       const key = this.#readKey(layout, kv, false);
@@ -246,7 +244,7 @@ export class CatalogFeed {
       this.#delete(key, revision);
     }
     this.#dropDenied();
-    const directory = formatDirectory(layout.root, this.name);
+    const directory = this.#directoryOf(layout);
     skipped.retain({ has: (key) => listed.has(key) || !key.startsWith(directory) });
   }
 
@@ -312,6 +310,14 @@ export class CatalogFeed {
     if (signal.aborted || kv?.mod_revision !== modified || !this.#supplies(key.name)) return;
     this.#put(layout, key, kv, deletedAt);
     await this.#notify();
+  }
+
+  #directoryOf({ root }: FeedLayout): string {
+    return formatDirectory(root, this.name);
+  }
+
+  #setBlindSpot(layout: FeedLayout, readUntil: number | undefined): void {
+    this.#parts.reader.setBlindSpot(this.#directoryOf(layout), readUntil);
   }
 
   #supplies(name: string): boolean {

@@ -73,6 +73,7 @@ export class CatalogReader {
   readonly #leased = new Set<string>();
   readonly #demanded = new WeakSet<InstanceList>();
   readonly #announced = new Set<string>();
+  #blindSpots = new Map<string, number>();
   #demandsAll = false;
   #saved: Pick<SavedCatalog, 'revision' | 'confirmedMs'> | undefined;
   #firstListMs: number | undefined;
@@ -107,6 +108,18 @@ export class CatalogReader {
     return toHoldStatus(this.state.holding);
   }
 
+  /** By denied directory: the revision up to which the catalog has its records, or 0 if it has none. */
+  get blindSpots(): ReadonlyMap<string, number> {
+    return this.#blindSpots;
+  }
+
+  setBlindSpot(directory: string, readUntil: number | undefined): void {
+    if (this.#blindSpots.get(directory) === readUntil) return;
+    if (readUntil === undefined) this.#blindSpots.delete(directory);
+    else this.#blindSpots.set(directory, readUntil);
+    this.#saver?.noteChange();
+  }
+
   /** Resumes from the storage. Resolves with the saved revision, if there is one. */
   async load(isRead: (key: InstanceKey) => boolean): Promise<number | undefined> {
     const saved = this.#storage && (await loadCatalog(this.#storage, this.#parts.log));
@@ -117,6 +130,7 @@ export class CatalogReader {
   restore(saved: SavedCatalog, isRead: (key: InstanceKey) => boolean): void {
     const { revision, confirmedMs } = saved;
     this.#saved = { revision, confirmedMs };
+    this.#blindSpots = new Map(Object.entries(saved.blindSpots ?? {}));
     this.#revision = revision;
     this.#parts.tracker.resumeFrom(confirmedMs);
     this.#mirrors.resumeFrom(confirmedMs);
@@ -124,7 +138,8 @@ export class CatalogReader {
   }
 
   save(): SavedCatalog {
-    return saveCatalog(this.state, this.#revision, this.#parts.tracker.freshness.confirmedAt?.getTime() ?? 0);
+    const saved = saveCatalog(this.state, this.#revision, this.#parts.tracker.freshness.confirmedAt?.getTime() ?? 0);
+    return this.#blindSpots.size === 0 ? saved : { ...saved, blindSpots: Object.fromEntries(this.#blindSpots) };
   }
 
   /** Must be called before the keys of a list are stored. Returns whether the store was restored or rebuilt. */

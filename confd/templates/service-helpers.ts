@@ -12,7 +12,7 @@ import { bareRecord, HelperError, textArgument } from './text-helpers.ts';
 
 /** Steps for the conversion of one instance. */
 const INSTANCE_STEPS = 8;
-const DETAIL_FIELDS: readonly string[] = ['tags', 'zone', 'attrs'];
+const DETAIL_FIELDS: readonly string[] = ['tags', 'zone', 'attrs', 'protocol'];
 
 function read<T>(name: string, source: ServiceSource | undefined, run: (source: ServiceSource) => T): T {
   if (source === undefined) throw new HelperError(`${name}: services are not available here`);

@@ -58,7 +58,7 @@ function toStringMap(entries: Readonly<Record<string, string>>): GoMap {
   return new GoMap(new Map(pairs), false, '');
 }
 
-const DETAIL_FIELDS: ReadonlySet<string> = new Set(['Tags', 'Zone', 'Attrs', 'ServiceMeta']);
+const DETAIL_FIELDS: ReadonlySet<string> = new Set(['Tags', 'Zone', 'Attrs', 'ServiceMeta', 'Protocol']);
 
 /** Throws when a template reads an unknown detail, or prints all fields. Empty tags could filter out every instance. */
 class FieldsWithoutDetails extends Map<string, GoValue> {

@@ -19,7 +19,7 @@ export interface ServiceInstance {
   readonly held: boolean;
   /** As registered, if that was in Consul's format. */
   readonly consul?: { readonly id: string; readonly meta: ServiceInstance['attrs']; readonly warningWeight: number };
-  /** Set if the tags, zone and attributes are unknown. A template that reads them fails with this error. */
+  /** Set if the tags, zone, attributes and protocol are unknown. A template that reads them fails with this error. */
   readonly detailsError?: GoCallError | undefined;
 }
 

@@ -50,6 +50,8 @@ export interface SavedCatalog {
   /** When the store last confirmed the catalog, in Unix milliseconds. */
   readonly confirmedMs: number;
   readonly lists: readonly SavedList[];
+  /** By denied directory: the revision up to which the lists have its records. Version 0.3.0 ignores this field. */
+  readonly blindSpots?: Readonly<Record<string, number>>;
 }
 
 export function saveCatalog(state: CatalogState, revision: number, confirmedMs: number): SavedCatalog {
@@ -103,7 +105,11 @@ export function* writeSavedCatalog({ lists, ...header }: SavedCatalog): Iterable
 
 export function readSavedCatalog(json: unknown): SavedCatalog | InvalidRecord {
   if (!isObject(json) || json.format !== FORMAT) return rejectField('format', String(FORMAT));
-  const isValid = isCount(json.revision) && isCount(json.confirmedMs) && isListOf(json.lists, isSavedList);
+  const isValid =
+    isCount(json.revision) &&
+    isCount(json.confirmedMs) &&
+    isListOf(json.lists, isSavedList) &&
+    isOptional(json.blindSpots, (spots) => Object.values(spots).every(isCount));
   return isValid ? (json as unknown as SavedCatalog) : new InvalidRecord('the content is damaged');
 }
 

@@ -134,7 +134,7 @@ export class Catalog implements ServiceLookup {
 
   /** Without a name: of any service. */
   hidesDetails(name?: string): boolean {
-    if (this.#feed.isComplete) return false;
+    if (this.#reader.blindSpots.size === 0) return false;
     const lists = name === undefined ? this.#reader.state.lists() : this.#listsNamed(name);
     return lists.some((list) => this.#feed.hidesDetails(list));
   }

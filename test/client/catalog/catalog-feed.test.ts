@@ -398,16 +398,52 @@ describe('an agent that restarts with a saved catalog', () => {
     const first = startCatalog(client, storage);
     await first.listed();
     const consul = serveConsul(first, client);
-    const statuses = ['', '?tag=blue', '?filter=Service.Meta.zone==a', '?filter=blue in Service.Tags'].map(
+    const filters = ['Service.Meta.zone==a', 'blue in Service.Tags', 'Node.Node==h1', 'Service.Weights.Passing==5'];
+    const statuses = ['', '?tag=blue', '?node-meta=a:b', ...filters.map((filter) => `?filter=${filter}`)].map(
       async (query) => (await consul.request(`/v1/health/service/${name}${query}`)).status,
     );
-    expect(await Promise.all(statuses)).toEqual([200, 500, 500, 500]);
+    expect(await Promise.all(statuses)).toEqual([200, 500, 500, 500, 500, 500, 500]);
     expect((await consul.request('/v1/catalog/services')).headers.get(FILTERED_BY_ACLS)).toBe('true');
     await first.close();
     await revoke(ADDRESS);
     const second = startCatalog(client, storage);
     await second.listed();
     expect(second.hidesDetails(name)).toBe(true);
+  });
+
+  const startOffline = async () => {
+    const client = new Client({ endpoints: ['127.0.0.1:1'] });
+    onTestFinished(() => client.close());
+    const catalog = startCatalog(client, storage);
+    await catalog.listed();
+    return catalog;
+  };
+
+  it('does not mistake a service without documents for a denial while the store is unreachable', async () => {
+    await putAddress('z');
+    const first = startCatalog(root, storage);
+    await first.listed();
+    await first.close();
+    const second = await startOffline();
+    expect(second.instancesOf(name)).toHaveLength(1);
+    expect(second.hidesDetails(name)).toBe(false);
+  });
+
+  it('remembers that it has not seen the tags of an instance that is newer than a revocation', async () => {
+    await register('a');
+    const client = await connectWith(ADDRESS, JSON_LAYOUT);
+    const first = startCatalog(client, storage);
+    await first.listed();
+    await revoke(JSON_LAYOUT);
+    await poll(() => first.freshness).toMatchObject(REJECTED);
+    await register('b');
+    await poll(() => first.instancesOf(name)).toHaveLength(2);
+    await first.close();
+    const offline = await startOffline();
+    expect(offline.hidesDetails(name)).toBe(true);
+    const denied = startCatalog(client, storage);
+    await denied.listed();
+    expect(denied.hidesDetails(name)).toBe(true);
   });
 
   it('holds nothing if it may not read the markers, which could have been deleted', async () => {
@@ -435,6 +471,7 @@ const DETAIL_TEMPLATES = [
   ['a.tmpl', '{{range service "NAME"}}{{if eq .Zone "a"}};{{end}}{{end}}'],
   ['a.tmpl', '{{range service "NAME"}}{{.Attrs.version}}{{end}}'],
   ['a.tmpl', '{{service "NAME"}}'],
+  ['a.tmpl', '{{range service "NAME"}}{{if eq .Protocol "udp"}};{{end}}{{end}}'],
   ['a.ctmpl', '{{range service "NAME"}}{{if in .Tags "blue"}};{{end}}{{end}}'],
   ['a.ctmpl', '{{range service "NAME" | byTag}};{{end}}'],
   ['a.ctmpl', '{{range service "NAME" | byMeta "version"}};{{end}}'],

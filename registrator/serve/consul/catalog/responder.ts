@@ -64,7 +64,7 @@ export class Responder {
     if (blocking.index >= indexes.of(topic)) await waits.during(() => this.#block(context, indexes, topic, blocking));
 
     const hidesDetails = catalog.hidesDetails(service);
-    if (hidesDetails && filtersByDetails(context)) throw new Refusal(500, DETAILS_DENIED);
+    if (hidesDetails && filtersByDetails(context, service)) throw new Refusal(500, DETAILS_DENIED);
 
     // The body may turn out newer than this index, which only makes the client ask again.
     const index = indexes.of(topic);
@@ -128,8 +128,11 @@ export class Responder {
   }
 }
 
-function filtersByDetails({ req }: Context): boolean {
-  return req.query('tag') !== undefined || /Tags|Service\.?Meta/.test(req.query('filter') ?? '');
+/** An instance without details also lacks its node, which matters only to the queries of one service. */
+function filtersByDetails({ req }: Context, service: string | undefined): boolean {
+  const filter = req.query('filter') ?? '';
+  if (req.query('tag') !== undefined || /Tags|Service\.?(?:Meta|Weights)/.test(filter)) return true;
+  return service !== undefined && (req.query('node-meta') !== undefined || /\bNode/.test(filter));
 }
 
 function formatCacheKey(url: string, services: readonly string[]): string {
