@@ -224,7 +224,7 @@ it('limits the connections of every server', () => {
     'server/programs/dev/demo-service.ts': 'part of the demo',
     'server/transport/tls/tls-server.ts': 'limits handshakes; its owners limit connections',
   };
-  const unlimited = ['server', 'registrator', 'confd', 'lib']
+  const unlimited = ['server', 'registrator', 'exec', 'health-checks', 'confd', 'lib']
     .flatMap((folder) =>
       readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' }).map((name) => join(folder, name)),
     )

@@ -8,7 +8,7 @@ import { Listening } from '../../server/transport/listen/listen.ts';
 /** Node ends the process at an `error` event without a listener. These tests read the sources of all programs. */
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
-const sources = ['server', 'core', 'client', 'ctl', 'registrator', 'confd', 'lib']
+const sources = ['server', 'core', 'client', 'ctl', 'registrator', 'exec', 'health-checks', 'confd', 'lib']
   .flatMap((folder) =>
     readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' }).map((name) => join(folder, name)),
   )

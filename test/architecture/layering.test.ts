@@ -1,26 +1,45 @@
-import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
 
-/** Imports run one way (docs/architecture.md, "Layout"). This test reads every import statement and holds them to it. */
+/** Checks every import against the layout in docs/architecture.md. */
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 
-/**
- * The floors of the server, from the ground up. A room imports rooms of its own floor and of those below.
- */
-const serverFloors = [
-  ['server/config'],
-  ['server/transport'],
-  ['server/storage'],
-  ['server/member'],
-  ['server/api', 'server/console'],
-  ['server/programs'],
-  ['server/main.ts'],
-];
+/** The layers of each program, lowest first. A directory imports only its own layer and those below it. */
+const LAYERS: Record<string, readonly string[]> = {
+  server: ['config', 'transport', 'storage', 'member', 'api console', 'programs', 'main.ts'],
+  registrator: [
+    'request-error.ts service',
+    'address health layouts',
+    'definitions',
+    'sources',
+    'write',
+    'catalog',
+    'agent replication',
+    'explain serve',
+    'cli',
+  ],
+  client: [
+    'options',
+    'kv transport',
+    'watch',
+    'etcd mirror',
+    'history live presence',
+    'catalog registration secrets',
+    'config',
+    'recipes rollout',
+    'app browser flags',
+    'index.ts',
+  ],
+  ctl: ['context', 'input', 'connection output', 'changes', 'reading', 'etcdctl', 'commands', 'cli', 'main.ts'],
+};
 
-/** Room -> rooms it may import (itself always). A room is the longest prefix that matches. */
+/** The directories of `test/` that span the product. Every other one has the path of the directory that it tests. */
+const SUITES = 'architecture compatibility conformance contract docs e2e fuzz simulation support'.split(' ');
+
+/** What each component may import besides itself. A file belongs to the component with the longest matching path. */
 const allowed: Record<string, readonly string[]> = {
   'core/util': [],
   'core/errors.ts': [],
@@ -34,11 +53,11 @@ const allowed: Record<string, readonly string[]> = {
   'core/membership': ['core/mvcc', 'core/raft', 'core/wire', 'core/util', 'core/errors.ts'],
   'core/auth': ['core/mvcc', 'core/wire', 'core/util', 'core/errors.ts'],
   // The contract between the node and the state machine that it drives.
-  'core/machine/machine.ts': ['core/raft', 'core/v2', 'core/wire', 'core/util', 'core/errors.ts'],
+  'core/machine': ['core/raft', 'core/v2', 'core/wire', 'core/util', 'core/errors.ts'],
   // What is known of each RPC, for all who serve or call it.
   'core/rpc': ['core/auth', 'core/wire', 'core/util', 'core/errors.ts'],
   'core/apply': [
-    'core/machine/machine.ts',
+    'core/machine',
     'core/rpc',
     'core/auth',
     'core/raft',
@@ -51,15 +70,7 @@ const allowed: Record<string, readonly string[]> = {
     'core/util',
     'core/errors.ts',
   ],
-  'core/node': [
-    'core/machine/machine.ts',
-    'core/apply',
-    'core/raft',
-    'core/log',
-    'core/wire',
-    'core/util',
-    'core/errors.ts',
-  ],
+  'core/node': ['core/machine', 'core/apply', 'core/raft', 'core/log', 'core/wire', 'core/util', 'core/errors.ts'],
 
   // The machine that a program runs on.
   'lib/host': ['core/util', 'core/errors.ts'],
@@ -68,6 +79,7 @@ const allowed: Record<string, readonly string[]> = {
   'lib/process': ['lib/host'],
   // Flags, environment variables and connection settings of all programs.
   'lib/flags': ['lib/host', 'core/util'],
+  'lib/cli': ['lib/flags', 'lib/host', 'core/util'],
   // The HTTP listener of the agent and the renderer.
   'lib/http': ['lib/host'],
   // Text that may hold any bytes, and Go's rules for it.
@@ -101,6 +113,21 @@ const allowed: Record<string, readonly string[]> = {
     'core/util',
     'core/errors.ts',
   ],
+
+  // Shared by the agent and `roster exec`.
+  'client/flags': [
+    'client/etcd',
+    'client/transport',
+    'model',
+    'lib/cli',
+    'lib/flags',
+    'lib/host',
+    'core/util',
+    'core/errors.ts',
+  ],
+  'health-checks': ['client/transport/grpc', 'model', 'lib/host', 'lib/process'],
+  // Runs without an agent.
+  exec: ['health-checks', 'client', 'model', 'lib/cli', 'lib/flags', 'lib/host', 'lib/process', 'core/util'],
 
   'server/config': ['lib/flags', 'lib/formats', 'core/util', 'core/errors.ts'],
 
@@ -326,7 +353,16 @@ const allowed: Record<string, readonly string[]> = {
     'lib/flags',
     'core',
   ],
-  'server/main.ts': ['server/programs', 'server/config', 'registrator', 'confd', 'lib/host', 'lib/process', 'core'],
+  'server/main.ts': [
+    'server/programs',
+    'server/config',
+    'registrator',
+    'exec',
+    'confd',
+    'lib/host',
+    'lib/process',
+    'core',
+  ],
 
   // Snapshot files and data directories without a server: `rosterctl snapshot` is `roster snapshot`.
   ctl: [
@@ -350,6 +386,9 @@ const allowed: Record<string, readonly string[]> = {
 
   // Templates in a container's settings are Go's, as registrator's are.
   registrator: [
+    'exec',
+    'health-checks',
+    'lib/cli',
     'model',
     'client',
     'lib/text',
@@ -402,11 +441,11 @@ const allowed: Record<string, readonly string[]> = {
     'confd/templates',
     'confd/services',
     'confd/keys',
-    'client/holds',
+    'client/catalog',
     'client/kv/api.ts',
     'client/mirror',
     'client/rollout',
-    'client/sealed',
+    'client/secrets',
     'model',
     'lib/text',
     'core/util',
@@ -477,9 +516,53 @@ function importedRooms(room: string): string[] {
   }).filter((other) => other !== room);
 }
 
-const files = ['core', 'lib', 'model', 'server', 'console', 'client', 'ctl', 'registrator', 'confd', 'bench']
+const files = [
+  'core',
+  'lib',
+  'model',
+  'server',
+  'console',
+  'client',
+  'ctl',
+  'health-checks',
+  'exec',
+  'registrator',
+  'confd',
+  'bench',
+]
   .flatMap((folder) => sources(join(root, folder)))
   .map((path) => relative(root, path));
+
+type Edge = readonly [from: string, to: string];
+
+/** Includes dynamic and type-only imports. */
+const imports = files.flatMap((file) =>
+  importsOf(readFileSync(join(root, file), 'utf8'))
+    .filter((name) => name.startsWith('.'))
+    .map((name): Edge => [file, join(dirname(file), name)]),
+);
+
+/** Maps an import to the two siblings where the paths diverge. A directory's own files count as one sibling, `*`. */
+function toSiblingEdge([file, target]: Edge): Edge[] {
+  const [from, to] = [file, target].map((path) => [...dirname(path).split('/'), '*']) as [string[], string[]];
+  const depth = from.findIndex((name, index) => name !== to[index]) + 1;
+  return depth === 0 ? [] : [[from.slice(0, depth).join('/'), to.slice(0, depth).join('/')]];
+}
+
+function findCycles(edges: readonly Edge[]): string[] {
+  const targets = new Map<string, Set<string>>();
+  for (const [from, to] of edges) targets.set(from, (targets.get(from) ?? new Set<string>()).add(to));
+  const visited = new Set<string>();
+  const cycles: string[] = [];
+  const visit = (node: string, path: readonly string[]): void => {
+    if (path.includes(node)) cycles.push([...path.slice(path.indexOf(node)), node].join(' -> '));
+    if (visited.has(node)) return;
+    visited.add(node);
+    for (const target of targets.get(node) ?? []) visit(target, [...path, node]);
+  };
+  for (const node of targets.keys()) visit(node, []);
+  return cycles;
+}
 
 describe('layering', () => {
   it('finds the sources it is meant to check', () => {
@@ -506,33 +589,22 @@ describe('layering', () => {
   });
 
   it('no rooms import each other, not even through others', () => {
-    const seen = new Set<string>();
-    const circles: string[] = [];
-    const visit = (room: string, way: readonly string[]): void => {
-      if (way.includes(room)) circles.push([...way.slice(way.indexOf(room)), room].join(' -> '));
-      if (seen.has(room)) return;
-      seen.add(room);
-      for (const other of importedRooms(room)) visit(other, [...way, room]);
-    };
-    for (const room of rooms) visit(room, []);
-    expect(circles).toEqual([]);
+    const edges = rooms.flatMap((room) => importedRooms(room).map((other): Edge => [room, other]));
+    expect(findCycles(edges)).toEqual([]);
   });
 
-  it('no files of core import each other in a circle', () => {
-    const open = new Set<string>();
-    const done = new Set<string>();
-    const circles: string[] = [];
-    const visit = (file: string): void => {
-      if (open.has(file)) circles.push([...open, file].join(' -> '));
-      if (open.has(file) || done.has(file)) return;
-      open.add(file);
-      for (const name of importsOf(readFileSync(join(root, file), 'utf8')))
-        visit(relative(root, resolve(join(root, dirname(file)), name)));
-      open.delete(file);
-      done.add(file);
-    };
-    for (const file of files.filter((path) => path.startsWith('core/'))) visit(file);
-    expect(circles).toEqual([]);
+  it('no files import each other, directly or indirectly', () => {
+    expect(findCycles(imports)).toEqual([]);
+  });
+
+  it('no directories import each other at any level, directly or indirectly', () => {
+    expect(findCycles(imports.flatMap(toSiblingEdge))).toEqual([]);
+  });
+
+  it('detects a cycle between nested directories, and between a directory and its parent', () => {
+    const findAmong = (...edges: Edge[]) => findCycles(edges.flatMap(toSiblingEdge));
+    expect(findAmong(['a/x/p/1.ts', 'a/y/2.ts'], ['a/y/3.ts', 'a/x/q/4.ts'])).toEqual(['a/x -> a/y -> a/x']);
+    expect(findAmong(['a/1.ts', 'a/x/2.ts'], ['a/x/3.ts', 'a/4.ts'])).toEqual(['a/* -> a/x -> a/*']);
   });
 
   it('lib/ imports neither the model nor a product', () => {
@@ -540,16 +612,19 @@ describe('layering', () => {
     expect(imported.filter((room) => !isWithin(room, 'lib') && !isWithin(room, 'core'))).toEqual([]);
   });
 
-  it('a floor of the server imports no floor above it', () => {
-    const heightOf = (room: string) => serverFloors.findIndex((floor) => floor.some((name) => isWithin(room, name)));
-    const wrong = rooms
-      .filter((room) => room.startsWith('server/'))
-      .flatMap((room) =>
-        importedRooms(room)
-          .filter((other) => heightOf(other) > heightOf(room))
-          .map((other) => `${room} must not import ${other}`),
-      );
+  it.each(Object.entries(LAYERS))('no layer of %s/ imports a higher one', (top, layers) => {
+    const findLayer = (path: string) => layers.findIndex((layer) => layer.split(' ').includes(path.split('/')[1]!));
+    expect(files.filter((file) => isWithin(file, top) && findLayer(file) === -1)).toEqual([]);
+    const wrong = imports
+      .filter(([file, target]) => isWithin(file, top) && isWithin(target, top) && findLayer(target) > findLayer(file))
+      .map(([file, target]) => `${file} must not import ${target}`);
     expect(wrong).toEqual([]);
+  });
+
+  it('test/ mirrors the source tree, apart from the named suites', () => {
+    const directories = new Set(sources(join(root, 'test')).map((path) => dirname(relative(join(root, 'test'), path))));
+    const isPlaced = (path: string) => SUITES.includes(path.split('/')[0]!) || existsSync(join(root, path));
+    expect([...directories].filter((path) => !isPlaced(path))).toEqual([]);
   });
 
   it('lib/formats/ alone reads YAML and TOML, because it adds limits and better messages', () => {
