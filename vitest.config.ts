@@ -6,11 +6,11 @@ import { slowTests } from './test/support/runner/slow-tests.ts';
 import { trackAwaits } from './test/support/runner/track-awaits.ts';
 import { byTier, setting, tierOr } from './test/support/tier.ts';
 
-// Tests reach no public server, and Node.js 20 would parse these certificates at every start.
+// Tests never contact public servers, and Node.js 20 would parse these certificates on every startup.
 delete process.env.NODE_EXTRA_CA_CERTS;
 
 const slow = slowTests();
-// This file compiles the package twice. Sharing the CPU with other slow tests makes its duration unpredictable.
+// This test compiles the package twice. Sharing the CPU with other slow tests makes its duration unpredictable.
 const alone = ['test/docs/install.test.ts'];
 const cores = availableParallelism();
 const timeouts = (ms: number) => {
@@ -42,7 +42,7 @@ export default defineConfig({
           include: slow,
           exclude: alone,
           pool: slowPool,
-          // These tests wait for processes and timers more than half of the time.
+          // These tests spend more than half of their time waiting for processes and timers.
           maxWorkers: Math.min(2 * cores + 1, 8),
           sequence: { groupOrder: 1 },
           ...timeouts(120_000),
@@ -56,9 +56,9 @@ export default defineConfig({
     sequence: { sequencer: LongFirstSequencer },
     runner: './test/support/runner/runner.ts',
     setupFiles: ['./test/support/runner/setup.ts'],
-    // Files share a process, because loading the modules again takes longer than most tests.
+    // Test files share a process because reloading the modules takes longer than most tests.
     isolate: false,
-    // On a busy machine, a test with real processes may fail once. Retries are reported.
+    // Tests that use real processes can flake on a busy machine. Retries are reported.
     retry: setting('ROSTER_TEST_RETRIES', 0),
     expect: { poll: { timeout: 45_000 } },
     reporters: ['default', './test/support/runner/reporter.ts'],

@@ -1,4 +1,4 @@
-/** `npm run bench -- NAME [options]`: benchmarks of Roster beside etcd, on the same machine. */
+/** `npm run bench -- NAME [options]`: benchmarks Roster against etcd on the same host. */
 
 import { benchRegistrators } from './agents/registrators.ts';
 import { benchRenderers } from './agents/renderers.ts';

@@ -1,6 +1,6 @@
 /** Events that the renderer reports to its hooks. */
 
-/** Limit on the changed keys listed in a render event. */
+/** Maximum number of changed keys listed in a render event. */
 export const CHANGED_KEYS_MAX = 100;
 
 /** `guard`: stopped by min_keys or max_shrink. */
@@ -10,12 +10,12 @@ export interface RenderEvent {
   /** The resource's TOML file. */
   resource: string;
   dest: string;
-  /** Revision of the store that the content shows. */
+  /** The store revision that the content reflects. */
   revision: number;
-  /** Keys whose changes caused the render, at most CHANGED_KEYS_MAX. Empty at the start, or if a file changed. */
+  /** The keys whose changes triggered the render, up to CHANGED_KEYS_MAX. Empty at startup or if a file changed. */
   keys: readonly string[];
   bytes: number;
-  /** Time of the first of these changes, in milliseconds since 1970. */
+  /** Time of the first of these changes, in epoch milliseconds. */
   changedAtMs?: number | undefined;
   /** True with --noop: nothing was written. */
   noop: boolean;
@@ -23,7 +23,7 @@ export interface RenderEvent {
 
 export interface ReloadEvent {
   command: string;
-  /** Targets that this reload was for. */
+  /** The target files that triggered this reload. */
   dests: readonly string[];
   ok: boolean;
   outcome: string;
@@ -38,7 +38,7 @@ export interface FailureEvent {
 
 /** Callbacks for metrics and notifications. Called synchronously; must not throw. */
 export interface RendererHooks {
-  /** Called for each run of a template, even if its output is the same as before. */
+  /** Called each time a template runs, even if its output is unchanged. */
   onRun?(dest: string): void;
   onRender?(event: RenderEvent): void;
   onReload?(event: ReloadEvent): void;

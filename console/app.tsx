@@ -1,4 +1,4 @@
-/** The frame around the screens: navigation, connection, login, notices, and keys that work everywhere. */
+/** The application shell: navigation, connection state, login, notices and global keyboard shortcuts. */
 import { effect, signal } from '@preact/signals';
 import type { ComponentType, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
@@ -27,7 +27,7 @@ export function App(): JSX.Element {
   }, []);
   const { value } = session;
   const isIn = value !== undefined && (!value.auth || value.user !== null);
-  // Follows the problems without drawing anything anew.
+  // Keeps the tab title in sync with the problems without re-rendering.
   useEffect(
     () =>
       isIn
@@ -58,7 +58,7 @@ export function App(): JSX.Element {
   );
 }
 
-/** What is open comes first, because a browser cuts the titles of its tabs; then the worst that is wrong. */
+/** The open item comes first because browsers truncate tab titles, followed by the most severe problem. */
 function tabTitle(): string {
   const { screen, chosen = '' } = route.value;
   const { name, title } = screenOf(screen);

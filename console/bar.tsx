@@ -1,4 +1,4 @@
-/** The bar: which store this is, the screens with their problems, the search, whether it is live, and who uses it. */
+/** The top bar: cluster name, screen links with problem counts, search, connection status and user menu. */
 import { signal } from '@preact/signals';
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect } from 'preact/hooks';
@@ -95,25 +95,25 @@ function UserMenu(): JSX.Element {
   );
 }
 
-/** Whether the dialog with settings and keys is open. */
+/** Whether the settings and shortcuts dialog is open. */
 export const help = signal(false);
 
 export function openHelp(): void {
   help.value = true;
 }
 
-/** Whether the key goes into a text. */
+/** Whether the keystroke targets a text input. */
 export const isTyped = ({ target }: KeyboardEvent): boolean =>
   (target as HTMLElement).matches('input, textarea, select, [contenteditable]') ||
   (target as HTMLElement).shadowRoot !== null;
 
 const FIELD = 'main input[type=search]';
-/** The screen is still being read, and may have such a field. */
+/** Matches a screen that is still loading and may yet render a search field. */
 const BUSY = 'main[aria-busy=true]';
 
-/** Puts the cursor into the search field of the screen; `keys` has one for everything. */
+/** Focuses the current screen's search field, falling back to the global search on the `keys` screen. */
 export function find(): void {
-  // What is typed until the field is there belongs into it.
+  // Buffer keystrokes until the field appears, then insert them.
   let typed = '';
   let place = location.hash;
   const stop = () => {

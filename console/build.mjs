@@ -1,4 +1,4 @@
-/** Builds the console to `dist/console`, with a compressed form beside each file. */
+/** Builds the console into `dist/console`, with precompressed copies of each file. */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { basename, dirname, join, relative, sep } from 'node:path';
@@ -27,8 +27,8 @@ const fonts = files(join(root, 'styles/fonts'))
   });
 
 /**
- * Gives one name to the chunks of all modules that `path` imports. Many small files compress worse than one, and the first screen should
- * stay small.
+ * Groups all modules that `path` imports into one named chunk. Many small files compress worse than one large file, and
+ * the initial load should stay small.
  */
 function chunkOf(name, path) {
   let needed;
@@ -41,7 +41,9 @@ function chunkOf(name, path) {
   };
 }
 
-/** What every visit loads; then the overview with the model of the fleet, which the other screens need soon after. */
+/**
+ * The main chunk, which every visit loads, then the overview and the fleet model, which other screens need soon after.
+ */
 const chunks = [
   { name: chunkOf('main', 'main.tsx'), priority: 2 },
   { name: chunkOf('fleet', 'screens/overview/overview.tsx'), priority: 1 },
@@ -91,7 +93,7 @@ await build({
 inventory.save('console');
 writeFileSync(join(outDir, 'licenses.txt'), formatLicenses(inventory.components));
 for (const path of files(outDir)) {
-  // Is compressed already.
+  // Already compressed.
   if (path.endsWith('.woff2')) continue;
   const content = readFileSync(path);
   writeFileSync(`${path}.br`, brotliCompressSync(content));

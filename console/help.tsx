@@ -1,4 +1,4 @@
-/** The dialog behind `?`: language, colours, who is logged in, and the keyboard. */
+/** The dialog opened by `?`: language, theme, current user and keyboard shortcuts. */
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { NAME_KEY, NAME_MAX as STORE_NAME_MAX } from '../model/store-name.ts';

@@ -1,9 +1,9 @@
 /**
- * Keeps the focus near its place when its element vanishes: a form that was saved, a question that was answered, a list
- * that gives way on a phone. A browser moves it to the page, so that the next Tab begins at the top.
+ * Keeps focus nearby when the focused element disappears, such as a saved form, a dismissed prompt, or a list replaced
+ * by its detail view on a phone. Browsers otherwise move focus to the body, so the next Tab starts from the top.
  */
 
-/** The element with the focus, and all around it, the nearest first. Empty when a person has left it. */
+/** The focused element and its ancestors, nearest first. Empty once the user has moved focus away. */
 let path: readonly Element[] = [];
 let waiting = false;
 
@@ -18,12 +18,12 @@ export function keepFocus(): void {
   });
   addEventListener('focusout', ({ relatedTarget }) => {
     if (relatedTarget !== null) return;
-    // If the element is still there, a person has clicked beside it.
+    // If the element still exists, the user clicked outside it.
     queueMicrotask(() => {
       if (isThere(path[0])) path = [];
     });
   });
-  // The browser notices what has vanished when it draws the page.
+  // The browser only drops focus from a removed element when it next paints.
   new MutationObserver(() => {
     if (waiting || path.length === 0) return;
     waiting = true;
@@ -40,14 +40,14 @@ function restore(): void {
   const active = document.activeElement;
   if (path.length === 0 || (active !== null && active !== document.body)) return;
   const [last, ...around] = path as readonly HTMLElement[];
-  // A button that was off while it worked.
+  // Refocus a button that was disabled while its action ran.
   if (isThere(last)) last!.focus({ preventScroll: true });
-  // It comes back when it is done.
+  // A button that is still disabled will be re-enabled when its action finishes.
   if (last!.isConnected && last!.matches(':disabled')) return;
   else if (!isThere(last)) focusOn(placeNear(around));
 }
 
-/** The title of the smallest part that is still there. */
+/** Returns the heading of the nearest enclosing section that still exists. */
 function placeNear(around: readonly Element[]): HTMLElement | null {
   const parts = around.filter((element) => isThere(element) && element.matches('section, aside, dialog, main'));
   const titles = [...parts, document.getElementById('main')].map((part) => [
@@ -56,7 +56,7 @@ function placeNear(around: readonly Element[]): HTMLElement | null {
   return (titles.flat().find(isThere) ?? document.getElementById('main')) as HTMLElement | null;
 }
 
-/** Moves the focus to something that is no control. */
+/** Moves focus to a non-interactive element. */
 export function focusOn(element: HTMLElement | null): void {
   if (element === null) return;
   element.tabIndex = -1;

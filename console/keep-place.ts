@@ -1,4 +1,7 @@
-/** On a phone, a list gives way to what is opened in it: that begins at its top, and the list comes back as it was left. */
+/**
+ * On a phone, the detail view replaces the list. The detail view opens at the top, and the list returns to its previous
+ * scroll position.
+ */
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import { route } from './routing/route.ts';
 
@@ -7,7 +10,7 @@ const narrow = matchMedia('(max-width: 820px)');
 export function useKeptPlace(): void {
   const { screen, chosen } = route.value;
   const isList = chosen === undefined;
-  /** How far each list was scrolled. */
+  /** Scroll position of each list. */
   const places = useRef(new Map<string, number>());
   useLayoutEffect(() => {
     const main = document.getElementById('main');

@@ -1,4 +1,4 @@
-/** Asks for a user of the store: says which store this is, and after an expired login also why and what is kept. */
+/** The login screen. Names the cluster and, after a session expires, explains why and which drafts were preserved. */
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { Wrong } from './parts/wrong.tsx';
@@ -11,7 +11,7 @@ import './login.css';
 
 const REFRESH_MS = 3000;
 
-/** Whether passwords cross a network without TLS. */
+/** Whether the password would be sent over the network without TLS. */
 const isExposed = (): boolean =>
   location.protocol === 'http:' && !/^(?:localhost|127\.[\d.]+|\[::1\]|.*\.localhost)$/.test(location.hostname);
 
@@ -78,7 +78,7 @@ export function Login(): JSX.Element {
   );
 }
 
-/** Why a login is needed again, and that nothing is lost. */
+/** Explains that the session expired and that drafts were preserved. */
 function Ended(): JSX.Element | null {
   if (session.value?.expired !== true) return null;
   const [first, ...more] = keptTexts();

@@ -1,4 +1,4 @@
-/** Asks once for a name, which others see beside the changes, while the store has no users. */
+/** Prompts once for a display name, shown next to the user's changes, while authentication is disabled. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { chooseName, NAME_MAX } from './store/own-name.ts';

@@ -1,4 +1,4 @@
-/** The screens, in the order of the bar. */
+/** The screens, in navigation order. */
 import type { ComponentType } from 'preact';
 import { CONFIGURATIONS_PREFIX } from '../model/releases/prefixes.ts';
 import type { Kind } from './fleet/problems.ts';
@@ -7,20 +7,20 @@ import { isRoot, listReadable, mayRead, readable } from './store/permissions.ts'
 export interface ScreenEntry {
   readonly name: string;
   readonly title: string;
-  /** The key that opens it. */
+  /** Keyboard shortcut that opens the screen. */
   readonly shortcut: string;
-  /** Stands in the bar; the others are behind "More". */
+  /** Whether the screen appears in the top bar rather than under "More". */
   readonly first: boolean;
-  /** The kind of problems that the bar counts beside it. */
+  /** The problem kind whose count appears next to the link. */
   readonly problem?: Kind;
-  /** Whether the store answers what the screen asks for this user. */
+  /** Whether the user has the permissions that the screen needs. */
   readonly allowed: () => boolean;
   readonly load: () => Promise<{ Screen: ComponentType }>;
 }
 
 const always = () => true;
 const readsSomething = () => readable.value.length > 0;
-/** The store lists leases only for those who may read the keys of all of them. */
+/** The store lists leases only for users who may read the keys of every lease. */
 const readsAll = () => mayRead('');
 
 export const SCREENS: readonly ScreenEntry[] = [

@@ -1,4 +1,4 @@
-/** Light or dark, if the person wants it other than the system. */
+/** Lets the user override the system's light or dark theme. */
 import { setting } from './preferences/settings.ts';
 
 const theme = setting('theme');

@@ -1,9 +1,9 @@
 /**
- * What the bar and the title of the tab say about problems. The model that finds them (fleet/) is loaded after the first
- * screen, which must not wait for it.
+ * Problem indicators for the navigation bar and the tab title. The model that detects problems (fleet/) is loaded
+ * lazily so that it does not delay the first screen.
  */
 
-/** Follows the problems until the returned function is called. */
+/** Tracks problems until the returned function is called. */
 export function followTrouble(): () => void {
   let over = false;
   let stop = () => {};

@@ -10,7 +10,7 @@ export function UserSummary(): JSX.Element {
   return <p class="soft">{userText()}</p>;
 }
 
-/** Ranges that the menu names. */
+/** Maximum number of ranges listed in the menu. */
 const NAMED_MAX = 3;
 
 function rangesText(ranges: readonly KeyRange[]): string {
@@ -19,7 +19,7 @@ function rangesText(ranges: readonly KeyRange[]): string {
   return list([...names, ...(more > 0 ? [t('{n} more', { n: more })] : [])]);
 }
 
-/** `ana has write access to /config/prod/` */
+/** For example, `ana has write access to /config/prod/`. */
 function userText(): string {
   const { user, auth, readOnly } = session.value!;
   const name = user ?? (ownName.value || t('Anonymous'));

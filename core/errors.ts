@@ -1,6 +1,6 @@
 /**
- * All operational errors in one table: code, gRPC status and etcd's exact message, which clients compare as text.
- * Transports render them.
+ * A single table of all operational errors: the code, the gRPC status, and etcd's exact message, which clients match as
+ * a string. Each transport renders them in its own format.
  */
 
 /** gRPC status codes (grpc/grpc doc/statuscodes.md). */
@@ -27,7 +27,7 @@ export type GrpcStatus = (typeof GrpcStatus)[keyof typeof GrpcStatus];
 
 const S = GrpcStatus;
 
-/** Code to status and message (etcd v3.7 api/v3/v3rpc/rpctypes/error.go). */
+/** Maps each code to its status and message (etcd v3.7 api/v3/v3rpc/rpctypes/error.go). */
 const TABLE = {
   EmptyKey: [S.INVALID_ARGUMENT, 'etcdserver: key is not provided'],
   KeyNotFound: [S.INVALID_ARGUMENT, 'etcdserver: key not found'],
@@ -98,23 +98,24 @@ const TABLE = {
   NoInflightDowngrade: [S.FAILED_PRECONDITION, 'etcdserver: no inflight downgrade job'],
   Canceled: [S.CANCELLED, 'etcdserver: request canceled'],
   DeadlineExceeded: [S.DEADLINE_EXCEEDED, 'etcdserver: context deadline exceeded'],
-  /** Not etcd's: a write of Roster's client that depends on the revision of its key. */
+  /** Roster-specific: a conditional write from the Roster client did not match its key's revision. */
   ConditionFailed: [S.FAILED_PRECONDITION, 'condition not met'],
 } as const satisfies Record<string, readonly [GrpcStatus, string]>;
 
 export type ErrorCode = keyof typeof TABLE;
 
 /**
- * What an error means to a caller:
- * - `cancelled`: the caller has aborted the call or closed the client;
- * - `unreachable`: no server has answered in time. A write may have been applied all the same;
- * - `refused`: the request cannot succeed as it is.
+ * What an error means to the caller:
+ * - `cancelled`: the caller aborted the call or closed the client.
+ * - `unreachable`: no server responded in time. A write may still have been applied.
+ * - `refused`: the request was rejected and cannot succeed as is.
  */
 export type ErrorKind = 'cancelled' | 'unreachable' | 'refused';
 
 /**
- * An operational error, caused by a request or the environment, not by a bug in Roster. `code` is the key in the table,
- * or `Other` for an error that etcd does not have; `status` is its gRPC status, `message` the text that clients see.
+ * An operational error, caused by a request or the environment rather than a bug in Roster. `code` is the key in the
+ * error table, or `Other` for an error with no etcd equivalent. `status` is the gRPC status, and `message` is the text
+ * that clients see.
  */
 export class RosterError extends Error {
   override name = 'RosterError';
@@ -139,8 +140,8 @@ export function hasCode(error: unknown, ...codes: readonly RosterError['code'][]
 }
 
 /**
- * Whether the request may succeed later as it is: the store is unreachable or overloaded. This does not make a write
- * safe to repeat, because an unreachable store may have applied it.
+ * Whether the same request might succeed later because the cluster is unreachable or overloaded. This does not make a
+ * write safe to retry, because an unreachable cluster may have applied it.
  */
 export function isTransient(error: unknown): boolean {
   return error instanceof RosterError && (error.kind === 'unreachable' || error.code === 'RequestTooManyRequests');
@@ -151,13 +152,13 @@ export function isPermanent(error: unknown): error is RosterError {
   return error instanceof RosterError && error.kind === 'refused' && !isTransient(error);
 }
 
-/** The error `code` of the table, with etcd's message. */
+/** Creates the error for `code`, with etcd's message. */
 export function rosterError(code: ErrorCode): RosterError {
   const [status, text] = TABLE[code];
   return new RosterError(code, status, text);
 }
 
-/** An error that etcd does not have, with its own status and message. */
+/** Creates an error that has no etcd equivalent, with a custom status and message. */
 export function otherError(status: GrpcStatus, text: string, options?: ErrorOptions): RosterError {
   return new RosterError('Other', status, text, options);
 }
@@ -167,8 +168,8 @@ const codes: ReadonlyMap<string, ErrorCode> = new Map(
 );
 
 /**
- * The error with message `text` from the table, or else one with `status` and that text. For errors received from a
- * server.
+ * Reconstructs an error received from a server. Looks up `text` in the error table, and falls back to a generic error
+ * with `status` and `text`.
  */
 export function errorFromText(status: GrpcStatus, text: string, options?: ErrorOptions): RosterError {
   const code = codes.get(text);

@@ -1,31 +1,31 @@
 #!/usr/bin/env node
-/** The rosterctl program: calls run.ts, and exits when the command has ended. */
+/** Entry point for rosterctl. Calls run.ts and exits when the command finishes. */
 import type { Writable } from 'node:stream';
 import { exitCodeOf, onStopRequest, stopSignals } from '../lib/host/stop-requests.ts';
 import { run } from './cli/run.ts';
 import { CommandError, Exit } from './context/context.ts';
 import { exactInput } from './input/raw-input.ts';
 
-/** Time limit for cleaning up after a signal, for example for releasing a lock. */
+/** Timeout for cleanup after a signal, such as releasing a lock. */
 const FAREWELL_MS = 7_000;
 
 const interrupted = new AbortController();
 const interrupt = (count: number, name: NodeJS.Signals) => {
-  // A second request ends the process at once.
+  // A second signal exits immediately.
   if (count > 1) process.exit(exitCodeOf(name));
   interrupted.abort();
   setTimeout(() => process.exit(Exit.INTERRUPTED), FAREWELL_MS).unref();
 };
-// Without a terminal there is nothing to read again: SIGHUP always ends a command.
+// rosterctl has nothing to reload, so SIGHUP always stops the command, even without a terminal.
 onStopRequest(interrupt, { names: stopSignals(true) });
-// The reader of our output has gone (`rosterctl get ... | head`): nothing left to do.
+// The pipe was closed (`rosterctl get ... | head`), so there is nothing left to do.
 process.stdout.on('error', () => process.exit(0));
 
-// Counts if nothing is left to wait for although the command has not ended, which is a bug.
+// This exit code applies if the event loop drains before the command finishes, which would be a bug.
 process.exitCode = 1;
-// The executable file contains this as a CommonJS module, where `await` is not possible.
+// The standalone binary bundles this file as CommonJS, which does not support top-level `await`.
 void main().then(async (code) => {
-  // Exits explicitly once all output is written, so that a leftover timer or connection cannot keep the process alive.
+  // Exit explicitly once all output is flushed, so that a leftover timer or connection cannot keep the process alive.
   await Promise.all([process.stdout, process.stderr].map(written));
   process.exit(code);
 });

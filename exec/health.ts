@@ -1,4 +1,7 @@
-/** The health of a wrapped command: its checks pass, or without checks it is listening. */
+/**
+ * Tracks a wrapped command's health. The command is healthy if its checks pass or, without checks, if it is listening
+ * on its port.
+ */
 import { networkInterfaces } from 'node:os';
 import type { Check } from '../health-checks/check.ts';
 import type { CheckDefinition } from '../health-checks/definition.ts';
@@ -8,10 +11,10 @@ import { aborted, sleep } from '../lib/host/wait.ts';
 export const PROBE_INTERVAL_MS = 50;
 const PROBE_TIMEOUT_MS = 1_000;
 
-/** Reports the health of one run of the command, until `signal` fires. */
+/** Reports the health of a single run of the command until `signal` is aborted. */
 export type HealthWatch = (signal: AbortSignal, report: (isHealthy: boolean) => void) => Promise<void>;
 
-/** Returns the checks with a listener that reports whether all of them pass. */
+/** Wraps the checks with a listener that reports whether they are all passing. */
 export function observeChecks(checks: readonly Check[], report: (isHealthy: boolean) => void): Check[] {
   const passing = new Set<Check>();
   return checks.map((check) => ({
@@ -26,7 +29,7 @@ export function observeChecks(checks: readonly Check[], report: (isHealthy: bool
 
 /** Resolves with the first of `hosts` that accepts a connection. */
 export async function findListening(hosts: readonly string[], port: number): Promise<string | undefined> {
-  // Loaded on demand, so that a command without a port starts sooner.
+  // Loaded lazily, so that a command without a port starts faster.
   const [{ anyAddress }, { tcpProbe }] = await Promise.all([
     import('../health-checks/forbidden.ts'),
     import('../health-checks/probes.ts'),
@@ -36,7 +39,7 @@ export async function findListening(hosts: readonly string[], port: number): Pro
   return hosts.find((_, index) => results[index]!.status === 'fulfilled');
 }
 
-/** For a command that no agent checks. Returns undefined if there is nothing to check. */
+/** Watches the health of a command that is not checked by an agent. Returns undefined if there is nothing to check. */
 export function watchLocalHealth(
   port: number | undefined,
   definitions: readonly CheckDefinition[],

@@ -1,4 +1,4 @@
-/** Decides what each signal to the wrapper means for the wrapped command. */
+/** Decides how to relay each signal that the wrapper receives to the wrapped command. */
 import { constants } from 'node:os';
 import { setImmediate } from 'node:timers/promises';
 import type { Signals } from '../lib/host/stop-requests.ts';
@@ -8,7 +8,7 @@ import type { SignalScope } from '../lib/process/signal-routing.ts';
 import { JOB_CONTROL_SIGNALS, type SharedTerminal, suspendSelf } from '../lib/process/terminal.ts';
 
 const STOP_SIGNALS: readonly string[] = ['SIGTERM', 'SIGINT', 'SIGQUIT'];
-/** Signals that cannot be caught, that concern the wrapper itself, or that are aliases of others. */
+/** Signals that cannot be caught, apply only to the wrapper itself, or are aliases for other signals. */
 const NOT_RELAYED: readonly string[] = [
   'SIGKILL',
   'SIGSTOP',
@@ -35,7 +35,7 @@ export interface RelayOptions {
   /** Set if the command shares the wrapper's process group. */
   readonly terminal: SharedTerminal | undefined;
   program(): Program | undefined;
-  /** Called for a stop signal. With `wasSentToGroup`, the command has received it too. */
+  /** Called on a stop signal. If `wasSentToGroup` is true, the command has received it too. */
   onStop(name: NodeJS.Signals, wasSentToGroup: boolean): void;
 }
 
@@ -51,7 +51,7 @@ export class SignalRelay {
     for (const [name, listener] of this.#listeners) options.signals.on(name, listener);
   }
 
-  /** Resolves when every signal that has arrived so far has been relayed. */
+  /** Resolves once every signal received so far has been relayed. */
   get settled(): Promise<void> {
     return this.#settled;
   }
@@ -73,16 +73,17 @@ export class SignalRelay {
     });
   }
 
-  /** `fg` resumes the command itself. Repeating its SIGCONT would undo a Ctrl-Z that followed it. */
+  /** `fg` resumes the command directly. Relaying that SIGCONT would undo a subsequent Ctrl-Z. */
   async #needsResuming(terminal: SharedTerminal): Promise<boolean> {
     if (!terminal.findMembers().some(({ isStopped }) => isStopped)) return false;
-    // If a Ctrl-Z has stopped the command, its signal is pending here too, and arrives by the event loop's next poll.
+    // If Ctrl-Z stopped the command, the same signal is pending for this process and arrives by the event loop's next
+    // poll phase.
     await setImmediate();
     await setImmediate();
     return this.#lastJobControl === 'SIGCONT';
   }
 
-  /** A command such as `timeout` moves to a group of its own, which the terminal does not signal. */
+  /** A command such as `timeout` moves to its own process group, which the terminal does not signal. */
   async #hasReachedCommand(terminal: SharedTerminal, name: NodeJS.Signals): Promise<boolean> {
     const pid = this.#options.program()?.pid;
     const hasLeft = pid !== undefined && readProcess(pid)?.group === pid;
@@ -97,7 +98,7 @@ export class SignalRelay {
     else if (wasSentToGroup) {
       if (isJobControl) suspendSelf(name);
     } else if (!program?.signal(name, name === 'SIGCONT' ? 'group' : scope) && isJobControl) {
-      // The kernel discards job control signals for a group without a terminal.
+      // The kernel discards job control signals sent to a process group that has no terminal.
       program?.signal('SIGSTOP', 'group');
       suspendSelf(name);
       program?.signal('SIGCONT', 'group');

@@ -10,9 +10,11 @@ import { type Program, STOP_TIMEOUT_MS } from '../lib/process/program.ts';
 
 export interface StopParts {
   program: Program;
-  /** Publishes that the service is draining, and resolves with the milliseconds to wait. Undefined without a service. */
+  /**
+   * Marks the service as draining and resolves to the time to wait, in milliseconds. Undefined if there is no service.
+   */
   drain: (() => Promise<number>) | undefined;
-  /** Milliseconds between the stop signal and SIGKILL; undefined: no SIGKILL. */
+  /** Delay between the stop signal and SIGKILL. If undefined, SIGKILL is never sent. */
   killAfterMs: number | undefined;
   log: Logger;
   onBegin(): void;
@@ -34,7 +36,7 @@ export class Stop {
     return this.#begun;
   }
 
-  /** Called when the command has ended. */
+  /** Called after the command exits. */
   close(): void {
     this.#hurry.abort();
   }
@@ -43,7 +45,10 @@ export class Stop {
     return this.#begin('SIGTERM', this.#parts.killAfterMs ?? STOP_TIMEOUT_MS);
   }
 
-  /** The first signal starts the drain or joins that of a restart, the second ends it early, the third kills the command. */
+  /**
+   * The first signal starts the drain, or joins a restart's drain. The second cuts the drain short, and the third kills
+   * the command.
+   */
   async signal(name: NodeJS.Signals): Promise<void> {
     const { program, log, killAfterMs } = this.#parts;
     if (!this.#requests.isNew(name)) return;

@@ -1,6 +1,6 @@
 /**
- * Runs a wrapped command and forwards signals to it. Its updater decides when the command is restarted with another
- * environment; any other exit is left to the service manager. It can be process 1 of a container.
+ * Runs a wrapped command and forwards signals to it. The updater decides when to restart the command with a new
+ * environment; any other exit is left to the service manager. Can run as PID 1 in a container.
  */
 import type { Environment } from '../lib/flags/environment.ts';
 import { type Logger, messageOf } from '../lib/host/log.ts';
@@ -19,20 +19,20 @@ import { Stop } from './stop.ts';
 /** As in env(1) and timeout(1): the wrapper failed, and the command never ran. */
 const EXIT_WRAPPER_FAILED = 125;
 
-/** The service that a command is registered as. */
+/** The command's service registration. */
 export interface Registration {
-  /** Resolves with the milliseconds that clients need to notice. */
+  /** Resolves to the time that clients need to observe the drain, in milliseconds. */
   drain(): Promise<number>;
   close(): Promise<unknown>;
 }
 
 export interface SupervisorOptions {
   readonly command: readonly [string, ...string[]];
-  /** The environment if there is no `updater`. */
+  /** The environment to use if there is no `updater`. */
   readonly env?: Environment;
   /** Started and closed by the supervisor. */
   readonly updater?: Updater | undefined;
-  /** Without it, a command is healthy while it runs. */
+  /** If omitted, the command is considered healthy while it is running. */
   readonly watchHealth?: HealthWatch | undefined;
   readonly registration?: Registration;
   readonly killAfterMs?: number | undefined;
@@ -40,9 +40,9 @@ export interface SupervisorOptions {
   readonly log: Logger;
   readonly signals: Signals;
   readonly stdio?: 'inherit' | 'ignore' | undefined;
-  /** Inherited file descriptors that the command also gets. */
+  /** Inherited file descriptors to pass on to the command. */
   readonly descriptors?: readonly number[] | undefined;
-  /** Called before the first start of the command. */
+  /** Called before the command starts for the first time. */
   readonly onConfigured?: (() => void) | undefined;
 }
 
@@ -51,10 +51,10 @@ export class Supervisor {
   readonly #scope: SignalScope;
   #terminal: SharedTerminal | undefined;
   #program: Program | undefined;
-  /** Defined while the command runs. */
+  /** Set while the command is running. */
   #stop: Stop | undefined;
   #stopSignal: NodeJS.Signals | undefined;
-  /** When the command last received Ctrl-C from the terminal. Its exit is then no crash. */
+  /** When the command last received Ctrl-C from the terminal. An exit after that is not treated as a crash. */
   #interruptedMs: number | undefined;
   #deferredRestart: NodeJS.Timeout | undefined;
   #isRestarting = false;
@@ -64,7 +64,7 @@ export class Supervisor {
     this.#scope = options.signalScope ?? 'program';
   }
 
-  /** Resolves with the command's last exit status, or 128 + n if signal n ended it. */
+  /** Resolves to the command's last exit status, or 128 + n if it was terminated by signal n. */
   async run(): Promise<number> {
     const { updater, registration, log, onConfigured } = this.#options;
     const relay = this.#relaySignals();
@@ -159,7 +159,8 @@ export class Supervisor {
     const action = updater.dueAction;
     if (this.#stop === undefined || this.#stop.begun || action === undefined) return;
     const { revision } = updater;
-    // After Ctrl-C, a server may be shutting down and must not come back. An interactive program keeps running.
+    // After Ctrl-C, a server may be shutting down and must not be restarted, whereas an interactive program keeps
+    // running.
     const waitMs = (this.#interruptedMs ?? Number.NEGATIVE_INFINITY) + STOP_TIMEOUT_MS - performance.now();
     if (action === 'restart' && waitMs > 0) {
       this.#options.log.info({ revision, waitMs: Math.round(waitMs) }, 'delaying the restart after Ctrl-C');
@@ -177,7 +178,7 @@ export class Supervisor {
   }
 
   #requestStop(name: NodeJS.Signals, wasSentToGroup: boolean): void {
-    // Scripts often run `kill 0` when they are stopped, which reaches the wrapper if the group is shared.
+    // Scripts often run `kill 0` on shutdown, which also signals the wrapper if they share a process group.
     if (wasSentToGroup && name === 'SIGTERM' && this.#isRestarting) return;
     if (wasSentToGroup && name === 'SIGINT' && this.#stop?.begun === false) {
       this.#interruptedMs = performance.now();

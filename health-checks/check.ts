@@ -1,25 +1,28 @@
-/** Defines health checks, and how their results determine the health of a service. The probes are in probes.ts. */
+/** Defines health checks and how their results determine a service's health. The probes are in probes.ts. */
 
-/** Tests once per run whether a service is healthy. */
+/** A single test of whether a service is healthy. */
 export interface Probe {
-  /** Description for people. Probes with equal descriptions and details are the same probe. */
+  /** Human-readable description. Two probes are identical if their descriptions and details match. */
   readonly text: string;
-  /** Shorter description, without arguments that may be secret, for readers of the store; default: `text`. */
+  /** Shorter description that omits potentially secret arguments, for publishing to the store. Defaults to `text`. */
   readonly title?: string;
-  /** Further settings that distinguish the probe. They may be secret, and are never shown. */
+  /** Additional settings that distinguish the probe. They may contain secrets and are never displayed. */
   readonly details?: unknown;
   /**
-   * Resolves if the service is healthy. Rejects with the reason if it is not, or after `timeoutMs`; with a {@link
-   * CheckWarning} if the service stays in use. `signal` fires when the result is no longer needed.
+   * Resolves if the service is healthy. Otherwise, or after `timeoutMs`, rejects with the reason. A {@link
+   * CheckWarning} rejection keeps the service in rotation. `signal` is aborted when the result is no longer needed.
    */
   run(timeoutMs: number, signal?: AbortSignal): Promise<void>;
-  /** Calls `listener` when there is news, so that nobody waits for the next run. Returns a function that ends this. */
+  /**
+   * Calls `listener` when the result may have changed, so the caller need not wait for the next run. Returns an
+   * unsubscribe function.
+   */
   onNews?(listener: () => void): () => void;
-  /** Returns the health of the check that this one replaces, which holds until the results say otherwise. */
+  /** Returns the health of the check being replaced, which applies until new results change it. */
   inheritedHealth?(): Health | undefined;
-  /** Returns what the probe itself remembers between runs. */
+  /** Returns the state that the probe keeps between runs. */
   save?(): ProbeState;
-  /** Called before the first run, with the state of this check in the previous agent process. */
+  /** Called before the first run with this check's state from the previous agent process. */
   restore?(state: CheckState): void;
 }
 
@@ -38,17 +41,19 @@ export interface ProbeState {
 
 /** The state of a check that survives an agent restart. */
 export interface CheckState extends ProbeState {
-  /** `unconfirmed`: the check was `up`, but possibly long ago, so the next result alone decides. */
+  /**
+   * `unconfirmed` means that the check was `up`, but possibly long ago, so the next result alone determines the health.
+   */
   readonly health: Health | 'unconfirmed';
   readonly failure?: CheckFailure | undefined;
 }
 
-/** A problem that does not make the service fail. */
+/** A problem that does not make the service unhealthy. */
 export class CheckWarning extends Error {
   override name = 'CheckWarning';
 }
 
-/** A failure that the service has reported itself, so no additional probe needs to confirm it. */
+/** A failure reported by the service itself, which needs no additional probe to confirm it. */
 export class ReportedFailure extends Error {
   override name = 'ReportedFailure';
 }
@@ -58,15 +63,15 @@ export interface Check {
   /** Time from the start of one probe to the start of the next. */
   readonly intervalMs: number;
   readonly timeoutMs: number;
-  /** Successes in a row that make the service `up`. */
+  /** Number of consecutive successes required to mark the service `up`. */
   readonly rise: number;
-  /** Failures in a row that make the service `failing`. */
+  /** Number of consecutive failures required to mark the service `failing`. */
   readonly fall: number;
-  /** Time after the start in which failures do not count, unless a probe has already passed. */
+  /** Startup grace period during which failures are ignored, unless a probe has already passed. */
   readonly graceMs: number;
-  /** The service counts as healthy until the check has failed. */
+  /** Whether the service is considered healthy until the check fails. */
   readonly initiallyUp: boolean;
-  /** Called after every change of the check's health. */
+  /** Called whenever the check's health changes. */
   readonly onHealth?: (health: Health) => void;
 }
 
@@ -74,7 +79,7 @@ export const CHECK_INTERVAL_MIN_MS = 100;
 
 export const CHECK_DEFAULTS = {
   intervalMs: 500,
-  /** An overloaded fleet is slow everywhere at once, and must not fail all its checks. */
+  /** Generous, because an overloaded fleet slows down everywhere at once and must not fail all of its checks. */
   timeoutMs: 5_000,
   rise: 1,
   fall: 2,
@@ -82,19 +87,19 @@ export const CHECK_DEFAULTS = {
   initiallyUp: false,
 } as const satisfies Omit<Check, 'probe'>;
 
-/** Why a check has begun to fail. */
+/** Describes why a check started failing. */
 export interface CheckFailure {
-  /** What is tested. */
+  /** Description of the check. */
   readonly check: string;
-  /** Milliseconds since 1970. */
+  /** Unix time in milliseconds. */
   readonly sinceMs: number;
-  /** What the probe said. */
+  /** The probe's output. */
   readonly output: string;
 }
 
 export type Health = 'starting' | 'up' | 'failing';
 
-/** Derives the health from the results, using `rise` and `fall`. */
+/** Derives health from probe results, using the `rise` and `fall` thresholds. */
 export class Verdict {
   readonly #rise: number;
   readonly #fall: number;
@@ -108,7 +113,7 @@ export class Verdict {
     this.health = initiallyUp ? 'up' : 'starting';
   }
 
-  /** Whether `health` is a restored `up` that still needs a result. */
+  /** Whether `health` is a restored `up` that no result has confirmed yet. */
   get isUnconfirmed(): boolean {
     return this.#isUnconfirmed;
   }
@@ -118,7 +123,7 @@ export class Verdict {
     this.health = health === 'unconfirmed' ? 'up' : health;
   }
 
-  /** Counts one result. Returns true if it changed or confirmed the health. */
+  /** Records a result. Returns true if it changed or confirmed the health. */
   count(passed: boolean, isReported = false): boolean {
     if (this.#isUnconfirmed || (isReported && !passed && this.health === 'up')) {
       this.#streak = 0;

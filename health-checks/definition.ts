@@ -7,27 +7,28 @@ import { commandProbe, grpcProbe, httpProbe, tcpProbe } from './probes.ts';
 import { STATUSES_DEFAULT, type StatusRanges } from './statuses.ts';
 
 /**
- * A check as written. Exactly one of `http`, `tcp`, `grpc`, `command` and `ttl` is set and selects the probe. Durations are in milliseconds.
+ * A check as configured. Exactly one of `http`, `tcp`, `grpc`, `command` and `ttl` is set, and it selects the probe.
+ * Durations are in milliseconds.
  */
 export interface CheckDefinition {
-  /** Judge the result as Consul does: with warnings, and following redirects. */
+  /** Use Consul semantics: support warnings and follow redirects. */
   readonly consul?: boolean | undefined;
-  /** A path on the registered address, or a whole URL. */
+  /** A path on the registered address, or a full URL. */
   readonly http?: string | undefined;
   /** `true` for the registered address, or another `host:port`. */
   readonly tcp?: true | string | undefined;
   /** The gRPC health protocol: `true` for the whole server, or the name of a service. */
   readonly grpc?: true | string | undefined;
-  /** A command on this host. */
+  /** A command to run on this host. */
   readonly command?: readonly [string, ...string[]] | undefined;
-  /** Limit on the time between two heartbeats of the service. */
+  /** Maximum time between heartbeats from the service. */
   readonly ttl?: number | undefined;
-  /** Use TLS; an http path then means https. */
+  /** Use TLS. An `http` path is then requested over HTTPS. */
   readonly tls?: boolean | undefined;
   readonly tls_skip_verify?: boolean | undefined;
-  /** The name in the certificate, and the one that the server is asked for (SNI); default: the host of the check. */
+  /** The server name for SNI and certificate verification. Defaults to the check's host. */
   readonly tls_server_name?: string | undefined;
-  /** The statuses with which an HTTP check passes. */
+  /** Status codes that an HTTP check accepts. */
   readonly accept_status?: StatusRanges | undefined;
   /** With `consul`: do not follow redirects. */
   readonly disable_redirects?: boolean | undefined;
@@ -42,7 +43,7 @@ export interface CheckDefinition {
   readonly initial?: 'up' | 'starting' | undefined;
 }
 
-/** What Consul accepts, and how many redirects it follows (those of Go's HTTP client). */
+/** The status codes that Consul accepts, and its redirect limit (the default for Go's HTTP client). */
 const CONSUL_STATUSES: StatusRanges = [[200, 299]];
 const CONSUL_REDIRECTS_MAX = 10;
 
@@ -67,7 +68,7 @@ export function makeCheck(definition: CheckDefinition, place: CheckedPlace, cont
   return timedCheck(probeOf(definition, place, context), times);
 }
 
-/** Combines a probe with the times and counts of a definition. */
+/** Builds a check from a probe and a definition's timing and threshold settings. */
 export function timedCheck(
   probe: Probe,
   times: Pick<CheckDefinition, 'interval' | 'timeout' | 'rise' | 'fall' | 'grace' | 'initial'>,
@@ -89,7 +90,7 @@ function probeOf(definition: CheckDefinition, place: CheckedPlace, context: Chec
   if (http !== undefined) {
     const url = http.startsWith('/') ? `${tls ? 'https' : 'http'}://${formatEndpoint(place)}${http}` : http;
     const { accept_status: chosen, disable_redirects: stays = false } = definition;
-    // Consul has no choice of statuses.
+    // Consul does not support custom status codes.
     const warns = consul && chosen === undefined;
     const accepts = chosen ?? (warns ? CONSUL_STATUSES : STATUSES_DEFAULT);
     const redirectsMax = warns && !stays ? CONSUL_REDIRECTS_MAX : 0;

@@ -1,6 +1,6 @@
 /**
- * Resolves the hosts of health checks. Checks can come from container labels, which must not make the agent send requests
- * to link-local or metadata addresses.
+ * Resolves health check hosts. Checks can come from container labels, which must not be able to make the agent send
+ * requests to link-local or metadata addresses.
  */
 import { lookup } from 'node:dns/promises';
 import { closeSync, openSync } from 'node:fs';
@@ -9,13 +9,13 @@ import { devNull } from 'node:os';
 import { isForbidden } from '../lib/host/forbidden-address.ts';
 import { findLocalError } from '../lib/host/local-errors.ts';
 
-/** Resolves with the addresses to try for the host of a check, at least one. Rejects if all of them are forbidden. */
+/** Resolves a check's host to one or more addresses to try. Rejects if they are all forbidden. */
 export type Resolver = (host: string) => Promise<readonly string[]>;
 
 export const anyAddress: Resolver = async (host) =>
   isIP(host) === 0 ? (await lookup(host, { all: true }).catch(explainLookup)).map(({ address }) => address) : [host];
 
-/** Without file descriptors, glibc can report that a name does not exist. */
+/** When the process is out of file descriptors, glibc can falsely report that a name does not exist. */
 function explainLookup(error: unknown): never {
   try {
     closeSync(openSync(devNull, 'r'));
@@ -26,8 +26,8 @@ function explainLookup(error: unknown): never {
 }
 
 /**
- * Omits the addresses for which `rejects` returns true. The probe connects to the returned addresses, so a different
- * second DNS answer has no effect.
+ * Filters out addresses for which `isBlocked` returns true. The probe connects directly to the returned addresses, so
+ * DNS rebinding has no effect.
  */
 export function guardedResolver(rejects: (address: string) => boolean = isForbidden, resolve = anyAddress): Resolver {
   return async (host) => {

@@ -1,18 +1,18 @@
-/** Stores the heartbeats of services that report their own health. A service without a recent heartbeat fails. */
+/** Stores heartbeats from services that report their own health. A service with no recent heartbeat is unhealthy. */
 import { monotonicMs } from '../lib/host/boot.ts';
 import { type Heartbeat, type Probe, ReportedFailure } from './check.ts';
 
-/** Limit on the services whose last heartbeat is kept. The oldest heartbeat is dropped first. */
+/** Maximum number of services to track. The oldest heartbeat is evicted first. */
 export const HEARTBEATS_MAX = 10_000;
 export const NO_HEARTBEAT = 'no heartbeat yet';
 export const REPORTED_FAILURE = 'the service reported a failure';
 
 export class Heartbeats {
   readonly #last = new Map<string, Heartbeat>();
-  /** By service. */
+  /** Keyed by service. */
   readonly #listeners = new Map<string, Set<(failure: string) => void>>();
 
-  /** Records a heartbeat of the service `name/id`; `failure` is the reason if it is not healthy. */
+  /** Records a heartbeat from the service `name/id`. `failure` is the reason if the service is unhealthy. */
   beat(service: string, failure = ''): void {
     this.#record(service, { atMs: monotonicMs(), failure });
     for (const listener of this.#listeners.get(service) ?? []) listener(failure);
@@ -20,7 +20,7 @@ export class Heartbeats {
 
   /**
    * Returns a probe that passes if the last heartbeat was healthy and is no older than `ttlMs`. With `initiallyUp`, the
-   * service has this time from the first run on to send one.
+   * service has `ttlMs` from the first run to send its first heartbeat.
    */
   probe(service: string, ttlMs: number, initiallyUp = false): Probe {
     let first: Heartbeat | undefined;
@@ -48,7 +48,7 @@ export class Heartbeats {
     if (this.#last.size > HEARTBEATS_MAX) this.#last.delete(oldest!);
   }
 
-  /** Calls `listener` for each heartbeat of the service, until the returned function is called. */
+  /** Calls `listener` on each heartbeat from the service. Returns an unsubscribe function. */
   listen(service: string, listener: (failure: string) => void): () => void {
     const listeners = this.#listeners.get(service) ?? new Set();
     this.#listeners.set(service, listeners.add(listener));

@@ -1,4 +1,4 @@
-/** Probes that test a service by a TCP connection, an HTTP request, the gRPC health protocol or a command. */
+/** TCP, HTTP, gRPC and command probes. */
 import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { connect, isIP, isIPv6, type LookupFunction } from 'node:net';
@@ -13,7 +13,7 @@ import { STATUSES_DEFAULT, type StatusRanges, statusesText } from './statuses.ts
 export interface TlsChoice {
   /** Accept any certificate. */
   readonly skipVerify: boolean;
-  /** The name in the certificate; default: the host. */
+  /** The name to verify in the certificate. Defaults to the host. */
   readonly serverName?: string | undefined;
 }
 
@@ -23,9 +23,9 @@ export interface HttpTarget extends TlsChoice {
   readonly headers: Readonly<Record<string, string>>;
   readonly body?: string | undefined;
   readonly accepts: StatusRanges;
-  /** 429 is only a warning. */
+  /** Treat status 429 as a warning. */
   readonly warns?: boolean;
-  /** Redirects that are followed; default: none. */
+  /** Maximum number of redirects to follow. Defaults to 0. */
   readonly redirectsMax?: number;
 }
 
@@ -35,14 +35,14 @@ export interface PortTarget extends TlsChoice {
   readonly tls: boolean;
 }
 
-/** Limit on the output of a failed command that is shown as the reason, in characters. */
+/** Maximum number of characters of a failed command's output to include in the reason. */
 const OUTPUT_CHARS_MAX = 200;
 const TOO_MANY_REQUESTS = 429;
 const GRPC_HEALTH = '/grpc.health.v1.Health/Check';
 /** `status: SERVING` in a HealthCheckResponse. */
 const SERVING = Buffer.from([0x08, 0x01]);
 
-/** Describes the choices that differ from the default. */
+/** Describes the TLS options that differ from the defaults. */
 function choiceText({ skipVerify, serverName }: TlsChoice): string {
   return `${serverName === undefined ? '' : ` as ${serverName}`}${skipVerify ? ' (certificate not verified)' : ''}`;
 }
@@ -53,12 +53,12 @@ function dialOptions(addresses: readonly string[]): { autoSelectFamily: true; lo
   return { autoSelectFamily: true, lookup: (_host, _options, give) => process.nextTick(give, null, all) };
 }
 
-/** If all addresses fail, the error has no message of its own. */
+/** When all addresses fail, Node.js throws an AggregateError with an empty message. */
 function explain(error: Error): Error {
   return error instanceof AggregateError ? new Error(error.errors.map(messageOf).join('; '), { cause: error }) : error;
 }
 
-/** Passes if a connection can be made; with `tls`, the handshake must succeed, too. */
+/** Passes if a connection can be established. With `tls`, the handshake must also succeed. */
 export function tcpProbe(target: PortTarget, resolve: Resolver): Probe {
   const { host, port, tls, skipVerify, serverName = isIP(host) === 0 ? host : undefined } = target;
   return {
@@ -84,8 +84,8 @@ export function tcpProbe(target: PortTarget, resolve: Resolver): Probe {
 }
 
 /**
- * Passes if the status is accepted. Follows redirects if the target allows some; each address is resolved anew, so that
- * a redirect leads to no address that checks may not reach.
+ * Passes if the status code is accepted. Follows redirects if the target allows them. Each hop goes through the
+ * resolver, so a redirect cannot reach a forbidden address.
  */
 export function httpProbe(target: HttpTarget, resolve: Resolver): Probe {
   const { url, method, accepts, warns = false, redirectsMax = 0 } = target;
@@ -115,7 +115,7 @@ export function httpProbe(target: HttpTarget, resolve: Resolver): Probe {
   };
 }
 
-/** A login and a query can be secret. */
+/** Strips the credentials and the query string, which may contain secrets. */
 function withoutSecrets(text: string): string {
   if (!URL.canParse(text)) return 'an invalid URL';
   const { protocol, host, pathname } = new URL(text);
@@ -129,7 +129,7 @@ interface HttpStep {
   readonly body: string | undefined;
 }
 
-/** Returns the request that a redirect asks for, or undefined if the response is none. */
+/** Returns the follow-up request for a redirect, or undefined if the response is not a redirect. */
 function redirected(step: HttpStep, status: number, location: string | undefined): HttpStep | undefined {
   if (![301, 302, 303, 307, 308].includes(status) || location === undefined) return undefined;
   if (!URL.canParse(location, step.url)) throw new Error(`HTTP ${status} redirect to an invalid URL`);
@@ -137,12 +137,12 @@ function redirected(step: HttpStep, status: number, location: string | undefined
   if (url.protocol !== 'http:' && url.protocol !== 'https:')
     throw new Error(`HTTP ${status} redirect to the unsupported scheme ${url.protocol}`);
   const method = status >= 307 || step.method === 'HEAD' ? step.method : 'GET';
-  // Headers may be secrets of the first server.
+  // Headers may contain secrets, so do not forward them to another host.
   const headers = url.host === new URL(step.url).host ? step.headers : {};
   return { url: url.href, method, headers, body: status >= 307 ? step.body : undefined };
 }
 
-/** Sends one request, and resolves with the status of the response and where it leads. */
+/** Sends one request and resolves to the response's status code and Location header. */
 async function send(
   { url, method, headers, body }: HttpStep,
   { skipVerify, serverName }: TlsChoice,
@@ -216,8 +216,8 @@ export function grpcProbe(target: PortTarget & { readonly service: string }, res
 }
 
 /**
- * Passes if the command exits with status 0; with `warns`, status 1 is only a warning. It runs on this host, so
- * container settings cannot define one.
+ * Passes if the command exits with status 0. With `warns`, status 1 is only a warning. The command runs on this host,
+ * so container settings cannot define command checks.
  */
 export function commandProbe(command: readonly [string, ...string[]], warns = false): Probe {
   return {

@@ -1,4 +1,4 @@
-/** Runs one check until it is closed: the first probe at once, and never two at the same time. */
+/** Runs a check until it is closed. The first probe starts immediately, and probes never overlap. */
 import { findLocalError } from '../lib/host/local-errors.ts';
 import {
   type Check,
@@ -10,13 +10,15 @@ import {
   Verdict,
 } from './check.ts';
 
-/** Random share by which each pause is shortened or extended, so that the checks of a host do not run in step. */
+/**
+ * Maximum random fraction added to or subtracted from each interval, so that a host's checks do not run in lockstep.
+ */
 const JITTER = 0.1;
-/** Limit on the interval until the first success, in milliseconds, so that a new service is registered soon. */
+/** Caps the interval until the first success, so that a new service is registered quickly. */
 const START_INTERVAL_MS = 1_000;
 
 export interface RunningCheckOptions {
-  /** The state of this check in the previous agent process. */
+  /** This check's state from the previous agent process. */
   readonly saved?: CheckState | undefined;
   /** Called after every heartbeat, which changes the state even if the health stays the same. */
   readonly onNews?: (() => void) | undefined;
@@ -38,22 +40,22 @@ export class RunningCheck {
   #failure: CheckFailure | undefined;
   #timer: NodeJS.Timeout | undefined;
   #running = false;
-  /** There was news since the current probe began, so its result may be outdated. */
+  /** An update arrived after the current probe started, so its result may be stale. */
   #again = false;
-  /** The current probe began before {@link recheck}, so its result does not count. */
+  /** The current probe started before {@link recheck}, so its result is discarded. */
   #isOutdated = false;
   /** No probe has passed since {@link recheck}. */
   #isRechecking = false;
   readonly #closing = new AbortController();
-  /** The probes after which {@link decided} resolves. */
+  /** Number of probes after which {@link decided} resolves. */
   #probesNeeded: number;
   readonly #forget: (() => void) | undefined;
-  /** Resolves after as many probes as a healthy service needs to be `up`, or when the check is closed. */
+  /** Resolves after enough probes for a healthy service to become `up`, or when the check is closed. */
   readonly decided = new Promise<void>((resolve) => {
     this.#decide = resolve;
   });
 
-  /** `onChange` is called after every change of `health`. */
+  /** `onChange` is called whenever `health` changes. */
   constructor(check: Check, onChange: () => void, { saved, onNews, onLocalError }: RunningCheckOptions = {}) {
     this.#check = check;
     this.#onChange = onChange;
@@ -84,12 +86,15 @@ export class RunningCheck {
     return this.#reason;
   }
 
-  /** Undefined while the check does not fail. Later output of the same failure changes nothing. */
+  /** Undefined unless the check is failing. Keeps the initial output for as long as the failure lasts. */
   get failure(): CheckFailure | undefined {
     return this.#failure;
   }
 
-  /** Set while the agent lacks the resources for a probe, such as `EMFILE`. The previous result then stays. */
+  /**
+   * An error code such as `EMFILE`, set while the agent lacks the resources to run a probe. The previous result is
+   * retained in the meantime.
+   */
   get localError(): string | undefined {
     return this.#localError;
   }
@@ -100,7 +105,7 @@ export class RunningCheck {
     return { ...this.#check.probe.save?.(), health: isPresumed ? 'unconfirmed' : this.health, failure: this.#failure };
   }
 
-  /** Probes at once. Until that result, an `up` is unconfirmed. */
+  /** Probes immediately. An `up` state is unconfirmed until the result arrives. */
   recheck(): void {
     if (this.health === 'up' && this.#hasPassed) this.#verdict.restore('unconfirmed');
     this.#isOutdated = this.#running;
@@ -162,7 +167,7 @@ export class RunningCheck {
     this.#timer = setTimeout(() => void this.#probe(), Math.max(0, pauseMs * jitter - (performance.now() - startedMs)));
   }
 
-  /** `reason` is empty if the probe has passed. */
+  /** `reason` is empty if the probe passed. */
   #count(reason: string, isReported: boolean): void {
     const { probe, graceMs } = this.#check;
     if (reason === '') this.#isRechecking = false;

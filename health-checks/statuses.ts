@@ -1,12 +1,12 @@
-/** The HTTP statuses that a check accepts, like `200-299,404`. */
+/** The HTTP status codes that a check accepts, such as `200-299,404`. */
 
-/** The first and the last status of each range. */
+/** Inclusive ranges of status codes. */
 export type StatusRanges = readonly (readonly [number, number])[];
 
-/** Success and redirects, which are not followed. */
+/** 2xx and 3xx. Redirects are accepted but not followed. */
 export const STATUSES_DEFAULT: StatusRanges = [[200, 399]];
 
-/** Returns undefined if the text is not a list of statuses from 100 to 599. */
+/** Returns undefined unless `text` is a list of status codes from 100 to 599. */
 export function parseStatuses(text: string): StatusRanges | undefined {
   const ranges = text.split(',').map((part): [number, number] => {
     const [, first, last = first] = /^([1-5]\d\d)(?:-([1-5]\d\d))?$/.exec(part.replaceAll(' ', '')) ?? [];

@@ -1,4 +1,4 @@
-/** A member knows only that it sent a snapshot. This record says that a snapshot was also stored and verified. */
+/** A member knows only that it sent a snapshot. This record confirms that a snapshot was also stored and verified. */
 import { isIntegerUpTo, objectOf } from './json.ts';
 
 export const BACKUPS_PREFIX = '/_roster/backups/';

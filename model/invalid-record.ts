@@ -1,6 +1,6 @@
 import { isObject, tryParseJson } from './json.ts';
 
-/** What a reader returns for a value that it cannot use. Anybody with write permission may have stored it. */
+/** Returned by a parser for an unusable value. Anyone with write permission may have stored that value. */
 export class InvalidRecord {
   readonly reason: string;
 

@@ -1,4 +1,4 @@
-/** Reads records that anybody may have written. */
+/** Helpers for parsing untrusted JSON records. */
 
 /** Returns undefined if `text` is not valid JSON. */
 export function tryParseJson(text: string): unknown {
@@ -9,7 +9,7 @@ export function tryParseJson(text: string): unknown {
   }
 }
 
-/** Returns an object without fields if `text` is no object in JSON. */
+/** Returns an empty object if `text` is not a JSON object. */
 export function objectOf(text: string): Readonly<Record<string, unknown>> {
   const found = tryParseJson(text);
   return isObject(found) ? found : {};
@@ -19,7 +19,10 @@ export function isObject(value: unknown): value is Readonly<Record<string, unkno
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** A field as text; '' for a list, an object, null or a missing field, on which `String` can throw. */
+/**
+ * Converts a scalar to a string. Returns '' for null, a missing field, and arrays and objects, on which `String` can
+ * throw.
+ */
 export function scalarText(value: unknown): string {
   return typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean' ? String(value) : '';
 }

@@ -1,6 +1,6 @@
-/** Fits more writes into one transaction than `--max-txn-ops` allows in a list. */
+/** Uses nesting to fit more writes into one transaction than `--max-txn-ops` allows in a single list. */
 
-/** The default limit, in Roster and etcd, on the conditions of a transaction and on its writes. */
+/** The default limit in Roster and etcd on a transaction's conditions, and on its writes. */
 export const OPERATIONS_MAX = 128;
 
 export function splitEvery<T>(items: readonly T[], size: number): T[][] {
@@ -8,8 +8,8 @@ export function splitEvery<T>(items: readonly T[], size: number): T[][] {
 }
 
 /**
- * Every nested transaction may use what the longest list of its parent leaves of the limit, so 64 groups of 64 writes
- * fit. `nest` wraps a group in a transaction without conditions.
+ * Each nested transaction may use the limit minus the length of its parent's longest list, so 64 groups of 64 writes
+ * fit. `nest` wraps a group in an unconditional transaction.
  */
 export function nestWrites<T>(writes: T[], conditions: number, nest: (group: T[]) => T): T[] {
   const size = OPERATIONS_MAX - Math.max(conditions, OPERATIONS_MAX / 2);

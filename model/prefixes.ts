@@ -1,16 +1,16 @@
-/** The prefixes under which Roster's programs keep their records. */
+/** The prefixes under which Roster components store their records. */
 
-/** The records of servers, agents, renderers and releases. */
+/** Server, agent, renderer and release records. */
 export const SYSTEM_PREFIX = '/_roster/';
-/** The records of `rosterctl apply`. */
+/** `rosterctl apply` records. */
 export const APPLY_PREFIX = '/roster/';
-/** The progress of `rosterctl migrate`, which neither copies, compares nor deletes these keys. */
+/** Progress records for `rosterctl migrate`, which never copies, compares or deletes these keys. */
 export const MIGRATION_PREFIX = 'rosterctl-migration/';
 
-/** Neither a schema nor a release may cover these. */
+/** Schemas and releases must not cover these prefixes. */
 export const OWN_PREFIXES = [SYSTEM_PREFIX, APPLY_PREFIX];
 
-/** The prefix of Roster's own records that includes `prefix` or lies within it, if any. */
+/** Returns the reserved prefix that contains `prefix` or is nested in it, if any. */
 export function ownPrefixAt(prefix: string): string | undefined {
   return OWN_PREFIXES.find((own) => own.startsWith(prefix) || prefix.startsWith(own));
 }

@@ -7,7 +7,7 @@ export interface Rejection {
   readonly why: string;
 }
 
-/** Both fields are indexed by the prefix of the configuration. */
+/** Both fields are keyed by configuration prefix. */
 export interface ReleaseReport {
   /** 0 if the configuration has no releases. */
   readonly runs: Readonly<Record<string, number>>;

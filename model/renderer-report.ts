@@ -1,6 +1,6 @@
 /**
- * What `roster confd --publish` writes to the store about each template. The console reads it, so this file uses nothing
- * of Node.js.
+ * The per-template status that `roster confd --publish` writes to the store. The console reads it, so this file must
+ * not use Node.js APIs.
  */
 
 import { isObject, isOptionalString, isRecordOf, isStringList, objectOf } from './json.ts';
@@ -18,10 +18,10 @@ export const PUBLISHED_READS_MAX = 100;
 /** Limit on the entries of `services`. */
 export const PUBLISHED_SERVICES_MAX = 256;
 
-/** Limit on the held instances that are named for one service. */
+/** Limit on the held instances listed per service. */
 export const PUBLISHED_HELD_MAX = 16;
 
-/** The instances of one service with which a file was last written and reloaded. fleet/rendered.ts interprets it. */
+/** The instances of one service that a file was last written and reloaded with. Interpreted by fleet/rendered.ts. */
 export interface AppliedList {
   /** The digest of the records in each layout that the template reads. Empty if no list has been applied yet. */
   readonly address?: string | undefined;
@@ -29,70 +29,83 @@ export interface AppliedList {
   /** The IDs of held instances, which the digests do not cover. */
   readonly held?: readonly string[] | undefined;
   readonly heldTruncated?: true | undefined;
-  /** The IDs of unhealthy or drained instances that `service` has returned on request. Limited like `held`. */
+  /**
+   * The IDs of unhealthy or drained instances that `service` returned on request. Subject to the same limit as `held`.
+   */
   readonly unusable?: readonly string[] | undefined;
 }
 
-/** The value of one key, as JSON. Times are in ISO 8601. Fields that are undefined are left out. */
+/** The JSON value of one key. Times are in ISO 8601. Undefined fields are omitted. */
 export interface PublishedTemplate {
-  /** Name of the resource file below `conf.d`. Further templates in the same file add `#2`, `#3` and so on. */
+  /**
+   * Name of the resource file under `conf.d`. Additional templates in the same file get the suffixes `#2`, `#3` and so
+   * on.
+   */
   readonly resource: string;
-  /** Path of the template. Left out if the resource file is invalid. */
+  /** Template path. Omitted if the resource file is invalid. */
   readonly template?: string | undefined;
-  /** Path of the target. With `for_each`, `{{name}}` is a placeholder. Left out if the resource file is invalid. */
+  /** Destination path. With `for_each`, `{{name}}` is a placeholder. Omitted if the resource file is invalid. */
   readonly dest?: string | undefined;
-  /** Left out until the template has been read. */
+  /** Omitted until the template has been read. */
   readonly engine?: 'go' | 'handlebars' | undefined;
   /** The keys and prefixes that the template can read. */
   readonly prefixes: readonly string[];
   /**
-   * What the template has read: keys, and folders that end with a slash. Of many keys in one folder, only the folder is
-   * told. Left out until the first render, and if a path may have been made of a secret.
+   * The keys and directories (with a trailing slash) that the template has read. Many keys in one directory are
+   * reported as just the directory. Omitted until the first render, and if a path may have been derived from a secret.
    */
   readonly reads?: readonly string[] | undefined;
-  /** The services that the template uses, by name. Left out until the first render, and before version 0.3.0. */
+  /** The services that the template uses, by name. Omitted until the first render, and before version 0.3.0. */
   readonly services?: Readonly<Record<string, AppliedList>> | undefined;
-  /** Set if the template lists all services. Stands for those that had no instances. */
+  /** Set if the template lists all services. Represents the services that had no instances. */
   readonly otherServices?: AppliedList | undefined;
-  /** Set if `services` has only those that changed most recently. */
+  /** Set if `services` contains only the most recently changed services. */
   readonly servicesTruncated?: true | undefined;
-  /** `waiting`: the first render, a check or the reload is not done yet. */
+  /** `waiting` means that the first render, a check or the reload is still pending. */
   readonly state: 'ok' | 'waiting' | 'failed';
-  /** Revision of the store at which the output last changed. */
+  /** Store revision at which the output last changed. */
   readonly revision?: number | undefined;
   /** The failed step with its message, such as `check: nginx -t: exit status 1`. */
   readonly error?: string | undefined;
-  /** Since when the state is `failed`. */
+  /** When the state became `failed`. */
   readonly failedAt?: string | undefined;
-  /** Time of the next attempt after a failure. Left out when the attempts have failed for a minute; they go on. */
+  /**
+   * Time of the next retry after a failure. Omitted once retries have been failing for a minute, although they
+   * continue.
+   */
   readonly nextRetry?: string | undefined;
   /** When the output last changed. */
   readonly renderedAt?: string | undefined;
-  /** When the file on disk last changed, also before the renderer was started. */
+  /** When the file on disk last changed, even if that was before the renderer started. */
   readonly writtenAt?: string | undefined;
   /** When `check_cmd` last ran. */
   readonly checkedAt?: string | undefined;
-  /** What makes the service use a new file, such as `systemctl reload nginx`. */
+  /** The action that makes the service load a new file, such as `systemctl reload nginx`. */
   readonly reload?: string | undefined;
-  /** With `reload`: whether the service was confirmed to use the file that it loaded last. Left out before version 0.4.0. */
+  /**
+   * With `reload`: whether the service was confirmed to be using the most recently loaded file. Omitted before version
+   * 0.4.0.
+   */
   readonly reloadConfirmed?: boolean | undefined;
   /** When the service was last reloaded for this template. */
   readonly reloadedAt?: string | undefined;
-  /** Reloads since the renderer has read the resource. */
+  /** Number of reloads since the renderer read the resource. */
   readonly reloads: number;
-  /** The target compared with the output. Left out until it has been compared. */
+  /** How the destination file compares with the output. Omitted until they have been compared. */
   readonly onDisk?: 'same' | 'differs' | 'missing' | undefined;
-  /** The output, only with `--publish output`. With `for_each`, each file follows a line with its path. */
+  /**
+   * The rendered output, only with `--publish output`. With `for_each`, each file is preceded by a line with its path.
+   */
   readonly output?: string | undefined;
-  /** Set if `output` is only the beginning. */
+  /** Set if `output` was truncated. */
   readonly outputTruncated?: true | undefined;
-  /** With `output`: the content on disk while it differs, in the same form. */
+  /** With `output`: the content on disk if it differs, in the same format. */
   readonly current?: string | undefined;
-  /** Set if `current` is only the beginning. */
+  /** Set if `current` was truncated. */
   readonly currentTruncated?: true | undefined;
-  /** The release of each configuration that the files show, by its prefix. Left out if none has releases. */
+  /** The release that the files reflect, by configuration prefix. Omitted if no configuration has releases. */
   readonly runs?: Readonly<Record<string, number>>;
-  /** Releases that the files should show, but the template, a check or the reload has failed with them. */
+  /** Releases that the files should reflect, but for which the template, a check or the reload failed. */
   readonly refuses?: Readonly<Record<string, Rejection>>;
 }
 
@@ -120,7 +133,7 @@ const isAppliedList = (value: unknown): boolean =>
   [value.address, value.json].every(isOptionalString) &&
   [value.held, value.unusable].every((ids) => ids === undefined || isStringList(ids));
 
-/** Returns undefined if `text` is no such record. */
+/** Returns undefined if `text` is not a valid record. */
 export function readPublished(text: string): PublishedTemplate | undefined {
   const fields = objectOf(text);
   const { state, onDisk, prefixes, reads = [], reloads, revision = 0, runs = {}, refuses = {} } = fields;
@@ -143,13 +156,13 @@ export function isReloadConfirmed({ reload, reloadConfirmed }: PublishedTemplate
   return reload === undefined ? undefined : reloadConfirmed === true;
 }
 
-/** The host of the renderer that has published `key`. */
+/** Returns the node of the renderer that published `key`. */
 export function publishingNode(key: string): string {
   const [node = ''] = key.slice(PUBLISHED_PREFIX.length).split('/');
   return decodeName(node);
 }
 
-/** Reverses `encodeURIComponent`, and leaves other text as it is. */
+/** Reverses `encodeURIComponent`. Returns malformed input unchanged. */
 export function decodeName(name: string): string {
   try {
     return decodeURIComponent(name);
@@ -158,7 +171,7 @@ export function decodeName(name: string): string {
   }
 }
 
-/** Returns the key for one template. `node` is the name of the renderer's host. */
+/** Returns the key for one template. `node` is the renderer's hostname. */
 export function publishedKey(node: string, resource: string): string {
   return `${PUBLISHED_PREFIX}${encodeURIComponent(node)}/${encodeURIComponent(resource)}`;
 }

@@ -1,4 +1,4 @@
-/** The name of the store, which the console shows. People write it there, so this file uses nothing of Node.js. */
+/** Key that holds the cluster's display name. Users edit it in the console, so this file must not depend on Node.js. */
 export const NAME_KEY = '/_roster/name';
-/** Characters of it that are shown. */
+/** Maximum number of characters displayed. */
 export const NAME_MAX = 60;

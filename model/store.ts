@@ -1,4 +1,7 @@
-/** What the model needs from a store. Implemented by client/kv/model-store.ts and console/store/model-store.ts. */
+/**
+ * The store interface that the model depends on. Implemented by client/kv/model-store.ts and
+ * console/store/model-store.ts.
+ */
 import type { ByteText } from './byte-text.ts';
 
 export interface Entry {
@@ -6,7 +9,7 @@ export interface Entry {
   readonly value: ByteText;
   readonly createRevision: number;
   readonly modRevision: number;
-  /** Not every implementation reports these two. */
+  /** Some implementations omit `leaseId` and `version`. */
   readonly leaseId?: bigint;
   readonly version?: number;
 }
@@ -37,7 +40,7 @@ export interface Write {
   readonly key: ByteText;
   /** Undefined deletes the key. */
   readonly value: ByteText | undefined;
-  /** `keep` is also a condition: the key must exist. */
+  /** `keep` also requires the key to exist. */
   readonly lease?: bigint | 'keep';
 }
 
@@ -58,7 +61,7 @@ export interface Store {
   isPermissionDenied(error: unknown): error is Error;
 }
 
-/** Resolves with undefined if the user may not read it. */
+/** Resolves to undefined if the read fails with a permission error. */
 export async function readIfPermitted<T>(store: Store, read: Promise<T>): Promise<T | undefined> {
   try {
     return await read;

@@ -1,6 +1,7 @@
 /**
- * `npm run build`: runs each step whose inputs have changed. npm also calls it for `npm pack` and before each `npx roster`,
- * so it must be quick when there is nothing to do. It compares contents, because copies and checkouts change file times.
+ * `npm run build`: runs each step whose inputs have changed. npm also runs this script for `npm pack` and before every
+ * `npx roster`, so a no-op build must be fast. It compares file contents because copies and checkouts change
+ * modification times.
  */
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -25,7 +26,7 @@ const scripts = listFiles('packaging').filter((path) => path.endsWith('.mjs'));
 const consoleSources = listFiles('console');
 const bundledSources = (name) => readInventory(name)?.sources ?? [];
 
-/** In order. A step also runs when the step that it comes `after` does. */
+/** Build steps, in order. A step also runs whenever the step named in its `after` field runs. */
 const STEPS = [
   { name: 'compile', inputs: () => sources, run: compile },
   {
@@ -55,7 +56,7 @@ function listFiles(directory) {
 const hash = (data) => createHash('sha256').update(data).digest('hex');
 const hashFile = (path) => (existsSync(path) ? hash(readFileSync(path)) : 'missing');
 
-/** Each input is read once, before any step runs, so that an edit during the build makes the next build run again. */
+/** Each input is hashed once, before any step runs, so that a file edited during the build triggers another build. */
 const inputHashes = new Map();
 function hashInputs({ inputs, commit }) {
   const paths = [...new Set([...settings, ...inputs()])].sort();
@@ -63,7 +64,7 @@ function hashInputs({ inputs, commit }) {
   return hash(JSON.stringify([commit, paths.map((path) => [path, inputHashes.get(path)])]));
 }
 
-/** What is installed can lag behind the lock file. */
+/** The installed versions can lag behind the lockfile. */
 function hashInstalledVersions() {
   const manifests = Object.keys(readJson('package-lock.json').packages).map((path) => join(path, 'package.json'));
   return hash(manifests.map((path) => (existsSync(path) ? readJson(path).version : '')).join());
@@ -73,11 +74,11 @@ function isCurrent(step, installed) {
   const inputs = hashInputs(step);
   if (!existsSync(step.stamp)) return false;
   const stamp = readFileSync(step.stamp, 'utf8').split('\n');
-  // Removing the development tools does not invalidate what they built.
+  // Uninstalling the dev dependencies does not invalidate the build output.
   return stamp[0] === inputs && (!hasTools || stamp[1] === installed);
 }
 
-/** The simulator and the type check keep their own files in `dist`. */
+/** Excludes the files that the simulator and the type checker keep in `dist`. */
 const listOutputs = () => listFiles('dist').filter((path) => !/^dist[\\/](?:sim[\\/]|\.[^\\/]*$)/.test(path));
 
 function areOutputsDamaged() {
@@ -92,13 +93,13 @@ function runNode(tools, ...args) {
 }
 
 function compile(tools) {
-  // The compiler leaves the output of deleted sources, and the archive would ship their declarations.
+  // tsc leaves the output of deleted sources behind, and the npm tarball would ship their declarations.
   for (const path of listOutputs()) {
     const [, name] = /^dist[\\/](.*)\.js\.map$/.exec(path) ?? [];
     if (name === undefined || existsSync(`${name}.ts`)) continue;
     for (const suffix of ['.js', '.d.ts', '.d.cts', '.js.map']) rmSync(`dist/${name}${suffix}`, { force: true });
   }
-  // Types were checked when the change landed; their packages are not installed either.
+  // Without dev dependencies, the type packages are missing. Types were already checked when the change landed.
   const flags = hasTools ? [] : ['--noCheck', '--types', '', '--declaration', 'false', '--incremental', 'false'];
   runNode(tools, join(tools, 'node_modules/typescript/bin/tsc'), '-p', 'tsconfig.build.json', ...flags);
 }
@@ -119,7 +120,7 @@ function build() {
   const tools = hasTools ? process.cwd() : installTools([...sources, ...scripts, ...consoleSources]);
   // The incremental compiler assumes that its earlier output is still there.
   if (isDamaged || !hasTools) rmSync(compilerOptions.tsBuildInfoFile, { force: true });
-  // A build that fails or is interrupted must not look current.
+  // Remove the stamps first, so that a failed or interrupted build never looks up to date.
   for (const path of [...stale.map(({ stamp }) => stamp), OUTPUT_HASHES]) rmSync(path, { force: true });
   for (const step of stale) {
     step.run(tools);

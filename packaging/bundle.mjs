@@ -1,6 +1,6 @@
 /**
- * Replaces the programs and libraries that the compiler wrote to `dist` with bundles, because Node spends most of a start
- * on opening and compiling files. They are not minified, so that stack traces stay readable.
+ * Replaces the compiled entry points and libraries in `dist` with bundles, because Node.js spends most of its startup
+ * time opening and compiling files. The bundles are not minified, so stack traces stay readable.
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -12,9 +12,9 @@ const root = fileURLToPath(new URL('..', import.meta.url));
 const dist = join(root, 'dist');
 const LIBRARIES = ['client/index.ts', 'server/programs/embedded/embedded.ts'];
 const ENTRIES = ['server/main.ts', 'ctl/main.ts', ...LIBRARIES, 'packaging/commands.mjs'];
-/** Native packages, and those that are rarely needed. */
+/** Native and rarely used packages. */
 const EXTERNAL = ['lmdb', 'koffi', 'bcryptjs', 'yaml', ...OPTIONAL];
-/** The source of each file in `dist` by its name without ending. */
+/** Maps each output name (the path in `dist`, without its extension) to its source file. */
 const inputOf = (paths) => Object.fromEntries(paths.map((path) => [path.replace(/\.\w+$/, ''), join(root, path)]));
 
 const [programs, threads] = [new Inventory(), new Inventory()];
@@ -22,16 +22,16 @@ const [programs, threads] = [new Inventory(), new Inventory()];
 const bundle = await bundleFor(inputOf(ENTRIES), EXTERNAL, [programs.plugin()]);
 const { output } = await bundle.generate({ chunkFileNames: 'chunks/[name].js', codeSplitting: { groups: GROUPS } });
 
-/** The client for browsers is one file, which pages load as it is. */
+/** The browser client is a single file that pages can load directly. */
 const page = await rolldown({ cwd: root, input: inputOf(['client/browser/index.ts']), plugins: [programs.plugin()] });
 output.push(...(await page.generate()).output);
 
-/** For Jest and other tools whose `require` takes no ES modules. Node.js loads the modules above in any case. */
+/** For Jest and other tools that cannot `require` ES modules. Node.js itself always loads the ES modules above. */
 const commonjs = await bundleFor(inputOf(LIBRARIES), EXTERNAL, [programs.plugin()]);
 const names = { entryFileNames: '[name].cjs', chunkFileNames: 'chunks/[name].cjs' };
 output.push(...(await commonjs.generate({ format: 'cjs', dynamicImportInCjs: false, ...names })).output);
 
-/** A thread gets its code as text, so this file contains its packages. */
+/** Worker threads receive their code as a string, so this bundle inlines its dependencies. */
 const thread = await bundleFor(
   { 'threads/schemas': join(root, 'server/api/schemas/thread.ts') },
   [],
@@ -43,7 +43,7 @@ programs.save('programs');
 threads.save('threads');
 output.push({ fileName: 'licenses.txt', source: formatLicenses([...programs.components, ...threads.components]) });
 
-// Writes only what has changed, so that programs keep running while an unchanged checkout is built again.
+// Write only changed files, so that rebuilding an unchanged checkout does not disturb running processes.
 const chunks = join(dist, 'chunks');
 mkdirSync(chunks, { recursive: true });
 const written = new Set(output.map(({ fileName }) => fileName));

@@ -1,11 +1,14 @@
-/** What the bundles of the programs and of the console have in common: where their packages are. */
+/** Package resolution shared by the Node.js and console bundles. */
 import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 
-/** The folder whose node_modules has Vite: this package's, or a temporary one (tools.mjs) whose commands are on the PATH. */
+/**
+ * Returns the directory whose node_modules contains Vite: either this package or a temporary install (tools.mjs) on the
+ * PATH.
+ */
 export function toolsFolder() {
   const places = [root, ...process.env.PATH.split(delimiter).map((bin) => join(bin, '../..'))];
   const found = places.find((place) => existsSync(join(place, 'node_modules/vite')));
@@ -13,7 +16,7 @@ export function toolsFolder() {
   return found;
 }
 
-/** Finds packages in `folder` that are not installed beside the sources. */
+/** Returns a plugin that resolves packages from `directory` when they are not installed next to the sources. */
 export function packagesFrom(folder) {
   return {
     name: 'packages-from-folder',

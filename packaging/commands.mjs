@@ -1,6 +1,6 @@
 /**
- * What the manual pages and shell completions are made from. Bundled, because `npm ci --omit=dev` does not install the
- * packages that it uses.
+ * Inputs for generating the man pages and shell completions. This file is bundled because `npm ci --omit=dev` does not
+ * install its dependencies.
  */
 export { beyond, listApis, version3 } from '../ctl/cli/catalog.ts';
 export { completion } from '../ctl/cli/completion.ts';

@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 
-/** The commit of the checkout; '' if the sources came without their history. */
+/** Returns the checked-out commit, or '' if the sources are not a Git checkout. */
 export function currentCommit() {
   try {
     const options = { cwd: root, encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] };

@@ -1,6 +1,6 @@
 /**
- * Copies the declarations of the client as `.d.cts` files. TypeScript refuses to `require` a module whose declarations are
- * ESM with `module: node16` and `node18`, although Node.js loads it.
+ * Copies the client's declarations to `.d.cts` files. With `module: node16` or `node18`, TypeScript rejects a `require`
+ * of a module with ESM declarations, even though Node.js can load it.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';

@@ -1,6 +1,6 @@
 /**
- * Records what the bundler has included. `licenses.txt` and the SBOM are two views of the same components, each of which
- * has a `type` of CycloneDX, a `name`, a `license` and a `notice`, and usually a `version` and a `purl`.
+ * Records what the bundler included. `licenses.txt` and the SBOM are generated from the same components. Each component
+ * has a CycloneDX `type`, a `name`, a `license` and a `notice`, and usually a `version` and a `purl`.
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, isAbsolute, join, relative } from 'node:path';
@@ -16,12 +16,12 @@ export class Inventory {
   #sources = new Set();
   #others;
 
-  /** `others` are components that the bundler does not know as packages. */
+  /** `extraComponents` lists components that the bundler does not recognize as packages. */
   constructor(others = []) {
     this.#others = others;
   }
 
-  /** A bundler plugin that adds the contents of a bundle. */
+  /** Returns a bundler plugin that adds a bundle's contents to this inventory. */
   plugin() {
     const [packages, sources] = [this.#packages, this.#sources];
     return {
@@ -40,19 +40,19 @@ export class Inventory {
     return [...[...this.#packages].sort().map(describePackage), ...this.#others];
   }
 
-  /** Saves it for {@link readInventory}. */
+  /** Saves the inventory for {@link readInventory}. */
   save(name) {
     mkdirSync(dirname(pathOf(name)), { recursive: true });
     writeFileSync(pathOf(name), JSON.stringify({ sources: [...this.#sources].sort(), components: this.components }));
   }
 }
 
-/** The `sources` and `components` of a bundle in `dist`; undefined before its first build. */
+/** Returns the `sources` and `components` of a bundle in `dist`, or undefined if it has not been built yet. */
 export function readInventory(name) {
   return existsSync(pathOf(name)) ? JSON.parse(readFileSync(pathOf(name), 'utf8')) : undefined;
 }
 
-/** The component for the npm package in `directory`. */
+/** Builds the component for the npm package in `directory`. */
 export function describePackage(directory) {
   const { name, version, license } = JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8'));
   const files = readdirSync(directory).filter((file) => /^(?:licen[cs]e|notice)/i.test(file));
@@ -66,13 +66,13 @@ export const readNotice = (...paths) => paths.map((path) => readFileSync(path, '
 
 export const referenceOf = ({ purl, name }) => purl ?? name;
 
-/** Each component once, in an order that depends neither on paths nor on the locale. */
+/** Deduplicates components and sorts them in an order that is independent of paths and locale. */
 export function distinct(components) {
   const byReference = new Map(components.map((component) => [referenceOf(component), component]));
   return [...byReference.keys()].sort().map((reference) => byReference.get(reference));
 }
 
-/** The text of `licenses.txt`. */
+/** Returns the contents of `licenses.txt`. */
 export function formatLicenses(components) {
   const entries = distinct(components).map(({ name, version, license, notice }) => {
     const title = `${name}${version === undefined ? '' : ` ${version}`} (${license})`;

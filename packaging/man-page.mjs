@@ -1,8 +1,8 @@
-/** Formats the help text of a command as a manual page (man(7)). */
+/** Formats a command's help text as a man(7) page. */
 
 const escaped = (text) => text.replaceAll('\\', '\\e').replaceAll('-', '\\-').replace(/^[.']/, '\\&$&');
 
-/** `name` and `summary` are for the index of whatis(1); `others` are the pages to see also. */
+/** `name` and `summary` appear in the whatis(1) index. `others` lists the pages for the SEE ALSO section. */
 export function manPage({ name, summary, version, help, others }) {
   const lines = [
     `.TH ${escaped(name.toUpperCase())} 1 "" "Roster ${version}" "Roster"`,
@@ -15,8 +15,8 @@ export function manPage({ name, summary, version, help, others }) {
 }
 
 /**
- * The parts of a help text: usage, headings, terms with their description, paragraphs, and indented examples. `heading`
- * is the macro for headings.
+ * Converts help text to roff: usage lines, headings, terms with descriptions, paragraphs and indented examples.
+ * `heading` is the macro to use for headings.
  */
 export function bodyOf(help, heading) {
   const lines = help.trimEnd().split('\n');
@@ -27,7 +27,7 @@ export function bodyOf(help, heading) {
     while (at < lines.length && pattern.test(lines[at])) taken.push(lines[at++]);
     return taken;
   };
-  /** A new paragraph; the first one of a section has no macro. */
+  /** Starts a paragraph. The first paragraph of a section needs no macro. */
   const paragraph = (...content) => {
     const isFirst = out.length === 0 || out.at(-1).startsWith('.S');
     out.push(...(isFirst ? [] : ['.PP']), ...content);
@@ -56,12 +56,12 @@ export function bodyOf(help, heading) {
       const isTerm = term !== undefined && (text !== undefined || (/^-/.test(term) && /^ {6}/.test(follows)));
       if (isTerm) {
         at++;
-        // The list of commands right after the usage.
+        // A list that directly follows the usage is the command list.
         if (isFirstParagraph && !out.includes('.SH COMMANDS')) out.push('.SH COMMANDS');
         const description = [...(text === undefined ? [] : [text]), ...take(/^ {6,}\S/)];
         out.push('.TP', `\\fB${escaped(term)}\\fR`, ...description.map((part) => escaped(part.trim())));
       } else if (/^ {2}--/.test(line)) {
-        // Names without descriptions.
+        // Flags without descriptions.
         paragraph(...take(/^ +\S/).map((part) => escaped(part.trim())));
       } else {
         paragraph('.RS 4', '.nf', ...take(/^ +\S/).map((part) => escaped(part.slice(2))), '.fi', '.RE');

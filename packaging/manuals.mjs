@@ -1,6 +1,6 @@
 /**
- * Completes the compiled package: makes manual pages and shell completions from the help texts of its commands, in
- * `dist/man` and `dist/completion`, and the types for CommonJS.
+ * Final build step. Generates man pages (`dist/man`) and shell completions (`dist/completion`) from the commands' help
+ * text, and writes the CommonJS type declarations.
  */
 import { execFile } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -22,7 +22,7 @@ import { bodyOf, manPage } from './man-page.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const { version, description, exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
-/** Where shells look for the completions of a program. */
+/** The completion file name that each shell expects. */
 const COMPLETION_FILES = {
   bash: (program) => program,
   zsh: (program) => `_${program}`,
@@ -33,19 +33,19 @@ const context = new Context({ env, stdin, stdout, stderr, signal: new AbortContr
 
 async function helpOf(...words) {
   const args = [join(root, 'dist/server/main.js'), ...words, '--help'];
-  // Node.js 20 would parse these certificates at each start.
+  // Node.js 20 would parse these certificates on every startup.
   const options = { env: { ...env, NODE_EXTRA_CA_CERTS: undefined } };
   return (await promisify(execFile)(process.execPath, args, options)).stdout;
 }
 
-/** The lines `  NAME  DESCRIPTION`, whose description may continue on the next lines. */
+/** Parses lines of the form `  NAME  DESCRIPTION`. A description may span several lines. */
 function termsOf(help) {
   return [...help.matchAll(/^ {2}(?:-\w, )?([a-z-][\w-]*)(?: \S+)*?(?: {2,}|\n {6,})(\S.*(?:\n {6,}\S.*)*)/gm)].map(
     ([, word, text]) => ({ word, text: text.replace(/\s+/g, ' ') }),
   );
 }
 
-/** The commands of a command: those that its usage names, and those that it lists. */
+/** Returns the subcommands named in a command's usage lines or in its Commands section. */
 function subcommandsOf(command, help) {
   const used = [...help.matchAll(new RegExp(`^(?:usage:| {6}) roster ${command} ([a-z][a-z-]*)`, 'gm'))];
   const listed = termsOf(/^Commands:\n([\s\S]*?)(?:\n\n|$)/m.exec(help)?.[0] ?? '').filter(
@@ -97,7 +97,7 @@ for (const [name, content] of files) {
   writeFileSync(path, content);
 }
 
-/** One page for all commands: each with its usage, description and flags. */
+/** Formats a single page with the usage, description and flags of every command. */
 async function rosterctlPage() {
   const program = await fullProgram([...version3, ...beyond], context);
   const leaves = (command) => (command.commands.length === 0 ? [command] : command.commands.flatMap(leaves));

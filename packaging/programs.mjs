@@ -1,4 +1,4 @@
-/** What the bundles of the programs have in common, for npm (bundle.mjs) and for the executable file. */
+/** Bundler configuration shared by the npm package (bundle.mjs) and the standalone binary. */
 import { createRequire } from 'node:module';
 import { join, relative } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -12,10 +12,10 @@ export const { rolldown } = await import(pathToFileURL(createRequire(vite).resol
 
 /** Packages that `ws` uses if the user has installed them. */
 export const OPTIONAL = ['bufferutil', 'utf-8-validate'];
-/** Whether the path of a source, seen from the checkout, matches. */
+/** Returns a predicate that matches module paths relative to the repository root. */
 const sources = (pattern) => (id) => pattern.test(relative(root, id));
 
-/** Gives the name to the modules in `paths`, and to all that they import at their start. */
+/** Assigns the modules in `paths` and their transitive static imports to the chunk `name`. */
 function neededBy(paths, name) {
   let needed;
   return (id, context) => {
@@ -28,8 +28,9 @@ function neededBy(paths, name) {
 }
 
 /**
- * `rosterctl get` opens little more than these files. Each may import those before it. Loading a module of Node.js takes
- * milliseconds, and `node:http2` as long as all of ours, so what a command does not need must not be in here.
+ * Chunk groups. `rosterctl get` loads little more than these chunks, and each may import the ones before it. Loading a
+ * Node.js built-in takes milliseconds (`node:http2` takes as long as all of our code), so keep out anything that a
+ * command does not need.
  */
 export const GROUPS = [
   {
@@ -46,7 +47,7 @@ export const GROUPS = [
     ),
     priority: 2,
   },
-  // A program is in no group: others would run it with their imports.
+  // Entry points must stay out of every group, or importing the group would run them.
   {
     name: neededBy(['ctl/cli/run.ts', 'ctl/input/raw-input.ts', 'ctl/etcdctl/v3/kv.ts'], 'ctl'),
     debugName: 'ctl',
@@ -54,7 +55,7 @@ export const GROUPS = [
   },
 ];
 
-/** Opens a bundle for Node.js that knows the commit of the checkout. Warnings are errors. */
+/** Creates a Node.js bundle with the current commit embedded. Warnings are treated as errors. */
 export function bundleFor(input, external, plugins = []) {
   return rolldown({
     cwd: root,
@@ -73,7 +74,10 @@ export function bundleFor(input, external, plugins = []) {
   });
 }
 
-/** For CommonJS, where both forms are the same: the bundler can only follow the plain one. */
+/**
+ * Rewrites `createRequire(...)` calls to plain `require`, the only form that the bundler can trace. The two are
+ * equivalent in CommonJS.
+ */
 export function plainRequire() {
   return { name: 'plain-require', transform: (code) => code.replaceAll('createRequire(import.meta.url)(', 'require(') };
 }

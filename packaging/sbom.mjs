@@ -1,11 +1,13 @@
-/** The software bill of materials in CycloneDX JSON, which shows bundled packages to vulnerability scanners. */
+/**
+ * Generates the software bill of materials (CycloneDX JSON), which lets vulnerability scanners see bundled packages.
+ */
 import { readFileSync } from 'node:fs';
 import { distinct, npmPurl, referenceOf } from './inventory.mjs';
 
 /** Scanners look for the suffix `.cdx.json`. */
 export const SBOM_FILE = 'roster.cdx.json';
 
-/** Has no serial number and no timestamp, so that the same components give the same file. */
+/** Omits the serial number and timestamp, so that the output is reproducible. */
 export function formatSbom(components) {
   const { name, version, license } = JSON.parse(readFileSync(new URL('../package.json', import.meta.url), 'utf8'));
   const product = toCycloneDx({ type: 'application', name, version, purl: npmPurl(name, version), license });

@@ -1,21 +1,21 @@
-/** Provides the compiler, the bundler and the bundled packages after `npm ci --omit=dev`, which installs none of them. */
+/** Installs the compiler, the bundler and the bundled packages on demand, because `npm ci --omit=dev` skips them. */
 import { execSync } from 'node:child_process';
 import { copyFileSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-/** Overrides the settings that the outer npm command passes on in the environment. */
+/** The flags override settings inherited from the parent npm command through the environment. */
 const INSTALL =
   'npm ci --prefix . --global=false --dry-run=false --include=dev --include=optional --ignore-scripts --no-audit --no-fund';
 
 /**
- * Installs the locked versions of the development dependencies that the files in `sources` refer to, in a directory that
- * lasts until this process exits. Returns that directory.
+ * Installs the locked versions of the dev dependencies that the `sources` files reference. Returns the install
+ * directory, which is removed when this process exits.
  */
 export function installTools(sources) {
   const code = sources.map((path) => readFileSync(path, 'utf8')).join('\n');
   const { name, version, devDependencies } = JSON.parse(readFileSync('package.json', 'utf8'));
-  // A string that only looks like a module name costs a download, and does no other harm.
+  // A false positive only costs an extra download.
   const isUsed = (dependency) =>
     [`'${dependency}'`, `'${dependency}/`, `node_modules/${dependency}/`].some((text) => code.includes(text));
   const used = Object.entries(devDependencies).filter(([dependency]) => isUsed(dependency));
@@ -27,7 +27,7 @@ export function installTools(sources) {
     JSON.stringify({ name, version, devDependencies: Object.fromEntries(used) }),
   );
   copyFileSync('package-lock.json', join(directory, 'package-lock.json'));
-  // Standard output belongs to the outer command, such as `npm pack --json`.
+  // Keep stdout clean for the parent command, such as `npm pack --json`.
   execSync(INSTALL, { cwd: directory, stdio: ['ignore', 2, 2] });
   return directory;
 }

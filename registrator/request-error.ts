@@ -1,4 +1,4 @@
-/** A request that the API refuses. The message is the body of the response and says what to change. */
+/** A rejected API request. The message becomes the response body and explains how to fix the request. */
 export class Refusal extends Error {
   override name = 'Refusal';
   readonly status: 400 | 403 | 404 | 409 | 413 | 429 | 500 | 503;

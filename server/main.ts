@@ -5,7 +5,10 @@ import { similarNames } from '../core/util/similar-names.ts';
 import { UsageError } from '../core/util/usage-error.ts';
 import { requireSupportedPlatform } from '../lib/host/platform.ts';
 import { argumentBytes, REPLACEMENT } from '../lib/host/raw-process.ts';
-/** `roster`: runs a command. Handles what concerns the process: signals, exit codes and fatal errors. */
+/**
+ * Entry point of `roster`. Dispatches commands and handles process-level concerns: signals, exit codes and fatal
+ * errors.
+ */
 import { exitCodeOf, onStopRequest, stopSignals } from '../lib/host/stop-requests.ts';
 import { aborted } from '../lib/host/wait.ts';
 import { listInheritedDescriptors } from '../lib/process/descriptors.ts';
@@ -19,7 +22,10 @@ import { ServiceManager } from './programs/service-manager/service-manager.ts';
 
 const EXIT_FAILURE = 1;
 const EXIT_USAGE = 2;
-/** Limit on the exit of a restarting agent. A hanging health check must not use up the TTL of its registrations. */
+/**
+ * Maximum time that a restarting agent may take to exit. A hung health check must not use up the TTL of its
+ * registrations.
+ */
 const HANDOVER_EXIT_MS = 500;
 
 const help = `usage: roster COMMAND [flags]
@@ -68,7 +74,8 @@ const commands: Readonly<Record<string, Command>> = {
     if (args.some((arg) => /^--?version$/.test(arg))) return commands.version!([]);
     requireSupportedPlatform('the renderer');
     const { signal, manager, onReady } = await managed();
-    // A service that the renderer runs or reloads, such as HAProxy, would report its own state as that of this one.
+    // Otherwise a service that the renderer runs or reloads, such as HAProxy, would report its own state to the service
+    // manager as the renderer's.
     for (const name of ['NOTIFY_SOCKET', 'WATCHDOG_USEC', 'WATCHDOG_PID']) delete process.env[name];
     const { runConfd } = await import('../confd/program/cli.ts');
     (await import('./programs/v8-settings.ts')).tuneV8ForRenderer();
@@ -134,8 +141,8 @@ async function runWithOwnSignals(
   const run = await load();
   const manager = await connectServiceManager();
   started();
-  // The command has its own handlers for a graceful stop. These are removed, so that a second signal ends the
-  // process.
+  // The command installs its own handlers for graceful shutdown. Remove these on the first signal so that a second
+  // signal terminates the process.
   const stopping = () => {
     for (const name of STOP_SIGNALS) process.off(name, stopping);
     manager.stopping();
@@ -150,7 +157,7 @@ function say(text: string): number {
   return 0;
 }
 
-/** SIGHUP tells a service to read its configuration again. In a terminal it means that the terminal is gone. */
+/** For a service, SIGHUP means reload the configuration. In a terminal, it means that the terminal has closed. */
 function onHangup(manager: ServiceManager, reload: () => Promise<void> | void): void {
   if (!process.stderr.isTTY) process.on('SIGHUP', () => void manager.reload(reload));
 }
@@ -161,9 +168,7 @@ function connectServiceManager(): Promise<ServiceManager> {
   return ServiceManager.connect(process.env, (message) => void process.stderr.write(`roster: ${message}\n`));
 }
 
-/**
- * For commands that run until they are stopped: reports to the service manager when they are ready and when they stop.
- */
+/** Sets up a long-running command, which notifies the service manager when it is ready and when it is stopping. */
 async function managed(): Promise<{ signal: AbortSignal; manager: ServiceManager; onReady: () => void }> {
   const signal = stopSignal();
   const manager = await connectServiceManager();
@@ -172,8 +177,8 @@ async function managed(): Promise<{ signal: AbortSignal; manager: ServiceManager
 }
 
 /**
- * Ends the process at SIGTERM or SIGINT, until the returned function is called. Without a handler the first process of a
- * container ignores them.
+ * Exits on SIGTERM or SIGINT until the returned function is called. Without a handler, PID 1 in a container ignores
+ * these signals.
  */
 function endAtSignals(): () => void {
   const end = (name: NodeJS.Signals) => process.exit(exitCodeOf(name));
@@ -183,10 +188,10 @@ function endAtSignals(): () => void {
   };
 }
 
-/** Called when the reader of the output has exited (`roster dev | head`), so that there is no reason to continue. */
+/** Called when the process reading stdout has exited (`roster dev | head`), leaving no reason to continue. */
 let onOutputGone = (): void => process.exit(0);
 
-/** Aborted by the first request to stop. The second one ends the process at once. */
+/** Returns a signal that is aborted by the first stop request. A second request exits the process immediately. */
 function stopSignal(names = stopSignals()): AbortSignal {
   const controller = new AbortController();
   const stop = (count: number, name: NodeJS.Signals) => {
@@ -218,7 +223,7 @@ async function serve(args: string[]): Promise<number> {
     onStatus: (status: string) => manager.status(status),
   };
   const server = await startServer(flags, log, signal, options).catch((error: unknown) => {
-    // It was stopped while it waited for other members.
+    // The server was stopped while waiting for other members.
     if (signal.aborted && error instanceof RosterError && error.status === GrpcStatus.CANCELLED) return undefined;
     throw error;
   });
@@ -254,7 +259,7 @@ async function demoService(): Promise<number> {
   return 0;
 }
 
-/** Node.js has replaced the bytes already, so the best that is left is to say so. */
+/** Node.js has already replaced any invalid UTF-8 bytes, so all that can be done is to warn. */
 function warnOfBytes(argv: readonly string[]): void {
   if (!argv.some((arg) => arg.includes(REPLACEMENT))) return;
   argumentBytes(argv)?.forEach((bytes, i) => {
@@ -273,7 +278,7 @@ async function main(argv: string[]): Promise<number> {
   if (/^--?version$/.test(first)) return commands.version!([]);
   // `roster --data-dir X` means `roster serve --data-dir X`, so that unit files for etcd keep working.
   if (first.startsWith('-')) return serve(argv);
-  // Only `roster dev` starts it, so no help text names it.
+  // Internal to `roster dev`, so it is omitted from the help text.
   if (first === 'demo-service') return demoService();
   const command = Object.hasOwn(commands, first) ? commands[first] : undefined;
   if (command === undefined) {
@@ -297,14 +302,14 @@ function failed(error: unknown): void {
 }
 
 process.stdout.on('error', () => onOutputGone());
-// A service goes on when nobody reads its messages any more.
+// A service keeps running even if its stderr is closed.
 process.stderr.on('error', () => {});
 
 const argv = process.argv.slice(2);
 warnOfBytes(argv);
-// Counts if nothing is left to wait for although the command has not ended, which is a bug.
+// Applies if the event loop drains before the command finishes, which would be a bug.
 process.exitCode = EXIT_FAILURE;
-// The executable file contains this as a CommonJS module, where `await` is not possible.
+// The standalone binary bundles this file as CommonJS, which has no top-level `await`.
 main(argv).then((code) => {
   process.exitCode = code;
 }, failed);

@@ -1,4 +1,4 @@
-/** Containers that do nothing, on an engine that the person who measures has named. */
+/** Idle containers on a user-specified Docker engine. */
 import { request } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { DockerEngine } from '../../lib/host/docker/engine.ts';
@@ -6,7 +6,7 @@ import { DockerEngine } from '../../lib/host/docker/engine.ts';
 const FIRST_PORT = 20_000;
 
 export class Containers {
-  /** When the engine has reported the start of each container, by its name, in milliseconds since 1970. */
+  /** Start time of each container as reported by the engine, in Unix milliseconds, keyed by container name. */
   readonly startedAtMs = new Map<string, number>();
   readonly #socketPath: string;
   readonly #image: string;
@@ -31,7 +31,9 @@ export class Containers {
     return containers;
   }
 
-  /** Starts one with an exposed port, on the network of the host, where that is fastest. Nothing listens on the port. */
+  /**
+   * Starts a container with one exposed port. Uses host networking, which starts fastest. Nothing listens on the port.
+   */
   async start(name: string): Promise<void> {
     const created = await this.#call('POST', `/containers/create?name=${name}`, {
       Image: this.#image,
@@ -45,7 +47,7 @@ export class Containers {
     await this.#call('POST', `/containers/${id}/start`);
   }
 
-  /** Removes those that it has made. */
+  /** Removes the containers that this instance created. */
   async close(): Promise<void> {
     this.#closed.abort();
     this.#engine.close();

@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- registrators`: Roster's registrator beside gliderlabs/registrator. Both get the same flags, and follow
- * the same containers at the same time, under different prefixes of one store.
+ * `npm run bench -- registrators`: compares Roster's agent with gliderlabs/registrator. Both run with the same flags
+ * and watch the same containers concurrently, writing under different prefixes of one store.
  */
 import { parseArgs } from 'node:util';
 import { Client } from '../../client/index.ts';
@@ -28,9 +28,9 @@ interface Side {
   start(args: readonly string[]): Promise<Program>;
 }
 
-/** A running agent, and what it has written. */
+/** A running agent and its observed writes. */
 interface Agent extends Program {
-  /** When each service was first seen in the store, in milliseconds since 1970. */
+  /** Time at which each service first appeared in the store, in Unix milliseconds. */
   readonly seenAtMs: ReadonlyMap<string, number>;
   readonly writes: { count: number };
 }
@@ -82,7 +82,7 @@ export async function benchRegistrators(args: string[]): Promise<void> {
 
 function sidesOf(socketPath: string, registrator: string | undefined): Side[] {
   const env = { DOCKER_HOST: `unix://${socketPath}`, GL_DISABLE_VERSION_CHECK: '1' };
-  // Both log every registration.
+  // Both agents log every registration.
   const options = { env, quiet: true };
   const roster: Side = { name: 'Roster', start: (args) => startRoster(['registrator', ...args], options) };
   if (registrator === undefined) return [roster];
@@ -112,7 +112,7 @@ async function startAgent(side: Side, endpoint: string, prefix: string): Promise
   return { pid: program.pid, stop, seenAtMs, writes };
 }
 
-/** Runs `work`, and returns the processor time that each agent has used meanwhile, in milliseconds. */
+/** Runs `work` and returns the CPU time that each agent used during it, in milliseconds. */
 async function cpuMsDuring(agents: readonly Agent[], work: () => Promise<void>): Promise<number[]> {
   const read = () => Promise.all(agents.map(({ pid }) => cpuSecondsOf(pid)));
   const before = await read();
@@ -126,7 +126,7 @@ async function starting(agents: readonly Agent[], containers: Containers, count:
     await containers.start(name);
     await until(`the keys of ${name}`, () => agents.every(({ seenAtMs }) => seenAtMs.has(name)));
   };
-  // The first one waits for the start of the agents, and does not count.
+  // The first registration includes agent startup, so it is excluded from the measurement.
   await register(names.shift()!);
   const cpuMs = await cpuMsDuring(agents, async () => {
     for (const [i, name] of names.entries()) {

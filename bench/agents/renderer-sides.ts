@@ -1,4 +1,6 @@
-/** The renderers that `npm run bench -- renderers` compares. Each writes one file for each service, from its own keys. */
+/**
+ * The renderers that `npm run bench -- renderers` compares. Each renders one file per service from that service's keys.
+ */
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Client } from '../../client/index.ts';
@@ -9,7 +11,7 @@ import { startServers } from '../support/servers.ts';
 export interface KeyStore {
   /** `host:port`. */
   readonly endpoint: string;
-  /** Writes up to 64 pairs together. Keys begin with a slash. */
+  /** Writes up to 64 key-value pairs in one batch. Keys start with a slash. */
   put(pairs: readonly (readonly [string, string])[]): Promise<void>;
   stop(): Promise<void>;
 }
@@ -18,14 +20,14 @@ export interface RendererSide {
   readonly name: string;
   startStore(): Promise<KeyStore>;
   /**
-   * Writes the configuration into `folder`, for a file in `out` with the values below /svc/NAME/ of each service. If
-   * `isShared`, resource files request all of /svc.
+   * Writes the renderer's configuration to `directory`. Each service gets one file in `out`, rendered from the values
+   * under /svc/NAME/. If `isShared` is set, every resource file requests all of /svc.
    */
   configure(folder: string, out: string, services: readonly string[], isShared: boolean): Promise<void>;
   start(folder: string, endpoint: string): Promise<Program>;
 }
 
-/** One connection for each template, and some for the puts. */
+/** Allows one connection per template, plus headroom for the puts. */
 const CONSUL_CONNECTIONS_MAX = 100_000;
 
 export function rosterSide(): RendererSide {

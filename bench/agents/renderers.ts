@@ -1,4 +1,6 @@
-/** `npm run bench -- renderers`: Roster's renderer beside confd and consul-template, with few and with many templates. */
+/**
+ * `npm run bench -- renderers`: compares Roster's renderer with confd and consul-template at various template counts.
+ */
 import { readFileSync, watch } from 'node:fs';
 import { mkdir, mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -23,7 +25,7 @@ const KEYS_PER_SERVICE = 10;
 const PUTS_TOGETHER = 60;
 const WARM_UP_CHANGES = 3;
 const CHANGES_MS_MAX = 20_000;
-/** Longer than the 100 ms that consul-template leaves between two answers for the same keys. */
+/** Exceeds the 100 ms that consul-template waits between responses for the same keys. */
 const PAUSE_MS = 200;
 const HEAD = ['templates', 'renderer', 'start to all files, s', 'change to file, ms', 'CPU per change, ms', 'MiB'];
 
@@ -56,9 +58,9 @@ export async function benchRenderers(args: string[]): Promise<void> {
   console.log(`\n${table(HEAD, rows, [0, 2, 3, 4, 5])}`);
 }
 
-/** Returns the figures of one row. */
+/** Returns the metrics for one table row. */
 async function measure(side: RendererSide, templates: number, changes: number, isShared: boolean): Promise<number[]> {
-  // Names of equal length, because confd would read /svc/s10 for /svc/s1 as well.
+  // Pad names to equal length; otherwise confd's prefix read of /svc/s1 would also match /svc/s10.
   const services = Array.from({ length: templates }, (_, i) => `s${String(i).padStart(6, '0')}`);
   const folder = await mkdtemp(join(tmpdir(), 'roster-bench-renderers-'));
   const ends = [() => rm(folder, { recursive: true, force: true })];
@@ -102,7 +104,7 @@ async function fill(store: KeyStore, services: readonly string[]): Promise<void>
   for (let at = 0; at < pairs.length; at += PUTS_TOGETHER) await store.put(pairs.slice(at, at + PUTS_TOGETHER));
 }
 
-/** Lists the folder rarely if that is costly, to leave the processor to the renderer. */
+/** Polls less often for large directories, to leave CPU time for the renderer. */
 function allWritten(renderer: string, out: string, services: readonly string[]): Promise<void> {
   return until(`the files of ${renderer}`, async () => {
     await sleep(services.length / 50);
@@ -111,7 +113,7 @@ function allWritten(renderer: string, out: string, services: readonly string[]):
   });
 }
 
-/** From sending the put until the file has the value. */
+/** Measures the time from sending a put until the rendered file contains the value. */
 async function changeToFileMs(store: KeyStore, out: string, service: string, value: string): Promise<number> {
   const watcher = watch(out, { signal: AbortSignal.timeout(PATIENCE_MS) });
   try {
@@ -130,7 +132,7 @@ async function changeToFileMs(store: KeyStore, out: string, service: string, val
   }
 }
 
-/** Waits until a process has stopped working, so that one change does not wait for the one before it. */
+/** Waits until the process is idle, so that a change does not queue behind the previous one. */
 function idle(pid: number): Promise<void> {
   return until('an idle renderer', async () => {
     const before = await cpuSecondsOf(pid);

@@ -1,15 +1,17 @@
-/** What a page of the console asks of the store, without a browser: browsers run on other machines than the store. */
+/**
+ * Simulates a console page's requests without a browser, since browsers do not run on the store's host in production.
+ */
 import { WebSocket } from 'ws';
 import { prefixRange } from '../../client/kv/key.ts';
 import { rpcs } from '../../core/rpc/table.ts';
 
 export type Screen = 'overview' | 'watch';
 
-/** As the screens do (`console/fleet/changes.ts`, `console/screens/watch/watch-model.ts`). */
+/** Mirrors the values that the screens use (`console/fleet/changes.ts`, `console/screens/watch/watch-model.ts`). */
 const NEWEST = { overview: 40, watch: 200 } as const;
 const AUTHORS_MS = 1000;
 const MEMBERS_MS = 5000;
-/** The overview follows the services, what agents report of them, what operators have decided, and the files. */
+/** The overview watches services, agent reports, operator overrides and rendered files. */
 const FOLLOWED = [
   '/services/',
   '/catalog/',
@@ -23,14 +25,14 @@ interface Event {
   readonly kv: { readonly key: string; readonly mod_revision: string };
 }
 
-/** One open page: its session, its WebSocket, and its regular requests. */
+/** An open console page, with its session, WebSocket and periodic requests. */
 export class ConsolePage {
   changes = 0;
   readonly #url: string;
   readonly #headers: Readonly<Record<string, string>>;
   readonly #socket: WebSocket;
   readonly #timers: readonly NodeJS.Timeout[];
-  /** Changes whose authors the overview will ask for. */
+  /** Changes awaiting the overview's next author lookup. */
   #unknown: { readonly key: string; readonly revision: string }[] = [];
 
   private constructor(url: string, cookie: string, token: string, screen: Screen) {
@@ -45,7 +47,7 @@ export class ConsolePage {
     });
     this.#socket.on('message', (data: Buffer) => {
       if (screen === 'overview') this.#take(data);
-      // Parsing everything would take the processor time that the store needs.
+      // Skip JSON parsing, which would take CPU time away from the store.
       else for (let at = data.indexOf('"kv"'); at >= 0; at = data.indexOf('"kv"', at + 4)) this.changes++;
     });
     this.#timers = [
@@ -70,7 +72,7 @@ export class ConsolePage {
     this.#socket.terminate();
   }
 
-  /** What the screen reads before it is shown. */
+  /** Issues the requests that the screen makes before its first render. */
   async #readFirst(): Promise<void> {
     await Promise.all([
       this.#get('/cluster'),

@@ -1,5 +1,6 @@
 /**
- * `npm run bench -- console`: what open consoles cost the store, and whether the page of the watch screen keeps up.
+ * `npm run bench -- console`: measures the load that open consoles put on the store, and whether the watch screen keeps
+ * up.
  */
 import { parseArgs } from 'node:util';
 import { median } from '../support/histogram.ts';

@@ -1,14 +1,14 @@
-/** Measures in a real browser whether the console's watch screen keeps up with the changes, and stays usable. */
+/** Uses a real browser to measure whether the console's watch screen keeps up with changes and stays responsive. */
 import { chromium } from 'playwright-core';
 import { Histogram } from '../support/histogram.ts';
 import { Load } from '../support/load.ts';
 import { randomPuts } from '../support/puts.ts';
 
 const KEY_PAUSE_MS = 100;
-/** Time for the page to show the last changes. */
+/** How long to wait for the page to render the final changes. */
 const SHOWN_MS = 30_000;
 
-/** Records the time from each key to the frame after it. */
+/** Records the latency from each keystroke to the next frame. */
 const OBSERVE = `
   window.paints = [];
   addEventListener('keydown', ({ timeStamp }) => {
@@ -22,18 +22,18 @@ const OBSERVE = `
 
 export interface WatchScreenResult {
   readonly changes: number;
-  /** From pressing a key to the next frame. */
+  /** Latency from a keystroke to the next frame. */
   readonly keyMs: Histogram;
 }
 
-/** Types into the filter of the screen while changes arrive. Rejects if the screen does not show all of them. */
+/** Types into the screen's filter while changes arrive. Rejects if the screen misses any change. */
 export async function measureWatchScreen(
   port: number,
   executablePath: string,
   perSecond: number,
   seconds: number,
 ): Promise<WatchScreenResult> {
-  // Chromium refuses to start its sandbox as root.
+  // Chromium's sandbox cannot run as root.
   const browser = await chromium.launch({ executablePath, args: process.getuid?.() === 0 ? ['--no-sandbox'] : [] });
   const load = await Load.open({ ports: [port], clients: 10, connections: 10, kinds: [randomPuts] });
   try {

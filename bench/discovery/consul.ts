@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- consul`: blocking queries of Consul's API while services change, at a real Consul and at Roster's
- * agent. The readers share the machine, so their part of the time is in the latencies of both.
+ * `npm run bench -- consul`: runs Consul API blocking queries against a real Consul and against Roster's agent while
+ * services change. The readers run on the same host, so both sets of latencies include client overhead.
  */
 import { setMaxListeners } from 'node:events';
 import { Agent, request } from 'node:http';
@@ -16,7 +16,7 @@ const help = `npm run bench -- consul [options]
   --changes 10        services that change each second
   --seconds 15        duration of each measurement`;
 
-/** Time for the first answers, and for the compilation of the code that gives them. */
+/** Allows time for the initial responses and for JIT compilation of the request path. */
 const WARM_UP_MS = 5_000;
 
 interface Settings {
@@ -29,7 +29,7 @@ interface Settings {
 interface Figures {
   readonly p50: number;
   readonly p99: number;
-  /** Percent of one core, for all processes together. */
+  /** Percentage of one core, summed over all processes. */
   readonly cpu: number;
 }
 
@@ -68,7 +68,7 @@ async function measure(side: Side, { readers, services, changes, seconds }: Sett
   const connections = new Agent({ keepAlive: true, maxFreeSockets: readers });
   const over = new AbortController();
   setMaxListeners(0, over.signal);
-  /** When each change was sent, in milliseconds. */
+  /** Send time of each change, in milliseconds. */
   const sentMs: number[] = [];
   let latencies = new Histogram();
   const change = async (): Promise<void> => {
@@ -90,7 +90,7 @@ async function measure(side: Side, { readers, services, changes, seconds }: Sett
       last = seen;
     }
   };
-  // Accepting the connections is not part of the measurement, however long it takes.
+  // Open the connections up front so that accepting them is excluded from the measurement.
   await Promise.all(Array.from({ length: readers }, () => ask(connections, side.port, 'GET', 'catalog/datacenters')));
   const reading = Array.from({ length: readers }, (_, i) => read(`s${i % services}`));
   const changing = new Set<Promise<void>>();
@@ -132,7 +132,7 @@ interface Answer {
   readonly text: string;
 }
 
-/** Resolves with undefined when `signal` fires. */
+/** Resolves to undefined if `signal` is aborted. */
 function ask(
   agent: Agent,
   port: number,

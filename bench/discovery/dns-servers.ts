@@ -1,4 +1,4 @@
-/** The DNS servers that `npm run bench -- dns` compares. Both answer for `service.roster` from the same store. */
+/** The DNS servers that `npm run bench -- dns` compares. Both serve `service.roster` from the same store. */
 import { steadyPort } from '../support/ports.ts';
 import { type Program, startProgram, startRoster } from '../support/programs.ts';
 
@@ -13,7 +13,7 @@ export async function startAgent(endpoint: string): Promise<DnsServer> {
   return { name: 'Roster', port, ...(await startRoster(['registrator', ...flags, '--dns-listen', String(port)])) };
 }
 
-/** Without its cache, CoreDNS asks the store for each query; with it, an answer may be five seconds old. */
+/** Without its cache, CoreDNS reads the store on every query. With it, an answer may be up to five seconds stale. */
 export async function startCoreDns(program: string, endpoint: string, caches: boolean): Promise<DnsServer> {
   const port = await steadyPort();
   const plugins = ['bind 127.0.0.1', `etcd {\nendpoint http://${endpoint}\n}`, ...(caches ? ['cache 5'] : [])];

@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- dns`: queries an agent's DNS server over UDP, while services come and go. Client and server share the
- * machine, so the client's part of the time is in the figures.
+ * `npm run bench -- dns`: queries an agent's DNS server over UDP while services change. The client and server share a
+ * host, so the results include client overhead.
  */
 import { createSocket, type Socket } from 'node:dgram';
 import { parseArgs } from 'node:util';
@@ -20,7 +20,7 @@ const help = `npm run bench -- dns [options]
 
 const PER_NAME = 10;
 const START_TIMEOUT_MS = 30_000;
-/** A datagram can be lost; then its client goes on with the next query. */
+/** If a datagram is lost, the client moves on to its next query after this timeout. */
 const LOST_AFTER_MS = 1_000;
 
 interface Settings {
@@ -75,7 +75,7 @@ export async function benchDns(args: string[]): Promise<void> {
   }
 }
 
-/** A service in the layouts `json` and `skydns`. */
+/** Builds a service's key-value pairs for the `json` and `skydns` layouts. */
 function pairsOf(i: number, weight: number): [string, string][] {
   const name = `s${Math.floor(i / PER_NAME)}`;
   const ip = `10.0.${i >> 8}.${i & 255}`;
@@ -89,7 +89,7 @@ function query(name: string, type: RecordType, id: number): Buffer {
   return encode({ type: 'query', id, questions: [{ name: `${name}.service.roster`, type }] });
 }
 
-/** Sends one query and resolves with the response, or with undefined if it is lost. */
+/** Sends a query and resolves to the response, or to undefined on timeout. */
 function ask(socket: Socket, port: number, bytes: Buffer): Promise<Buffer | undefined> {
   return new Promise((resolve) => {
     const timer = setTimeout(() => {
@@ -105,7 +105,7 @@ function ask(socket: Socket, port: number, bytes: Buffer): Promise<Buffer | unde
   });
 }
 
-/** Resolves when the server knows the first service. */
+/** Waits until the server can resolve the first service. */
 async function answering(port: number): Promise<void> {
   const deadline = Date.now() + START_TIMEOUT_MS;
   const socket = createSocket('udp4').on('error', () => {});

@@ -1,11 +1,11 @@
-/** A gRPC client of the agent's xDS server, as far as it follows the endpoints of services. */
+/** A minimal gRPC client for the agent's xDS server that only watches service endpoints. */
 import { type ClientHttp2Session, type ClientHttp2Stream, connect } from 'node:http2';
 import { decode, encode } from '../../core/wire/binary.ts';
 import { ClusterLoadAssignment, DiscoveryRequest, DiscoveryResponse } from '../../registrator/serve/xds/messages.ts';
 
 const PATH = '/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources';
 const ENDPOINTS = `type.googleapis.com/${ClusterLoadAssignment.name}`;
-/** A flag for compression, and the length of the message in four bytes. */
+/** The gRPC message prefix: a compression flag and a four-byte length. */
 const PREFIX_BYTES = 5;
 
 export class XdsClient {
@@ -15,7 +15,7 @@ export class XdsClient {
   readonly #onPorts: (service: string, ports: readonly number[]) => void;
   #received: Buffer = Buffer.alloc(0);
 
-  /** Calls `onPorts` with the ports of the endpoints of a service, at first and after each change. */
+  /** Calls `onPorts` with a service's endpoint ports, initially and after every change. */
   constructor(port: number, names: readonly string[], onPorts: (service: string, ports: readonly number[]) => void) {
     this.#names = names;
     this.#onPorts = onPorts;

@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- xds`: gRPC clients that follow services through an agent, while instances change. Clients and agent
- * share the machine, so the clients' part of the time is in the latencies.
+ * `npm run bench -- xds`: gRPC clients watch services through an agent while instances change. The clients and the
+ * agent share a host, so the latencies include client overhead.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { connect } from 'node:net';
@@ -21,7 +21,7 @@ const help = `npm run bench -- xds [options]
   --seconds 30        duration of the measurement`;
 
 const PER_SERVICE = 10;
-/** The port of an instance tells when it was changed last. */
+/** An instance's port identifies its most recent change. */
 const FIRST_PORT = 10_000;
 const PORTS = 50_000;
 const START_TIMEOUT_MS = 30_000;
@@ -89,7 +89,7 @@ export async function benchXds(args: string[]): Promise<void> {
       await new Promise((resolve) => setTimeout(resolve, Math.max(0, dueMs - performance.now())));
       const changedPort = FIRST_PORT + (n % PORTS);
       changedMs.set(changedPort, performance.now());
-      // One service after the other, and always another instance.
+      // Cycle through the services, changing a different instance on each pass.
       const at = (n % services) * PER_SERVICE + (Math.floor(n / services) % PER_SERVICE);
       await store.put(...instance(at, changedPort));
     }

@@ -59,7 +59,7 @@ function createMember(plan: Plan, name: string, index: number): MemberUnderTest 
   const settings = {
     name,
     'data-dir': dataDir,
-    // Only for creating users quickly. Their hashes are then replaced with one of the default cost.
+    // A low cost speeds up user creation. The hashes are then replaced with a default-cost hash.
     'bcrypt-cost': 4,
     'initial-cluster': NAMES.map((each, at) => `${each}=${PEER_URLS[at]}`).join(','),
     'listen-client-urls': `${AGENT_ENDPOINTS[index]},${LOCAL_ENDPOINTS[index]}`,

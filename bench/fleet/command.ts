@@ -87,7 +87,7 @@ export async function benchFleet(args: string[]): Promise<void> {
   }
 }
 
-/** The kernel ends all of the site's processes with its PID namespace. */
+/** Runs the testbed in its own PID namespace, so the kernel kills all of its processes on exit. */
 async function runSite(fleet: Omit<Plan, 'directory'>, run: Omit<Job, 'plan'>): Promise<Outcome[]> {
   const directory = mkdtempSync(join(tmpdir(), 'roster-bench-fleet-'));
   const job: Job = { plan: { ...fleet, directory }, ...run };

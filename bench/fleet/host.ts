@@ -1,4 +1,7 @@
-/** One host of the fleet: the parts of `roster registrator --state-dir DIR --catalog on-demand`, without its listeners. */
+/**
+ * A simulated fleet host: the components of `roster registrator --state-dir DIR --catalog on-demand`, without its
+ * listeners.
+ */
 import { join } from 'node:path';
 import { Client, type ClientOptions } from '../../client/etcd/client.ts';
 import { shuffleEndpoints } from '../../client/flags/store-flags.ts';
@@ -14,10 +17,10 @@ import { hostnameOf, INSTANCES_PER_SERVICE, instancesOf, type Plan, POPULAR_SERV
 
 export interface Host {
   readonly ready: Promise<void>;
-  /** Whether the agent reports no problem, and the store has confirmed its complete view after `sinceMs`. */
+  /** Whether the agent reports no errors and the store has confirmed the agent's entire view since `sinceMs`. */
   isSettled(sinceMs: number): boolean;
   setWeight(weight: number): void;
-  /** Like SIGUSR2. */
+  /** Stops the agent as SIGUSR2 would. */
   stop(): Promise<void>;
 }
 

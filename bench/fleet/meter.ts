@@ -1,4 +1,4 @@
-/** Reads what the members have done so far. */
+/** Collects cumulative counters from the cluster members. */
 import { cpuSecondsOf } from '../support/proc.ts';
 import type { MemberUnderTest } from '../support/servers.ts';
 

@@ -1,4 +1,4 @@
-/** What happens to the fleet, in order. */
+/** The benchmark phases, in execution order. */
 import { monotonicMs } from '../../lib/host/boot.ts';
 import { sleep } from '../../lib/host/wait.ts';
 import { short } from '../report/tables.ts';
@@ -10,15 +10,15 @@ import { throttled } from './throttle.ts';
 
 export interface Outcome extends Figures {
   readonly remark?: string;
-  /** The time that the counts cover, if it is longer than the phase. */
+  /** The measurement window, if it is longer than the phase. */
   readonly windowMs?: number;
 }
 
-/** One period of the agents' comparison with the store. */
+/** One agent reconciliation interval. */
 const IDLE_MS = 30_000;
 const CHANGES = 100;
 const CHANGE_INTERVAL_MS = 300;
-/** The share of the fleet that is restarting at any time. */
+/** The fraction of the fleet that is restarting at any time. */
 const ROLLING_SHARE = 0.02;
 /** Long enough for a lease to expire. */
 const PAST_TTL_MS = (TTL_SECONDS + 5) * 1_000;
@@ -90,7 +90,10 @@ export const PHASES: Readonly<Record<string, (site: Site, windowMs: number) => P
   },
 };
 
-/** Times `work`, but keeps counting until a lease that it has starved would have expired, and for `windowMs`. */
+/**
+ * Times `work`, then keeps counting until any lease that it starved would have expired, and for at least `windowMs` in
+ * total.
+ */
 async function recover(site: Site, windowMs: number, work: () => Promise<void>): Promise<Outcome> {
   let seconds = 0;
   const figures = await site.measure(async () => {
@@ -102,7 +105,7 @@ async function recover(site: Site, windowMs: number, work: () => Promise<void>):
   return { ...figures, seconds, windowMs: Math.max(windowMs, seconds * 1_000 + PAST_TTL_MS) };
 }
 
-/** Returns seconds. Yields between hashes, so that this process keeps its connections. */
+/** Returns the total time in seconds. Yields between hashes to keep this process's connections alive. */
 async function timeHashes(count: number): Promise<number> {
   let totalMs = 0;
   for (let i = 0; i < count; i++) {

@@ -1,4 +1,4 @@
-/** The shape of a fleet. Services keep their size as it grows, so each agent always has the same work. */
+/** Fleet layout. Service size stays constant as the fleet grows, so the work per agent does too. */
 import type { Service } from '../../registrator/service/service.ts';
 
 export const INSTANCES_PER_AGENT = 10;
@@ -8,7 +8,7 @@ export const POPULAR_SERVICE = 'service-0-0';
 export const TTL_SECONDS = 15;
 export const PASSWORD = 'fleet-password';
 
-/** `password`: one user for all agents. `passwords`: a user for each. */
+/** `password`: all agents share one user. `passwords`: each agent has its own user. */
 export const AUTH_METHODS = ['certificate', 'password', 'passwords'] as const;
 
 export interface Plan {
@@ -16,7 +16,7 @@ export interface Plan {
   /** How many agents are starting at any time during the cold start. */
   readonly starting: number;
   readonly auth: (typeof AUTH_METHODS)[number];
-  /** Has the certificates, the members' data and the agents' state. */
+  /** Holds the certificates, member data and agent state. */
   readonly directory: string;
 }
 

@@ -1,4 +1,4 @@
-/** A renderer with the upstream list of one service. Its reload command only counts. */
+/** A renderer that maintains one service's upstream list. Its reload command only records each reload. */
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Program, startRoster } from '../support/programs.ts';
@@ -7,7 +7,7 @@ import { INSTANCES_PER_SERVICE, PASSWORD, type Plan, POPULAR_SERVICE } from './p
 
 export interface RenderedProxy extends Program {
   countReloads(): Promise<number>;
-  /** Whether it has loaded every instance with its initial weight. */
+  /** Whether the proxy has loaded every instance with its initial weight. */
   isCurrent(): Promise<boolean>;
 }
 

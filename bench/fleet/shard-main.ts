@@ -1,4 +1,4 @@
-/** A process that runs a part of the fleet's hosts, and takes commands from `shards.ts`. */
+/** Worker process that runs a subset of the fleet's hosts and takes commands from `shards.ts`. */
 
 import { readFileSync } from 'node:fs';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -39,7 +39,7 @@ async function start(index: number): Promise<Host> {
 }
 
 const commands = {
-  /** Restarts the hosts that are running. */
+  /** Starts this shard's hosts, restarting any that are already running. */
   async start(concurrency: number): Promise<void> {
     const queue = [...indexes];
     const work = async (): Promise<void> => {
@@ -50,7 +50,8 @@ const commands = {
       }
     };
     const workers: Promise<void>[] = [];
-    // Hundreds of starts in one turn would stall this process for longer than a TTL, which no real host does.
+    // Hundreds of starts in one event loop tick would stall this process for longer than a TTL, which would not happen
+    // on a real host.
     for (; workers.length < concurrency; await nextTurn()) workers.push(work());
     await Promise.all(workers);
   },

@@ -1,4 +1,4 @@
-/** The processes that run the fleet's hosts. One process for each would not fit in memory. */
+/** The worker processes that run the fleet's hosts. One process per host would not fit in memory. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { availableParallelism } from 'node:os';

@@ -6,7 +6,7 @@ import { Site } from './site.ts';
 export interface Job {
   readonly plan: Plan;
   readonly phases: readonly string[];
-  /** The minimum time that the counts of each phase cover. */
+  /** The minimum measurement window for each phase. */
   readonly windowsMs: readonly number[];
   readonly isVerbose: boolean;
 }

@@ -1,4 +1,4 @@
-/** A running cluster with its fleet, and the measurement of one phase. */
+/** A running cluster and its fleet, with per-phase measurement. */
 
 import { prefixRange } from '../../client/kv/key.ts';
 import { RosterError } from '../../core/errors.ts';
@@ -23,9 +23,9 @@ type Counts = StoreCounts &
   Record<'seconds' | 'agentCpuSeconds' | 'reloads' | 'revisions' | 'elections' | 'deletedKeys', number>;
 
 export interface Figures extends Counts {
-  /** Instance keys that were written. */
+  /** Number of instance keys written. */
   readonly writtenKeys: number;
-  /** Of the largest member. */
+  /** Resident memory of the largest member. */
   readonly residentBytes: number;
 }
 
@@ -65,7 +65,9 @@ export class Site {
     return { ...counts, writtenKeys: sum(written.map(({ kvs }) => kvs.length)), residentBytes };
   }
 
-  /** Waits until every agent has heard from the store after `sinceMs`, and the store and the proxy have everything. */
+  /**
+   * Waits until every agent has heard from the store since `sinceMs`, and both the store and the proxy are up to date.
+   */
   settle(sinceMs = Date.now()): Promise<void> {
     return waitFor(async () => {
       const unsettled = sum(await this.shards.ask('countUnsettled', sinceMs));
@@ -77,7 +79,7 @@ export class Site {
     });
   }
 
-  /** Waits until only the node records are left, which outlast an outage. */
+  /** Waits until only the node records remain, since they survive an outage. */
   expire(): Promise<void> {
     return waitFor(async () => ((await this.#countKeys()) > this.plan.agents ? 'leases to expire' : undefined));
   }
@@ -88,7 +90,10 @@ export class Site {
     await Promise.all(this.cluster.members.map((member) => member.end('SIGTERM')));
   }
 
-  /** Tells a lost lease from one that expires empty, after a restart or because its grant timed out. */
+  /**
+   * Counts deleted keys, to distinguish a lost lease from one that expires with no keys (after a restart, or because
+   * its grant timed out).
+   */
   async #countDeletions(prefix: string): Promise<void> {
     for await (const item of this.cluster.client.watch(prefix, { prefix: true, filters: [FilterType.values.NOPUT] })) {
       if (item.kind === 'compacted') throw new Error(`missed deletions below ${prefix}`);
@@ -118,7 +123,7 @@ export class Site {
   }
 }
 
-/** `findMissing` names what is still missing. */
+/** Polls until `findMissing`, which describes what is still pending, returns undefined. */
 async function waitFor(findMissing: () => Promise<string | undefined>): Promise<void> {
   const startMs = performance.now();
   for (let reportedMs = startMs; ; await sleep(POLL_MS)) {

@@ -3,10 +3,10 @@ import { sleep } from '../../lib/host/wait.ts';
 import { totalCpuSeconds } from './meter.ts';
 
 const SAMPLE_MS = 20;
-/** Like the period of a cgroup quota: unused time is not saved for longer. */
+/** Like a cgroup quota period: unused CPU time carries over for at most this long. */
 const PERIOD_SECONDS = 0.1;
 
-/** Limits the processes together to a number of cores while `work` runs, by pausing them. */
+/** Limits the combined CPU usage of the processes to `cores` while `work` runs, by suspending them as needed. */
 export async function throttled(pids: readonly number[], cores: number, work: () => Promise<void>): Promise<void> {
   const done = new AbortController();
   const signal = (name: NodeJS.Signals): void => {
@@ -22,7 +22,7 @@ export async function throttled(pids: readonly number[], cores: number, work: ()
     }
     signal('SIGCONT');
   };
-  // Otherwise the agents delay this process, and the members get less than their share.
+  // Raise this process's priority. Otherwise the agents delay it, and the members get less than their share.
   const priority = getPriority();
   setPriority(-20);
   await Promise.all([limit(), work().finally(() => done.abort())]);

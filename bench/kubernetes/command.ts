@@ -1,4 +1,7 @@
-/** `npm run bench -- kubernetes`: from a real API server through two agent replicas to a rendered file. */
+/**
+ * `npm run bench -- kubernetes`: measures propagation from a real API server, through two agent replicas, to a rendered
+ * file.
+ */
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, watch, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -21,7 +24,7 @@ const help = `npm run bench -- kubernetes [options]     requires kube-apiserver 
 
 const SLICES = '/apis/discovery.k8s.io/v1/namespaces/default/endpointslices';
 const TIMEOUT_MS = 120_000;
-/** The renderer paces additions at one per second, and the key of each layout can count as one. */
+/** The renderer limits additions to one per second, and each layout's key can count as a separate addition. */
 const ADDITION_PAUSE_MS = 2_100;
 
 type Settings = Readonly<Record<'services' | 'endpoints' | 'changes' | 'pause' | 'idle', number>>;
@@ -134,10 +137,10 @@ class Run {
     return { metadata, addressType: 'IPv4', ports: [{ port: 8080 }], endpoints };
   }
 
-  /** Resolves when the program is ready. */
+  /** Starts a Roster process and waits until it is ready. */
   async #start(args: readonly string[]): Promise<Program> {
     const listen = `127.0.0.1:${await steadyPort()}`;
-    // The addresses are made up, and must never be probed.
+    // The addresses are fictitious and must never be probed.
     const program = await startRoster([...args, '--no-hold-probes', '--listen', listen, '--log-level', 'warn']);
     this.#programs.push(program);
     const deadline = AbortSignal.timeout(TIMEOUT_MS);
@@ -167,7 +170,7 @@ class Run {
     report(title, `p50 ${p50} ms, p99 ${p99} ms (${count} changes)`);
   }
 
-  /** Resolves with the milliseconds from sending the request to the API server until the file has the change. */
+  /** Returns the milliseconds from sending the API server request until the rendered file reflects the change. */
   async #change(service: number, isReady: boolean): Promise<number> {
     const name = `s${service}`;
     const out = join(this.#directory, 'out');

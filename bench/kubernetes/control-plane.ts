@@ -1,4 +1,4 @@
-/** A real kube-apiserver on loopback, for the benchmark and the tests. The programs must be on the PATH. */
+/** A real kube-apiserver on loopback, for the benchmark and the tests. The Kubernetes binaries must be on the PATH. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { generateKeyPairSync, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
@@ -27,7 +27,9 @@ export class ControlPlane {
   };
   #log = '';
 
-  /** `store` is `host:port`. Several control planes can share it. The caller removes `directory`. */
+  /**
+   * `store` is a `host:port` that several control planes can share. The caller is responsible for removing `directory`.
+   */
   static async create(directory: string, store: string): Promise<ControlPlane> {
     return new ControlPlane(directory, store, await freePort());
   }
@@ -43,7 +45,7 @@ export class ControlPlane {
     this.adminConfig = this.writeKubeconfig({ token: this.#token });
   }
 
-  /** Resolves when the API server is ready. Keeps its port and data after {@link stop}. */
+  /** Resolves when the API server is ready. The port and data persist across {@link stop}. */
   async start(flags: readonly string[] = []): Promise<void> {
     process.once('exit', this.#killAll);
     const server = await this.#spawn('kube-apiserver', [
@@ -105,7 +107,7 @@ export class ControlPlane {
     return path;
   }
 
-  /** Sends a request as the administrator. A PATCH is a merge patch. */
+  /** Sends a request as the cluster admin. PATCH requests use JSON merge patch. */
   async request(method: string, path: string, body?: object): Promise<string> {
     const type = method === 'PATCH' ? 'application/merge-patch+json' : 'application/json';
     const headers = { authorization: `Bearer ${this.#token}`, 'content-type': type };

@@ -1,4 +1,6 @@
-/** `npm run bench -- outages`: failed requests through nginx and HAProxy during failures, for Roster and Consul. */
+/**
+ * `npm run bench -- outages`: counts failed requests through nginx and HAProxy during outages, for Roster and Consul.
+ */
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { sleep } from '../../lib/host/wait.ts';
@@ -21,7 +23,7 @@ ${Object.entries(SCENARIOS)
   .map(([name, { title }]) => `  ${name.padEnd(20)}${title}`)
   .join('\n')}`;
 
-/** Starting a site is its busiest phase, so the first sites do not start together. */
+/** Startup is a site's busiest phase, so the first sites are staggered. */
 const STAGGER_MS = 5_000;
 
 interface Plan {
@@ -105,7 +107,7 @@ function parseCount(flag: string, text: string): number {
   return Number(text);
 }
 
-/** Returns the runs in the order of the jobs. */
+/** Returns the runs in job order. */
 async function runJobs({ jobs, parallel }: Plan): Promise<Run[]> {
   const startMs = performance.now();
   const queue = jobs.entries();

@@ -29,7 +29,7 @@ async function render(proxy: ReverseProxy, entries: readonly Entry[]): Promise<v
   await sleep(RELOAD_MS);
 }
 
-// Ends with the site's PID namespace.
+// Runs until the site's PID namespace is torn down.
 for (let index = 0; ; ) {
   try {
     const response = await fetch(`${QUERY}&index=${index}`);

@@ -1,4 +1,4 @@
-/** Consul on a site: one server, and a client agent on every other host. */
+/** Consul deployment for a site: one server, and a client agent on every other host. */
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { CHECK_INTERVAL, type Discovery, type Hosts, INSTANCE_PORT } from './discovery.ts';
@@ -6,7 +6,7 @@ import type { Daemon, Host } from './host.ts';
 
 const RENDERER = fileURLToPath(new URL('consul-renderer.js', import.meta.url));
 const POOL_KEY = 'config/web/pool';
-/** About as long as Roster takes to restart three instances in turn. */
+/** Roughly the time that Roster takes for a rolling restart of three instances. */
 const SPLAY = '60s';
 
 export function startConsul({ store, services, proxy }: Hosts, program: string): Discovery {

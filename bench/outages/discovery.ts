@@ -5,7 +5,7 @@ export const SYSTEMS = { roster: 'Roster', consul: 'Consul' } as const;
 export type SystemName = keyof typeof SYSTEMS;
 
 export const INSTANCE_PORT = 3000;
-/** Consul's minimum. */
+/** The shortest interval that Consul allows. */
 export const CHECK_INTERVAL = '1s';
 
 export interface Hosts {
@@ -17,12 +17,12 @@ export interface Hosts {
 export interface Discovery {
   readonly store: Daemon;
   readonly storeDataDirectory: string;
-  /** The agents of the service hosts, in the same order. */
+  /** One agent per service host, in host order. */
   readonly agents: readonly Daemon[];
   /** The signal that `systemctl restart` sends to an agent with the packaged unit. */
   readonly restartSignal: NodeJS.Signals;
   drain(host: Host): Promise<void>;
-  /** Deletes all registrations from the store without telling the agents. */
+  /** Deletes all registrations from the store without notifying the agents. */
   deleteRegistrations(): Promise<void>;
   setPool(value: string): Promise<void>;
   /** Starts `command` under the system's supervisor, which restarts it when the pool setting changes. */

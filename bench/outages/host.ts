@@ -1,9 +1,9 @@
-/** The hosts of a site: network namespaces on one bridge, without a route to anywhere else. */
+/** A site's hosts: network namespaces on one bridge, with no external route. */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { closeSync, mkdirSync, openSync } from 'node:fs';
 import { promisify } from 'node:util';
 
-/** On the site's private tmpfs. */
+/** Located on the site's private tmpfs. */
 export const SITE_DIRECTORY = '/run/site';
 export const LOG_DIRECTORY = `${SITE_DIRECTORY}/logs`;
 const SUBNET = '10.77.0';
@@ -54,7 +54,7 @@ export class Host {
     return new Daemon(this, name, command);
   }
 
-  /** Silently drops all packets to and from `peers`. Returns a function that ends the partition. */
+  /** Silently drops all packets to and from `peers`. Returns a function that heals the partition. */
   async partitionFrom(peers: readonly Host[]): Promise<() => Promise<void>> {
     const apply = async (action: string): Promise<void> => {
       const sources = (hosts: readonly Host[]): string => hosts.map(({ address }) => address).join();

@@ -1,6 +1,6 @@
 /**
- * A service instance: `node instance.js PORT [--configured]`. After SIGUSR2, its health check fails. With
- * `--configured`, it reads its pool setting, takes 3 s to start, and finishes its open requests after SIGTERM.
+ * A service instance: `node instance.js PORT [--configured]`. Its health check fails after SIGUSR2. With
+ * `--configured`, it reads its pool setting, takes 3 s to start, and completes in-flight requests after SIGTERM.
  */
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';

@@ -9,7 +9,7 @@ import { type Outcome, SLOW_MS, startTraffic } from './traffic.ts';
 const BASELINE_MS = 2_000;
 /** Consul's anti-entropy sync can take two minutes to restore a registration. */
 const RECOVERY_TIMEOUT_MS = 150_000;
-/** Time for a proxy to load its last configuration. */
+/** Time allowed for a proxy to load its final configuration. */
 const RELOAD_MS = 2_000;
 const PROPAGATION_TIMEOUT_MS = 30_000;
 const SAMPLE_MS = 50;
@@ -25,12 +25,15 @@ export interface Counts {
 
 export interface Result {
   readonly counts: Readonly<Record<ProxyName, Counts>>;
-  /** The total time for which a proxy configuration did not list exactly the instances that should serve. */
+  /** Total time during which a proxy configuration did not match the set of instances that should be serving. */
   readonly incorrectSeconds: number;
-  /** Whether the configurations became correct and then reflected a new change. A stuck renderer also fails no requests. */
+  /**
+   * Whether the configurations converged and then picked up a new change. Checked separately because a stuck renderer
+   * causes no failed requests either.
+   */
   readonly recovered: boolean;
   readonly load: MachineLoad;
-  /** Why the result does not count. */
+  /** The reason the result is invalid, if any. */
   readonly invalid?: string | undefined;
 }
 
@@ -39,14 +42,14 @@ export async function measure(site: Site, scenario: Scenario, outageMs: number):
   const remaining = scenario.removesInstance ? services.slice(1) : services;
   const stopMonitor = monitorLoad();
   const traffic = PROXIES.map(({ port }) => startTraffic(proxy.address, port));
-  // The random part keeps the fault from always hitting the same phase of checks and lease renewals.
+  // Jitter keeps the fault from always landing at the same point in the health check and lease renewal cycles.
   await sleep(BASELINE_MS * (1 + Math.random()));
 
   const faultMs = performance.now();
   const stopClock = timeWhile(() => !proxiesList(remaining));
   await scenario.inject(site, outageMs);
   await sleep(scenario.observeMs);
-  // Waiting for crashed programs would only inflate their count.
+  // Waiting for crashed applications would only inflate the failure count.
   const correct = await waitFor(() => proxiesList(remaining), scenario.changesConfig ? RELOAD_MS : RECOVERY_TIMEOUT_MS);
   await sleep(RELOAD_MS);
   const incorrectSeconds = stopClock() / 1000;

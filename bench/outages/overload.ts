@@ -1,8 +1,8 @@
-/** Detects when the machine is too busy for a result to count. */
+/** Detects when the host is too heavily loaded for a result to be valid. */
 import { readFileSync } from 'node:fs';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 
-/** Half of the shortest timeout on a site, which is the 500 ms of Consul's gossip probe. */
+/** Half of the shortest timeout on a site: Consul's 500 ms gossip probe timeout. */
 const STALL_MAX_MS = 250;
 /** Restarts take longer under contention, even if the mostly idle load generator is scheduled promptly. */
 const PRESSURE_MAX = 0.5;

@@ -1,4 +1,4 @@
-/** nginx and HAProxy, with the timeouts, retries and checks of docs/load-balancing.md. */
+/** nginx and HAProxy, configured with the timeouts, retries and health checks from docs/load-balancing.md. */
 import { existsSync, readFileSync } from 'node:fs';
 import { SITE_DIRECTORY } from './host.ts';
 
@@ -22,7 +22,7 @@ export interface ReverseProxy {
 const BASE = `${SITE_DIRECTORY}/proxy`;
 const NGINX_MODULES = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'];
 
-/** The first render precedes the start of the proxy, so there may be no process to signal. */
+/** The first render happens before the proxy starts, so there may be no process to signal. */
 const reloadWith = (signal: string, pidFile: string): string =>
   `test ! -s ${pidFile} || kill -${signal} $(cat ${pidFile})`;
 
@@ -82,7 +82,7 @@ ${serverLines}`,
 
 export const PROXIES: readonly ReverseProxy[] = [nginx, haproxy];
 
-/** The sorted IP addresses of the instances in the proxy's configuration file. */
+/** Returns the sorted IP addresses of the instances in the proxy's configuration file. */
 export function listedAddresses({ file }: ReverseProxy): string[] {
   const text = existsSync(file) ? readFileSync(file, 'utf8') : '';
   return [...text.matchAll(/^ *server .*\b(10(?:\.\d+){3}):\d+/gm)].map((match) => match[1]!).sort();

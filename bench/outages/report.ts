@@ -30,7 +30,9 @@ function formatCounts({ sent, failed, slow, failedBetween }: Counts): string {
   return `${failed} of ${sent} failed${period}${slow > 0 ? `, ${slow} slow` : ''}`;
 }
 
-/** The table of failed requests, followed by a note for each run that needs one. */
+/**
+ * Formats the table of failed requests, followed by a note for each run that errored, was invalid or did not recover.
+ */
 export function formatReport(runs: readonly Run[]): string {
   const scenarios = [...new Set(runs.map(({ scenario }) => scenario))];
   const systems = [...new Set(runs.map(({ system }) => system))];

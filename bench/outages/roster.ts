@@ -1,4 +1,6 @@
-/** Roster on a site: one member, an agent on each service host and a renderer, with default settings. */
+/**
+ * Roster deployment for a site: one member, an agent on each service host and a renderer, all with default settings.
+ */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { ROSTER_MAIN } from '../support/programs.ts';

@@ -10,9 +10,9 @@ import type { Result } from './measure.ts';
 const SITE_MAIN = fileURLToPath(new URL('site-main.js', import.meta.url));
 const NAMESPACES = ['--net', '--mount', '--propagation', 'private', '--pid', '--fork', '--mount-proc', '--kill-child'];
 const MOUNT_AND_RUN = ['sh', '-c', 'mount -t tmpfs -o mode=755 tmpfs /run && exec "$@"', 'sh'];
-/** In addition to the outage. Covers the timeouts for startup and recovery. */
+/** Added to the outage duration. Covers the startup and recovery timeouts. */
 const SITE_TIMEOUT_MS = 360_000;
-/** Settings such as ETCDCTL_ENDPOINTS must not reach the site. */
+/** A minimal environment, so that variables such as ETCDCTL_ENDPOINTS do not leak into the site. */
 const env = { PATH: `${process.env.PATH}:/usr/sbin:/sbin` };
 
 export interface Job {
@@ -23,7 +23,7 @@ export interface Job {
   readonly logDirectory?: string | undefined;
 }
 
-/** Returns what prevents sites from running, or undefined. */
+/** Describes why sites cannot run on this host, or returns undefined if they can. */
 export function findObstacle(programs: readonly string[]): string | undefined {
   const isMissing = (program: string): boolean =>
     spawnSync('sh', ['-c', 'command -v "$1"', 'sh', program], { env }).status !== 0;

@@ -1,4 +1,4 @@
-/** The failures to inject. Each is the same for both systems, except for the operations of `Discovery`. */
+/** The failures to inject. Each scenario is identical for both systems, apart from the `Discovery` operations. */
 import { rmSync } from 'node:fs';
 import { sleep } from '../../lib/host/wait.ts';
 import { INSTANCE_PORT } from './discovery.ts';
@@ -8,14 +8,14 @@ import type { Site } from './site.ts';
 const PAST_TTL_MS = 20_000;
 const BRIEFLY_MS = 5_000;
 const DRAIN_MS = 3_000;
-/** Covers three restarts in turn, and consul-template's splay. */
+/** Covers a rolling restart of three instances, as well as consul-template's splay. */
 const ROLLOUT_MS = 70_000;
 
 export interface Scenario {
   readonly title: string;
-  /** The minimum time for which traffic continues after `inject` has finished. */
+  /** Minimum time to keep sending traffic after `inject` completes. */
   readonly observeMs: number;
-  /** Whether the first instance is gone afterwards. */
+  /** Whether the scenario permanently removes the first instance. */
   readonly removesInstance?: boolean;
   /** Whether the scenario needs iptables. */
   readonly dropsPackets?: boolean;

@@ -1,4 +1,4 @@
-/** The init process of a sandbox: runs the job in its argument and prints the result as JSON. */
+/** The sandbox's init process: runs the job passed as its argument and prints the result as JSON. */
 import { cpSync, existsSync, writeSync } from 'node:fs';
 import { LOG_DIRECTORY } from './host.ts';
 import { measure } from './measure.ts';

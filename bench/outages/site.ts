@@ -15,7 +15,7 @@ const POLL_MS = 50;
 
 export interface Site {
   readonly hosts: Hosts;
-  /** In the order of the service hosts. */
+  /** One instance per service host, in host order. */
   readonly instances: readonly Daemon[];
   readonly discovery: Discovery;
 }
@@ -62,7 +62,7 @@ export function proxiesList(hosts: readonly Host[]): boolean {
   return PROXIES.every((proxy) => listedAddresses(proxy).join() === expected);
 }
 
-/** Resolves with false on timeout. */
+/** Polls until `condition` is true. Resolves to false on timeout. */
 export async function waitFor(condition: () => boolean | Promise<boolean>, timeoutMs: number): Promise<boolean> {
   for (const deadlineMs = performance.now() + timeoutMs; performance.now() < deadlineMs; await sleep(POLL_MS)) {
     if (await condition()) return true;

@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- haproxy`: servers of a real HAProxy come and go while requests pass through it. The renderer changes
- * them through HAProxy's runtime socket, or with `--reload` by reloads.
+ * `npm run bench -- haproxy`: adds and removes servers in a real HAProxy under load. The renderer applies the changes
+ * through HAProxy's runtime socket or, with `--reload`, by reloading it.
  */
 import { execFile, fork } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -22,7 +22,7 @@ const help = `npm run bench -- haproxy [options]
   --requests 500      per second through HAProxy
   --reload            reload HAProxy for every change instead of using its runtime socket`;
 
-/** Servers that exist in addition to those in HAProxy, so that a removed one does not return at once. */
+/** Extra servers outside HAProxy's pool, so that a removed server is not re-added immediately. */
 const SPARE_SERVERS = 100;
 const CONNECTIONS = 16;
 
@@ -136,7 +136,7 @@ async function measure(settings: Settings, folder: string, ports: readonly numbe
   }
 }
 
-/** Calls `run` at a fixed rate, whatever it does. */
+/** Calls `run` at a fixed rate, without waiting for the work that it starts. */
 async function atRate(perSecond: number, seconds: number, run: (i: number) => void): Promise<void> {
   const startedMs = performance.now();
   for (let i = 0; i < perSecond * seconds; i++) {
@@ -148,7 +148,7 @@ async function atRate(perSecond: number, seconds: number, run: (i: number) => vo
 
 class RequestLoad {
   readonly latencyMs = new Histogram();
-  /** What went wrong with each failed request. */
+  /** The failure reason for each failed request. */
   readonly failed: string[] = [];
   readonly #agent = new Agent({ keepAlive: true, maxSockets: CONNECTIONS });
   readonly #port: number;
@@ -187,7 +187,7 @@ class RequestLoad {
   }
 }
 
-/** The number of servers that HAProxy uses wrongly or not at all. */
+/** Counts the servers whose state in HAProxy differs from `expected`. */
 async function differences(socketPath: string, wanted: ReadonlyMap<string, string>): Promise<number> {
   const answer = await new Promise<string>((resolve, reject) => {
     let text = '';

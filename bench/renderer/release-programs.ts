@@ -1,16 +1,16 @@
 /**
- * Many programs that follow one configuration, each with a connection of its own. releases.ts starts several processes of
- * them, and gets the time at which each program has a new value.
+ * Simulates many applications that watch one configuration, each on its own connection. releases.ts forks several of
+ * these processes and collects the time at which each application receives a new value.
  */
 import { connect, type RosterClient } from '../../client/index.ts';
 import { CONFIGURATIONS_PREFIX } from '../../model/releases/prefixes.ts';
 
-/** Programs that start at the same time. */
+/** Number of applications that start concurrently. */
 const STARTS_AT_ONCE = 50;
 
 const [endpoint = '', prefix = '', first = '0', count = '0'] = process.argv.slice(2);
 const clients: RosterClient[] = [];
-/** When each change has arrived, by the value of `version`. */
+/** Arrival times of each change, keyed by the value of `version`. */
 const arrivals = new Map<string, number[]>();
 let events = 0;
 
@@ -25,7 +25,7 @@ async function start(i: number): Promise<void> {
   });
 }
 
-/** Follows the numbers of all configurations, instead of only the own one. */
+/** Watches the release numbers of all configurations, not just the application's own. */
 async function watchAll(client: RosterClient): Promise<void> {
   await new Promise<void>((resolve, reject) => {
     const follow = async () => {

@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- releases`: thousands of programs that follow one configuration. How long a release takes to reach all
- * of them, and what they write: at a release, and while nothing happens.
+ * `npm run bench -- releases`: runs thousands of applications that watch one configuration. Measures how long a release
+ * takes to reach all of them, and how many writes they make during a release and while idle.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -110,7 +110,7 @@ class Fleet {
     if ((await run([...flags, ...args, '-m', 'bench'], io)) !== 0) throw new Error(String(stderr.read()));
   }
 
-  /** Resolves when `count` programs tell that they run the release. */
+  /** Waits until `count` applications report that they are running the release. */
   async reported(release: number, count: number): Promise<void> {
     for (;;) {
       const { kvs } = await this.#client.getPrefix(PROGRAMS_PREFIX);
@@ -128,12 +128,12 @@ class Fleet {
     console.log(`  idle for ${secondsMax} s: ${writes} writes, ${(share * 100).toFixed(1)} % of a core`);
   }
 
-  /** `count`: programs that get it. */
+  /** Publishes and measures a release that `count` applications receive. */
   async release(number: number, count: number, ...args: string[]): Promise<void> {
     await this.#measured(`release ${number} for ${count}`, number, count, () => this.publish(PREFIX, ...args));
   }
 
-  /** `count`: programs that have not tried it. */
+  /** Promotes the canary and measures it. `count` is the number of applications that were not in the canary. */
   async promote(number: number, count: number): Promise<void> {
     const total = this.programs;
     await this.#measured(
@@ -167,7 +167,10 @@ class Fleet {
     console.log(`    ${((await cpuSecondsOf(this.pid)) - cpu).toFixed(2)} s of the store's processor time`);
   }
 
-  /** What releases of another configuration cost, if programs watch only their own number, or those of all. */
+  /**
+   * Measures the cost of releases to another configuration, with applications watching either their own release number
+   * or all release numbers.
+   */
   async elsewhere(releases: number): Promise<void> {
     const measure = async (which: string, from: number, expected: number) => {
       const cpu = await cpuSecondsOf(this.pid);

@@ -1,6 +1,6 @@
 /**
- * A store and a renderer that watches it, as separate processes. Changes are made over plain HTTP, so that the gRPC
- * traffic of the store is the renderer's alone.
+ * Runs a store and a renderer that watches it as separate processes. Changes are made over plain HTTP, so all of the
+ * store's gRPC traffic belongs to the renderer.
  */
 
 import { type ChildProcess, spawn } from 'node:child_process';
@@ -14,10 +14,10 @@ import { cpuSecondsOf, memoryOf } from '../support/proc.ts';
 import { ROSTER_MAIN } from '../support/programs.ts';
 import { type ClusterUnderTest, startServers } from '../support/servers.ts';
 
-/** Limit on the time until the renderer is ready, or until a change is in its file. */
+/** Timeout for the renderer to become ready, or for a change to reach its file. */
 const PATIENCE_MS = 120_000;
 const POLL_MS = 10;
-/** Puts in one transaction while the store is filled. */
+/** Number of puts per transaction when seeding the store. */
 const TXN_PUTS = 100;
 
 const running = new Set<ChildProcess>();
@@ -27,31 +27,31 @@ process.once('exit', () => {
 
 export interface RenderOptions {
   readonly keys: ReadonlyMap<string, string>;
-  /** Templates by the name of their target. */
+  /** Templates, keyed by target name. */
   readonly templates: ReadonlyMap<string, string>;
-  /** Additional flags of `roster confd`. */
+  /** Additional flags for `roster confd`. */
   readonly flags?: readonly string[];
-  /** The renderer's program: that of this build unless given. */
+  /** The renderer's entry point. Defaults to the current build. */
   readonly main?: string;
-  /** Additional or other fields of the resources. */
+  /** Resource fields to add or override. */
   readonly fields?: Readonly<Record<string, string>>;
 }
 
-/** What the renderer has used and done since its start. */
+/** The renderer's cumulative resource usage and activity since startup. */
 export interface Totals {
   readonly cpuSeconds: number;
-  /** Bytes that the store has sent to it. */
+  /** Bytes sent from the store to the renderer. */
   readonly bytes: number;
   readonly renders: number;
   readonly writes: number;
   readonly reloads: number;
-  /** Changes that the service has accepted without a reload. */
+  /** Changes that the service applied without a reload. */
   readonly liveChanges: number;
-  /** Seconds from changes until the service used them, summed up. */
+  /** Total propagation delay in seconds, from each change until the service applied it. */
   readonly delaySeconds: number;
 }
 
-/** The sum of a metric over all of its labels. */
+/** Scrapes the metrics at `url` and returns a function that sums a metric over all label sets. */
 async function metricsOf(url: string): Promise<(name: string) => number> {
   const text = await (await fetch(`${url}/metrics`)).text();
   return (name) => {
@@ -65,7 +65,7 @@ export class RenderSetup {
   readonly #folder: string;
   readonly #renderer: ChildProcess;
   readonly #rendererUrl: string;
-  /** Milliseconds from the start of the process until every file was written. */
+  /** Milliseconds from process start until every file was written. */
   readyMs = 0;
 
   private constructor(store: ClusterUnderTest, folder: string, port: number, main: string, flags: readonly string[]) {
@@ -91,7 +91,7 @@ export class RenderSetup {
     running.add(this.#renderer);
   }
 
-  /** Fills a new store, starts the renderer and waits until every file is written. */
+  /** Seeds a new store, starts the renderer and waits until every file is written. */
   static async start({
     keys,
     templates,
@@ -127,7 +127,7 @@ export class RenderSetup {
     }
   }
 
-  /** `127.0.0.1:port` of the store. */
+  /** The store's address, as `127.0.0.1:port`. */
   get endpoint(): string {
     return `127.0.0.1:${this.#store.members[0]!.port}`;
   }
@@ -142,7 +142,10 @@ export class RenderSetup {
     await response.arrayBuffer();
   }
 
-  /** Changes a key. Resolves with the milliseconds from sending the put to the new file, and to the end of its reload. */
+  /**
+   * Updates a key. Returns the milliseconds from sending the put until the file is written, and until the reload
+   * completes.
+   */
   async change(key: string, value: string, target: string): Promise<{ toFileMs: number; toReloadMs: number }> {
     const stop = new AbortController();
     const timer = setTimeout(() => stop.abort(new Error(`${key} did not reach ${target}`)), PATIENCE_MS);
@@ -173,7 +176,7 @@ export class RenderSetup {
     }
   }
 
-  /** Waits until every reload is complete. */
+  /** Reads the totals once all pending reloads have completed. */
   async totals(): Promise<Totals> {
     await this.until(async () => {
       const { resources } = (await (await fetch(`${this.#rendererUrl}/status`)).json()) as {
@@ -209,7 +212,7 @@ export class RenderSetup {
   }
 }
 
-/** Returns what was used and done between two totals. */
+/** Returns the change in each counter between two readings. */
 export function difference(before: Totals, after: Totals): Totals {
   const entries = Object.entries(after).map(([name, value]) => [name, value - before[name as keyof Totals]]);
   return Object.fromEntries(entries) as Totals;

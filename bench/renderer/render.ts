@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- render`: the renderer on a store with many keys, many templates, bursts and repeated values. Prints
- * tables for bench/README.md.
+ * `npm run bench -- render`: benchmarks the renderer with many keys, many templates, write bursts and unchanged values.
+ * Prints tables for bench/README.md.
  */
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
@@ -17,7 +17,7 @@ const FLAT = '{{range getvs "/svc/web/*"}}server {{.}};\n{{end}}';
 const NESTED =
   '{{range lsdir "/svc"}}upstream {{.}} {\n{{range gets (printf "/svc/%s/*" .)}}  server {{.Value}}; # {{base .Key}}\n{{end}}}\n{{end}}';
 
-/** `services` folders with `instances` keys each. */
+/** Builds `services` prefixes with `instances` keys under each. */
 function servicesOf(services: number, instances: number): Map<string, string> {
   const keys = new Map<string, string>();
   for (let s = 0; s < services; s++) {
@@ -32,10 +32,10 @@ function address(service: number, instance: number): string {
 
 type Cell = string | number;
 
-/** Another built checkout, whose renderer is measured before that of this build in each row. */
+/** Path to a baseline checkout, already built. Its renderer is measured before the current build's for each row. */
 let otherBuild: string | undefined;
 
-/** Prints the row that `measure` returns, and before it that of the other build, if one is given. */
+/** Prints the row that `measure` returns, preceded by the baseline build's row if there is one. */
 async function measured(options: RenderOptions, measure: (setup: RenderSetup) => Promise<Cell[]>): Promise<void> {
   const rowOf = async (main?: string): Promise<Cell[]> => {
     const setup = await RenderSetup.start(main === undefined ? options : { ...options, main });
@@ -63,7 +63,7 @@ function head(...cells: string[]): void {
   row(...cells.map(() => '---:'));
 }
 
-/** Makes `count` changes, one after the other, and returns the cells of a row. */
+/** Makes `count` sequential changes and returns the cells of a table row. */
 async function oneByOne(setup: RenderSetup, key: string, target: string, count: number): Promise<Cell[]> {
   const [toFile, toReload] = [new Histogram(), new Histogram()];
   let before: Totals | undefined;
@@ -109,7 +109,7 @@ async function nested(changes: number): Promise<void> {
   await measured(options, async (setup) => ['200 x 50', ...(await oneByOne(setup, '/svc/s7/i7', 'all', changes))]);
 }
 
-/** One template for each service. */
+/** Builds one template per service. */
 function templatesFor(services: number): Map<string, string> {
   return new Map(
     Array.from({ length: services }, (_, i) => [`s${i}`, `{{range getvs "/svc/s${i}/*"}}server {{.}};\n{{end}}`]),
@@ -167,7 +167,7 @@ async function noise(): Promise<void> {
     await Promise.all(writes);
     const used = difference(before, await setup.totals());
     const seconds = (performance.now() - startedMs) / 1_000;
-    // When a real change has been loaded, everything before it has arrived.
+    // Once a real change has been applied, all earlier writes must have been delivered.
     await setup.change('/svc/web/i0', '10.9.9.9:1', 'web');
     const { renders, reloads } = difference(before, await setup.totals());
     const part = `${((used.cpuSeconds / seconds) * 100).toFixed(1)} % of a core`;

@@ -1,4 +1,4 @@
-/** The performance goals, and whether a run has met them. */
+/** Performance goals, and their evaluation against a run. */
 import type { Figures, Measurement, Work } from '../support/measurement.ts';
 import { OPEN_PUTS } from '../workloads/put.ts';
 import { matching, pairOf, ratiosOf, valuesOf } from './summary.ts';
@@ -7,19 +7,19 @@ export type Verdict = 'met' | 'missed' | 'failed' | 'not measured';
 
 export interface GoalRow {
   readonly what: string;
-  /** The value that is compared with the goal: the ratio of Roster to etcd, or Roster's own value. */
+  /** The value compared with the goal: either the Roster-to-etcd ratio or Roster's absolute value. */
   readonly reached: number | undefined;
-  /** The ratio of each round. */
+  /** Per-round ratios. */
   readonly rounds?: readonly number[];
-  /** Ratios have the unit `x`, other goals the unit of Roster's value. */
+  /** Ratio goals use the unit `x`. Absolute goals use the unit of the measured value. */
   readonly goal: { readonly atLeast?: number; readonly atMost?: number; readonly unit: 'x' | 'ms' };
   readonly verdict: Verdict;
 }
 
-/** Each put waits for the one before it. */
+/** A single client, so puts are sequential. */
 const ONE_CLIENT: Partial<Work> = { work: 'put', nodes: 3, clients: 1, valueBytes: 256 };
 
-/** Goals for throughput, as minimum ratios of Roster to etcd. */
+/** Throughput goals, as minimum Roster-to-etcd ratios. */
 export const rates: readonly (readonly [what: string, wanted: Partial<Work>, atLeast: number])[] = [
   ['put, 1 node, 1 client', { work: 'put', nodes: 1, clients: 1, valueBytes: 256 }, 1],
   ['put, 1 node, 100 clients', { work: 'put', nodes: 1, clients: 100, valueBytes: 256 }, 2],
@@ -44,7 +44,7 @@ export const rates: readonly (readonly [what: string, wanted: Partial<Work>, atL
   ['lease keep-alive, 1,000 clients', { work: 'lease keep-alive', clients: 1000 }, 2],
   ['watch fan-out, 10,000 watchers on one key', { work: 'watch fan-out', keys: 1, watchers: 10_000 }, 4],
 ];
-/** Goals for the processor time per put, as maximum ratios. */
+/** Goals for CPU time per put, as maximum ratios. */
 const costs: readonly (readonly [nodes: number, clients: number, atMost: number])[] = [
   [1, 100, 0.25],
   [1, 1000, 0.25],
@@ -57,7 +57,7 @@ const MEMORY_AT_MOST = 1;
 const START_AT_MOST = 1;
 const COMPACTION_AT_MOST = 1.5;
 const LOOP_MS_AT_MOST = 20;
-/** The sizes in the goals; quick runs use smaller ones. */
+/** The sizes that the goals specify. Quick runs use smaller sizes. */
 const KEYS_WANTED = 1_000_000;
 const REVISIONS_WANTED = 1_000_000;
 
@@ -106,7 +106,7 @@ function ratioRow(
   };
 }
 
-/** Compares the largest store that was measured. */
+/** Evaluates the goal for the largest store that was measured. */
 function largestRow(
   measurements: readonly Measurement[],
   what: string,
@@ -120,7 +120,7 @@ function largestRow(
   return ratioRow(measurements, named, { work, keys }, figure, { atMost });
 }
 
-/** Compares Roster's p99 with its own while idle. */
+/** Compares Roster's p99 latency during compaction with its idle p99. */
 function compactionRow(measurements: readonly Measurement[]): GoalRow {
   const compacting = matching(measurements, { work: 'small puts: compaction' });
   const idle = pairOf(measurements, { work: 'small puts: idle' }, 'p99Ms');
@@ -136,7 +136,7 @@ function compactionRow(measurements: readonly Measurement[]): GoalRow {
   };
 }
 
-/** The longest turn over all workloads during which the event loop was monitored. */
+/** Uses the worst p99.9 event loop delay across all workloads that monitored it. */
 function loopRow(measurements: readonly Measurement[]): GoalRow {
   const watched = measurements.filter(({ work }) => work.startsWith('small puts: '));
   const seen = valuesOf(watched, 'roster', 'loopP999Ms');

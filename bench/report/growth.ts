@@ -1,4 +1,4 @@
-/** The growth charts: which measurements they show, and over which axis. */
+/** Scaling charts: each plots one metric against one workload parameter. */
 import type { Figures, Measurement, Work } from '../support/measurement.ts';
 import { pairOf, worksOf } from './summary.ts';
 import { type Chart, lineChart } from './svg.ts';
@@ -14,7 +14,7 @@ interface Growth {
   readonly yLabel: string;
   readonly wanted: Partial<Work>;
   readonly figure: keyof Figures;
-  /** Converts the figure to the plotted value. */
+  /** Converts the metric to the plotted value. */
   readonly draw?: (value: number, work: Work) => number;
 }
 
@@ -109,7 +109,7 @@ const growths: readonly Growth[] = [
   },
 ];
 
-/** The charts by file name, without extension. Charts with fewer than two points are left out. */
+/** Renders the charts, keyed by file name without extension. Omits charts with fewer than two points. */
 export function growthCharts(measurements: readonly Measurement[]): Map<string, { title: string; svg: string }> {
   const charts = new Map<string, { title: string; svg: string }>();
   for (const growth of growths) {

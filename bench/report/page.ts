@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- report`: writes the generated parts of bench/README.md, with its plots, and of docs/performance.md from
- * the file of a run. Text outside the marks is kept.
+ * `npm run bench -- report`: regenerates the plots and the generated sections of bench/README.md and
+ * docs/performance.md from a results file. Text outside the markers is preserved.
  */
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { parseArgs } from 'node:util';
@@ -51,7 +51,7 @@ export async function benchReport(args: string[]): Promise<void> {
   console.log(`${PAGE}, ${BRIEF_PAGE} and ${charts.size} plots have been written from ${file}`);
 }
 
-/** Returns `page` with `text` between its marks; throws if it has none. */
+/** Replaces the content between the markers in `page` with `text`. Throws if the markers are missing. */
 export function withGenerated(page: string, text: string): string {
   const begin = page.indexOf(BEGIN_MARK);
   const end = page.indexOf(END_MARK);
@@ -59,13 +59,13 @@ export function withGenerated(page: string, text: string): string {
   return `${page.slice(0, begin + BEGIN_MARK.length)}\n\n${text}\n\n${page.slice(end)}`;
 }
 
-/** What users need of a run, in Markdown. */
+/** Formats a user-facing summary of a run as Markdown. */
 export function brief(results: Results): string {
   const [machine] = machineLine(results).split(';');
   return `${briefTable(results.measurements)}\n\n${machine}.`;
 }
 
-/** The whole run in Markdown. Plots are linked as files in the folder beside the page. */
+/** Formats the full run as Markdown. Plots are linked from the `plots` directory next to the page. */
 export function generated(results: Results): string {
   const { measurements } = results;
   const failed = failures(measurements);

@@ -1,12 +1,12 @@
-/** Combines the measurements of several rounds into one value for each server, and their ratio. */
+/** Aggregates measurements across rounds into one value per server, plus their ratio. */
 import { median } from '../support/histogram.ts';
 import type { Figures, Measurement, Subject, Work } from '../support/measurement.ts';
 
 export interface Pair {
-  /** Medians over the rounds. In a run beside another checkout, that one takes the place of etcd. */
+  /** Medians across rounds. When comparing against another checkout, that checkout takes etcd's place. */
   readonly etcd: number | undefined;
   readonly roster: number | undefined;
-  /** Roster divided by etcd: the median of the ratios of all rounds. */
+  /** Median of the per-round Roster-to-etcd ratios. */
   readonly ratio: number | undefined;
 }
 
@@ -28,7 +28,7 @@ export function pairOf(measurements: readonly Measurement[], wanted: Partial<Wor
   return { etcd: middle(peerOf(found)), roster: middle('roster'), ratio: medianOf(ratiosOf(found, figure)) };
 }
 
-/** Roster divided by etcd, for each round of one workload. */
+/** Returns the Roster-to-etcd ratio for each round of one workload. */
 export function ratiosOf(found: readonly Measurement[], figure: keyof Figures): number[] {
   const rounds = [...new Set(found.map(({ round }) => round))];
   return rounds.flatMap((round) => {
@@ -47,7 +47,7 @@ export function medianOf(values: readonly number[]): number | undefined {
   return values.length === 0 ? undefined : median(values);
 }
 
-/** Every distinct workload, in the order of the run. */
+/** Lists the distinct workloads in run order. */
 export function worksOf(measurements: readonly Measurement[]): Work[] {
   const works = new Map<string, Work>();
   for (const { work, nodes, clients, valueBytes, keys, watchers } of measurements) {

@@ -1,7 +1,4 @@
-/**
- * Line charts as SVG text, with a logarithmic x axis and a y axis that starts at zero. Self-contained: a browser loads
- * nothing else.
- */
+/** Renders line charts as self-contained SVG, with a logarithmic x axis and a y axis that starts at zero. */
 
 export interface Series {
   readonly name: string;
@@ -72,7 +69,7 @@ function curve(
   ];
 }
 
-/** Moves labels down where they would overlap. */
+/** Shifts labels down so that they do not overlap. */
 function apart(heights: readonly number[]): number[] {
   const moved = [...heights];
   const order = heights.map((_, i) => i).sort((a, b) => heights[a]! - heights[b]!);
@@ -85,7 +82,7 @@ function scaled(part: number, from: number, to: number): number {
   return Math.round((from + part * (to - from)) * 10) / 10;
 }
 
-/** The next 1, 2, 4 or 8 times a power of ten, so that a quarter of it is a round number. */
+/** Rounds up to 1, 2, 4 or 8 times a power of ten, so that the four axis ticks fall on round numbers. */
 function niceAbove(value: number): number {
   if (value <= 0) return 1;
   const power = 10 ** Math.floor(Math.log10(value));

@@ -1,4 +1,4 @@
-/** The tables of a run, in Markdown that is also readable in a terminal. */
+/** Formats a run's results as Markdown tables that are also readable in a terminal. */
 import type { Figures, Measurement, Results, Work } from '../support/measurement.ts';
 import { describe } from '../workloads/compare.ts';
 import { type GoalRow, goalRows, rates } from './goals.ts';
@@ -17,7 +17,7 @@ export function table(head: readonly string[], rows: readonly (readonly string[]
   return [line(head), line(rule), ...rows.map(line)].join('\n');
 }
 
-/** About three significant digits. */
+/** Formats a number to about three significant digits. */
 export function short(value: number | undefined): string {
   if (value === undefined || Number.isNaN(value)) return NONE;
   if (Math.abs(value) >= 100) return Math.round(value).toLocaleString('en');
@@ -29,7 +29,7 @@ export function goalTable(measurements: readonly Measurement[]): string {
   return table(['work', 'goal', 'reached (single rounds)', 'verdict'], rows, [1]);
 }
 
-/** The throughput of the workloads that have a goal. */
+/** Tabulates throughput for the workloads that have a goal. */
 export function briefTable(measurements: readonly Measurement[]): string {
   const rows = rates.map(([what, wanted]) => {
     const { etcd, roster, ratio } = pairOf(measurements, wanted, 'perSecond');
@@ -50,7 +50,7 @@ function bound({ goal }: GoalRow): string {
   return `${sign} ${value}${goal.unit === 'x' ? 'x' : ` ${goal.unit}`}`;
 }
 
-/** All workloads that have a rate, one per row; cells show etcd / Roster. */
+/** Tabulates every throughput workload, one per row. Cells show etcd / Roster. */
 export function rateTable(measurements: readonly Measurement[]): string {
   const works = worksOf(measurements).filter(
     (work) => !isCalm(work) && pairOf(measurements, work, 'perSecond').roster !== undefined,
@@ -77,7 +77,7 @@ export function rateTable(measurements: readonly Measurement[]): string {
   return table(head, rows, [1, 2, 3, 4, 5, 6, 7]);
 }
 
-/** Memory, disk space and start-up time by number of keys. */
+/** Tabulates memory, disk usage and startup time by key count. */
 export function sizeTable(measurements: readonly Measurement[]): string {
   const rows = worksOf(matching(measurements, { work: 'stored keys' })).map(({ keys }) => {
     const mib = (name: keyof Figures): string => {
@@ -92,7 +92,7 @@ export function sizeTable(measurements: readonly Measurement[]): string {
   return table(head, rows, [0, 1, 2, 3, 4]);
 }
 
-/** Latency of small puts beside large operations, and delays of the event loop. */
+/** Tabulates small-put latency and event loop delay during large operations. */
 export function calmTable(measurements: readonly Measurement[]): string {
   const works = worksOf(measurements).filter(isCalm);
   const rows = works.map((work) => {
@@ -124,7 +124,7 @@ function isCalm({ work }: Work): boolean {
   return work.startsWith(CALM);
 }
 
-/** The speed of the load generator itself. */
+/** Tabulates the load generator's own throughput. */
 export function generatorTable(measurements: readonly Measurement[]): string {
   const own = measurements.filter(({ server }) => server === 'generator');
   const rows = worksOf(own).map((work: Work) => {

@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- bigread`: one client repeatedly lists a large store in one range while others make small puts.
- * Measures the latency of the puts and the memory of the server.
+ * `npm run bench -- bigread`: one client repeatedly lists a large store with a single range request while other clients
+ * issue small puts. Measures put latency and server memory.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -27,7 +27,7 @@ const help = `npm run bench -- bigread [options]
 const MIB = 1024 * 1024;
 /** Pause between filling the store and the first measurement. */
 const SETTLE_MS = 3000;
-/** Limit on the length of a phase, even if few lists are complete. */
+/** Maximum phase duration, even if too few lists have completed. */
 const PHASE_MS_MAX = 180_000;
 
 export interface BigReadOptions {
@@ -40,15 +40,15 @@ export interface BigReadOptions {
   readonly folder?: string | undefined;
 }
 
-/** The results of one phase, with a closed and with an open loop. */
+/** Closed-loop and open-loop results for one phase. */
 export interface PutLatencies {
   readonly closed: LoadResult;
   readonly open: LoadResult;
   /** Undefined in the idle phase. */
   readonly listed: ListerReport | undefined;
-  /** Delays of Roster's event loop; undefined for etcd. */
+  /** Roster's event loop delay. Undefined for etcd. */
   readonly loop: LoopDelay | undefined;
-  /** The highest memory usage of the server so far. */
+  /** The server's peak memory usage so far. */
   readonly peakBytes: number;
 }
 
@@ -110,7 +110,10 @@ export async function fillStore(cluster: ClusterUnderTest, options: BigReadOptio
   await sleep(SETTLE_MS);
 }
 
-/** Measures small puts in a closed and in an open loop, idle or beside a client that lists everything. */
+/**
+ * Measures small-put latency in a closed loop and an open loop, either on an idle server or while another client lists
+ * all keys.
+ */
 export async function putLatencies(
   cluster: ClusterUnderTest,
   { clients, rate, seconds, lists, megabytes }: BigReadOptions,

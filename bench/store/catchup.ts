@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- catchup`: a follower is down during more writes than any log keeps, and returns while the cluster
- * serves puts. Measures how long it takes to catch up, and the latency of the other members' clients meanwhile.
+ * `npm run bench -- catchup`: a follower misses more writes than any log retains, then rejoins while the cluster serves
+ * puts. Measures the catch-up time and the client latency on the other members during catch-up.
  */
 import { parseArgs } from 'node:util';
 import { Load, type LoadResult } from '../support/load.ts';
@@ -21,7 +21,7 @@ const help = `npm run bench -- catchup [options]
   --folder DIR        folder for the data directories (default: the system's temporary folder)
   --only roster|etcd  measure only this server`;
 
-/** Clients that write while the follower is down. */
+/** Number of clients that write while the follower is down. */
 const FILLING_CLIENTS = 200;
 
 interface Settings {

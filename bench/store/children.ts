@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- children`: lists one level of a large store (`GET /kv/...?children`). The cost should depend on the
- * response only, not on the number of keys below that level. etcd has no such request to compare with.
+ * `npm run bench -- children`: lists one level of a large store (`GET /kv/...?children`). The cost should depend only
+ * on the response size, not on the number of keys under that level. etcd has no equivalent request.
  */
 
 import { parseArgs } from 'node:util';
@@ -14,7 +14,7 @@ const help = `npm run bench -- children [options]
   --requests 200      measured requests, one after the other
   --folder DIR        folder for the data directory (default: the system's temporary folder)`;
 
-/** Puts in each transaction, and concurrent transactions, while the store is filled. */
+/** Batch size and concurrency for seeding the store. */
 const TXN_PUTS = 100;
 const TXNS_AT_ONCE = 8;
 const WARM_UP_REQUESTS = 50;

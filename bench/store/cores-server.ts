@@ -1,8 +1,10 @@
 /**
- * An experiment with several cores: the production code for HTTP/2, gRPC and messages in front of a state machine that
- * only consumes time. Runs on one thread, or with the connections on workers that pass on all requests of a turn in one
- * buffer. A separate process: it prints its ports; for each line of its input, it prints how long its main thread has
- * been busy since the last one; it exits when its input ends.
+ * Server for the multicore experiment: the production HTTP/2, gRPC and message code in front of a stub state machine
+ * that only burns CPU time. Runs either on a single thread or with connections on worker threads, which forward each
+ * event loop iteration's requests in one buffer.
+ *
+ * Runs as a separate process. It prints its ports on startup, responds to each line on stdin with the main thread's
+ * busy time since the previous line, and exits when stdin closes.
  */
 import { performance } from 'node:perf_hooks';
 import { createInterface } from 'node:readline';
@@ -19,7 +21,7 @@ const header = { cluster_id: 1n, member_id: 2n, revision: 3, raft_term: 4 };
 
 type Put = (request: PutRequest, done: (response: PutResponse) => void) => void;
 
-/** Resolves with the port. */
+/** Starts a listener and returns its port. */
 async function listen(put: Put): Promise<number> {
   const method = unary(rpcs.put, (_call, request, done) => put(request, done));
   const onBug = (error: unknown): never => {
@@ -30,13 +32,13 @@ async function listen(put: Put): Promise<number> {
   return (await listener.listen(0, '127.0.0.1')).port;
 }
 
-/** The work of a put between request and response. */
+/** Busy-waits to simulate the state machine's work for a put. */
 function work(microseconds: number): void {
   const endMs = performance.now() + microseconds / 1000;
   while (microseconds > 0 && performance.now() < endMs) {}
 }
 
-/** Concatenates messages, each behind its length. */
+/** Concatenates messages, each with a length prefix. */
 function packed(messages: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
   const bytes = new Uint8Array(messages.reduce((sum, { length }) => sum + 4 + length, 0));
   const view = new DataView(bytes.buffer);
@@ -58,11 +60,14 @@ function* unpacked(bytes: Uint8Array): Generator<Uint8Array> {
   }
 }
 
-/** A thread with its own connections. Sends all requests of a turn to the main thread in one message. */
+/**
+ * Runs a worker thread with its own connections. Batches each event loop iteration's requests into one message to the
+ * main thread.
+ */
 async function connectionWorker(): Promise<void> {
   const port = parentPort!;
   let requests: Uint8Array[] = [];
-  /** In the order of the requests, in which the main thread also responds. */
+  /** Pending callbacks in request order. The main thread responds in the same order. */
   const waiting: ((response: PutResponse) => void)[] = [];
   const send = (): void => {
     const bytes = packed(requests);

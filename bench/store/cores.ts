@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- cores`: would separate threads for connections be worthwhile? Runs the production code in front of
- * a simulated state machine, on one thread and with workers, alternately (cores-server.ts).
+ * `npm run bench -- cores`: evaluates whether dedicated connection threads would pay off. Runs the production code in
+ * front of a simulated state machine (cores-server.ts), alternating between a single thread and worker threads.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { availableParallelism } from 'node:os';
@@ -22,9 +22,9 @@ const help = `npm run bench -- cores [options]
 interface Figures {
   readonly perSecond: number;
   readonly p99Ms: number;
-  /** Microseconds of all server threads for one call. */
+  /** CPU time per call across all server threads, in microseconds. */
   readonly cpuMicros: number;
-  /** Microseconds of the main thread for one call: its reciprocal is the limit with any number of cores. */
+  /** Main thread time per call, in microseconds. Its reciprocal caps throughput regardless of core count. */
   readonly mainMicros: number;
 }
 
@@ -88,7 +88,7 @@ async function measured(workers: number, micros: number, clients: number, second
   }
 }
 
-/** Milliseconds for which the main thread has been busy since the last query. */
+/** Returns the main thread's busy time since the previous call, in milliseconds. */
 async function busySince(server: ChildProcess, lines: AsyncIterator<string>): Promise<number> {
   server.stdin!.write('\n');
   return Number((await lines.next()).value);

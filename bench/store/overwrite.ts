@@ -34,12 +34,12 @@ export interface OverwriteOptions {
   readonly writes: number;
   readonly valueBytes: number;
   readonly clients: number;
-  /** Flags of the server. */
+  /** Server flags. */
   readonly flags: readonly string[];
   readonly folder?: string | undefined;
 }
 
-/** Sizes are the largest that were seen, in bytes. */
+/** Sizes are observed peaks, in bytes. */
 export interface OverwriteResult {
   readonly writes: number;
   readonly perSecond: number;
@@ -97,7 +97,7 @@ function tell(name: string, result: OverwriteResult): void {
   );
 }
 
-/** Ends early, without an error, if the server runs out of space. */
+/** Stops early, without throwing, if the server runs out of space. */
 export async function overwrite(
   cluster: ClusterUnderTest,
   { writes, valueBytes, clients }: OverwriteOptions,
@@ -174,8 +174,8 @@ class LargestSizes {
 }
 
 /**
- * Each acknowledged write has created a version. When etcd runs out of space, it also creates versions for some writes
- * that it rejects.
+ * Verifies that every acknowledged write created a version. When etcd runs out of space, it also creates versions for
+ * some rejected writes.
  */
 async function checkVersion(member: MemberUnderTest, written: number, refused: boolean): Promise<void> {
   const { kvs } = decode(RangeResponse, await callOnce(member, rpcs.range, encode(RangeRequest, { key: KEY })));

@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- put`: durable puts of 256-byte values to etcd, or to another build, and to this one, alternately, on
- * the same machine and with the same load generator. Each server has one member or several.
+ * `npm run bench -- put`: measures durable puts of 256-byte values, alternating between this build and a baseline (etcd
+ * or another build) on the same host with the same load generator. Each cluster has one or more members.
  */
 import { parseArgs } from 'node:util';
 import { rpcs } from '../../core/rpc/table.ts';
@@ -92,7 +92,7 @@ export async function benchPut(args: string[]): Promise<void> {
 const CONFIGURATION = '/config/web/';
 const SCHEMA = Buffer.from('{"patternProperties": {"^key-": {"type": "string", "pattern": "^[a-z]+$"}}}');
 
-/** etcd and older builds store them like any other key. */
+/** Writes `count` schemas to each cluster. etcd and older builds store them as ordinary keys. */
 async function setSchemas(clusters: readonly ClusterUnderTest[], count: number, checked: boolean): Promise<void> {
   console.log(`schemas: ${count}${checked && count > 0 ? ', one of them for the keys' : ''}`);
   for (const { members } of clusters) {
@@ -109,7 +109,7 @@ function nodeText(nodes: number, target: 'members' | 'leader'): string {
 }
 
 interface Run extends LoadResult {
-  /** Processor time of all members, in microseconds. */
+  /** CPU time across all members, in microseconds. */
   readonly cpuMicrosPerPut: number;
 }
 
@@ -118,7 +118,7 @@ interface Rounds {
   seconds: number;
   kind: CallKind;
   cold: boolean;
-  /** Makes an open loop. */
+  /** If set, runs an open loop at this rate. */
   perSecond?: number;
 }
 
@@ -153,7 +153,7 @@ async function compare(
   return results;
 }
 
-/** What is printed of a run, and whether its ratio to the other server is. */
+/** The report's columns. `ratio` selects whether a column is also shown relative to the baseline. */
 const columns: readonly (readonly [title: string, of: (run: Run) => number, digits: number, ratio: boolean])[] = [
   ['puts/s', (run) => run.perSecond, 0, true],
   ['p50 ms', (run) => run.latencyMs.percentile(0.5), 2, true],
@@ -163,7 +163,7 @@ const columns: readonly (readonly [title: string, of: (run: Run) => number, digi
   ['generator, % of a core', (run) => run.generatorCpuPart * 100, 0, false],
 ];
 
-/** Medians over the rounds; ratios are the medians of each round's ratio, with the lowest and the highest. */
+/** Prints medians across rounds. Ratios are computed per round and shown as median, minimum and maximum. */
 function report(results: Results, clients: number): void {
   const row = (name: string, cells: readonly string[]): string =>
     `  ${name.padEnd(8)}${cells.map((cell, i) => cell.padStart(columns[i]![0].length + 3)).join('')}`;

@@ -25,7 +25,6 @@ const QUOTA_BYTES = String(8 * 1024 * MIB);
 
 interface Cost {
   readonly seconds: number;
-  /** Processor time. */
   readonly cpuSeconds: number;
   readonly peakBytes: number;
 }
@@ -121,7 +120,7 @@ async function mustBeSame(member: MemberUnderTest, hash: number): Promise<void> 
   if (other !== hash) throw new Error(`HashKV is ${other}, but was ${hash}`);
 }
 
-/** Runs a program to completion; rejects if it fails. */
+/** Runs a command to completion and returns its resource usage. Rejects if the command fails. */
 async function run(program: string, args: readonly string[]): Promise<Cost> {
   const startedMs = performance.now();
   const child = spawn(program, args, { stdio: 'ignore', env: { ...process.env, ETCDCTL_API: '3' } });

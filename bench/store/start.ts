@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- start`: how long commands and a new store take to start, and what they need, as one executable file,
- * as the npm package, and beside etcd and etcdctl.
+ * `npm run bench -- start`: measures the startup time and footprint of CLI commands and of a new store. Compares the
+ * standalone binary, the npm package, and etcd with etcdctl.
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -20,7 +20,7 @@ const help = `npm run bench -- start [options]
   --etcdctl etcdctl                 the client of etcd
   --rounds 9                        measurements of each, in turn`;
 
-/** Interval of the requests that wait for a new store. */
+/** Polling interval while waiting for a new store to become healthy. */
 const POLL_MS = 5;
 const START_MS_MAX = 60_000;
 
@@ -28,7 +28,7 @@ interface Side {
   readonly name: string;
   readonly server: readonly string[];
   readonly client: readonly string[];
-  /** What is copied to a machine; undefined: it has several parts. */
+  /** The binary to deploy, or undefined if the installation consists of multiple files. */
   readonly file: string | undefined;
 }
 
@@ -37,7 +37,7 @@ interface Round {
   readonly getMs: number;
   readonly serveMs: number;
   readonly residentBytes: number;
-  /** Memory that no other process can share, and that the system cannot read again from the file. */
+  /** Anonymous memory, which is neither shared with other processes nor backed by a file. */
   readonly privateBytes: number;
 }
 
@@ -64,7 +64,7 @@ export async function benchStart(args: string[]): Promise<void> {
     { name: 'etcd, etcdctl', server: [etcdBinary()], client: [values.etcdctl], file: pathOf(etcdBinary()) },
   ];
   const rounds = new Map<Side, Round[]>(sides.map((side) => [side, []]));
-  // The first round fills the system's cache of files.
+  // The first round only warms the page cache.
   for (let i = 0; i <= Number(values.rounds); i++) {
     for (const side of sides) {
       const round = await measure(side);

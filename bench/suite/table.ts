@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- table`: runs the whole suite. Each section runs on fresh servers; a failure is recorded and the
- * suite continues. Saves the results under bench/results/ and prints the table of goals.
+ * `npm run bench -- table`: runs the full suite. Each section gets fresh servers, and a failure is recorded without
+ * stopping the suite. Saves the results under bench/results/ and prints the goals table.
  */
 import { parseArgs } from 'node:util';
 import {
@@ -51,7 +51,7 @@ const FULL: Scale = {
   missedPuts: 200_000,
   watchers: [1000, 10_000],
 };
-/** Checks that everything works; the figures are only a rough indication. */
+/** A smoke test. Its results are only rough estimates. */
 const QUICK: Scale = {
   ...FULL,
   seconds: 1,

@@ -1,4 +1,4 @@
-/** Consul, and Roster's agent with its store, ready for the same requests. */
+/** Starts Consul, or Roster's agent and store, so that both can serve the same Consul API requests. */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -12,12 +12,12 @@ const HOST = '127.0.0.1';
 export interface Side {
   readonly name: string;
   readonly port: number;
-  /** Its processes by their names. */
+  /** Process IDs, keyed by process name. */
   readonly pids: Readonly<Record<string, number>>;
   stop(): Promise<void>;
 }
 
-/** One server that writes to disk, as in production. */
+/** Starts a single server that persists to disk, as in production. */
 export async function startConsul(program: string, connectionsMax: number): Promise<Side> {
   const folder = await mkdtemp(join(tmpdir(), 'roster-bench-consul-'));
   const [http, lan, wan, server] = await Promise.all([steadyPort(), steadyPort(), steadyPort(), steadyPort()]);

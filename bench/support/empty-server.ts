@@ -1,6 +1,6 @@
 /**
- * A server that answers every gRPC call with the same bytes, so that measurements against it show the speed of the load
- * generator. Runs as a separate process: prints its port, and exits when its input ends.
+ * A stub server that returns the same bytes for every gRPC call, used to measure the load generator's own throughput.
+ * Runs as a separate process: prints its port and exits when stdin closes.
  */
 import { createServer, type Socket } from 'node:net';
 import { FrameReader } from '../../lib/grpc/http2/frame-reader.ts';
@@ -18,7 +18,7 @@ import { encodeHeaderBlock } from '../../lib/grpc/http2/hpack.ts';
 
 const FRAME_BYTES_MAX = 1 << 20;
 const WINDOW_BYTES = 0x3fff_ffff;
-/** The length of a put's response. */
+/** The size of a put response. */
 const REPLY_BYTES = 28;
 
 const headers = encodeHeaderBlock([
@@ -36,7 +36,7 @@ const answer = Buffer.concat([
   frame(FrameType.DATA, 0, 0, message),
   frame(FrameType.HEADERS, Flag.END_HEADERS | Flag.END_STREAM, 0, trailers),
 ]);
-/** Positions of the stream id in the three frames. */
+/** Offsets of the stream ID in the three frames. */
 const streamAt = [5, 9 + headers.length + 5, 9 + headers.length + 9 + message.length + 5];
 
 function serve(socket: Socket): void {

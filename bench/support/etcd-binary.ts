@@ -1,4 +1,4 @@
-/** The etcd that Roster is measured beside: the one on the PATH, or the binary named by `--etcd PATH`. */
+/** The etcd binary to benchmark against: the one on the PATH, unless `--etcd PATH` overrides it. */
 import { execFileSync } from 'node:child_process';
 import { parseArgs } from 'node:util';
 
@@ -18,7 +18,7 @@ export function etcdVersion(): string {
   }
 }
 
-/** Takes `--etcd PATH` out of the arguments of any benchmark and returns the others. */
+/** Consumes `--etcd PATH` from a benchmark's arguments and returns the remaining arguments. */
 export function takeEtcdFlag(args: readonly string[]): string[] {
   const { tokens } = parseArgs({
     args: [...args],

@@ -1,11 +1,11 @@
-/** Fills a store with numbered keys, many in each transaction. */
+/** Fills a store with numbered keys, batched into transactions. */
 import { rpcs } from '../../core/rpc/table.ts';
 import { encode } from '../../core/wire/binary.ts';
 import { TxnRequest } from '../../core/wire/messages.ts';
 import { Load } from './load.ts';
 import type { MemberUnderTest } from './servers.ts';
 
-/** etcd accepts at most 128 operations and 1.5 MiB in one transaction. */
+/** etcd limits a transaction to 128 operations and 1.5 MiB. */
 const OPERATIONS_MAX = 100;
 const REQUEST_BYTES_MAX = 512 * 1024;
 const FILLING_CLIENTS = 10;
@@ -15,16 +15,16 @@ export interface Filling {
   readonly valueBytes: number;
   /** Prefix of all keys. Default: `fill-`. */
   readonly prefix?: string;
-  /** How often each key is written, in separate passes. Default: 1. */
+  /** Number of times each key is written, in separate passes. Default: 1. */
   readonly versions?: number;
 }
 
-/** Keys consist of the prefix and eight digits, counted from 0. */
+/** Returns the prefix followed by the zero-based index, padded to eight digits. */
 export function filledKey(i: number, prefix = 'fill-'): string {
   return `${prefix}${String(i).padStart(8, '0')}`;
 }
 
-/** `progress` is called now and then with the fraction (0..1) that is done. */
+/** Calls `progress` periodically with the completed fraction (0..1). */
 export async function fill(
   member: MemberUnderTest,
   { keys, valueBytes, prefix, versions = 1 }: Filling,

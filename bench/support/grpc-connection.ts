@@ -1,6 +1,6 @@
 /**
- * A minimal gRPC client, so that benchmarks measure the server and not the client. Makes unary calls and streams over
- * one HTTP/2 connection, and writes the requests of a turn at once.
+ * A minimal gRPC client, so that benchmarks measure the server rather than the client. Multiplexes unary calls and
+ * streams over one HTTP/2 connection, and coalesces each tick's requests into a single write.
  */
 import { connect, type Socket } from 'node:net';
 import { FrameReader, type FrameSink } from '../../lib/grpc/http2/frame-reader.ts';
@@ -35,18 +35,18 @@ interface Stream {
   readonly sink: StreamSink;
   readonly id: number;
   sendWindow: number;
-  /** Bytes received for which no credit has been returned yet. */
+  /** Bytes received but not yet acknowledged with a WINDOW_UPDATE. */
   received: number;
 }
 
-/** A frame that waits for flow control. */
+/** A frame that is waiting for flow-control credit. */
 interface Waiting {
   readonly stream: Stream;
   readonly bytes: Buffer;
   readonly dataBytes: number;
 }
 
-/** The constant header block of an RPC. */
+/** Encodes an RPC's static header block. */
 export function callHeaders(path: string, authority: string): Buffer {
   return encodeHeaderBlock([
     [':method', 'POST'],
@@ -114,7 +114,7 @@ export class GrpcConnection implements FrameSink {
     this.#sendMessage(this.#newStream(new UnaryReplyBytes(done)), headers, message, true);
   }
 
-  /** Opens a stream with its first message. Returns its id, for `send`. */
+  /** Opens a stream and sends its first message. Returns the stream ID to pass to `send`. */
   open(headers: Buffer, message: Uint8Array, sink: StreamSink, last = false): number {
     const stream = this.#newStream(sink);
     this.#sendMessage(stream, headers, message, last);
@@ -170,7 +170,7 @@ export class GrpcConnection implements FrameSink {
     }
   }
 
-  /** Sends frames in order: one that waits for its stream's window blocks those behind it. */
+  /** Sends frames in order, so a frame that is waiting on its stream's window blocks all later frames. */
   #sendWaiting(): void {
     const waiting = this.#waiting;
     let sent = 0;

@@ -1,9 +1,9 @@
-/** Receivers for the data of a stream: they count it, collect it or split it into messages. */
+/** Sinks that count a stream's data, collect it or split it into messages. */
 
-/** A byte of flags and the length of the message. */
+/** The gRPC message prefix: a flags byte and the message length. */
 export const GRPC_PREFIX_BYTES = 5;
 
-/** `data` may keep views of the bytes. */
+/** Implementations of `data` may retain views of the buffer. */
 export interface StreamSink {
   data(bytes: Buffer, start: number, end: number): void;
   end(status: number, text: string): void;
@@ -47,11 +47,11 @@ export class UnaryReplyBytes implements StreamSink {
   }
 }
 
-/** Splits the data of a stream into messages. */
+/** Splits a stream's data into messages. */
 export class MessageCutter implements StreamSink {
   readonly #message: (bytes: Buffer, start: number, end: number) => void;
   readonly #end: (status: number, text: string) => void;
-  /** The beginning of an incomplete message. */
+  /** Buffered bytes of an incomplete message. */
   #rest: Buffer | undefined;
 
   constructor(

@@ -1,9 +1,12 @@
-/** Latencies of one run: precise enough for percentiles (within 1 %), cheap enough to record a million values. */
+/**
+ * Latency histogram for one run. Percentiles are accurate to within 1%, and recording is cheap enough for a million
+ * values.
+ */
 
 const BUCKETS_PER_DECADE = 230;
 const DECADES = 8;
 
-/** Values in milliseconds, from 1 us to 100 s. */
+/** Records values in milliseconds, covering 1 us to 100 s. */
 export class Histogram {
   readonly #counts = new Uint32Array(BUCKETS_PER_DECADE * DECADES + 1);
   count = 0;
@@ -16,7 +19,7 @@ export class Histogram {
     if (ms > this.maxMs) this.maxMs = ms;
   }
 
-  /** The value below which the fraction `p` (0..1) of all values lies. */
+  /** Returns the `p` quantile, where `p` is between 0 and 1. */
   percentile(p: number): number {
     let left = Math.ceil(this.count * p);
     for (let i = 0; i < this.#counts.length; i++) {

@@ -1,4 +1,4 @@
-/** Repeatedly lists a whole store, in a separate thread, so that its data does not delay the other clients. */
+/** Repeatedly lists the entire store. Runs on a worker thread so that the responses do not delay other clients. */
 
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
 import { rpcs } from '../../core/rpc/table.ts';
@@ -9,9 +9,9 @@ import { callHeaders, GrpcConnection } from './grpc-connection.ts';
 export type ListMethod = 'Range' | 'RangeStream';
 
 export interface ListerReport {
-  /** Complete lists. */
+  /** Number of completed lists. */
   readonly lists: number;
-  /** Total size of their responses. */
+  /** Total response size. */
   readonly bytes: number;
   readonly seconds: number;
   readonly longestSeconds: number;
@@ -36,10 +36,10 @@ export class Lister {
   #longestSeconds = 0;
   #report: Promise<ListerReport> | undefined;
   lists = 0;
-  /** The error that has stopped it. */
+  /** The error that stopped the lister, if any. */
   failed: Error | undefined;
 
-  /** A list with less than `bytesMin` bytes is an error. */
+  /** A list response smaller than `bytesMin` is treated as an error. */
   constructor(port: number, method: ListMethod, bytesMin: number) {
     const order: Order = { port, method, bytesMin };
     this.#worker = new Worker(new URL(import.meta.url), { workerData: order });
@@ -53,7 +53,7 @@ export class Lister {
     });
   }
 
-  /** Stops, even in the middle of a list. May be called again. */
+  /** Stops the lister, even mid-list. Idempotent. */
   stop(): Promise<ListerReport> {
     this.#report ??= this.#stop();
     return this.#report;

@@ -1,66 +1,71 @@
 /**
- * A load of unary calls. Closed loop: each logical client has one call in progress and makes the next when it is
- * answered. Open loop: calls are made at a fixed rate, whether or not others have been answered, so that a stalled
- * server shows in the latency of all calls that were due meanwhile. With several members, the calls rotate among them,
- * as in etcd's Go client.
+ * Load generator for unary calls.
+ *
+ * In a closed loop, each logical client keeps one call in flight and sends the next when the response arrives. In an
+ * open loop, calls are sent at a fixed rate regardless of outstanding responses, so a server stall shows up in the
+ * latency of every call that was due during it.
+ *
+ * With multiple members, calls are distributed round-robin, as in etcd's Go client.
  */
 import { callHeaders, GrpcConnection } from './grpc-connection.ts';
 import { Histogram } from './histogram.ts';
 
-/** One RPC with requests of one kind. */
+/** An RPC and a generator for its requests. */
 export interface CallKind {
   readonly path: string;
-  /** Encodes the next request; `client` counts from 0. */
+  /** Encodes the next request. `client` is zero-based. */
   readonly request: (client: number) => Uint8Array;
-  /** A shorter response is an error, because the server has not done what was asked. Default: 0. */
+  /** A shorter response is an error, because it means the server did not do the requested work. Default: 0. */
   readonly replyBytesMin?: number;
   /** Relative frequency among the kinds. Default: 1. */
   readonly weight?: number;
 }
 
 export interface LoadOptions {
-  /** The members to call, each equally often. */
+  /** Ports of the members to call. Calls are spread evenly across them. */
   readonly ports: readonly number[];
-  /** Logical clients. */
+  /** Number of logical clients. */
   readonly clients: number;
-  /** Connections of all clients together; at least one to each member. */
+  /** Total connections across all clients, with at least one per member. */
   readonly connections: number;
-  /** If there are several, each call is of a random kind. */
+  /** With multiple kinds, each call picks one at random. */
   readonly kinds: readonly [CallKind, ...CallKind[]];
 }
 
 export interface RunOptions {
-  /** Makes an open loop with this many calls per second; the default is a closed loop. */
+  /** Runs an open loop at this many calls per second. The default is a closed loop. */
   readonly perSecond?: number;
-  /** The run fails if nothing is answered for this long. Default: a minute. */
+  /** The run fails if no response arrives for this long. Default: one minute. */
   readonly stallMs?: number;
-  /** Returns true if this error ends the run normally. All others make it fail. */
+  /** Returns true if the error should end the run normally. Any other error fails the run. */
   readonly endsAt?: (status: number, text: string) => boolean;
 }
 
 export interface LoadResult {
   perSecond: number;
   latencyMs: Histogram;
-  /** Share of one core that this process used. */
+  /** Fraction of one core that this process used. */
   generatorCpuPart: number;
-  /** See `endsAt`. */
+  /** The error that ended the run, if `endsAt` accepted one. */
   ended?: { readonly status: number; readonly text: string };
 }
 
 interface Lane {
   readonly connection: GrpcConnection;
-  /** By kind. */
+  /** Header blocks, indexed by call kind. */
   readonly headers: readonly Buffer[];
 }
 
-/** Unanswered calls in an open loop. At this limit the server cannot keep up with the rate, and the run fails. */
+/**
+ * Limit on in-flight calls in an open loop. Reaching it means the server cannot sustain the rate, and the run fails.
+ */
 const UNANSWERED_MAX = 50_000;
 const TICK_MS = 1;
 const STALL_MS = 60_000;
-/** Timers are late by this much even without load. Only later calls count the delay as latency. */
+/** Timers can fire this late even when idle. Only calls sent later than this count the delay as latency. */
 const TIMER_COARSENESS_MS = 2;
 
-/** Runs the load for `seconds`; a failed call makes the run fail. */
+/** Runs the load for `seconds`. Any failed call fails the run. */
 export async function runLoad(options: LoadOptions & { seconds: number } & RunOptions): Promise<LoadResult> {
   const load = await Load.open(options);
   try {
@@ -70,10 +75,10 @@ export async function runLoad(options: LoadOptions & { seconds: number } & RunOp
   }
 }
 
-/** Connections that are kept for several runs. */
+/** A load generator whose connections are reused across runs. */
 export class Load {
   readonly #options: LoadOptions;
-  /** By member. */
+  /** Indexed by member. */
   readonly #lanes: readonly (readonly Lane[])[];
   /** The index of each kind, repeated according to its weight. */
   readonly #lots: readonly number[];
@@ -97,8 +102,8 @@ export class Load {
   }
 
   /**
-   * `end` is a duration in milliseconds, or a function that is called before each call and returns whether to continue;
-   * if it throws, the run fails. Waits for the calls in progress.
+   * `end` is either a duration in milliseconds or a predicate, evaluated before each call, that returns whether to
+   * continue. If the predicate throws, the run fails. Waits for in-flight calls before resolving.
    */
   run(end: number | ((calls: number) => boolean), options: RunOptions = {}): Promise<LoadResult> {
     const latencyMs = new Histogram();

@@ -1,6 +1,6 @@
 /**
- * Loaded into Roster's process with `node --import`. Measures the delays of its event loop, in steps of a millisecond,
- * between the messages "begin" and "end" of the parent process. Costs nothing otherwise.
+ * Preloaded into the Roster process with `node --import`. Measures event loop delay at 1 ms resolution between the
+ * parent process's "begin" and "end" messages. Adds no overhead at other times.
  */
 import {
   constants,
@@ -15,11 +15,11 @@ const RESOLUTION_MS = 1;
 /** The entries that an observer of 'gc' receives. */
 type GcEntry = PerformanceEntry & { readonly detail: NodeGCPerformanceDetail };
 
-/** Milliseconds by which a timer was late, which is the length of the preceding turn. */
+/** Timer lateness in milliseconds, which equals the duration of the preceding event loop iteration. */
 export interface LoopDelay {
   readonly p999Ms: number;
   readonly maxMs: number;
-  /** Garbage collections of the whole heap. */
+  /** Number of full-heap garbage collections. */
   readonly fullCollections: number;
 }
 
@@ -45,6 +45,6 @@ if (process.send !== undefined) {
       process.send?.(seen);
     }
   });
-  // The channel must not keep the server running.
+  // The IPC channel must not keep the server alive.
   process.channel?.unref();
 }

@@ -1,12 +1,12 @@
 /**
- * Measurements as stored in bench/results/, and the machine on which they were made. Contains no host names or paths.
+ * The format of the measurements stored in bench/results/, including machine details. Contains no hostnames or paths.
  */
 import { cpus, release, totalmem } from 'node:os';
 import { etcdVersion } from './etcd-binary.ts';
 import type { LoadResult } from './load.ts';
 import type { ServerName } from './servers.ts';
 
-/** A workload; 0 where a number does not apply. */
+/** A workload. Parameters that do not apply are 0. */
 export interface Work {
   readonly work: string;
   readonly nodes: number;
@@ -18,15 +18,15 @@ export interface Work {
 }
 
 export interface Figures {
-  /** Requests, or delivered events. */
+  /** Requests or delivered events per second. */
   perSecond?: number;
   p50Ms?: number;
   p99Ms?: number;
   p999Ms?: number;
   maxMs?: number;
-  /** Processor time of all members together. */
+  /** Total CPU time across all members. */
   cpuSecondsPer10k?: number;
-  /** Share of one core. */
+  /** Fraction of one core. */
   generatorCpuPart?: number;
   residentBytes?: number;
   peakBytes?: number;
@@ -37,14 +37,14 @@ export interface Figures {
   loopMaxMs?: number;
 }
 
-/** `generator`: the load generator alone, against a server that does nothing. */
+/** `generator` is the load generator alone, run against a no-op server. */
 export type Subject = ServerName | 'generator';
 
 export interface Measurement extends Work {
   readonly server: Subject;
   readonly round: number;
   readonly figures: Figures;
-  /** Why there are no figures. */
+  /** The reason the measurement failed, if it did. */
   readonly error?: string;
 }
 
@@ -69,7 +69,7 @@ export function work(name: string, numbers: Partial<Omit<Work, 'work'>> = {}): W
   return { work: name, nodes: 1, clients: 0, valueBytes: 0, keys: 0, watchers: 0, ...numbers };
 }
 
-/** `cpuSeconds` is the processor time that the servers used during the run. */
+/** `cpuSeconds` is the CPU time that the servers used during the run. */
 export function figuresOf({ perSecond, latencyMs, generatorCpuPart }: LoadResult, cpuSeconds?: number): Figures {
   const figures: Figures = {
     perSecond,

@@ -1,5 +1,5 @@
 /**
- * Free TCP ports that are never used for outgoing connections. Otherwise a member that dials a stopped server could get
- * that server's port as its own and connect to itself.
+ * Allocates free TCP ports that are never used as source ports for outgoing connections. Otherwise, a member dialing a
+ * stopped server could be assigned that server's port and connect to itself.
  */
 export { freePort as steadyPort } from '../../lib/host/free-port.ts';

@@ -1,14 +1,14 @@
-/** Memory and processor time of a process and disk usage of a folder, from the kernel. Linux only. */
+/** Reads process memory, process CPU time and directory disk usage from the kernel. Linux only. */
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 
-/** Unit of the times in /proc/PID/stat. It is 100 on every Linux that Node runs on (sysconf _SC_CLK_TCK). */
+/** The time unit in /proc/PID/stat (sysconf _SC_CLK_TCK). It is 100 on every Linux platform that Node supports. */
 const TICKS_PER_SECOND = 100;
 const STAT_BLOCK_BYTES = 512;
 
 export interface Memory {
   readonly residentBytes: number;
-  /** The highest value so far. */
+  /** Peak resident memory so far. */
   readonly peakBytes: number;
 }
 
@@ -18,7 +18,7 @@ export async function memoryOf(pid: number): Promise<Memory> {
   return { residentBytes: read('VmRSS'), peakBytes: read('VmHWM') };
 }
 
-/** User and system time of all threads. */
+/** Returns user plus system CPU time across all threads. */
 export async function cpuSecondsOf(pid: number): Promise<number> {
   const text = await readFile(`/proc/${pid}/stat`, 'latin1');
   // The second field is the name, in parentheses, which may contain spaces.
@@ -26,7 +26,7 @@ export async function cpuSecondsOf(pid: number): Promise<number> {
   return (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND;
 }
 
-/** Size of the disk blocks of all files below a folder. Files that disappear meanwhile are ignored. */
+/** Returns the allocated size of all files under a directory. Ignores files that are deleted during the scan. */
 export async function diskBytesOf(folder: string): Promise<number> {
   let bytes = 0;
   for (const entry of await readdir(folder, { withFileTypes: true }).catch(() => [])) {

@@ -1,9 +1,9 @@
-/** Agents and their peers, as child processes that do not outlive the benchmark. */
+/** Runs agents and the tools they are compared with as child processes that do not outlive the benchmark. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 
-/** The compiled `roster` of this build. */
+/** This build's compiled `roster` entry point. */
 export const ROSTER_MAIN = fileURLToPath(new URL('../../server/main.js', import.meta.url));
 
 const running = new Set<ChildProcess>();
@@ -17,15 +17,15 @@ export interface Program {
 }
 
 export interface ProgramOptions {
-  /** Its standard input. */
+  /** Data to write to stdin. */
   readonly input?: string;
-  /** Variables in addition to those of this process. */
+  /** Environment variables to add to the inherited environment. */
   readonly env?: Readonly<Record<string, string>>;
-  /** Discards the log of a program that has no level for errors only. */
+  /** Discards stderr, for programs that have no error-only log level. */
   readonly quiet?: boolean;
 }
 
-/** Rejects if there is no such program. */
+/** Rejects if the executable is not found. */
 export async function startProgram(
   program: string,
   args: readonly string[],
@@ -49,12 +49,12 @@ export async function startProgram(
   };
 }
 
-/** Starts a command of `roster`. */
+/** Starts a `roster` subcommand. */
 export function startRoster(args: readonly string[], options?: ProgramOptions): Promise<Program> {
   return startProgram(process.execPath, [...profilingFlags(), ROSTER_MAIN, ...args], options);
 }
 
-/** `ROSTER_BENCH_NODE_FLAGS="--cpu-prof"` profiles Roster's programs. */
+/** Set `ROSTER_BENCH_NODE_FLAGS="--cpu-prof"` to profile the Roster processes. */
 export function profilingFlags(): string[] {
   return (process.env.ROSTER_BENCH_NODE_FLAGS ?? '').split(' ').filter((flag) => flag !== '');
 }

@@ -1,4 +1,4 @@
-/** The puts of the benchmarks: small values under a fixed number of keys. */
+/** The shared put workload: small values over a fixed key space. */
 import { rpcs } from '../../core/rpc/table.ts';
 import { encode } from '../../core/wire/binary.ts';
 import { PutRequest } from '../../core/wire/messages.ts';
@@ -8,7 +8,7 @@ import type { ClusterUnderTest } from './servers.ts';
 export const PUT_PATH = rpcs.put.path;
 export const KEY_SPACE = 100_000;
 export const VALUE_BYTES = 256;
-/** As in etcd's own published benchmark: 100 connections for many clients. */
+/** Matches etcd's published benchmark, which uses 100 connections for high client counts. */
 export const CONNECTIONS_MAX = 100;
 
 const value = Buffer.alloc(VALUE_BYTES, 'v');
@@ -19,10 +19,10 @@ function randomPut(prefix: string): Uint8Array {
 }
 
 /**
- * Load before puts are measured for the first time. V8 optimizes Roster's code while it runs, and stores run for
- * months. A single client benefits most, but would need minutes to warm up the server alone. Measured with three
- * members on a busy machine: one client's put takes 1.7 ms of processor time after 5 s of 100 clients, and 1.0 ms after
- * 60 s.
+ * Warm-up load, applied before the first put measurement. V8 optimizes Roster's code at run time, and real stores run
+ * for months. The single-client case benefits most, but one client would take minutes to warm up the server. Measured
+ * with three members on a busy machine, a single client's put costs 1.7 ms of CPU time after 5 s of warm-up with 100
+ * clients, and 1.0 ms after 60 s.
  */
 export const WARM_UP = { clients: 100, seconds: 20 } as const;
 

@@ -1,4 +1,4 @@
-/** Results of the suite as files under bench/results/: `2026-11-22T1930.json`, and `...-quick.json` for quick runs. */
+/** Stores suite results under bench/results/, as `2026-11-22T1930.json`, or `...-quick.json` for quick runs. */
 import { execFile } from 'node:child_process';
 import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -7,7 +7,7 @@ import type { Results } from './measurement.ts';
 
 export const RESULTS_FOLDER = 'bench/results';
 
-/** Returns the path of the file. */
+/** Returns the path of the saved file. */
 export async function saveResults(results: Results, folder = RESULTS_FOLDER): Promise<string> {
   await mkdir(folder, { recursive: true });
   const name = `${results.startedAt.slice(0, 16).replaceAll(':', '')}${results.quick ? '-quick' : ''}.json`;
@@ -18,14 +18,17 @@ export async function saveResults(results: Results, folder = RESULTS_FOLDER): Pr
 }
 
 /**
- * Formats a file as `npm run check` requires. Errors are ignored: the formatter may be missing, or refuse files outside
- * the project.
+ * Formats a file so that it passes `npm run check`. Ignores errors, because the formatter may be missing or may reject
+ * files outside the project.
  */
 export async function format(path: string): Promise<void> {
   await promisify(execFile)(join('node_modules', '.bin', 'biome'), ['format', '--write', path]).catch(() => {});
 }
 
-/** Rounds to four significant digits, since the measurements are less precise; keeps integers. */
+/**
+ * JSON replacer that rounds non-integers to four significant digits, which is already beyond the measurements'
+ * precision.
+ */
 function rounded(_key: string, value: unknown): unknown {
   return typeof value === 'number' && !Number.isInteger(value) ? Number(value.toPrecision(4)) : value;
 }
@@ -34,7 +37,7 @@ export async function readResults(path: string): Promise<Results> {
   return JSON.parse(await readFile(path, 'utf8')) as Results;
 }
 
-/** The newest full run, or undefined. */
+/** Returns the path of the latest full run, or undefined if there is none. */
 export async function newestResults(folder = RESULTS_FOLDER): Promise<string | undefined> {
   const names = await readdir(folder).catch(() => []);
   const full = names.filter((name) => name.endsWith('.json') && !name.endsWith('-quick.json')).sort();

@@ -1,6 +1,6 @@
 /**
- * The two servers under test, as separate processes with the same flags and separate data directories: one member each,
- * or a cluster on this machine.
+ * Runs the servers under test as separate processes with identical flags and separate data directories, either as a
+ * single member or as a local cluster.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { rmSync } from 'node:fs';
@@ -15,13 +15,13 @@ import { profilingFlags, ROSTER_MAIN } from './programs.ts';
 const START_TIMEOUT_MS = 120_000;
 const LOG_FLAGS = ['--log-level', 'error'];
 
-/** `etcd`: the binary of etcd-binary.ts. `roster`: this build. `before`: another built checkout. */
+/** `etcd`: the binary selected in etcd-binary.ts. `roster`: this build. `before`: another built checkout. */
 export type ServerName = 'etcd' | 'roster' | 'before';
 
 /** The servers that a benchmark compares by default. */
 export const serverNames: readonly ServerName[] = ['etcd', 'roster'];
 
-/** One member. It keeps its port and its data when it is stopped and started again. */
+/** A cluster member. Its port and data persist across restarts. */
 export class MemberUnderTest {
   readonly port: number;
   readonly dataDir: string;
@@ -31,7 +31,7 @@ export class MemberUnderTest {
   #child: ChildProcess | undefined;
   #gone: Promise<void> = Promise.resolve();
 
-  /** `main` is the compiled program, unless the server is etcd. */
+  /** `main` is Roster's compiled entry point. It is ignored for etcd. */
   constructor(server: ServerName, port: number, dataDir: string, flags: readonly string[], main = ROSTER_MAIN) {
     this.#main = main;
     this.#server = server;
@@ -40,7 +40,7 @@ export class MemberUnderTest {
     this.#flags = flags;
   }
 
-  /** The process id; throws if the server is not running. */
+  /** The process ID. Throws if the server is not running. */
   get pid(): number {
     const pid = this.#child?.pid;
     if (pid === undefined) throw new Error(`${this.#server} is not running`);
@@ -60,12 +60,12 @@ export class MemberUnderTest {
     running.add(child);
   }
 
-  /** Starts monitoring its event loop; no effect for etcd. */
+  /** Starts monitoring the member's event loop. No-op for etcd. */
   beginLoop(): void {
     if (this.#server !== 'etcd') this.#child?.send('begin');
   }
 
-  /** Delays of the event loop since `beginLoop`; undefined for etcd. */
+  /** Returns the event loop delay since `startLoopMonitor`, or undefined for etcd. */
   async endLoop(): Promise<LoopDelay | undefined> {
     const child = this.#child;
     if (this.#server === 'etcd' || child === undefined) return undefined;
@@ -80,7 +80,7 @@ export class MemberUnderTest {
     });
   }
 
-  /** Resolves once it has a leader and serves requests. */
+  /** Waits until the member has a leader and is serving requests. */
   async answering(): Promise<void> {
     const deadline = Date.now() + START_TIMEOUT_MS;
     for (;;) {
@@ -109,7 +109,7 @@ export interface ClusterUnderTest {
 }
 
 export interface ServerOptions {
-  /** Folder for the data directories, preferably on a real disk. Default: the system's temporary folder. */
+  /** Parent of the data directories, preferably on a real disk. Default: the system temporary directory. */
   readonly folder?: string | undefined;
   /** Additional flags for every member. */
   readonly flags?: readonly string[];
@@ -117,7 +117,7 @@ export interface ServerOptions {
   readonly checkout?: string | undefined;
 }
 
-/** Starts a cluster. If that fails, its processes and files are removed. */
+/** Starts a cluster. On failure, kills its processes and removes its files. */
 export async function startServers(
   name: ServerName,
   size: number,
@@ -160,7 +160,7 @@ function nodeFlags(): string[] {
 const running = new Set<ChildProcess>();
 const folders = new Set<string>();
 
-/** Kills all servers and removes their data, when a benchmark is interrupted. */
+/** Kills all servers and removes their data. Called when a benchmark is interrupted. */
 export function endAllServers(): void {
   for (const child of running) child.kill('SIGKILL');
   for (const folder of folders) rmSync(folder, { recursive: true, force: true });

@@ -1,4 +1,4 @@
-/** Queries single members: status, leader and hash. */
+/** Queries individual members for their status, leadership and hash. */
 import type { Rpc } from '../../core/rpc/rpc.ts';
 import { rpcs } from '../../core/rpc/table.ts';
 import { decode, encode } from '../../core/wire/binary.ts';
@@ -14,7 +14,7 @@ export async function statusOf(member: MemberUnderTest): Promise<StatusResponse>
   return decode(StatusResponse, await callOnce(member, rpcs.status, encode(StatusRequest, {})));
 }
 
-/** The hash of all keys at `revision` (0: the current one). */
+/** Returns the hash of all keys at `revision` (0 for the current revision). */
 export async function hashOf(member: MemberUnderTest, revision: number): Promise<HashKVResponse> {
   return decode(HashKVResponse, await callOnce(member, rpcs.hashKv, encode(HashKVRequest, { revision })));
 }
@@ -49,7 +49,7 @@ export async function callOnce(
   }
 }
 
-/** Resolves once the follower has applied what the leader had applied a moment before. */
+/** Waits until the follower reaches the leader's applied index, sampled just before each check. */
 export async function hasCaughtUp(follower: MemberUnderTest, leader: MemberUnderTest): Promise<void> {
   const deadline = performance.now() + CATCHUP_TIMEOUT_MS;
   for (;;) {

@@ -1,6 +1,6 @@
 /**
- * Latency of small puts beside large operations: compacting a million revisions, snapshots, and lists of all keys. Also
- * monitors Roster's event loop.
+ * Measures small-put latency during large operations: compacting a million revisions, taking snapshots and listing all
+ * keys. Also monitors Roster's event loop.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -20,17 +20,17 @@ import { puts } from './put.ts';
 import { clusterCpuSeconds, oneByOne, recorded, type Section, type SectionRun, within } from './section.ts';
 
 const CLIENTS = 10;
-/** In an open loop, calls are due even while the server is stalled. */
+/** Open-loop rate, so calls keep coming due even while the server is stalled. */
 const PUTS_PER_SECOND = 500;
 const WRITING_CLIENTS = 200;
-/** Keys that are overwritten until there are enough revisions. */
+/** Number of keys to overwrite repeatedly to build up revisions. */
 const OVERWRITTEN_KEYS = 10_000;
 const BIG_VALUE_BYTES = 1024;
 const SETTLE_MS = 3000;
 const PHASE_TIMEOUT_MS = 600_000;
-/** Formatting the metrics delays the puts, so it must be rare. */
+/** Rendering the metrics delays the puts, so poll infrequently. */
 const COMPACTION_LOOK_MS = 4000;
-/** Estimate. */
+/** Rough write rate, used only to estimate the section's duration. */
 const WRITES_PER_SECOND = 12_000;
 
 const smallPut = { path: PUT_PATH, request: smallPutRequest };
@@ -39,7 +39,7 @@ function smallPutRequest(client: number): Uint8Array {
   return encode(PutRequest, { key: `small-${client}`, value: Buffer.alloc(64, 'v') });
 }
 
-/** An operation beside the puts; resolves when it has finished. */
+/** An operation that runs concurrently with the puts. Resolves when it completes. */
 type Beside = (member: MemberUnderTest) => Promise<unknown>;
 
 export const calmSection: Section = {
@@ -75,7 +75,7 @@ async function measure(run: SectionRun, cluster: ClusterUnderTest): Promise<void
     ];
     for (const [phase, beside] of phases) {
       progress(`${cluster.name}: small puts, ${phase}`);
-      // A compaction uses up the revisions.
+      // Compaction discards the revisions, so it can only be measured once.
       const rounds = beside === compacted ? 1 : scale.rounds;
       for (let round = 0; round < rounds; round++) {
         await recorded(run, calmWork(phase, run), cluster.name, round, () =>
@@ -90,7 +90,10 @@ async function measure(run: SectionRun, cluster: ClusterUnderTest): Promise<void
   }
 }
 
-/** Makes small puts until `beside` has finished, or else for `seconds`. `tookSeconds` is the duration of `beside`. */
+/**
+ * Issues small puts until `operation` completes, or for `seconds` if there is no operation. `tookSeconds` is the
+ * operation's duration.
+ */
 async function measurePhase(
   cluster: ClusterUnderTest,
   load: Load,
@@ -117,8 +120,8 @@ async function measurePhase(
 }
 
 /**
- * Compacts up to the current revision as auto-compaction does, without a waiting client, and polls until the server
- * counts the compaction as finished.
+ * Compacts to the current revision without blocking a client, as auto-compaction does, then polls until the server's
+ * metrics show that the compaction has finished.
  */
 async function compacted(member: MemberUnderTest): Promise<void> {
   const before = await compactions(member);

@@ -1,13 +1,13 @@
-/** Runs the same load on all servers of a section alternately, for several rounds. */
+/** Runs the same load against each of a section's servers, alternating between them for several rounds. */
 import type { LoadResult } from '../support/load.ts';
 import { type Figures, figuresOf, type Work } from '../support/measurement.ts';
 import type { ClusterUnderTest } from '../support/servers.ts';
 import { clusterCpuSeconds, recorded, recordFailure, type SectionRun, warmUpSeconds, within } from './section.ts';
 
-/** A load that has been prepared for one cluster; reused in all rounds. */
+/** A load prepared for one cluster and reused across rounds. */
 export interface Prepared {
   run(ms: number): Promise<LoadResult>;
-  /** Called after each run; rejects if the server has not done what it acknowledged. */
+  /** Called after each run. Rejects if the server's state does not match what it acknowledged. */
   verify?(): Promise<void>;
   close(): void;
 }
@@ -15,11 +15,11 @@ export interface Prepared {
 export interface Comparison {
   readonly what: Work;
   prepare(cluster: ClusterUnderTest): Promise<Prepared>;
-  /** A run uses up what was prepared, so it ends by itself, without a warm-up. */
+  /** Whether a run consumes the prepared state. Such a run ends on its own and has no warm-up. */
   readonly once?: boolean;
 }
 
-/** Extra time for the calls in progress when a run ends. */
+/** Grace period for calls that are still in flight when a run ends. */
 const GRACE_MS = 120_000;
 
 export async function compare(
@@ -32,7 +32,7 @@ export async function compare(
   else await compareKept(run, clusters, comparison);
 }
 
-/** Prepares each run separately. */
+/** Prepares a fresh load for every run. */
 async function compareOnce(
   run: SectionRun,
   clusters: readonly ClusterUnderTest[],
@@ -52,7 +52,7 @@ async function compareOnce(
   }
 }
 
-/** Prepares once and warms up. A server that has failed is left out of the following rounds. */
+/** Prepares and warms up each load once. A server that fails is excluded from later rounds. */
 async function compareKept(
   run: SectionRun,
   clusters: readonly ClusterUnderTest[],
@@ -95,7 +95,7 @@ async function measured(cluster: ClusterUnderTest, prepared: Prepared, ms: numbe
   return figuresOf(result, cpuSeconds);
 }
 
-/** Describes a workload, without the numbers that do not apply. */
+/** Describes a workload, omitting parameters that do not apply. */
 export function describe({ work, nodes, clients, valueBytes, keys, watchers }: Work): string {
   const parts = [work];
   const add = (count: number, word: string): void => {

@@ -1,4 +1,4 @@
-/** Measures the load generator against a server that does nothing, to show that it is not the bottleneck. */
+/** Measures the load generator against a no-op server, to confirm that it is not the bottleneck. */
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { Load } from '../support/load.ts';

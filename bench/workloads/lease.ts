@@ -1,4 +1,4 @@
-/** Leases: granting them, and keeping them alive over one stream for each client. */
+/** Lease workloads: grants, and keep-alives over one stream per client. */
 import { rpcs } from '../../core/rpc/table.ts';
 import { decode, encode } from '../../core/wire/binary.ts';
 import {
@@ -29,7 +29,7 @@ const grants: Comparison = {
   prepare: (cluster) => unary(cluster, 100, [{ path: GRANT_PATH, request: () => grantRequest }]),
 };
 
-/** Each client sends its next renewal when the last one has been answered. */
+/** Each client sends its next renewal as soon as the previous response arrives. */
 async function prepareKeepAlives(cluster: ClusterUnderTest, clients: number): Promise<Prepared> {
   const { port } = cluster.members[0]!;
   const authority = `127.0.0.1:${port}`;

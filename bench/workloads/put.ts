@@ -1,4 +1,4 @@
-/** Puts: throughput by number of clients, size of values and number of members, and latency at a fixed rate. */
+/** Put workloads: throughput by client count, value size and cluster size, and latency at a fixed rate. */
 import { encode } from '../../core/wire/binary.ts';
 import { PutRequest } from '../../core/wire/messages.ts';
 import { type CallKind, Load } from '../support/load.ts';
@@ -9,12 +9,12 @@ import { type Comparison, compare, type Prepared } from './compare.ts';
 import { loadSeconds, type Section, type SectionRun, together } from './section.ts';
 
 const CLIENTS = 100;
-/** Rate of the open loop; both servers can easily sustain it. */
+/** Open-loop rate, low enough for both servers to sustain easily. */
 const OPEN_PER_SECOND = 2000;
 export const OPEN_PUTS = `put at ${OPEN_PER_SECOND}/s, open loop`;
-/** Limits the warm-up to this many times the length of a run, so that quick runs stay quick. */
+/** Caps the warm-up at this multiple of the run length, so that quick runs stay quick. */
 const WARM_UP_RUNS_MAX = 4;
-/** Fewer keys for large values, so that they do not fill the disk. */
+/** A smaller key space for large values, to avoid filling the disk. */
 const LARGE_KEY_SPACE = 1000;
 
 export function randomKey(keys: number): string {

@@ -1,4 +1,4 @@
-/** Ranges of 1, 100 and 10,000 keys, linearizable and serializable. */
+/** Linearizable and serializable range reads of 1, 100 and 10,000 keys. */
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { rpcs } from '../../core/rpc/table.ts';
@@ -13,10 +13,9 @@ import { unary } from './put.ts';
 import type { Section, SectionRun } from './section.ts';
 import { loadSeconds, together } from './section.ts';
 
-/** Keys in the store. */
 const STORED_KEYS = 100_000;
 const FILL_SECONDS = 10;
-/** Time for all members to receive all keys. */
+/** Time allowed for the keys to replicate to all members. */
 const SETTLE_MS = 2000;
 
 /** Reads `keys` consecutive keys at a random position in the store. */
@@ -31,7 +30,7 @@ export function ranges(keys: number, serializable: boolean, stored = STORED_KEYS
 }
 
 interface RangeCase {
-  /** Keys in one range. */
+  /** Number of keys per range. */
   readonly keys: number;
   readonly clients: number;
   readonly serializable: boolean;

@@ -1,6 +1,6 @@
 /**
- * A follower that was down for a long time receives a snapshot: how long that takes, and the delays of the event loops
- * meanwhile.
+ * Measures how long a follower takes to catch up from a snapshot after a long outage, and the event loop delay during
+ * the restore.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Load } from '../support/load.ts';
@@ -18,7 +18,7 @@ const PUTS_PER_SECOND = 500;
 const SETTLE_MS = 2000;
 const START_TIMEOUT_MS = 60_000;
 const POLL_MS = 10;
-/** Estimate. */
+/** Rough write rate, used only to estimate the section's duration. */
 const PUTS_A_SECOND = 6000;
 
 export const restoreSection: Section = {
@@ -72,7 +72,10 @@ async function restore(
   }
 }
 
-/** Monitors the follower's event loop from its first response on: before that, a long turn delays no client. */
+/**
+ * Starts monitoring the follower's event loop only after its first response, because earlier stalls do not delay any
+ * client.
+ */
 async function watchedCatchUp(follower: MemberUnderTest, leader: MemberUnderTest): Promise<void> {
   const deadlineMs = performance.now() + START_TIMEOUT_MS;
   while (

@@ -1,4 +1,4 @@
-/** A closed loop for calls that are not unary: starts rounds until the time is up, then waits for the last ones. */
+/** A closed loop for streaming calls: starts round trips until the deadline, then waits for those in flight. */
 import { Histogram } from '../support/histogram.ts';
 import type { LoadResult } from '../support/load.ts';
 
@@ -9,7 +9,7 @@ export class RoundTrips {
   #over: (() => void) | undefined;
   #failed: ((error: Error) => void) | undefined;
 
-  /** `begin` starts the first round of every client by calling `goesOn`. */
+  /** `begin` must start each client's first round trip by calling `tryStart`. */
   async run(ms: number, begin: () => void): Promise<LoadResult> {
     this.#latencyMs = new Histogram();
     const cpu = process.cpuUsage();
@@ -26,7 +26,7 @@ export class RoundTrips {
     return { perSecond: latencyMs.count / seconds, latencyMs, generatorCpuPart: (user + system) / 1e6 / seconds };
   }
 
-  /** True if another round may start. Each round that starts must end with a call of `ended`. */
+  /** Returns true if another round trip may start. The caller must then call `finish` when it completes. */
   goesOn(): boolean {
     if (performance.now() >= this.#endMs) return false;
     this.#under++;
@@ -37,7 +37,7 @@ export class RoundTrips {
     this.#latencyMs.record(ms);
   }
 
-  /** Ends a round. `next` starts another one if there is time. */
+  /** Completes a round trip. `next` starts another if time remains. */
   ended(next: () => void): void {
     next();
     if (--this.#under === 0) this.#over?.();

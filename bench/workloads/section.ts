@@ -1,28 +1,28 @@
 /**
- * A section of the suite: a few workloads on servers of its own. A failure is recorded and the section continues. The
- * suite (bench/suite/table.ts) determines the order and scale of the sections.
+ * A suite section: a group of workloads with dedicated servers. A failure is recorded without stopping the section. The
+ * suite (bench/suite/table.ts) sets the order and scale of the sections.
  */
 import type { Figures, Measurement, Subject, Work } from '../support/measurement.ts';
 import { cpuSecondsOf } from '../support/proc.ts';
 import { type ClusterUnderTest, type ServerName, startServers } from '../support/servers.ts';
 
-/** The size of all workloads. */
+/** Sizing parameters for all workloads. */
 export interface Scale {
-  /** Length of one run. */
+  /** Duration of one run. */
   readonly seconds: number;
-  /** The same in an open loop, which needs longer for enough requests behind its p99.9. */
+  /** Duration of an open-loop run, which needs longer to collect enough samples for p99.9. */
   readonly openSeconds: number;
-  /** Runs of each server, alternating. */
+  /** Number of runs per server. The servers alternate. */
   readonly rounds: number;
   readonly clients: readonly number[];
   readonly valueBytes: readonly number[];
-  /** Keys in the store, ascending. */
+  /** Store sizes in keys, in ascending order. */
   readonly sizes: readonly number[];
-  /** Revisions that are compacted at once. */
+  /** Number of revisions removed by a single compaction. */
   readonly revisions: number;
-  /** Keys of the store that is read as a whole, with 1 KiB each. */
+  /** Number of 1 KiB values in the store that is listed in full. */
   readonly bigKeys: number;
-  /** Puts while a follower is down. */
+  /** Number of puts made while a follower is down. */
   readonly missedPuts: number;
   readonly watchers: readonly number[];
 }
@@ -31,7 +31,7 @@ export interface SectionRun {
   readonly scale: Scale;
   readonly servers: readonly ServerName[];
   readonly folder: string | undefined;
-  /** The built checkout of the server `before`. */
+  /** Path to the built checkout for the `before` server. */
   readonly before: string | undefined;
   record(measurement: Measurement): void;
   progress(text: string): void;
@@ -43,11 +43,11 @@ export interface Section {
   run(run: SectionRun): Promise<void>;
 }
 
-/** Enough for all data of a run, so that no alarm ends it. */
+/** Large enough for all of a run's data, so that the run never triggers a quota alarm. */
 const ROOMY = ['--quota-backend-bytes', String(16 * 1024 ** 3)];
 const STARTING_SECONDS = 3;
 
-/** Estimated duration of a section: the load itself, connections, warm-up, starting and stopping. */
+/** Estimates a section's duration, including connection setup, warm-up, startup and shutdown. */
 export function loadSeconds(scale: Scale, cases: number, nodes = 1): number {
   const run = scale.seconds + 0.5;
   return 2 * (STARTING_SECONDS * nodes + cases * (run * scale.rounds + warmUpSeconds(scale)));
@@ -61,7 +61,7 @@ function start({ folder, before }: SectionRun, name: ServerName, nodes: number):
   return startServers(name, nodes, { folder, flags: ROOMY, checkout: name === 'before' ? before : undefined });
 }
 
-/** Runs `body` with all servers started, so that they can be measured alternately. */
+/** Runs `body` with all servers running, so that measurements can alternate between them. */
 export async function together(
   run: SectionRun,
   nodes: number,
@@ -76,7 +76,7 @@ export async function together(
   }
 }
 
-/** Runs `body` with one server after the other. If it fails, `what` is recorded as failed. */
+/** Runs `body` against each server in sequence. If it throws, `workload` is recorded as failed. */
 export async function oneByOne(
   run: SectionRun,
   nodes: number,
@@ -97,7 +97,7 @@ export async function oneByOne(
   }
 }
 
-/** Records the figures of `measure`, or its failure. Returns true if there are figures. */
+/** Records the metrics that `measure` returns, or its failure. Returns true on success. */
 export async function recorded(
   run: SectionRun,
   what: Work,
@@ -119,7 +119,7 @@ export function recordFailure(run: SectionRun, what: Work, server: Subject, roun
   run.record({ ...what, server, round, figures: {}, error: text });
 }
 
-/** Processor time that all members have used so far. */
+/** Returns the cumulative CPU time of all members. */
 export async function clusterCpuSeconds({ members }: ClusterUnderTest): Promise<number> {
   let seconds = 0;
   for (const { pid } of members) seconds += await cpuSecondsOf(pid);

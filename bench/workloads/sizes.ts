@@ -1,4 +1,4 @@
-/** The cost of a store with many keys: memory, disk space and start-up time. */
+/** Measures memory, disk usage and startup time for stores with many keys. */
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { rpcs } from '../../core/rpc/table.ts';
@@ -16,7 +16,7 @@ const SETTLE_MS = 3000;
 const POLL_MS = 5;
 const START_TIMEOUT_MS = 300_000;
 const STARTS = 3;
-/** Estimates for filling and for starting. */
+/** Rough fill rate and startup overhead, used only to estimate the section's duration. */
 const KEYS_PER_SECOND = 15_000;
 const SECONDS_EACH = 25;
 
@@ -46,7 +46,7 @@ async function measureSize(run: SectionRun, cluster: ClusterUnderTest, keys: num
   }
 }
 
-/** Measures the time from the start of the process to the first linearizable read. The files are in the page cache. */
+/** Measures the time from process start to the first linearizable read, with a warm page cache. */
 async function restart(member: MemberUnderTest, keys: number): Promise<Figures> {
   await member.end('SIGTERM');
   const startMs = performance.now();

@@ -25,7 +25,7 @@ const TXN_PATH = rpcs.txn.path;
 const CLIENTS = 100;
 const STORED_KEYS = 20_000;
 const FILL_SECONDS = 4;
-/** Keys deleted in a run, for each second that other runs take. */
+/** Number of keys that a delete run removes, per second of configured run time. */
 const DELETES_PER_SECOND = 10_000;
 
 const value = Buffer.alloc(VALUE_BYTES, 'v');
@@ -34,7 +34,7 @@ function putOperation(key: string): { request_put: PutRequest } {
   return { request_put: { ...defaults(PutRequest), key, value } };
 }
 
-/** Each client has its own key, and overwrites it if its version is still the one that the client wrote last. */
+/** Each client overwrites its own key, provided that the version still matches the client's last write. */
 async function prepareSwaps(cluster: ClusterUnderTest): Promise<Prepared> {
   const versions = new Array<number>(CLIENTS).fill(0);
   const key = (client: number): string => `swap-${String(client).padStart(4, '0')}`;
@@ -67,7 +67,7 @@ async function prepareSwaps(cluster: ClusterUnderTest): Promise<Prepared> {
   return { ...load, verify };
 }
 
-/** Like etcd's `benchmark txn-mixed`: as many reads as writes. */
+/** An even split of reads and writes, like etcd's `benchmark txn-mixed`. */
 function mixedTxns(): [CallKind, CallKind] {
   const read = (): Uint8Array => {
     const key = filledKey(Math.floor(Math.random() * STORED_KEYS));

@@ -1,6 +1,6 @@
 /**
- * Parses only those fields of a WatchResponse that are needed to count events. Decoding everything would make the load
- * generator the bottleneck.
+ * Parses only the WatchResponse fields needed to count events. Full decoding would make the load generator the
+ * bottleneck.
  */
 
 export interface WatchScan {
@@ -28,7 +28,7 @@ function varint(bytes: Uint8Array): number {
   }
 }
 
-/** `bytes[start..end]` must be a complete, valid message, with ids below 2^53. */
+/** `bytes[start..end]` must be a complete, valid message with IDs below 2^53. */
 export function scanWatchResponse(bytes: Uint8Array, start: number, end: number): WatchScan {
   const scan: WatchScan = { watchId: 0, created: false, canceled: false, events: 0 };
   at = start;

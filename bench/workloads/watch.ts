@@ -1,6 +1,6 @@
 /**
- * Watch fan-out: keys with many watchers each. A key is written again once all its watchers have received the previous
- * write. The rate counts delivered events; latency is the time from a put to the event at each watcher.
+ * Watch fan-out, with many watchers per key. A key is rewritten once all of its watchers have received the previous
+ * write. Throughput counts delivered events, and latency runs from the put to each watcher's event.
  */
 import { rpcs } from '../../core/rpc/table.ts';
 import { defaults, encode } from '../../core/wire/binary.ts';
@@ -15,20 +15,20 @@ import { RoundTrips } from './round-trips.ts';
 import { loadSeconds, type Scale, type Section, together, within } from './section.ts';
 import { scanWatchResponse } from './watch-scan.ts';
 
-/** Watches on one stream, as in a client that multiplexes them. */
+/** Models a client that multiplexes its watches over a stream. */
 const WATCHERS_PER_STREAM = 10;
-/** Keys that are written concurrently. */
+/** Maximum number of keys written concurrently. */
 const WRITERS_MAX = 100;
 const CREATE_TIMEOUT_MS = 60_000;
 const CREATE_SECONDS = 2;
 
 const value = Buffer.alloc(VALUE_BYTES, 'v');
 
-/** A key and its current round of writing. */
+/** A watched key and the state of its current write. */
 interface Group {
   readonly put: Uint8Array;
   sentMs: number;
-  /** Outstanding events and the outstanding response of the put. */
+  /** Number of outstanding events, plus one until the put response arrives. */
   awaited: number;
 }
 
@@ -80,7 +80,7 @@ class FanOut implements Prepared {
     for (const connection of this.#connections) connection.close();
   }
 
-  /** Ids start at 1 and are assigned key by key, so that they identify the key of a watcher. */
+  /** Watch IDs start at 1 and are assigned in key order, so a watcher's key can be derived from its ID. */
   #createWatchers(): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#allCreated = resolve;
@@ -135,7 +135,7 @@ class FanOut implements Prepared {
     });
   }
 
-  /** Each writer cycles through its own keys. */
+  /** Counts one event or put response. After the last one, the writer moves on to the next key in its own cycle. */
   #arrived(index: number, group: Group): void {
     group.awaited--;
     if (group.awaited < 0) this.#trips.fail(new Error('an event was delivered twice'));

@@ -1,4 +1,7 @@
-/** A watch that outlasts compactions and restores: it lists the keys again and yields what differs from what it knows. */
+/**
+ * A watch that survives compactions and restores by relisting the keys and yielding the differences from its last known
+ * state.
+ */
 import type { RosterError } from '../../core/errors.ts';
 import { type ByteString, byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
@@ -14,23 +17,23 @@ import type { Author } from '../options/authorship.ts';
 import { type Entry, entryOf } from './entry.ts';
 
 export interface ChangesOptions {
-  /** Watch all keys that begin with the given one. */
+  /** Treat the key as a prefix and watch all keys under it. */
   prefix?: boolean;
-  /** First yield the existing keys, as if they were written now. */
+  /** Yield the existing keys first, as if they had just been written. */
   initial?: boolean;
   /**
-   * Begin with the changes of this revision; by default, with those after the call. To go on after a restart, pass the
-   * revision of the last change: its revision may have had more than one. Rejects with the code Compacted if the store
-   * has removed it.
+   * The revision to start from, inclusive. By default, the watch yields only changes made after the call. To resume
+   * after a restart, pass the revision of the last change seen, since one revision can contain several changes. Rejects
+   * with the code Compacted if the revision has been compacted.
    */
   from?: number;
-  /** Also say who made each change, when and why. */
+  /** Include each change's author, time and reason. */
   authors?: boolean;
-  /** Ends the loop. */
+  /** Stops the watch when aborted. */
   signal?: AbortSignal;
-  /** Called with the reason whenever no endpoint could be reached. The watch goes on trying. */
+  /** Called with the error whenever no endpoint is reachable. The watch keeps retrying. */
   onUnreachable?: (error: RosterError) => void;
-  /** Called when the watch becomes stale, and when it is current again. */
+  /** Called when the watch becomes stale and when it recovers. */
   onFreshness?: (freshness: Freshness) => void;
 }
 
@@ -46,25 +49,25 @@ const checkWatch = namesCheck<ChangesOptions>({
 
 interface AfterGap {
   /**
-   * Earlier changes of this key may be missing: the store has compacted them before they were delivered, or it was
-   * restored or rebuilt. This one was found by listing the keys again.
+   * Whether earlier changes to this key may have been missed, because the store compacted them before delivery or was
+   * restored or rebuilt. If true, this change was detected by relisting the keys.
    */
   readonly gap: boolean;
 }
 
-/** A change of one key. Those of one transaction have the same revision. */
+/** A change to one key. Changes from the same transaction share a revision. */
 export type Change =
   | (Entry & AfterGap & { readonly type: 'put' })
   | (AfterGap & {
       readonly type: 'delete';
       readonly key: string;
       readonly revision: number;
-      /** Only with the option `authors`. */
+      /** Present only if the `authors` option is set. */
       readonly author?: Author;
     });
 
 export class Changes implements AsyncIterableIterator<Change> {
-  /** Resolves when the position is fixed: no change after that will be missed. */
+  /** Resolves once the start revision is established. No later change will be missed. */
   readonly started: Promise<void>;
   readonly #stop = new AbortController();
   readonly #tracker: FreshnessTracker;
@@ -74,7 +77,7 @@ export class Changes implements AsyncIterableIterator<Change> {
     checkWatch('watch', options);
     checkCall(options);
     const { prefix = false, initial = false, from, authors = false, signal, onUnreachable, onFreshness } = options;
-    // Later, so that an exception in the callback does not reach the client's stream.
+    // Defer the callback so that an exception in it cannot propagate into the client's stream.
     this.#tracker = new FreshnessTracker((freshness) => onFreshness && process.nextTick(onFreshness, freshness));
     onAbort(this.#stop.signal, () => this.#tracker.close());
     const steps = mirror(client, watchRange(key, { prefix }), {
@@ -83,15 +86,15 @@ export class Changes implements AsyncIterableIterator<Change> {
       isFatal: () => true,
       onError: onUnreachable,
       keysOnly: initial ? undefined : 'first',
-      // The keys as they were before the first change that is wanted.
+      // Start from the state just before the first requested change.
       ...(from !== undefined && { revision: Math.max(from - 1, 1) }),
     });
     const stop = () => this.#stop.abort();
     const forget = [onAbort(signal, stop), onAbort(client.closed, stop)];
-    // Begins at once, not when the first change is asked for.
+    // Start eagerly instead of on the first call to `next`.
     const first = steps.next();
     this.started = first.then(() => {});
-    // The loop reports it.
+    // The error surfaces through the iterator.
     this.started.catch(() => {});
     const changes = changesOf(first, steps, initial, () => {
       for (const one of forget) one();
@@ -99,7 +102,7 @@ export class Changes implements AsyncIterableIterator<Change> {
     this.#changes = authors ? withAuthors(client, changes, this.#stop.signal, onUnreachable) : changes;
   }
 
-  /** Whether the store has recently confirmed that no change is missing. */
+  /** Whether the store has recently confirmed that the watch is up to date. */
   get freshness(): Freshness {
     return this.#tracker.freshness;
   }
@@ -128,7 +131,7 @@ async function* withAuthors(
   try {
     for await (const change of changes) {
       const { key, revision, type, gap } = change;
-      // After a gap, only the last change of a deleted key can be asked for.
+      // After a gap, the deletion's revision is unknown, so look up the key's latest change instead.
       const mod_revision = gap && type === 'delete' ? 0 : revision;
       if (last?.revision !== revision || mod_revision === 0) {
         const pairs = [{ key: keyBytes(key), mod_revision }];
@@ -148,7 +151,7 @@ async function* changesOf(
   initial: boolean,
   onEnd: () => void,
 ): AsyncGenerator<Change, void, void> {
-  /** The revision of each key, as far as it was yielded. */
+  /** The last known revision of each key. */
   let known: Map<ByteString, number> | undefined;
   try {
     for (let step = await first; !step.done; step = await steps.next()) {
@@ -173,12 +176,12 @@ function changeOf(known: Map<ByteString, number>, deleted: boolean, kv: KeyValue
   return { type: 'delete', gap: false, key: byteStringToUtf8(kv.key), revision: kv.mod_revision };
 }
 
-/** Writes come in the order of their revisions, then the deletions, whose revisions the store no longer knows. */
+/** Yields puts in revision order, followed by deletes, whose original revisions are no longer available. */
 function* differences(
   known: Map<ByteString, number>,
   { kvs, revision, cause }: Extract<MirrorUpdate, { kind: 'list' }>,
 ): Generator<Change, void, void> {
-  // In another history, the same revision can have another value.
+  // After a restore or rebuild, the same revision can hold a different value.
   const written = kvs.filter(({ key, mod_revision }) => cause === 'reset' || known.get(key) !== mod_revision);
   written.sort((a, b) => a.mod_revision - b.mod_revision);
   for (const kv of written) {

@@ -1,4 +1,4 @@
-/** Credential files for applications, with the argument checks that callers in JavaScript need. */
+/** Credential file loaders for applications, with runtime argument validation for JavaScript callers. */
 import * as files from '../../lib/host/credential-files.ts';
 import type { Pem } from '../../lib/host/pem.ts';
 import { namesCheck, wrong } from '../kv/call-options.ts';
@@ -6,9 +6,12 @@ import { namesCheck, wrong } from '../kv/call-options.ts';
 const checkOptions = namesCheck<files.ReloadOptions>({ onProblem: 'call' });
 const PATH_NAMES = ['ca', 'cert', 'key'];
 
-/** Reads the files now, and again for each new connection. Pass the result as `tls`. Throws if a file is unreadable now. */
+/**
+ * Reads the files immediately and rereads them for each new connection. Pass the result as `tls`. Throws if the initial
+ * read fails.
+ */
 export function readTlsFiles(paths: files.TlsPaths, options: files.ReloadOptions = {}): Pem {
-  // A misspelled `ca` would trust the system's CAs.
+  // A misspelled `ca` would silently fall back to the system CAs.
   if (typeof paths !== 'object' || paths === null || Object.keys(paths).some((name) => !PATH_NAMES.includes(name))) {
     throw wrong('paths', 'an object whose only properties are ca, cert and key', paths);
   }
@@ -16,7 +19,10 @@ export function readTlsFiles(paths: files.TlsPaths, options: files.ReloadOptions
   return files.readTlsFiles(paths, { onProblem: options.onProblem });
 }
 
-/** Reads the file now, and again for each login. Pass the result as `password`. Throws if the file is unusable now. */
+/**
+ * Reads the file immediately and rereads it for each login. Pass the result as `password`. Throws if the file is
+ * initially unusable.
+ */
 export function readPasswordFile(path: string, options: files.ReloadOptions = {}): () => string {
   checkOptions('readPasswordFile', options);
   return files.readPasswordFile(path, options);

@@ -1,24 +1,24 @@
-/** Pairs of the store as applications see them: text, with the bytes beside it. */
+/** The application-facing form of a key-value pair: strings, plus the raw bytes of the value. */
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import type { KeyValue } from '../../core/wire/messages.ts';
 import { textOf } from '../kv/key.ts';
 import type { Author } from '../options/authorship.ts';
 
-/** A key with its value. */
+/** A key-value pair and its metadata. */
 export interface Entry {
   readonly key: string;
-  /** The value as text. Bytes that are not UTF-8 are shown as U+FFFD: use `bytes` for such data. */
+  /** The value as a string. Invalid UTF-8 is replaced with U+FFFD, so use `bytes` for binary data. */
   readonly value: string;
   readonly bytes: Uint8Array;
-  /** The revision of the store at which the value was written. */
+  /** The store revision at which the value was written. */
   readonly revision: number;
   /** The revision at which the key was created. */
   readonly createdRevision: number;
-  /** How often the key has been written since it was created. */
+  /** The number of writes to the key since it was created. */
   readonly version: number;
-  /** The lease with which the key disappears. */
+  /** The attached lease. The key is deleted when the lease expires or is revoked. */
   readonly lease: bigint | undefined;
-  /** Who wrote the value, when and why: only with the option `authors`. */
+  /** The write's author, time and reason. Present only if the `authors` option is set. */
   readonly author?: Author;
 }
 

@@ -1,4 +1,4 @@
-/** The keys under a prefix, read in pages at one revision. */
+/** Paginated listing of the keys under a prefix, at a single revision. */
 import { conflicting } from '../kv/call-options.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
 import type { PageOptions } from '../kv/pages.ts';
@@ -9,11 +9,11 @@ export type ListOptions = Omit<PageOptions, 'keysOnly'> & EntryOptions;
 
 export interface Page {
   readonly entries: readonly Entry[];
-  /** The revision of the store that all pages show. A watch can continue after it. */
+  /** The store revision at which every page is read. A watch can resume after it. */
   readonly revision: number;
 }
 
-/** `for await` reads one page after the other and yields their entries, in the order of their keys. */
+/** Iterating with `for await` fetches one page at a time and yields the entries in key order. */
 export class Listing implements AsyncIterable<Entry> {
   readonly #client: KeyCalls;
   readonly #prefix: string;
@@ -25,7 +25,7 @@ export class Listing implements AsyncIterable<Entry> {
     this.#options = options;
   }
 
-  /** Rejects with the code Compacted if the store removes the revision meanwhile: start again then. */
+  /** Rejects with the code Compacted if the revision is compacted mid-listing. Restart the listing in that case. */
   async *pages(): AsyncGenerator<Page, void, void> {
     const { at, authors = false, ...options } = this.#options;
     if (at !== undefined) {

@@ -1,4 +1,4 @@
-/** The past of keys for applications: who changed them, when and why, and what they were at a time. */
+/** Key history for applications: change attribution and point-in-time reads. */
 import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import type { KeyValue } from '../../core/wire/messages.ts';
@@ -13,27 +13,27 @@ import { type Entry, entryOf } from './entry.ts';
 
 export interface GetOptions extends CallOptions {
   /**
-   * Read the state that the store had at this time. Rejects if that is not known: it reaches back to the last
-   * compaction, and etcd keeps no times.
+   * Read the store's state as of this time. Rejects if that state is unavailable: history only goes back to the last
+   * compaction, and etcd does not record timestamps.
    */
   at?: Date;
 }
 
 export interface EntryOptions extends GetOptions {
-  /** Also say who wrote the value, when and why. */
+  /** Include the write's author, time and reason. */
   authors?: boolean;
 }
 
 export interface HistoryOptions extends CallOptions {
-  /** The changes of all keys that begin with the given one. */
+  /** Treat the key as a prefix and include changes to all keys under it. */
   prefix?: boolean;
-  /** Maximum number of changes in one response of the store. Default 100. */
+  /** Maximum number of changes per response. Default 100. */
   pageSize?: number;
-  /** Also the changes of Roster's own records, below `/_roster/`. */
+  /** Include changes to Roster's internal records under `/_roster/`. */
   own?: boolean;
 }
 
-/** A change that was made, with who, when and why. */
+/** A past change, with its author, time and reason. */
 export interface PastChange {
   readonly type: 'put' | 'delete';
   readonly key: string;
@@ -65,7 +65,7 @@ export async function* historyOf(
   }
 }
 
-/** The revision that the store had at `time`. */
+/** Returns the store's revision as of `time`. */
 export async function revisionAt(client: KeyCalls, time: Date, call?: CallOptions): Promise<number> {
   if (!(time instanceof Date) || Number.isNaN(time.getTime())) throw wrong('at', 'a valid Date', time);
   const answer = await client.revisionAt(time.getTime(), call).catch((error: unknown) => {
@@ -81,7 +81,7 @@ export async function revisionAt(client: KeyCalls, time: Date, call?: CallOption
   throw new RosterError('Compacted', GrpcStatus.OUT_OF_RANGE, text);
 }
 
-/** The pairs as entries, with their authors if these are wanted. */
+/** Converts key-value pairs to entries, optionally looking up their authors. */
 export async function entriesWith(
   authors: boolean,
   client: KeyCalls,

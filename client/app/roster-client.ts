@@ -1,6 +1,6 @@
 /**
- * The client for applications: text in and out, and what they build on the store. Everything that it does goes through
- * the byte-level client (../client.ts).
+ * The high-level application client: a string-based key-value API, plus the features built on top of the store. All
+ * operations go through the byte-level client (../client.ts).
  */
 import type { KeyValue } from '../../core/wire/messages.ts';
 import type { ConfigTree } from '../../model/config/tree.ts';
@@ -33,14 +33,14 @@ import { type DeleteOptions, deleteText, type PutOptions, putText } from './writ
 export const DEFAULT_ENDPOINT = '127.0.0.1:2379';
 
 export interface ConnectOptions extends Partial<ClientOptions> {
-  /** One endpoint, as for `rosterd/browser`. */
+  /** A single endpoint, as in `rosterd/browser`. */
   url?: string;
 }
 
-/** The endpoints alone, or all options. */
+/** One or more endpoints, or a full options object. */
 export type ConnectTarget = string | readonly string[] | ConnectOptions;
 
-/** Programs would use another store if `endpoints` were ignored. */
+/** Silently ignoring a misspelled `endpoints` would connect the application to the wrong store. */
 const checkConnect = namesCheck<ConnectOptions>(
   {
     endpoints: 'data',
@@ -73,7 +73,7 @@ const checkLease = namesCheck<KeepLeaseOptions>({
   ...CALL_NAMES,
 });
 
-/** Makes a client, which connects at its first call. Without endpoints, it uses 127.0.0.1:2379. */
+/** Creates a client that connects lazily on its first call. The default endpoint is 127.0.0.1:2379. */
 export function connect(target: ConnectTarget = DEFAULT_ENDPOINT): RosterClient<Client> {
   if (typeof target === 'string') return connect([target]);
   if (isList(target)) return connect({ endpoints: target });
@@ -84,18 +84,18 @@ export function connect(target: ConnectTarget = DEFAULT_ENDPOINT): RosterClient<
 }
 
 /**
- * Calls reject with a RosterError, whose `kind` tells whether the call was cancelled, no server could be reached, or the
- * request was refused.
+ * Failed calls reject with a RosterError. Its `kind` indicates whether the call was canceled, no server was reachable,
+ * or the request was rejected.
  */
 export class RosterClient<Etcd extends KeyCalls = KeyCalls> implements AsyncDisposable {
-  /** The client for bytes, and for every call of etcd's API. It shares the connections. */
+  /** The byte-level client, which exposes the full etcd API. It shares this client's connections. */
   readonly etcd: Etcd;
 
   constructor(etcd: Etcd) {
     this.etcd = etcd;
   }
 
-  /** The value as text, or `undefined` if there is no such key. */
+  /** Returns the value as a string, or `undefined` if the key does not exist. */
   async get(key: string, options?: GetOptions): Promise<string | undefined> {
     const bytes = await this.getBytes(key, options);
     return bytes === undefined ? undefined : textOf(bytes);
@@ -106,7 +106,7 @@ export class RosterClient<Etcd extends KeyCalls = KeyCalls> implements AsyncDisp
     return (await this.#pair(key, options))?.value;
   }
 
-  /** The value with its revisions and its lease. */
+  /** Returns the value along with its revisions and lease. */
   async getEntry(key: string, options: EntryOptions = {}): Promise<Entry | undefined> {
     checkEntry('getEntry', options);
     const { authors = false, ...get } = options;
@@ -125,18 +125,18 @@ export class RosterClient<Etcd extends KeyCalls = KeyCalls> implements AsyncDisp
     return putText(this.etcd, textKey(key), value, options);
   }
 
-  /** Resolves with the number of deleted keys. With `prefix`, deletes all keys that begin with `key`. */
+  /** Resolves with the number of deleted keys. With the `prefix` option, deletes all keys under `key`. */
   async delete(key: string, options?: DeleteOptions): Promise<number> {
     return deleteText(this.etcd, textKey(key), options);
   }
 
-  /** The keys that begin with `prefix`, in their order and at one revision; read in pages while you iterate. */
+  /** Lists the keys under `prefix` in key order, at a single revision. Pages are fetched lazily during iteration. */
   list(prefix: string, options: ListOptions = {}): Listing {
     checkList('list', options);
     return new Listing(this.etcd, textKey(prefix), options);
   }
 
-  /** Checks conditions and changes keys in one atomic step. Its parts are made with `key(...)` and `prefix(...)`. */
+  /** Atomically checks conditions and applies operations. Build both with `key(...)` and `prefix(...)`. */
   transaction<
     const Do extends readonly Operation<unknown>[] = readonly [],
     const Else extends readonly Operation<unknown>[] = readonly [],
@@ -144,22 +144,22 @@ export class RosterClient<Etcd extends KeyCalls = KeyCalls> implements AsyncDisp
     return runTransaction(this.etcd, transaction, options);
   }
 
-  /** Yields every change once and in order, across reconnects and restarts of the store. */
+  /** Yields every change exactly once and in order, across reconnects and store restarts. */
   watch(key: string, options?: ChangesOptions): Changes {
     return new Changes(this.etcd, textKey(key), options);
   }
 
   /**
-   * Yields the past changes of a key, newest first, with who made them, when and why. The last change of a key is there
-   * for as long as the key; earlier ones and deletions until the store compacts them.
+   * Yields a key's past changes, newest first, with their author, time and reason. The latest change is retained for as
+   * long as the key exists. Earlier changes and deletions are retained until compaction.
    */
   history(key: string, options?: HistoryOptions): AsyncGenerator<PastChange, void, void> {
     return historyOf(this.etcd, textKey(key), options);
   }
 
   /**
-   * The keys under some prefixes as one object, typed by a schema and followed live; the last prefix wins. `snapshot`
-   * names a file with which it starts while the store is away.
+   * Merges the keys under one or more prefixes into a single object that is typed by a schema and kept up to date.
+   * Later prefixes take precedence. `snapshot` names a file to start from if the store is unreachable.
    */
   async config<T = ConfigTree>(
     prefixes: string | readonly string[],
@@ -168,16 +168,17 @@ export class RosterClient<Etcd extends KeyCalls = KeyCalls> implements AsyncDisp
     return new Config(this.etcd, prefixes, options).start();
   }
 
-  /** The instances of a service that `roster registrator` has registered, followed live. */
+  /** Returns a live view of the service instances that `roster registrator` has registered. */
   async resolve(service: string, options: ResolveOptions = {}): Promise<Service> {
-    // Its schemas take longer to load than the rest of the client.
+    // Imported lazily, because its schemas take longer to load than the rest of the client.
     const { Service } = await import('../catalog/service.ts');
     return new Service(this.etcd, service, options).start();
   }
 
   /**
-   * Registers this program as an instance of a service until it is closed, through outages of the store and lost leases.
-   * Resolves when the store lists it, or cannot be reached: the registration follows when that answers.
+   * Registers this application as a service instance until the registration is closed. The registration survives store
+   * outages and lost leases. Resolves once the instance is registered or the store turns out to be unreachable, in
+   * which case registration completes when the store is back.
    */
   async register(service: string, options: RegisterOptions): Promise<Registration> {
     const { Registration } = await import('../registration/registration.ts');
@@ -185,8 +186,8 @@ export class RosterClient<Etcd extends KeyCalls = KeyCalls> implements AsyncDisp
   }
 
   /**
-   * Keeps a key in the store while this program runs, through outages of the store and lost leases. Resolves like
-   * `register`.
+   * Keeps a key in the store while this process runs, surviving store outages and lost leases. Resolves under the same
+   * conditions as `register`.
    */
   keep(key: string, value: string | Uint8Array, options: KeepOptions = {}): Promise<KeptKey> {
     return new KeptKey(this.etcd, textKey(key), value, options).start();
@@ -198,12 +199,15 @@ export class RosterClient<Etcd extends KeyCalls = KeyCalls> implements AsyncDisp
     return this.etcd.keepLease(ttlSeconds, options);
   }
 
-  /** A client for the keys that begin with `prefix`, without the prefix. It ends with this one. */
+  /**
+   * Returns a client scoped to `prefix`, whose keys are relative to that prefix. Closing this client also closes the
+   * scoped client.
+   */
   namespace(prefix: string): RosterClient {
     return new RosterClient(new NamespacedClient(this.etcd, textKey(prefix)));
   }
 
-  /** Ends all calls and watches. Leases expire by themselves. */
+  /** Cancels all calls and watches. Leases are left to expire. */
   close(): void {
     this.etcd.close();
   }
@@ -218,7 +222,7 @@ function textKey(key: string): string {
   return key;
 }
 
-/** `Array.isArray` does not recognise readonly lists. */
+/** `Array.isArray` does not narrow readonly arrays. */
 function isList(target: ConnectTarget): target is readonly string[] {
   return Array.isArray(target);
 }

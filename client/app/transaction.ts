@@ -1,6 +1,6 @@
 /**
- * Transactions: conditions on keys, and what to do if all of them hold or not, in one atomic step. Their parts are made
- * with `key(...)` and `prefix(...)`.
+ * Atomic transactions: a set of conditions on keys, with operations to run on success and on failure. Build conditions
+ * and operations with `key(...)` and `prefix(...)`.
  */
 import type { Compare, RequestOp, ResponseOp } from '../../core/wire/messages.ts';
 import type { CallOptions } from '../kv/api.ts';
@@ -11,25 +11,25 @@ import { type LeaseReference, leaseId } from '../kv/lease-reference.ts';
 import { absent, del, get, hasValue, present, put, unchanged } from '../kv/txn.ts';
 import { type Entry, entryOf } from './entry.ts';
 
-/** Something that must be true of the store. */
+/** A precondition on the store's state. */
 export interface Condition {
   readonly compare: Compare;
 }
 
-/** Something that a transaction does, with a result of its own. */
+/** An operation in a transaction, with its own typed result. */
 export interface Operation<Result> {
   readonly request: RequestOp;
   readonly resultOf: (response: ResponseOp) => Result;
 }
 
 type Operations = readonly Operation<unknown>[];
-/** The results of operations, in their order. */
+/** The results of the operations, in order. */
 export type Results<Ops extends Operations> = {
   readonly [Index in keyof Ops]: Ops[Index] extends Operation<infer Result> ? Result : never;
 };
 
 export interface Transaction<Do extends Operations, Else extends Operations> {
-  /** All of these must hold. Without any, `do` is done. */
+  /** All conditions must hold for `do` to run. With no conditions, `do` always runs. */
   readonly if?: readonly Condition[];
   readonly do?: Do;
   readonly else?: Else;
@@ -51,7 +51,7 @@ const checkPut = namesCheck<{ lease?: LeaseReference }>({ lease: 'data' }, { lea
 
 type Range = ReturnType<typeof prefixRange>;
 
-/** Conditions and operations on one key. */
+/** Builds conditions and operations for a single key. */
 export class KeyParts {
   readonly #range: Range;
 
@@ -67,12 +67,12 @@ export class KeyParts {
     return { compare: absent(this.#range) };
   }
 
-  /** The key exists and has this value. */
+  /** Holds if the key exists and has this value. */
   is(value: string | Uint8Array): Condition {
     return { compare: hasValue(this.#range, valueBytes(value)) };
   }
 
-  /** The key was last written at this revision, so nobody has changed it since it was read. */
+  /** Holds if the key was last written at this revision, meaning that it has not changed since it was read. */
   isAtRevision(revision: number): Condition {
     return { compare: unchanged(this.#range, revision) };
   }
@@ -90,13 +90,13 @@ export class KeyParts {
     return { request: put(this.#range, valueBytes(value), leaseId(options.lease)), resultOf: () => undefined };
   }
 
-  /** Its result is the number of deleted keys: 0 or 1. */
+  /** The result is the number of deleted keys: 0 or 1. */
   delete(): Operation<number> {
     return deletionOf(this.#range);
   }
 }
 
-/** Conditions and operations on all keys under a prefix. */
+/** Builds conditions and operations for all keys under a prefix. */
 export class PrefixParts {
   readonly #range: Range;
 
@@ -112,15 +112,15 @@ export class PrefixParts {
     return { request: get(this.#range), resultOf: entriesOf };
   }
 
-  /** Its result is the number of deleted keys. */
+  /** The result is the number of deleted keys. */
   delete(): Operation<number> {
     return deletionOf(this.#range);
   }
 }
 
-/** Conditions and operations on the key `name`, for `transaction`. */
+/** Builds `transaction` conditions and operations for the key `name`. */
 export const key = (name: string): KeyParts => new KeyParts(name);
-/** Conditions and operations on all keys that begin with `name`, for `transaction`. */
+/** Builds `transaction` conditions and operations for all keys under the prefix `name`. */
 export const prefix = (name: string): PrefixParts => new PrefixParts(name);
 
 export async function runTransaction<Do extends Operations, Else extends Operations>(

@@ -1,4 +1,4 @@
-/** Puts and deletions with a condition or a time to live, like those of `rosterd/browser`. */
+/** Puts and deletes with an optional condition or TTL, matching those in `rosterd/browser`. */
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import type { Compare, RequestOp, TxnResponse } from '../../core/wire/messages.ts';
 import type { CallOptions } from '../kv/api.ts';
@@ -9,16 +9,19 @@ import { type LeaseReference, leaseId } from '../kv/lease-reference.ts';
 import { del, get, pairAt, put, unchanged } from '../kv/txn.ts';
 
 export interface PutOptions extends CallOptions {
-  /** The key disappears with this lease. */
+  /** Attaches the key to this lease, so that it is deleted when the lease expires or is revoked. */
   lease?: LeaseReference | Promise<LeaseReference>;
   /** Deletes the key after this many seconds, unless it is written again. */
   ttl?: number;
-  /** Writes only if the key is at this revision; 0: only if it does not exist. Otherwise rejects with `ConditionFailed`. */
+  /**
+   * Writes only if the key is at this revision. Pass 0 to require that the key does not exist. Otherwise rejects with
+   * `ConditionFailed`.
+   */
   ifRevision?: number;
 }
 
 export interface DeleteOptions extends CallOptions {
-  /** Delete all keys that begin with the given one. */
+  /** Treat the key as a prefix and delete all keys under it. */
   prefix?: boolean;
   /** Deletes only if the key is at this revision. Otherwise rejects with `ConditionFailed`. */
   ifRevision?: number;
@@ -53,7 +56,7 @@ export async function putText(
   try {
     return await putOnce(client, key, value, own, ifRevision, call);
   } catch (error) {
-    // If it may have been written, it expires in any case.
+    // Revoke only if the put definitely failed. Otherwise, leave the lease to expire.
     if (!(error instanceof RosterError) || error.kind === 'refused')
       await client.leaseRevoke(own, call).catch(() => {});
     throw error;
@@ -86,7 +89,7 @@ async function putOnce(
   return (await client.putRequest({ key: keyBytes(key), value: valueBytes(value), lease }, call)).header!.revision;
 }
 
-/** Makes the change if the key is at `revision`. */
+/** Applies the change only if the key is at `revision`. */
 async function onlyAt(
   client: KeyCalls,
   key: string,

@@ -1,39 +1,42 @@
 /**
- * A watch over WebSocket that resumes at its position after every interruption. If the store has compacted what it
- * missed, or was restored or rebuilt, it reads the keys again and yields the differences.
+ * A WebSocket watch that resumes from its last position after any interruption. If the missed revisions were compacted,
+ * or the store was restored or rebuilt, it relists the keys and yields the differences.
  */
 import type { Author } from '../options/authorship.ts';
 import { authorField, type Entry, entryOf, keyOf, type WirePair } from './entry.ts';
 import { type Requests, StoreError } from './requests.ts';
 
 export interface WatchOptions {
-  /** Watch all keys that begin with the given one. */
+  /** Treat the key as a prefix and watch all keys under it. */
   prefix?: boolean;
-  /** First yield the existing keys, as if they were written now. */
+  /** Yield the existing keys first, as if they had just been written. */
   initial?: boolean;
-  /** Also say who made each change, when and why. */
+  /** Include each change's author, time and reason. */
   authors?: boolean;
-  /** Ends the loop. */
+  /** Stops the watch when aborted. */
   signal?: AbortSignal;
 }
 
 interface AfterGap {
-  /** Earlier changes of this key may be missing, because the store has compacted them, or was restored or rebuilt. */
+  /**
+   * Whether earlier changes to this key may have been missed, because the store compacted them or was restored or
+   * rebuilt.
+   */
   readonly gap: boolean;
 }
 
-/** A change of one key. Those of one transaction have the same revision. */
+/** A change to one key. Changes from the same transaction share a revision. */
 export type Change =
   | (Entry & AfterGap & { readonly type: 'put' })
   | (AfterGap & {
       readonly type: 'delete';
       readonly key: string;
       readonly revision: number;
-      /** Only with the option `authors`. */
+      /** Present only if the `authors` option is set. */
       readonly author?: Author;
     });
 
-/** All pairs that are watched, at one revision. */
+/** All watched entries at a single revision. */
 export interface Listing {
   readonly entries: readonly Entry[];
   readonly revision: number;
@@ -51,7 +54,7 @@ type Message =
   | { readonly type: 'compacted' }
   | { readonly type: 'failed'; readonly error: string; readonly code?: string };
 
-/** The parts of WebSocket that are used. Node.js has it from version 22 on. */
+/** The subset of the WebSocket API used here. Node.js provides it in version 22 and later. */
 interface Socket {
   onmessage: ((event: { data: string }) => void) | null;
   onclose: (() => void) | null;
@@ -59,10 +62,13 @@ interface Socket {
 }
 type SocketClass = new (url: string, protocols?: readonly string[]) => Socket;
 
-/** Pause before the next connection: doubled after each failure, with jitter. */
+/** Reconnect backoff, doubled after each failure, with jitter. */
 const PAUSE_MS_MIN = 100;
 const PAUSE_MS_MAX = 5_000;
-/** Revisions that wait for a slow loop. Past them, the watch is closed, and resumed when the loop has caught up. */
+/**
+ * Maximum number of revisions buffered for a slow consumer. At this limit, the watch is closed and resumes once the
+ * consumer catches up.
+ */
 export const WAITING_MAX = 1_000;
 
 export async function* changesOf(
@@ -72,20 +78,20 @@ export async function* changesOf(
   { prefix = false, initial = false, authors = false, signal }: WatchOptions,
 ): AsyncGenerator<Change, void> {
   const watch = `?watch${prefix ? '&prefix' : ''}${authors ? '&authors' : ''}`;
-  /** The revision of each key, as far as it was yielded. */
+  /** The last known revision of each key. */
   const known = new Map<string, number>();
-  /** Whether the store still has the keys that were yielded, at `revision`. */
+  /** Whether the store's state at `revision` still matches the changes yielded so far. */
   const isIntact = async (revision: number): Promise<boolean> => {
     try {
       const { entries } = await list(revision);
       if (entries.length === known.size && entries.every((entry) => known.get(entry.key) === entry.revision))
         return true;
     } catch (error) {
-      // The watch itself reports a compaction.
+      // Leave it to the watch to report the compaction.
       if (error instanceof StoreError && error.code === 'Compacted') return true;
       if (!(error instanceof StoreError) || error.code !== 'FutureRev') throw error;
     }
-    // In another history, the same revision can have another value.
+    // After a restore or rebuild, the same revision can hold a different value.
     for (const each of known.keys()) known.set(each, 0);
     return false;
   };
@@ -108,10 +114,10 @@ export async function* changesOf(
   }
 }
 
-/** The member stops, or the token has expired: another connection helps. */
+/** Errors that reconnecting resolves: the member is shutting down, or the token has expired. */
 const PASSING: ReadonlySet<string | undefined> = new Set(['Stopped', 'InvalidAuthToken', 'AuthOldRevision']);
 
-/** Yields the events from revision `next` on, over as many connections as it takes. Returns when changes are lost. */
+/** Yields events starting at revision `next`, reconnecting as needed. Returns if changes have been lost. */
 async function* events(
   requests: Requests,
   key: string,
@@ -140,7 +146,8 @@ async function* events(
         isHeard = false;
       }
     }
-    // WebSocket does not tell why a connection was refused. A request does, and gets a new token if that is the reason.
+    // WebSocket does not expose why a connection was rejected. An HTTP request does, and it refreshes the token if that
+    // was the cause.
     if (!isHeard) await patient(() => requests.send(requests.urlOf(key, '?count')), signal);
     await pause(pauseMs, signal);
     pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX);
@@ -148,7 +155,7 @@ async function* events(
   }
 }
 
-/** The messages of one connection, until it ends or too many of them wait. */
+/** Yields messages from one connection until it closes or the buffer fills up. */
 async function* messages(
   url: string,
   token: string | undefined,
@@ -191,7 +198,7 @@ async function* messages(
   }
 }
 
-/** Repeats a request until the store answers. Resolves with undefined when the signal fires. */
+/** Retries a request until the store responds. Resolves to undefined if the signal is aborted. */
 async function patient<T>(request: () => Promise<T>, signal: AbortSignal | undefined): Promise<T | undefined> {
   for (let pauseMs = PAUSE_MS_MIN; !signal?.aborted; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
     try {
@@ -204,7 +211,7 @@ async function patient<T>(request: () => Promise<T>, signal: AbortSignal | undef
   return undefined;
 }
 
-/** Waits for up to `ms`, with jitter. `Backoff` and `sleep` need Node.js. */
+/** Sleeps for up to `ms`, with jitter. The shared `Backoff` and `sleep` helpers require Node.js. */
 function pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
   return new Promise((resolve) => {
     const done = (): void => {
@@ -217,7 +224,7 @@ function pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
   });
 }
 
-/** Writes come in the order of their revisions, then the deletions, whose revisions the store no longer knows. */
+/** Yields puts in revision order, followed by deletes, whose original revisions are no longer available. */
 function* differences(
   known: Map<string, number>,
   entries: readonly Entry[],

@@ -1,19 +1,19 @@
-/** Pairs as the plain HTTP API writes them, and as applications see them. */
+/** Key-value pairs in the plain HTTP API's wire format and in their application-facing form. */
 
 import { type Author, UNKNOWN_AUTHOR } from '../options/authorship.ts';
 
 export interface Entry {
   readonly key: string;
-  /** The value as text. Bytes that are not UTF-8 are shown as U+FFFD: use `bytes` for such data. */
+  /** The value as a string. Invalid UTF-8 is replaced with U+FFFD, so use `bytes` for binary data. */
   readonly value: string;
   readonly bytes: Uint8Array;
-  /** The revision of the store at which the value was written. */
+  /** The store revision at which the value was written. */
   readonly revision: number;
   /** The revision at which the key was created. */
   readonly createdRevision: number;
-  /** How often the key has been written since it was created. */
+  /** The number of writes to the key since it was created. */
   readonly version: number;
-  /** Who wrote the value, when and why: only with the option `authors`. */
+  /** The write's author, time and reason. Present only if the `authors` option is set. */
   readonly author?: Author;
 }
 
@@ -49,7 +49,7 @@ export function entryOf(pair: WirePair): Entry {
   };
 }
 
-/** The store answers null if nothing is known of the change, and leaves the field out if nobody has asked. */
+/** The store returns null if the author is unknown, and omits the field if authors were not requested. */
 export function authorField({ author }: Pick<WirePair, 'author'>): { author?: Author } {
   if (author === undefined) return {};
   if (author === null) return { author: UNKNOWN_AUTHOR };

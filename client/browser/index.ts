@@ -1,4 +1,4 @@
-/** The client for browsers: keys and watches over HTTP and WebSocket, without a build step or other packages. */
+/** The browser client: key-value operations and watches over HTTP and WebSocket, with no build step or dependencies. */
 
 import { type Author, UNKNOWN_AUTHOR } from '../options/authorship.ts';
 import { type OptionNames, type OtherNames, optionCheck } from '../options/option-names.ts';
@@ -14,40 +14,43 @@ export { type ErrorKind, type RequestOptions, StoreError } from './requests.ts';
 export interface BrowserOptions extends Partial<Access> {}
 
 export interface WriteOptions extends RequestOptions {
-  /** Why, in one line: kept with the change. */
+  /** A one-line reason, stored with the change. */
   reason?: string;
 }
 
 export interface PutOptions extends WriteOptions {
   /** Deletes the key after this many seconds, unless it is written again. */
   ttl?: number;
-  /** Writes only if the key is at this revision; 0: only if it does not exist. Otherwise rejects with `ConditionFailed`. */
+  /**
+   * Writes only if the key is at this revision. Pass 0 to require that the key does not exist. Otherwise rejects with
+   * `ConditionFailed`.
+   */
   ifRevision?: number;
 }
 
 export interface DeleteOptions extends WriteOptions {
-  /** Delete all keys that begin with the given one. */
+  /** Treat the key as a prefix and delete all keys under it. */
   prefix?: boolean;
   /** Deletes only if the key is at this revision. */
   ifRevision?: number;
 }
 
 export interface GetOptions extends RequestOptions {
-  /** Read the state that the store had at this time. Rejects if that is not known. */
+  /** Read the store's state as of this time. Rejects if that state is unavailable. */
   at?: Date;
 }
 
 export interface EntryOptions extends GetOptions {
-  /** Also say who wrote the value, when and why. */
+  /** Include the write's author, time and reason. */
   authors?: boolean;
 }
 
 export interface HistoryOptions extends RequestOptions {
-  /** The changes of all keys that begin with the given one. */
+  /** Treat the key as a prefix and include changes to all keys under it. */
   prefix?: boolean;
 }
 
-/** A change that was made, with who, when and why. */
+/** A past change, with its author, time and reason. */
 export interface PastChange {
   readonly type: 'put' | 'delete';
   readonly key: string;
@@ -71,10 +74,10 @@ const checkPut = check<PutOptions>(
 const checkDelete = check<DeleteOptions>({ signal: 'call', reason: 'call', prefix: 'data', ifRevision: 'data' });
 const checkWatch = check<WatchOptions>({ signal: 'call', prefix: 'call', initial: 'call', authors: 'call' });
 
-/** Entries in a page of a list. */
+/** Number of entries per page when listing. */
 const PAGE = 1_000;
 
-/** Makes a client for a member of the store. Without a URL, it uses the server that the page comes from. */
+/** Creates a client for a cluster member. The URL defaults to the page's origin. */
 export function connect(target: string | BrowserOptions = {}): BrowserClient {
   const options = typeof target === 'string' ? { url: target } : target;
   checkConnect('connect', options);
@@ -82,7 +85,9 @@ export function connect(target: string | BrowserOptions = {}): BrowserClient {
   return new BrowserClient({ ...options, url: options.url ?? location?.origin ?? 'http://127.0.0.1:2379' });
 }
 
-/** The methods are those of the client for Node.js, as far as a browser can have them. Calls reject with a StoreError. */
+/**
+ * Provides the subset of the Node.js client's methods that works in a browser. Failed calls reject with a StoreError.
+ */
 export class BrowserClient {
   readonly #requests: Requests;
 
@@ -90,13 +95,13 @@ export class BrowserClient {
     this.#requests = new Requests(access);
   }
 
-  /** The value as text, or `undefined` if there is no such key. */
+  /** Returns the value as a string, or `undefined` if the key does not exist. */
   async get(key: string, options: GetOptions = {}): Promise<string | undefined> {
     checkGet('get', options);
     return (await this.getEntry(key, options))?.value;
   }
 
-  /** The value with its revisions. */
+  /** Returns the value along with its revisions. */
   async getEntry(key: string, options: EntryOptions = {}): Promise<Entry | undefined> {
     checkEntry('getEntry', options);
     const { signal } = options;
@@ -133,13 +138,13 @@ export class BrowserClient {
     return response === undefined ? 0 : ((await response.json()) as { deleted: number }).deleted;
   }
 
-  /** The keys that begin with `prefix`, in their order and at one revision; read in pages while you iterate. */
+  /** Lists the keys under `prefix` in key order, at a single revision. Pages are fetched lazily during iteration. */
   async *list(prefix: string, options: EntryOptions = {}): AsyncGenerator<Entry, void> {
     checkEntry('list', options);
     for await (const { entries } of this.#pages(prefix, options)) yield* entries;
   }
 
-  /** Yields the past changes of a key, newest first, with who made them, when and why. */
+  /** Yields a key's past changes, newest first, with their author, time and reason. */
   async *history(key: string, options: HistoryOptions = {}): AsyncGenerator<PastChange, void> {
     checkHistory('history', options);
     const { prefix = false, signal } = options;
@@ -155,7 +160,7 @@ export class BrowserClient {
     }
   }
 
-  /** Yields every change once and in order, across reconnects and restarts of the store. */
+  /** Yields every change exactly once and in order, across reconnects and store restarts. */
   watch(key: string, options: WatchOptions = {}): AsyncGenerator<Change, void> {
     checkWatch('watch', options);
     const { prefix = false, signal } = options;
@@ -174,7 +179,10 @@ export class BrowserClient {
     return { entries, revision };
   }
 
-  /** One key as a list: the range of a prefix that only this key can have would need its end. */
+  /**
+   * Reads a single key as a listing. A prefix query cannot do this, because matching only one key would require an
+   * explicit range end.
+   */
   async #one(key: string, { signal, authors }: EntryOptions, atRevision?: number): Promise<Listing> {
     const get = (query: string) => this.#requests.send(this.#requests.urlOf(key, query), signal ? { signal } : {});
     const revision = atRevision ?? ((await (await get('?count'))!.json()) as { revision: number }).revision;
@@ -186,7 +194,7 @@ export class BrowserClient {
     const { signal } = options;
     const start = atRevision === undefined ? pastQuery({ at: options.at }) : `&rev=${atRevision}`;
     for (let cursor: string | undefined = ''; cursor !== undefined; ) {
-      // The cursor knows the revision.
+      // The cursor encodes the revision.
       const place: string = cursor === '' ? start : `&cursor=${encodeURIComponent(cursor)}`;
       const url = this.#requests.urlOf(
         prefix,

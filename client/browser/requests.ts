@@ -1,4 +1,4 @@
-/** Requests to the store's plain HTTP API (docs/http.md) from a browser. This folder imports nothing of Node.js. */
+/** Browser requests to the store's plain HTTP API (docs/http.md). Nothing in this directory imports Node.js modules. */
 
 import { authorshipHeaders } from '../options/authorship.ts';
 
@@ -8,17 +8,19 @@ export interface RequestOptions {
 }
 
 /**
- * What to do about an error: `cancelled` by its signal; `unreachable`: no answer or overload, a write may have been
- * made; `refused`: the request cannot succeed as it is.
+ * Classifies an error for the caller:
+ * - `cancelled`: the signal was aborted.
+ * - `unreachable`: the store did not respond or is overloaded. A write may still have been applied.
+ * - `refused`: the request cannot succeed unless it is changed.
  */
 export type ErrorKind = 'cancelled' | 'unreachable' | 'refused';
 
 export class StoreError extends Error {
   override readonly name = 'StoreError';
   readonly kind: ErrorKind;
-  /** The store's name for the error, such as `ConditionFailed`; empty if it has not answered. */
+  /** The store's error code, such as `ConditionFailed`. Empty if there was no response. */
   readonly code: string;
-  /** The HTTP status; 0 if there was no answer. */
+  /** The HTTP status, or 0 if there was no response. */
   readonly status: number;
 
   constructor(kind: ErrorKind, message: string, more: { code?: string; status?: number; cause?: unknown } = {}) {
@@ -32,17 +34,20 @@ export class StoreError extends Error {
 export interface Access {
   /** The address of a member, such as `https://store.example:2379`. */
   readonly url: string;
-  /** A token of the store, or a JWT. */
+  /** A store-issued token or a JWT. */
   readonly token?: string | undefined;
   readonly user?: string | undefined;
   readonly password?: string | undefined;
-  /** Name given with every write, such as that of the person at the page: kept as claimed, unless there is a login. */
+  /**
+   * Author name sent with every write, such as the current user's name. Recorded as unverified unless the client is
+   * authenticated.
+   */
   readonly author?: string | undefined;
 }
 
 const NOT_FOUND = 404;
 const UNAUTHORIZED = 401;
-/** Overload, no leader, a member that stops, or a proxy without a member. */
+/** Statuses for overload, no leader, a member that is shutting down, or a proxy with no available member. */
 const TRANSIENT = [429, 502, 503, 504];
 
 const kindOf = ({ status }: Response): ErrorKind => (TRANSIENT.includes(status) ? 'unreachable' : 'refused');
@@ -55,7 +60,7 @@ export class Requests {
     this.#access = { ...access, url: access.url.replace(/\/+$/, '') };
   }
 
-  /** The token to send; undefined if there are no credentials. */
+  /** Returns the token to send, or undefined if there are no credentials. */
   token(): Promise<string | undefined> {
     const { token, user } = this.#access;
     if (user === undefined) return Promise.resolve(token);
@@ -66,19 +71,22 @@ export class Requests {
     return this.#login;
   }
 
-  /** The address of a key, or of a prefix, for the protocol `http` or `ws`. */
+  /** Builds the `http` or `ws` URL for a key or prefix. */
   urlOf(key: string, query: string, protocol: 'http' | 'ws' = 'http'): string {
-    // Browsers resolve these like the names of folders, however they are encoded.
+    // Browsers treat these as relative path segments, however they are encoded.
     if (key === '.' || key === '..') throw new StoreError('refused', `the key "${key}" is not supported in browsers`);
     return `${this.#access.url.replace(/^http/, protocol)}/kv/${encodeURIComponent(key)}${query}`;
   }
 
-  /** The headers of a write. */
+  /** Builds the author and reason headers for a write. */
   authorship(reason: string | undefined): Record<string, string> {
     return authorshipHeaders({ author: this.#access.author, reason }, (text) => new StoreError('refused', text));
   }
 
-  /** Resolves with the response; undefined if the key does not exist. Gets a new token once, if the old one has expired. */
+  /**
+   * Resolves to the response, or to undefined if the key does not exist. If the token has expired, refreshes it and
+   * retries once.
+   */
   async send(url: string, init: RequestInit = {}, isRetry = false): Promise<Response | undefined> {
     const token = await this.token();
     const headers = { accept: 'application/json', ...(token && { authorization: `Bearer ${token}` }), ...init.headers };

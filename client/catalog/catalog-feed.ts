@@ -1,9 +1,10 @@
 /**
- * Feeds the layouts of one service, or of all, into a {@link CatalogReader}, with one list and one watch for each.
+ * Feeds the layouts of one service, or of all services, into a {@link CatalogReader}, using one list and one watch per
+ * layout.
  *
- * Any watch can lag. None waits for another, which would delay removals. Instead, a deletion in one layout is remembered
- * until the others have reached its revision. Until then, their older records cannot bring the instance back unless a
- * read shows that the store still has them.
+ * Any watch can lag, and the watches do not wait for each other because that would delay removals. Instead, a deletion
+ * in one layout leaves a tombstone until the other layouts reach its revision. Until then, their older records cannot
+ * resurrect the instance unless a read confirms that they still exist in the store.
  */
 import type { RosterError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
@@ -22,15 +23,16 @@ import type { SkippedKeys } from '../mirror/skipped-keys.ts';
 import { type CatalogReader, formatKey, toStoredValue } from './catalog-reader.ts';
 
 /**
- * - `pending`: the store has not answered. Outputs must not show the service as empty.
- * - `denied`: the layout has never been readable. Outputs work without an optional one, whose saved records are dropped.
- *   Without a required one, the service is unknown.
- * - `revoked`: it was readable before. The reader is stale, and keeps each record until the instance changes in another layout.
+ * - `pending`: the store has not responded yet. Outputs must not show the service as empty.
+ * - `denied`: the layout has never been readable. If it is optional, outputs work without it and its saved records are
+ *   dropped. If it is required, the service is unknown.
+ * - `revoked`: the layout used to be readable. The reader is stale and keeps each record until the instance changes in
+ *   another layout.
  */
 type Access = 'pending' | 'listed' | 'denied' | 'revoked';
 
 export interface FeedLayout {
-  /** With a trailing slash. */
+  /** The layout's prefix, with a trailing slash. */
   readonly root: string;
   readonly isOptional?: boolean;
 }
@@ -39,11 +41,14 @@ interface LayoutState extends FeedLayout {
   access: Access;
   /** The watch has delivered all changes up to this revision. */
   revision: number;
-  /** The revision of its latest update. */
+  /** The revision of the layout's latest update. */
   updated: number;
-  /** By key: the revision at which another layout deleted the instance, until this one reaches it. Oldest first. */
+  /**
+   * Maps each key to the revision at which another layout deleted the instance, oldest first. An entry is removed once
+   * this layout reaches that revision.
+   */
   readonly tombstones: Map<string, number>;
-  /** By key: the reads that decide whether a record is outdated. */
+  /** In-flight reads that check whether a record is outdated, by key. */
   readonly rereads: Map<string, AbortController>;
 }
 
@@ -51,13 +56,19 @@ export interface FeedParts {
   readonly reader: CatalogReader;
   readonly skipped: SkippedKeys;
   readonly mirrorOptions: Pick<TailOptions, 'tracker' | 'onError' | 'onConfirmed' | 'isGrouped'>;
-  /** Once {@link CatalogFeed.isAnswered}: called after each batch of keys and each denial. The caller must settle. */
+  /**
+   * Called after each batch of keys and each denial, once {@link CatalogFeed.hasResponded} is true. The callback must
+   * settle the reader.
+   */
   onUpdate(feed: CatalogFeed): void | Promise<void>;
   /** Whether a progress notification counts as an update. */
   readonly reportsProgress?: boolean;
-  /** Called whenever a required layout is denied. Without it, that layout stays pending and the reader is stale. */
+  /**
+   * Called whenever access to a required layout is denied. If omitted, that layout stays pending and the reader is
+   * stale.
+   */
   readonly onDenied?: ((directory: string) => void) | undefined;
-  /** For feeds that overlap: whether this one, and no other, supplies the service. */
+  /** When feeds overlap, returns whether `feed` is the sole source for the service. */
   supplies?(feed: CatalogFeed, name: string): boolean;
   /** Called for each instance that is missing from the first list after a restore or rebuild. */
   onLost?(tracked: TrackedInstance): void;
@@ -89,7 +100,7 @@ export class CatalogFeed {
     return this.#layouts.every(({ access }) => access !== 'pending');
   }
 
-  /** Whether a required layout is denied. */
+  /** Whether access to a required layout is denied. */
   get isDenied(): boolean {
     return this.#layouts.some(({ access, isOptional }) => access === 'denied' && !isOptional);
   }
@@ -103,12 +114,14 @@ export class CatalogFeed {
     return Math.max(...this.#layouts.map(({ updated }) => updated));
   }
 
-  /** Whether the catalog has the records of this layout, if only stale ones. */
+  /** Whether the catalog has this layout's records, even if they are stale. */
   includes(root: string): boolean {
     return this.#layouts.some((each) => each.root === root && (each.access === 'listed' || each.access === 'revoked'));
   }
 
-  /** Whether the list has an instance whose tags and attributes may be in a layout that the reader cannot see. */
+  /**
+   * Whether the list contains an instance whose tags and attributes may be in a layout that the reader cannot access.
+   */
   hidesDetails({ instances }: InstanceList): boolean {
     return this.#layouts.some((layout) => {
       const readUntil = this.#parts.reader.blindSpots.get(this.#directoryOf(layout));
@@ -121,7 +134,7 @@ export class CatalogFeed {
     });
   }
 
-  /** Runs until `signal` fires, by default until {@link close}. */
+  /** Runs until `signal` is aborted or, by default, until {@link close} is called. */
   follow(signal: AbortSignal = this.#stop.signal): Promise<void> {
     const [first, ...others] = this.#layouts;
     return within(signal, (until) => {
@@ -134,7 +147,7 @@ export class CatalogFeed {
     });
   }
 
-  /** For a service that is no longer needed. */
+  /** Stops the feed when its service is no longer needed. */
   close(): void {
     this.#stop.abort();
     for (const layout of this.#layouts) this.#setBlindSpot(layout, undefined);
@@ -150,18 +163,18 @@ export class CatalogFeed {
     const onDenied = (): number => {
       this.#deny(layout, 'denied');
       onAnswer?.();
-      // Keeps pace with a required layout that is retried at short intervals, as both may be granted together.
+      // Retry at the same short interval as a pending required layout, since access to both may be granted together.
       return this.isAnswered || this.#parts.onDenied !== undefined ? DENIED_RETRY_MS : PENDING_RETRY_MS;
     };
     const toleratesDenial = layout.isOptional || this.#parts.onDenied !== undefined;
     const options = { ...mirrorOptions, source: layout, onError, ...(toleratesDenial && { onDenied }) };
     while (!signal.aborted) {
-      // After a revocation, only a new list restores the records that were dropped in the meantime.
+      // After a revocation, only a relist can restore the records that were dropped in the meantime.
       const relist = new AbortController();
       const forget = onAbort(signal, () => relist.abort());
       const onConfirmed = (): void => {
         mirrorOptions.onConfirmed?.();
-        // Not at once, because it may be a list that has been confirmed.
+        // Deferred, because the confirmation may belong to a list that is about to be applied.
         if (layout.access === 'revoked') setImmediate(() => layout.access === 'revoked' && relist.abort());
       };
       for await (const update of mirror(reader.client, range, { ...options, signal: relist.signal, onConfirmed })) {
@@ -189,7 +202,7 @@ export class CatalogFeed {
     if (access === 'revoked') this.#setBlindSpot(layout, layout.revision);
     cancelRereads(layout);
     for (const [key, { records, instance }] of this.#instancesIn(layout)) {
-      // The record that another layout has deleted may be back, and then this one still has the details.
+      // The record that another layout deleted may have been recreated. In that case, keep this record for its details.
       const isOutdated = layout.tombstones.has(formatKey(key)) && (records.length === 1 || instance.state !== 'up');
       if (isOutdated) reader.state.delete(key);
     }
@@ -199,7 +212,9 @@ export class CatalogFeed {
     void this.#notify();
   }
 
-  /** Not before the required layouts are listed: a reader that is denied everything keeps its saved lists whole. */
+  /**
+   * Waits until the required layouts are listed, so that a reader with no access at all keeps its saved lists intact.
+   */
   #dropDenied(): void {
     if (this.#layouts.some(({ access, isOptional }) => !isOptional && access !== 'listed')) return;
     for (const layout of this.#layouts.filter(({ access }) => access === 'denied')) {
@@ -248,7 +263,7 @@ export class CatalogFeed {
     skipped.retain({ has: (key) => listed.has(key) || !key.startsWith(directory) });
   }
 
-  /** Returns undefined if the key is not for this feed. */
+  /** Returns undefined if the key does not belong to this feed. */
   #readKey(layout: LayoutState, kv: KeyValue, isDeleted: boolean): InstanceKey | undefined {
     const text = byteStringToUtf8(kv.key);
     const key = splitInstanceKey(text);
@@ -259,11 +274,11 @@ export class CatalogFeed {
     return undefined;
   }
 
-  /** `seenAt` is the latest revision at which the store is known to have had the record. */
+  /** `seenAt` is the latest revision at which the record is known to have existed in the store. */
   #put(layout: LayoutState, key: InstanceKey, kv: KeyValue, seenAt: number, isReset = false): void {
     const { reader, skipped } = this.#parts;
     const text = formatKey(key);
-    // The successor of a usable record cannot bring the instance back, and may remove it.
+    // Replacing a usable record is safe: the update cannot resurrect the instance, and it may remove it.
     if (seenAt < (layout.tombstones.get(text) ?? 0) && this.#recordAt(key)?.instance.state !== 'up') {
       const record = readRegistration(key, toStoredValue(kv));
       if (!(record instanceof InvalidRecord)) reader.state.skip(record);
@@ -285,7 +300,7 @@ export class CatalogFeed {
       if (other.access === 'revoked') state.delete(twin);
       else if (other.revision < revision) {
         other.tombstones.set(formatKey(twin), revision);
-        // Only the deleted record has kept its twin out of the lists.
+        // The deleted record was all that kept its counterpart in this layout out of the lists.
         const uncovered = wasWithdrawn ? this.#recordAt(twin) : undefined;
         if (uncovered === undefined) continue;
         state.delete(twin);
@@ -294,7 +309,7 @@ export class CatalogFeed {
     }
   }
 
-  /** Stores a record if the store still has it. A newer one arrives through the watch. */
+  /** Stores a record if it still exists in the store. Newer versions arrive through the watch. */
   async #reread(layout: LayoutState, key: InstanceKey, modified: number): Promise<void> {
     const { reader, mirrorOptions } = this.#parts;
     const text = formatKey(key);

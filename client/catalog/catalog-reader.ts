@@ -1,4 +1,7 @@
-/** Runs a {@link CatalogState} for an output: mirrors the markers, probes held instances, keeps time and saves it. */
+/**
+ * Drives a {@link CatalogState} for an output: mirrors hold markers, probes held instances, runs timers and persists
+ * the state.
+ */
 import type { KeyValue } from '../../core/wire/messages.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
@@ -19,17 +22,17 @@ import { RecordMirrors } from './record-mirrors.ts';
 import { type HoldStatus, toHoldStatus } from './report.ts';
 
 export const UNPROBED_HOLD_MS = 5 * 60_000;
-/** How long `resolve` and xDS keep instances without a marker if most of them disappear together. */
+/** How long `resolve` and xDS keep unmarked instances when most of them disappear at the same time. */
 const GUARD_MS = 60_000;
-/** Limit on the wait for the first probes, which stays below the timeout of DNS clients. */
+/** Maximum wait for the first probes. Kept below DNS client timeouts. */
 const FIRST_PROBE_WAIT_MS = 800;
-/** Probe results that arrive together are applied together. */
+/** Probe results that arrive within this window are applied as one batch. */
 const BATCH_MS = 20;
 const STARTUP_MS = 15_000;
 const TIMER_MS_MAX = 3_600_000;
 
 export interface HoldOptions {
-  /** The limit on any hold; 0 turns holds off. Default: 24 hours, or 5 minutes without probes. */
+  /** Maximum hold duration, or 0 to disable holds. Default: 24 hours, or 5 minutes without probes. */
   readonly maxMs?: number | undefined;
   readonly probe?: Probe | false | undefined;
   readonly storage?: CatalogStorage | undefined;
@@ -40,9 +43,9 @@ export interface CatalogReaderParts {
   readonly tracker: FreshnessTracker;
   readonly log: Logger;
   readonly mergesLayouts: boolean;
-  /** Default: 60 s, or the limit on holds if that is shorter. */
+  /** Default: 60 s or the maximum hold duration, whichever is shorter. */
   readonly guardMs?: number | undefined;
-  /** Called for changes that do not come from the output's own keys: markers, probes and deadlines. */
+  /** Called for changes caused by markers, probes and deadlines rather than by the output's own keys. */
   onChange(settled: Settled): void;
 }
 
@@ -67,9 +70,9 @@ export class CatalogReader {
   readonly #saver: CatalogSaver | undefined;
   readonly #settling = new ScheduledTask(() => this.#parts.onChange(this.settle()), { unref: true });
   readonly #stop = new AbortController();
-  /** The clock is monotonic, and comparable across restarts. */
+  /** Base for a clock that is monotonic, yet comparable across restarts. */
   readonly #originMs = Date.now() - performance.now();
-  /** Services whose markers are needed, until the next `settle`. */
+  /** Services whose markers the next `settle` must start mirroring. */
   readonly #leased = new Set<string>();
   readonly #demanded = new WeakSet<InstanceList>();
   readonly #announced = new Set<string>();
@@ -108,7 +111,7 @@ export class CatalogReader {
     return toHoldStatus(this.state.holding);
   }
 
-  /** By denied directory: the revision up to which the catalog has its records, or 0 if it has none. */
+  /** Maps each denied directory to the revision up to which the catalog has its records, or to 0 if it has none. */
   get blindSpots(): ReadonlyMap<string, number> {
     return this.#blindSpots;
   }
@@ -120,7 +123,7 @@ export class CatalogReader {
     this.#saver?.noteChange();
   }
 
-  /** Resumes from the storage. Resolves with the saved revision, if there is one. */
+  /** Restores the catalog from storage. Resolves with the saved revision, if any. */
   async load(isRead: (key: InstanceKey) => boolean): Promise<number | undefined> {
     const saved = this.#storage && (await loadCatalog(this.#storage, this.#parts.log));
     if (saved !== undefined) this.restore(saved, isRead);
@@ -146,7 +149,7 @@ export class CatalogReader {
   beginList(revision: number, isFirst: boolean, isKnownReset: boolean): boolean {
     if (this.#firstListMs === undefined) this.#followSaved();
     this.#firstListMs ??= performance.now();
-    // A range that is added later says nothing about the saved catalog.
+    // Only lists made at startup are compared with the saved revision. A range added later is no evidence of a reset.
     const isStartup = isFirst && performance.now() - this.#firstListMs < STARTUP_MS;
     const elapsed = isStartup && this.#saved !== undefined ? revision - this.#saved.revision : 0;
     const isReset = isKnownReset || elapsed < 0 || elapsed >= BUMPED_REVISIONS_MIN;
@@ -158,7 +161,7 @@ export class CatalogReader {
     return isReset;
   }
 
-  /** Returns the reason if the value is no instance, which removes the record. */
+  /** Stores a record. If the value is not a valid instance, removes the record and returns the reason. */
   put(key: InstanceKey, stored: StoredValue, isReset = false): InvalidRecord | undefined {
     const record = readRegistration(key, stored);
     if (record instanceof InvalidRecord) {
@@ -180,7 +183,8 @@ export class CatalogReader {
       if (list.held.length > 0 && (this.#demandsAll || this.#demanded.has(list))) this.#prober.add(list);
     }
     if (settled.lists.length > 0) this.#saver?.noteChange();
-    // Not at once, because a hold often ends within milliseconds, when the marker's deletion or a refusal arrives.
+    // Delay logging, because a hold often ends within milliseconds, when the marker is deleted or a probe's connection
+    // is refused.
     const isUnannounced = ({ name, held }: InstanceList): boolean => held.length > 0 !== this.#announced.has(name);
     if (settled.lists.some(isUnannounced)) this.#announceSoon();
     this.#settleAt(this.state.dueMs);
@@ -188,8 +192,8 @@ export class CatalogReader {
   }
 
   /**
-   * Notes that a client has asked for these lists, or for all, so that their held instances are probed from now on.
-   * Returns a promise if the first answer should wait for the first probes.
+   * Records that a client requested these lists (or all lists, if omitted), so that their held instances are probed
+   * from now on. Returns a promise if the first response should wait for the initial probes.
    */
   demand(lists?: readonly InstanceList[]): Promise<void> | undefined {
     if (this.#demandsAll) return undefined;
@@ -202,7 +206,7 @@ export class CatalogReader {
     return added.some(({ held }) => held.length > 0) ? this.verified(added) : undefined;
   }
 
-  /** Resolves when the held instances have been probed and their markers read, or after a short wait. */
+  /** Resolves when the held instances have been probed and their markers read, or after a short timeout. */
   async verified(lists: readonly InstanceList[]): Promise<void> {
     const isPending = (list: InstanceList): boolean =>
       list.held.some((held) => !this.state.records.isAnswered(list.name) || (list.needsProbe(held) && !held.isProbed));
@@ -221,7 +225,7 @@ export class CatalogReader {
     await this.#saver?.close();
   }
 
-  /** Not before the first list, which shows whether missing markers were lost in a reset. */
+  /** Deferred until the first list, which reveals whether missing markers were lost in a reset. */
   #followSaved(): void {
     for (const { name, instances } of this.state.lists()) {
       if ([...instances.values()].some(({ isMarked }) => isMarked)) this.#leased.add(name);

@@ -1,4 +1,4 @@
-/** Keeps a reader's catalog on disk, without slowing the reader down. */
+/** Persists a reader's catalog to disk without slowing the reader down. */
 import { mkdir, readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
@@ -8,7 +8,7 @@ import { readSavedCatalog, type SavedCatalog, writeSavedCatalog } from '../../mo
 import { InvalidRecord } from '../../model/invalid-record.ts';
 
 const SAVE_INTERVAL_MS_MIN = 1_000;
-/** A large catalog is saved less often, so that saving takes at most this share of the time. */
+/** Large catalogs are saved less often, so that saving takes at most this fraction of the time. */
 const SAVE_TIME_SHARE = 0.05;
 
 export interface CatalogStorage {
@@ -34,7 +34,7 @@ export function catalogFile(path: string): CatalogStorage {
   };
 }
 
-/** Never rejects: a reader without its saved catalog only loses what it knew before the restart. */
+/** Never rejects. Without its saved catalog, a reader only loses its pre-restart state. */
 export async function loadCatalog(storage: CatalogStorage, log: Logger): Promise<SavedCatalog | undefined> {
   const found = await storage.load().then(
     (json) => (json === undefined ? undefined : readSavedCatalog(json)),
@@ -65,14 +65,14 @@ export class CatalogSaver {
     this.#saves.runIn(this.#nextMs - performance.now());
   }
 
-  /** Saves once more, which also records the latest confirmation. */
+  /** Performs a final save, which also records the latest confirmation time. */
   async close(): Promise<void> {
     if (this.#saves.isClosed) return;
     await this.#saves.close();
     if (this.#isUsed) await this.#save();
   }
 
-  /** A change during a save was scheduled before that save had set the next time. */
+  /** Rechecks the due time, because a change made during a save is scheduled before that save updates it. */
   async #saveIfDue(): Promise<void> {
     if (performance.now() < this.#nextMs) this.noteChange();
     else await this.#save();

@@ -1,4 +1,4 @@
-/** Finds out whether the markers that a list lacks were deleted, or lost in a restore or rebuild. */
+/** Determines whether markers missing from a list were deleted, or were lost in a restore or rebuild. */
 import { byteStringToUtf8, utf8ToByteString } from '../../core/util/bytes.ts';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
 import { groupBy } from '../../model/grouping.ts';
@@ -14,7 +14,7 @@ import { prefixRange, textOf } from '../kv/key.ts';
 import type { FreshnessTracker } from '../mirror/freshness.ts';
 import { type MirrorClient, mirror, readConfirmed, type TailOptions } from '../mirror/mirror.ts';
 
-/** For more writers, the records of all are mirrored instead. */
+/** Above this many writers, a single mirror covers all writer records. */
 export const SEPARATE_WRITERS_MAX = 64;
 
 export interface LostMarkerParts {
@@ -22,14 +22,14 @@ export interface LostMarkerParts {
   readonly tracker: FreshnessTracker;
   readonly signal: AbortSignal;
   onDeleted(markers: readonly LostMarker[]): void;
-  /** Returns the delay until the next attempt in milliseconds. */
+  /** Returns the retry delay in milliseconds. */
   onDenied(): number;
 }
 
-/** By the prefix of their writer's records. */
+/** Lost markers, keyed by their writer's record prefix. */
 type ByWriter = Map<string, LostMarker[]>;
 
-/** Follows the writers' records until each marker has been written again or is known to be deleted. */
+/** Watches the writers' records until each marker has been rewritten or is known to be deleted. */
 export async function followLostMarkers(markers: readonly LostMarker[], parts: LostMarkerParts): Promise<void> {
   const byWriter = groupBy(markers, ({ origin }) => formatWriterPrefix(origin.writer));
   if (byWriter.size > SEPARATE_WRITERS_MAX) await follow(WRITERS_PREFIX, byWriter, parts);
@@ -66,7 +66,10 @@ function findCovered({ key, value }: KeyValue, pending: ByWriter): LostMarker[] 
   return record === undefined ? [] : markers!.filter(({ origin }) => coversMarker(record, origin));
 }
 
-/** The writer may have restored the marker together with its record, and that event arrives on another watch. */
+/**
+ * Reads the marker directly, because the writer may have restored it along with its record, and that event arrives on a
+ * different watch.
+ */
 async function isMissing(client: MirrorClient, { tracked }: LostMarker, options: TailOptions): Promise<boolean> {
   const { name, id } = tracked.instance;
   const request = { key: utf8ToByteString(`${MARKERS_PREFIX}${name}/${id}`), count_only: true };

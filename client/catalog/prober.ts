@@ -10,12 +10,12 @@ import { formatEndpoint } from '../../model/services/instance.ts';
 
 export const PROBE_INTERVAL_MS = 5_000;
 const PROBE_JITTER_MS = 1_000;
-/** Outlasts two retransmissions of the SYN, so that one lost packet hides nothing. */
+/** Long enough for two SYN retransmissions, so that a single lost packet does not hide an instance. */
 const PROBE_TIMEOUT_MS = 3_500;
-/** Limit on concurrent probes, each of which takes a file descriptor. */
+/** Maximum number of concurrent probes. Each uses a file descriptor. */
 export const PROBES_MAX = 256;
 
-/** Resolves with undefined if the probe could not be made. */
+/** Resolves with undefined if the probe could not be performed. */
 export type Probe = (ip: string, port: number, signal: AbortSignal) => Promise<ProbeResult | undefined>;
 
 export const probeAnyAddress: Probe = (host, port, signal) =>
@@ -28,7 +28,7 @@ export const probeAnyAddress: Probe = (host, port, signal) =>
       socket.destroy();
       resolve(result);
     };
-    // After a stall of this process, timers run before the sockets are read.
+    // After a process stall, timers fire before sockets are polled, so give the socket one more chance.
     const timer = setTimeout(() => setImmediate(end, 'timeout'), PROBE_TIMEOUT_MS).unref();
     socket.on('connect', () => end('open'));
     socket.on('error', (error: NodeJS.ErrnoException) => {
@@ -38,7 +38,9 @@ export const probeAnyAddress: Probe = (host, port, signal) =>
     forget = onAbort(signal, () => end(undefined));
   });
 
-/** Anybody with write permission chooses the addresses, so link-local and metadata addresses are never probed or held. */
+/**
+ * Anyone with write permission controls these addresses, so link-local and metadata addresses are never probed or held.
+ */
 export const probeTcp: Probe = async (ip, port, signal) =>
   isForbidden(ip) ? 'refused' : probeAnyAddress(ip, port, signal);
 
@@ -111,7 +113,7 @@ export class Prober {
   }
 }
 
-/** Drops the instances that are no longer held at this address. Returns the number left. */
+/** Drops instances that are no longer held at this address. Returns the number remaining. */
 function prune(target: Target): number {
   for (const [held, list] of target.instances) {
     const isKept = list.instances.get(held.instance.id) === held && held.isHeld;

@@ -1,4 +1,4 @@
-/** Mirrors the hold markers and overrides of the services that a reader has seen on a lease. */
+/** Mirrors the hold markers and overrides of services for which the reader has seen leased keys. */
 import type { RosterError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { EventType } from '../../core/wire/messages.ts';
@@ -12,10 +12,10 @@ import type { FreshnessTracker } from '../mirror/freshness.ts';
 import { type MirrorClient, mirror } from '../mirror/mirror.ts';
 import { followLostMarkers } from './lost-markers.ts';
 
-/** For more services, the whole prefixes are mirrored instead. */
+/** Above this many services, the entire prefixes are mirrored instead. */
 export const SEPARATE_SERVICES_MAX = 16;
 
-/** Permissions are granted one by one, so saved holds outlast the first denial by this long. */
+/** Permissions are granted one at a time, so saved holds survive the first denial for this long. */
 const GRANT_GRACE_MS = 5_000;
 
 export interface RecordMirrorParts {
@@ -51,7 +51,7 @@ export class RecordMirrors {
     }
   }
 
-  /** The reader starts with saved markers, which the store last confirmed at this time. */
+  /** Records that the reader started from saved markers, which the store last confirmed at `confirmedMs`. */
   resumeFrom(confirmedMs: number): void {
     this.#resumedFromMs = confirmedMs;
   }
@@ -100,7 +100,7 @@ export class RecordMirrors {
         const isReset = update.cause === 'reset' || performance.now() < this.#resetUntilMs;
         search.abort();
         search = new AbortController();
-        // After so long, the record of a writer that has stopped cleanly may have expired.
+        // After a gap this long, the record of a writer that shut down cleanly may have expired.
         if (gapMs >= HOLD_MS_MAX && !isReset) for (const each of lost) state.retract(each);
         else void this.#follow(lost, search.signal);
         this.#resumedFromMs = undefined;

@@ -1,19 +1,19 @@
-/** Holds in the form that every program uses in its health endpoint, status and metrics. */
+/** The common representation of holds, used by every component's health endpoint, status output and metrics. */
 import { groupBy } from '../../model/grouping.ts';
 import type { InstanceList } from '../../model/holds/instance-list.ts';
 
 export interface HoldStatus {
   readonly service: string;
-  /** The IDs of the expired instances that are still handed out. */
+  /** The IDs of the expired instances that are still being served. */
   readonly instances: readonly string[];
-  /** When the first of them expired, in ISO 8601. */
+  /** The earliest expiry time among them, in ISO 8601 format. */
   readonly since: string;
 }
 
-/** Names only this many services in a sentence. */
+/** Maximum number of services to name in a summary. */
 const NAMED_MAX = 5;
 
-/** Lists of one service under different prefixes are reported together. */
+/** Merges a service's lists from different prefixes into one status. */
 export function toHoldStatus(lists: readonly InstanceList[]): HoldStatus[] {
   const services = new Map<string, { ids: Set<string>; sinceMs: number }>();
   for (const list of lists) {
@@ -37,7 +37,7 @@ export function mergeHolds(holds: readonly HoldStatus[]): HoldStatus[] {
   }));
 }
 
-/** One sentence; undefined if nothing is held. */
+/** Returns a one-sentence summary, or undefined if nothing is held. */
 export function describeHolds(holds: readonly HoldStatus[]): string | undefined {
   if (holds.length === 0) return undefined;
   const named = holds
@@ -47,7 +47,7 @@ export function describeHolds(holds: readonly HoldStatus[]): string | undefined 
   return `holding expired instances of ${named.join(', ')}${more}; check their agents`;
 }
 
-/** Returns lines in Prometheus' text format. */
+/** Formats hold metrics in the Prometheus text format. */
 export function formatHoldMetrics(holds: readonly HoldStatus[]): string {
   const quote = (text: string): string => text.replace(/[\\"]/g, '\\$&').replaceAll('\n', '\\n');
   return [

@@ -1,4 +1,4 @@
-/** The instances of a service, as `roster registrator` registers them, followed live. */
+/** A live view of the service instances that `roster registrator` registers. */
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { type Logger, silentLogger } from '../../lib/host/log.ts';
 import type { InstanceList } from '../../model/holds/instance-list.ts';
@@ -16,23 +16,23 @@ import { CatalogFeed } from './catalog-feed.ts';
 import { CatalogReader } from './catalog-reader.ts';
 
 export interface ResolveOptions extends LiveOptions {
-  /** The prefix or prefixes of the registrator's layouts. Default `/services` and `/catalog`. */
+  /** The prefix or prefixes of the agent's layouts. Default: `/services` and `/catalog`. */
   prefix?: string | readonly string[];
-  /** Prefer instances whose attribute `zone` has this value. */
+  /** Prefer instances whose `zone` attribute has this value. */
   zone?: string;
   /**
-   * How long to hold instances if over half of them expire together, in milliseconds; 0 for never. Default: 24 hours
-   * while they accept connections, and 60,000 for instances without a hold marker.
+   * How long to hold instances when more than half of them expire together, in milliseconds. 0 disables holds. Default:
+   * 24 hours as long as they accept connections, or 60,000 ms for instances without a hold marker.
    */
   keepMs?: number;
-  /** Set to false to hold instances without probing them, by default for 5 minutes. */
+  /** Set to false to hold instances without probing them. The default hold then lasts 5 minutes. */
   probe?: boolean;
 }
 
 export interface PickOptions {
-  /** Overrides the zone of the service. */
+  /** Overrides the zone passed to `resolve`. */
   zone?: string;
-  /** Instances that have just failed. */
+  /** Instances to exclude, such as those that just failed. */
   except?: Iterable<Pick<Instance, 'id'>>;
 }
 
@@ -46,11 +46,11 @@ const checkResolve = namesCheck<ResolveOptions>({
 });
 const checkPick = namesCheck<PickOptions>({ zone: 'call', except: 'call' });
 
-/** An instance that can be used. */
+/** An instance that is available for use. */
 export interface ServiceInstance extends Instance {
-  /** The store no longer lists it, and it is kept because many others have disappeared with it. */
+  /** Set if the instance is no longer in the store but is being held because many others disappeared with it. */
   readonly held?: true;
-  /** `ip:port`, ready for a URL. */
+  /** `ip:port`, formatted for use in a URL. */
   readonly address: string;
 }
 
@@ -64,9 +64,9 @@ export class Service extends Live<readonly ServiceInstance[]> {
   readonly #feed: CatalogFeed;
   #loading: Promise<void> | undefined;
   #isLive = false;
-  /** Whether the service's instances have markers, so that an empty list is no accident. */
+  /** Whether the service's instances have had hold markers, in which case an empty list is intentional. */
   #wasMarked = false;
-  /** Decided when a list is made, because the catalog can change again before it is saved. */
+  /** Determined when a list is built, because the catalog can change again before the list is saved. */
   readonly #worthSaving = new WeakSet<readonly ServiceInstance[]>();
 
   constructor(client: KeyCalls, name: string, options: ResolveOptions) {
@@ -109,8 +109,8 @@ export class Service extends Live<readonly ServiceInstance[]> {
   }
 
   /**
-   * Chooses an instance at random, by weight: one in the own zone if there is any. Throws an error of the kind
-   * `unreachable` if no instance is up.
+   * Picks an instance by weighted random selection, preferring the caller's zone. Throws an error of kind `unreachable`
+   * if no instance is available.
    */
   pick(options: PickOptions = {}): ServiceInstance {
     checkPick('pick', options);
@@ -137,15 +137,15 @@ export class Service extends Live<readonly ServiceInstance[]> {
   protected async follow(signal: AbortSignal): Promise<void> {
     this.#loading ??= this.#load();
     await this.#loading;
-    // `Live` has reported the failure of an earlier call under the default source.
+    // Clear any earlier failure, which `Live` recorded under the default source.
     this.tracker.forget(undefined);
     await this.#feed.follow(signal);
   }
 
-  /** The first value comes from the file if the store cannot be read. */
+  /** If the store is unreadable, the initial value comes from the snapshot file. */
   protected interpret({ layers }: Snapshot): ServiceInstance[] {
     if (this.#isLive) return this.#instances();
-    // Only a file of an earlier version has instances that the reader has not loaded yet.
+    // Only snapshot files from earlier versions contain instances that the reader has not already loaded.
     for (const [index, { values }] of this.#lists().length === 0 ? layers.entries() : []) {
       for (const [id, value] of Object.entries(values)) {
         this.#reader.put(
@@ -191,9 +191,9 @@ export class Service extends Live<readonly ServiceInstance[]> {
 
   #instances(): ServiceInstance[] {
     const [list] = this.#lists();
-    // Callers connect to the port.
+    // Skip instances without a port, since callers need one to connect.
     const instances = list?.guarded(({ port }) => port !== 0).map(toServiceInstance) ?? [];
-    // By layout and ID, whichever layout was listed first. Held instances come last.
+    // Sort by layout and then ID, regardless of which layout was listed first. Held instances come last.
     const rank = ({ id, held }: ServiceInstance): number => {
       const records = list?.instances.get(id)?.records ?? [];
       return held ? this.#roots.length : Math.min(...records.map(({ prefix }) => this.#roots.indexOf(prefix)));
@@ -201,7 +201,8 @@ export class Service extends Live<readonly ServiceInstance[]> {
     instances.sort((a, b) => rank(a) - rank(b) || (a.id < b.id ? -1 : 1));
     const isMarked = ({ id }: ServiceInstance): boolean => list?.instances.get(id)?.isMarked === true;
     this.#wasMarked ||= instances.some(isMarked);
-    // The guard is not saved, so the file of a service without markers keeps the list from before it.
+    // The guard is not persisted, so for a service without markers the file keeps the last list from before the guard
+    // took effect.
     const isGuarded = instances.some((instance) => instance.held && !isMarked(instance));
     if (this.#wasMarked || (instances.length > 0 && !isGuarded)) this.#worthSaving.add(instances);
     return instances;
@@ -220,7 +221,7 @@ function toServiceInstance({ created: _created, modified: _modified, ...instance
   return { ...instance, address: formatEndpoint(instance) };
 }
 
-/** The library has no log. */
+/** The library has no logger, so warnings are emitted as process warnings. */
 function warningLogger(name: string): Logger {
   const warn = ({ reason }: { reason?: string }, message: string): void => {
     process.emitWarning(`service ${name}: ${message}${reason === undefined ? '' : ` (${reason})`}`, 'RosterWarning');

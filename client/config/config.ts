@@ -1,6 +1,6 @@
 /**
- * The configuration of a program: the keys under some prefixes as one typed object, followed live. All layers are read
- * in one transaction, so a change of several keys is never seen in parts.
+ * An application's configuration: the keys under one or more prefixes, merged into a typed object that is kept up to
+ * date. All layers are read in one transaction, so a multi-key change is never seen partially applied.
  */
 
 import { hostname } from 'node:os';
@@ -27,27 +27,30 @@ import type { Fallback, ReleaseSubscription } from './release-subscription.ts';
 import type { StandardSchema } from './standard-schema.ts';
 import { validate, validateDecrypted } from './validation.ts';
 
-/** Limit on the layers, below the limit of etcd on the operations of a transaction. */
+/** Maximum number of layers. Kept below etcd's limit on operations per transaction. */
 export const LAYERS_MAX = 100;
-/** With releases, each layer needs two. */
+/** With releases, each layer takes two operations. */
 const RELEASED_LAYERS_MAX = 60;
-/** Changes that follow each other within this time are read together, so that they cause one reaction. */
+/** Debounce window: changes within it are read together and trigger a single update. */
 const SETTLE_MS = 100;
 const FALLBACK_TIMEOUT_MS = 5_000;
 
 export interface ConfigOptions<T = ConfigTree> extends LiveOptions {
-  /** A schema of zod, Valibot, ArkType or any other with the interface Standard Schema. All values come in as text. */
+  /** A schema from Zod, Valibot, ArkType or any other Standard Schema library. All input values are strings. */
   schema?: StandardSchema<T>;
-  /** Instead of `schema`: return numbers, booleans and lists as the JSON Schemas of the prefixes declare them. */
+  /**
+   * An alternative to `schema`: converts values to the numbers, booleans and lists that the prefixes' JSON Schemas
+   * declare.
+   */
   typed?: boolean;
-  /** The service that this program belongs to. The store then tells people that it reads these prefixes. */
+  /** The service that this application belongs to. If set, operators can see that the service reads these prefixes. */
   service?: string;
   /**
-   * The name of this program, unique among all with this configuration, such as the host's. The store then tells which
-   * release it runs, and it can be among the first to try one.
+   * A name for this instance, such as the hostname, that is unique among all instances using this configuration. If
+   * set, the instance reports which release it runs and is eligible for canaries.
    */
   instance?: string;
-  /** What those can be chosen by besides their names, such as `{ zone: 'a' }`. */
+  /** Labels for selecting canary instances other than by name, such as `{ zone: 'a' }`. */
   labels?: Readonly<Record<string, string>>;
   /** Key file for encrypted values; see `rosterctl config encrypt`. Without it, those values stay encrypted. */
   secretKeyFile?: string;
@@ -64,22 +67,22 @@ const checkConfig = namesCheck<ConfigOptions<unknown>>({
   secretKeyFile: 'call',
 });
 
-/** The outcome of one read of the configuration. */
+/** The outcome of one configuration read. */
 export interface Evaluation {
   readonly keys: Snapshot;
-  /** False if the keys are invalid or rejected, so that the value is an earlier one. */
+  /** False if the keys are invalid or were rejected, in which case an earlier value is in use. */
   readonly isCurrent: boolean;
-  /** The prefixes whose canary the value includes. */
+  /** The prefixes whose canaries are included in the value. */
   readonly canaries: readonly string[];
-  /** By prefix: the release that this instance should run. */
+  /** The release that this instance should run, by prefix. */
   readonly releases: Readonly<Record<string, number>>;
-  /** Tells the store that this instance runs the value, or why it cannot. */
+  /** Reports to the store that this instance is running the value, or why it cannot. */
   report(): void;
 }
 
 type Wait = (signal: AbortSignal) => Promise<void>;
 
-/** How many configurations this program has told of. */
+/** Number of configurations whose reads this process has reported. */
 let told = 0;
 
 export class Config<T = ConfigTree> extends Live<T> {
@@ -91,14 +94,14 @@ export class Config<T = ConfigTree> extends Live<T> {
   readonly #secretKeyFile: string | undefined;
   readonly #service: string | undefined;
   #hasTold = false;
-  /** The keys as they were last read. */
+  /** The most recently read keys. */
   #live: Snapshot | undefined;
-  /** Set until the rejected keys change. */
+  /** The rejected drift and its fallback. Cleared when the keys change. */
   #drift: { readonly layers: Snapshot['layers']; readonly reason: Error; readonly stable: Fallback } | undefined;
   readonly #instance: Instance | undefined;
-  /** Undefined if the program has not said who it is, or may not read releases. */
+  /** Undefined if no instance name was given, or if the user lacks permission to read releases. */
   #releases: ReleaseSubscription | undefined;
-  /** Evaluates the latest keys again, without reading them. */
+  /** Re-evaluates the latest keys without rereading them. */
   #reevaluate: (() => Promise<void>) | undefined;
   #evaluation: Promise<unknown> = Promise.resolve();
 
@@ -155,7 +158,10 @@ export class Config<T = ConfigTree> extends Live<T> {
     }
   }
 
-  /** Rejects the canaries in use and returns to the keys, even during an outage. Returns false if it cannot, or none is in use. */
+  /**
+   * Rejects the active canaries and reverts to the current keys, even during an outage. Returns false if no canary is
+   * active or reverting fails.
+   */
   protected async rejectCanaries(reason: Error): Promise<boolean> {
     if (this.#reevaluate === undefined || !this.#releases?.rejectRunning(reason)) return false;
     return this.#reevaluate().then(
@@ -164,7 +170,10 @@ export class Config<T = ConfigTree> extends Live<T> {
     );
   }
 
-  /** Rejects the keys, and uses the stable releases until they change. Returns false if that would not change the value. */
+  /**
+   * Rejects the current keys and uses the stable releases until the keys change. Returns false if this would not change
+   * the value.
+   */
   protected async rejectDrift(reason: Error): Promise<boolean> {
     const live = this.#live;
     if (live === undefined) return false;
@@ -176,7 +185,7 @@ export class Config<T = ConfigTree> extends Live<T> {
       await this.#reevaluate?.();
       return this.value !== rejected;
     } catch {
-      // The releases are unreadable or invalid, so there is nothing to return to.
+      // The releases are unreadable or invalid, so there is nothing to fall back to.
       return false;
     }
   }
@@ -185,17 +194,17 @@ export class Config<T = ConfigTree> extends Live<T> {
     report();
   }
 
-  /** For an instance that does not run the current value. */
+  /** Reports the outcome for an instance that is not running the current value. */
   protected reportOutcome(prefix: string, outcome: Outcome): void {
     this.#releases?.report(prefix, outcome);
   }
 
-  /** Whether the program restarts for every change, without regard to its other instances. */
+  /** Whether the application restarts on every change, without coordinating with its other instances. */
   protected get restartsAtOnce(): boolean {
     return false;
   }
 
-  /** Resolves when the read that gave the current value has been noted. */
+  /** Resolves once the read that produced the current value has been evaluated. */
   protected get evaluated(): Promise<unknown> {
     return this.#evaluation;
   }
@@ -212,13 +221,13 @@ export class Config<T = ConfigTree> extends Live<T> {
     return used;
   }
 
-  /** Uses the canaries of this instance if they are valid, or else the keys. */
+  /** Applies this instance's canaries if they are valid, and otherwise the current keys. */
   async #use(snapshot: Snapshot, signal: AbortSignal): Promise<void> {
     const releases = this.#releases;
     this.#live = snapshot;
     if (!isDeepStrictEqual(this.#drift?.layers, snapshot.layers)) this.#drift = undefined;
     const all = releases?.canaries ?? [];
-    // One bad canary must not be blamed on those of other layers.
+    // Also try omitting each canary, so that one bad canary does not get those of other layers rejected.
     const attempts = [all, ...all.map((omitted) => all.filter((prefix) => prefix !== omitted))];
     let rejection: Error | undefined;
     for (const running of attempts.filter(({ length }) => length > 0)) {
@@ -233,14 +242,17 @@ export class Config<T = ConfigTree> extends Live<T> {
     this.#settle({ keys: snapshot, isCurrent: isValid && stable === undefined, canaries: [] }, rejection, reason);
   }
 
-  /** `rejection`: why a canary is not in use. `keysError`: why the keys are not. */
+  /** `rejection` is the reason a canary is not in use, and `keysError` is the reason the current keys are not. */
   #settle(used: Omit<Evaluation, 'releases' | 'report'>, rejection: Error | undefined, keysError = this.problem): void {
     const report =
       this.#releases?.settle(used.canaries, rejection, keysError, this.#schema !== undefined) ?? (() => {});
     this.noteEvaluation({ ...used, releases: this.#releases?.listDue(used.canaries) ?? {}, report });
   }
 
-  /** Keys that somebody has broken must not keep a program from starting: releases have values that have worked. */
+  /**
+   * Falls back to released values, which are known to have worked, so that broken keys cannot prevent an application
+   * from starting.
+   */
   async #startEarlier(snapshot: Snapshot, signal: AbortSignal): Promise<void> {
     for (const { state, runs } of (await this.#releases?.loadFallbacks(snapshot, signal)) ?? []) {
       if ((await this.tried(state)) !== undefined) continue;
@@ -251,7 +263,7 @@ export class Config<T = ConfigTree> extends Live<T> {
 
   async #followReleases(): Promise<ReleaseSubscription | undefined> {
     if (this.#instance === undefined) return undefined;
-    // Most programs do not need it.
+    // Imported lazily, since most applications do not need it.
     const { ReleaseSubscription } = await import('./release-subscription.ts');
     const instance = { ...this.#instance, restartsAtOnce: this.restartsAtOnce };
     return new ReleaseSubscription(this.#client, this.#prefixes, instance, this.#service);
@@ -273,15 +285,17 @@ export class Config<T = ConfigTree> extends Live<T> {
       : validateDecrypted(this.#schema, decrypted, layers);
   }
 
-  /** Undefined if nothing was decrypted. The snapshot file and the reports only ever have the encrypted values. */
+  /**
+   * Returns undefined if nothing was decrypted. The snapshot file and the reports only ever contain encrypted values.
+   */
   async #decrypt(layers: Snapshot['layers']): Promise<Snapshot['layers'] | undefined> {
     if (this.#secretKeyFile === undefined) return undefined;
-    // Most programs do not need it.
+    // Imported lazily, since most applications do not need it.
     const { openLayers } = await import('../secrets/open-layers.ts');
     return openLayers(layers, this.#secretKeyFile);
   }
 
-  /** Called before the key file is read, so that no change after that is missed. */
+  /** Must be called before the key file is read, so that no later change is missed. */
   async #followKeyFile(): Promise<Wait | undefined> {
     const file = this.#secretKeyFile;
     if (file === undefined) return undefined;
@@ -294,7 +308,7 @@ export class Config<T = ConfigTree> extends Live<T> {
     const service = this.#service;
     if (service === undefined || this.#hasTold) return;
     this.#hasTold = true;
-    // Most programs do not need it.
+    // Imported lazily, since most applications do not need it.
     const { keepReads } = await import('../presence/reads.ts');
     const keys = this.#prefixes.map((prefix) => prefix || '/');
     keepReads(this.#client, service, `${hostname()}:${process.pid}:${++told}`, keys, { signal });
@@ -327,7 +341,10 @@ export class Config<T = ConfigTree> extends Live<T> {
     return { snapshot: { revision: response.header!.revision, layers }, lists };
   }
 
-  /** A program that may only read its keys still gets them. Returns false if the releases were not the cause. */
+  /**
+   * Stops reading denied releases, so that an application with access only to its keys still receives them. Returns
+   * false if the releases did not cause the denial.
+   */
   async #dropDeniedReleases({ message }: Error, signal: AbortSignal): Promise<boolean> {
     const releases = this.#releases;
     if (releases === undefined) return false;
@@ -350,7 +367,7 @@ function instanceOf({ instance, labels }: ConfigOptions<unknown>): Instance | un
   return instance === undefined ? undefined : { name: instance, labels: labels ?? {} };
 }
 
-/** Without the slash, `config/web` would include `config/website`. */
+/** Ensures a trailing slash. Without it, `config/web` would also match `config/website`. */
 export function folderOf(prefix: string): string {
   if (typeof prefix !== 'string') throw wrong('prefix', 'a string', prefix);
   return prefix === '' || prefix.endsWith('/') ? prefix : `${prefix}/`;

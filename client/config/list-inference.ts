@@ -1,7 +1,8 @@
 /**
- * Finds out which directories of numbered keys a schema expects as lists. A Standard Schema cannot be inspected, only run,
- * so the first run gets objects only, and whatever passes then is final. Where the schema rejects a directory, the next runs
- * try lists there. A union reports its own path instead of the member's, so they also try the directories under it.
+ * Infers which directories of numbered keys a schema expects as lists. A Standard Schema can only be run, not
+ * inspected, so the first run passes every directory as an object, and anything accepted then is final. Where the
+ * schema rejects a directory, later runs try it as a list. A union reports its own path instead of the failing
+ * member's, so later runs also try the subdirectories.
  */
 import { type Directory, findNode, isDirectory, isListIndex, readList, toPlain } from '../../model/config/tree.ts';
 import { append } from '../../model/grouping.ts';
@@ -16,12 +17,12 @@ interface Search {
   readonly remaining: Guess[];
 }
 
-/** With more groups of candidates under one rejected directory, only the likely combinations are tried. */
+/** If a rejected directory has more candidate groups than this, only the likely combinations are tried. */
 const EXHAUSTIVE_GROUPS_MAX = 6;
 
 export async function validateTree<T>(schema: StandardSchema<T>, tree: Tree): Promise<SchemaResult<T>> {
   const searches = new Map<Tree, Search>();
-  // Ends because each directory gets at most one search, and each run consumes a guess.
+  // Terminates because each directory gets at most one search, and each run consumes a guess.
   for (;;) {
     const lists = new Set([...searches.values()].flatMap(({ current }) => current));
     const result = await schema['~standard'].validate(toPlain(tree, lists));
@@ -51,7 +52,7 @@ function advance(searches: ReadonlyMap<Tree, Search>, rejected: ReadonlySet<Tree
   return hasAdvanced;
 }
 
-/** Each guess precedes its supersets, so no directory becomes a list without need. */
+/** Orders each guess before its supersets, so that no directory becomes a list unnecessarily. */
 function planGuesses(directory: Tree, issue: SchemaIssue, lists: ReadonlySet<Tree>): Guess[] {
   const groups = groupCandidates(directory, lists);
   if (groups.length === 0) return [];
@@ -59,11 +60,14 @@ function planGuesses(directory: Tree, issue: SchemaIssue, lists: ReadonlySet<Tre
     groups.length <= EXHAUSTIVE_GROUPS_MAX
       ? Array.from({ length: 2 ** groups.length - 1 }, (_, i) => groups.filter((_, bit) => (i + 1) & (1 << bit)).flat())
       : [...groups, ...groups.map((omitted) => groups.filter((group) => group !== omitted).flat()), groups.flat()];
-  // If all of them fail, the last run determines the error message, so it gets what the schema has asked for.
+  // If every guess fails, the last run determines the error message, so end with the shape that the schema expects.
   return [...guesses, asksForList(issue) ? [directory] : []];
 }
 
-/** The directories that could be lists, outermost first. `pools/0/hosts` and `pools/1/hosts` form one group. */
+/**
+ * Groups the directories that could be lists, outermost first. For example, `pools/0/hosts` and `pools/1/hosts` form
+ * one group.
+ */
 function groupCandidates(root: Tree, lists: ReadonlySet<Tree>): Tree[][] {
   const groups = new Map<string, Tree[]>();
   const visit = (directory: Tree, pattern: string): void => {
@@ -76,7 +80,9 @@ function groupCandidates(root: Tree, lists: ReadonlySet<Tree>): Tree[][] {
   return [...groups.values()];
 }
 
-/** Messages are not standardized, so this only improves errors and never decides whether a configuration is valid. */
+/**
+ * Issue messages are not standardized, so this heuristic only improves error messages and never determines validity.
+ */
 const asksForList = ({ message }: SchemaIssue): boolean => /\b(?:array|list|tuple)\b/i.test(message);
 
 function explainGap(issue: SchemaIssue, tree: Tree): SchemaIssue {

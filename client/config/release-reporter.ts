@@ -1,4 +1,6 @@
-/** Reports which releases an application runs; see model/releases/report.ts. Writes only changes. */
+/**
+ * Reports which releases an application is running; see model/releases/report.ts. Writes only when the report changes.
+ */
 import { hostname } from 'node:os';
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import { sleep } from '../../lib/host/wait.ts';
@@ -16,12 +18,12 @@ import type { KeyCalls } from '../kv/key-calls.ts';
 import { KeptKey } from '../presence/kept-key.ts';
 import { REPORT_TTL_SECONDS, SubscriberKey } from './subscriber-key.ts';
 
-/** Instances that learn of a release together report it within this time. */
+/** Instances that receive a release at the same time spread their reports over this window. */
 const SPREAD_MS = 2_000;
 
 export type ReportingInstance = Instance & Pick<SubscriberReport, 'restartsAtOnce'>;
 
-/** One for each client and instance name. */
+/** One reporter per client and instance name. */
 const reports = new WeakMap<KeyCalls, Map<string, ReleaseReporter>>();
 
 export class ReleaseReporter {
@@ -30,7 +32,7 @@ export class ReleaseReporter {
   readonly #runs = new Map<string, number>();
   readonly #rejections = new Map<string, Rejection>();
   readonly #services = new Map<string, string | undefined>();
-  /** By prefix. */
+  /** Subscriber keys, by prefix. */
   readonly #scoped = new Map<string, SubscriberKey>();
   readonly #ended = new AbortController();
   #users = 0;
@@ -44,7 +46,7 @@ export class ReleaseReporter {
     this.#instance = instance;
   }
 
-  /** Must be closed as often as it was opened. */
+  /** Reference-counted: each `open` must be paired with a `close`. */
   static open(client: KeyCalls, instance: ReportingInstance): ReleaseReporter {
     const known = reports.get(client) ?? new Map<string, ReleaseReporter>();
     reports.set(client, known);
@@ -85,7 +87,7 @@ export class ReleaseReporter {
     if (this.#shared === undefined) {
       const key = PROGRAMS_PREFIX + this.#instance.name;
       this.#shared = new KeptKey(this.#client, key, this.#content(), { ttlSeconds: REPORT_TTL_SECONDS, signal });
-      // Later problems are those of the store, which others report.
+      // Later errors are store problems, which are reported elsewhere.
       this.#shared.on('problem', () => {});
       this.#writeScoped();
       await this.#shared.start().catch((error: Error) => this.#noteSharedError(error));
@@ -120,7 +122,7 @@ export class ReleaseReporter {
     } else if (!(error instanceof RosterError && error.status === GrpcStatus.CANCELLED)) warn(error.message);
   }
 
-  /** Permission for either kind of report is enough. */
+  /** Warns only if both kinds of report are denied, since either one is sufficient. */
   #warnOfDenial(): void {
     const denied = [...this.#scoped.values()].find(({ isDenied }) => isDenied);
     if (denied === undefined || !this.#isSharedDenied || this.#hasWarned) return;

@@ -1,4 +1,7 @@
-/** Connects `client.config` to model/releases: turns releases into layers, and reports which ones the instance runs. */
+/**
+ * Connects `client.config` to model/releases: converts releases into layers and reports which releases the instance is
+ * running.
+ */
 import { byteStringToUtf8, toByteString, utf8ToByteString } from '../../core/util/bytes.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import { RangeRequest, type ResponseOp } from '../../core/wire/messages.ts';
@@ -28,14 +31,14 @@ import { ReleaseReporter, type ReportingInstance } from './release-reporter.ts';
 
 interface LayerAssignment extends Assignment {
   readonly prefix: string;
-  /** The previous stable release; 0 for none. */
+  /** The previous stable release, or 0 if there is none. */
   readonly previous: number;
 }
 
 /** Released values for an application that cannot start with the current keys. */
 export interface Fallback {
   readonly state: Snapshot;
-  /** The release of each prefix. */
+  /** The release number for each prefix. */
   readonly runs: ReadonlyMap<string, number>;
 }
 
@@ -49,7 +52,7 @@ export class ReleaseSubscription {
   #ranges: readonly RangeRequest[];
   #assignments: readonly LayerAssignment[] = [];
   #running: readonly LayerAssignment[] = [];
-  /** By prefix: the last canary that was valid, but failed in use. */
+  /** The last canary that passed validation but failed at run time, by prefix. */
   readonly #failed = new Map<string, { readonly release: number | undefined; readonly reason: Error }>();
   #closed: Promise<void> | undefined;
   #lastWarning: string | undefined;
@@ -67,12 +70,14 @@ export class ReleaseSubscription {
     this.#reporter = ReleaseReporter.open(client, instance);
   }
 
-  /** Must be read at the same revision as the values. */
+  /** The ranges that hold the release records. They must be read at the same revision as the values. */
   ranges(): readonly RangeRequest[] {
     return this.#ranges;
   }
 
-  /** Drops the layers whose releases the user may not read, such as a shared one. Returns false if none remains. */
+  /**
+   * Drops the layers whose releases the user cannot read, such as a shared layer. Returns false if no layers remain.
+   */
   async dropDenied(signal: AbortSignal): Promise<boolean> {
     this.#ranges = await filterReadable(this.#client, this.#ranges, { signal });
     return this.#ranges.length > 0;
@@ -101,7 +106,7 @@ export class ReleaseSubscription {
     return this.#assignments.filter(({ canary }) => canary !== undefined).map(({ prefix }) => prefix);
   }
 
-  /** The snapshot with the changes of the canaries of `prefixes`, or why they are unreadable. */
+  /** Returns the snapshot with the canaries for `prefixes` applied, or an error if they cannot be loaded. */
   async loadCanary(snapshot: Snapshot, prefixes: readonly string[], signal: AbortSignal): Promise<Snapshot | Error> {
     const layers = [...snapshot.layers];
     for (const [i, { prefix, canary }] of this.#assignments.entries()) {
@@ -115,7 +120,10 @@ export class ReleaseSubscription {
     return { revision: snapshot.revision, layers };
   }
 
-  /** In order of preference: the stable releases, then each prefix rolled back alone, then all rolled back. */
+  /**
+   * Returns fallbacks in order of preference: the stable releases, then each prefix rolled back individually, then all
+   * prefixes rolled back.
+   */
   async loadFallbacks({ revision, layers }: Snapshot, signal: AbortSignal): Promise<Fallback[]> {
     const load = async (prefix: string, release: number) => {
       const layer = release === 0 ? undefined : await this.#loadLayer(prefix, release, signal);
@@ -149,8 +157,12 @@ export class ReleaseSubscription {
   }
 
   /**
-   * Records the outcome, and returns a function that reports it. `running`: the canaries in use. `rejection`: why the
-   * others are not. `keysError`: why the keys cannot be used. `mayQuote`: whether those errors can contain values.
+   * Records the outcome and returns a function that reports it.
+   *
+   * - `running`: the canaries in use.
+   * - `rejection`: why the other canaries are not in use.
+   * - `keysError`: why the current keys cannot be used.
+   * - `mayQuote`: whether these errors can contain values.
    */
   settle(
     running: readonly string[],
@@ -175,7 +187,7 @@ export class ReleaseSubscription {
     };
   }
 
-  /** By prefix. `running`: the canaries in use. */
+  /** Returns the release that each prefix should run. `running` lists the canaries in use. */
   listDue(running: readonly string[]): Record<string, number> {
     const findDue = ({ prefix, stable, canary }: LayerAssignment): number =>
       running.includes(prefix) ? canary! : stable;

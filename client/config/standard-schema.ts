@@ -1,4 +1,4 @@
-/** The interface that zod, Valibot, ArkType and others share (standardschema.dev, version 1). */
+/** The Standard Schema interface, implemented by Zod, Valibot, ArkType and others (standardschema.dev, version 1). */
 export interface StandardSchema<Output = unknown> {
   readonly '~standard': {
     readonly version: 1;

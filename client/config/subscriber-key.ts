@@ -1,4 +1,4 @@
-/** Keeps an instance's report about one configuration in the store. */
+/** Maintains an instance's status report for one configuration in the store. */
 import { randomUUID } from 'node:crypto';
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import { Backoff } from '../../lib/host/wait.ts';
@@ -11,7 +11,7 @@ import type { WantedPairs } from '../presence/lease-writer.ts';
 
 export const REPORT_TTL_SECONDS = 30;
 const RETRY_MIN_MS = 1_000;
-/** Users with the permissions of 0.2.0 are always denied, and should rarely ask. */
+/** Users with version 0.2.0 permissions are always denied, so retry only rarely. */
 const DENIED_REPORT_RETRY_MS = 10 * DENIED_RETRY_MS;
 const RETRY_MAX_MS = 10_000;
 const PROCESS_ID = randomUUID();
@@ -48,7 +48,7 @@ export class SubscriberKey extends KeptKeys {
     this.reconcile();
   }
 
-  /** With `leaveKey`, it stays until its lease expires, for a successor. */
+  /** With `leaveKey`, the key remains until its lease expires, so that a successor can take it over. */
   override close(leaveKey = false): Promise<void> {
     return leaveKey ? this.handOver() : super.close();
   }
@@ -57,9 +57,9 @@ export class SubscriberKey extends KeptKeys {
     return new Map([[this.key, Buffer.from(this.#text)]]);
   }
 
-  /** Other problems are those of the store, which others report. */
+  /** Handles only key conflicts and denials. Other errors are store problems, which are reported elsewhere. */
   protected override reportProblem(problem: Error, previous: Error | undefined): void {
-    // Workers on one host often share an instance name, and each must be seen to survive a canary.
+    // Workers on one host often share an instance name, but each needs its own key to show that it survived a canary.
     const isTaken = problem instanceof RosterError && problem.status === GrpcStatus.ALREADY_EXISTS;
     if (isTaken && !this.key.endsWith(PROCESS_ID)) this.key += `@${PROCESS_ID}`;
     this.#backoff.isDenied = isDenial(problem);

@@ -1,4 +1,6 @@
-/** Checks a configuration against the application's schema, and words the error, which may be written to the store. */
+/**
+ * Validates a configuration against the application's schema and formats the error, which may be written to the store.
+ */
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { mergeLayers } from '../../model/config/layers.ts';
 import type { Layer } from '../live/snapshot-file.ts';
@@ -7,7 +9,7 @@ import { readIssuePath, type SchemaIssue, type SchemaResult, type StandardSchema
 
 const HIDDEN = 'the reason is hidden because it may contain a secret';
 
-/** Rejects with the keys that are invalid, or with the error that the schema throws. */
+/** Rejects with an error that lists the invalid keys, or with any error that the schema throws. */
 export async function validate<T>(schema: StandardSchema<T>, layers: readonly Layer[]): Promise<T> {
   const result = await validateTree(schema, mergeLayers(layers));
   if (result.issues === undefined) return result.value;
@@ -19,8 +21,9 @@ export async function validate<T>(schema: StandardSchema<T>, layers: readonly La
 }
 
 /**
- * A schema can turn a secret into anything, so no search would find it in a message or a path. After a failure, the schema
- * therefore runs again on the encrypted values, and the error quotes only the issues that this run reports as well.
+ * A schema can transform a secret arbitrarily, so secrets cannot be redacted by searching messages or paths. Instead,
+ * after a failure the schema is rerun on the encrypted values, and the error quotes only the issues that both runs
+ * report.
  */
 export async function validateDecrypted<T>(
   schema: StandardSchema<T>,
@@ -39,7 +42,7 @@ export async function validateDecrypted<T>(
   throw invalid([...new Set(reasons)]);
 }
 
-/** Undefined if the schema throws. */
+/** Returns undefined if the schema throws. */
 async function attempt<T>(schema: StandardSchema<T>, layers: readonly Layer[]): Promise<SchemaResult<T> | undefined> {
   try {
     return await validateTree(schema, mergeLayers(layers));
@@ -53,7 +56,9 @@ function describeIssue(issue: SchemaIssue, layers: readonly Layer[]): string {
   return `${storedKey(name, layers) ?? (name || 'all keys')}: ${issue.message}`;
 }
 
-/** The rest of the path may lead into a parsed secret. */
+/**
+ * Truncates the issue's path to a stored key, because the rest of the path may reveal the structure of a parsed secret.
+ */
 function nearestStoredKey(issue: SchemaIssue, layers: readonly Layer[]): string {
   for (const names = readIssuePath(issue); names.length > 0; names.pop()) {
     const key = storedKey(names.join('/'), layers);

@@ -1,19 +1,19 @@
-/** Whether a store checks who its callers are. */
+/** Detects whether a store has authentication enabled. */
 import { GrpcStatus, isPermanent } from '../../core/errors.ts';
 import { rpcs } from '../../core/rpc/table.ts';
 import type { CallOptions } from '../kv/api.ts';
 import type { Client } from './client.ts';
 
-/** Works with every release of etcd, and without any permission. Rejects if the store is unreachable or overloaded. */
+/** Works with every etcd version and requires no permissions. Rejects if the store is unreachable or overloaded. */
 export async function isAuthEnabled(client: Client, options?: CallOptions): Promise<boolean> {
   try {
     return (await client.call(rpcs.authStatus, {}, options)).enabled;
   } catch (error) {
     if (!isPermanent(error)) throw error;
-    // etcd tells only administrators, but it refuses nobody while authentication is off.
+    // etcd restricts AuthStatus to administrators, but never rejects a caller while authentication is disabled.
     if (error.status !== GrpcStatus.UNIMPLEMENTED) return true;
   }
-  // etcd before 3.5. No user has this name.
+  // etcd before 3.5 has no AuthStatus, so try to authenticate with a name that no user can have.
   return client.call(rpcs.authenticate, { name: '', password: '' }, options).then(
     () => true,
     (error: unknown) => {

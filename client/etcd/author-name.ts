@@ -1,20 +1,20 @@
-/** The name that this program gives itself in writes, unless the caller chooses one. */
+/** The default author name that this process attaches to writes. */
 import { hostname, userInfo } from 'node:os';
 
 const LENGTH_MAX = 128;
 
-/** `user@host`. With sudo, the user who called it. */
+/** Returns `user@host`. Under sudo, uses the invoking user. */
 export function ownName(env: Readonly<Record<string, string | undefined>> = process.env): string {
   return nameHere(env.SUDO_USER || accountName());
 }
 
-/** The name of an agent, which writes without being asked: its account says nothing about who it is. */
+/** Returns the author name for an agent. Agents write unattended, so the OS account does not identify them. */
 export function agentName(program: 'registrator' | 'confd' | 'exec'): string {
   return nameHere(program);
 }
 
 function nameHere(name: string): string {
-  // Everything else would be escaped and checked for nothing.
+  // Keep only printable ASCII. Other characters would need escaping and validation for no benefit.
   return `${name}@${hostname()}`.replace(/[^!-~]/g, '_').slice(0, LENGTH_MAX);
 }
 
@@ -22,7 +22,7 @@ function accountName(): string {
   try {
     return userInfo().username;
   } catch {
-    // Containers run with ids that have no entry in /etc/passwd.
+    // Containers may run under a UID that has no entry in /etc/passwd.
     return String(process.getuid?.() ?? 'unknown');
   }
 }

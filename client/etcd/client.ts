@@ -1,6 +1,6 @@
 /**
- * The etcd v3 client over gRPC, used by registrator, renderer and command line. This file decides which calls may be
- * repeated and for how long; endpoints, watches and leases have their own files.
+ * The etcd v3 gRPC client used by the agent, the renderer and the CLI. This file decides which calls may be retried and
+ * for how long. Endpoints, watches and leases are implemented in separate files.
  */
 import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
 import type { Callable } from '../../core/rpc/rpc.ts';
@@ -63,21 +63,21 @@ import { ownName } from './author-name.ts';
 import { LeaseKeeper } from './lease-keeper.ts';
 
 export interface ClientOptions extends Credentials {
-  /** `host:port` or `http://`, `https://`, `unix://`, `unixs://` URLs; port 2379 when none is given. */
+  /** `host:port` addresses, or `http://`, `https://`, `unix://` or `unixs://` URLs. The port defaults to 2379. */
   endpoints: readonly string[];
-  /** Time limit of a call in milliseconds. Default 5,000. */
+  /** Per-call timeout in milliseconds. Default 5,000. */
   timeoutMs?: number;
   /**
-   * Time to find a reachable endpoint, in milliseconds. A login does not count towards it. Default: 2,000, or the time
-   * limit of the call while a TLS connection is pending.
+   * Timeout for finding a reachable endpoint, in milliseconds, excluding authentication. Default: 2,000, extended to
+   * the call timeout while a TLS connection is pending.
    */
   dialTimeoutMs?: number;
   /** If set, endpoints without a scheme use TLS. */
   tls?: TlsOptions;
   connection?: ConnectionOptions;
   /**
-   * Name given with every write: Roster keeps it beside the time, as claimed, unless the client has logged in. Default:
-   * `user@host` of this program; '' for none.
+   * Author name sent with every write. Roster records it with the timestamp, as unverified unless the client is
+   * authenticated. Default: this process's `user@host`. Pass '' to send none.
    */
   author?: string;
 }
@@ -90,7 +90,7 @@ export class Client extends KeyCalls {
   readonly #leases: LeaseKeeper;
   readonly #life = new AbortController();
   readonly #options: ClientOptions;
-  /** The metadata of writes without a reason. */
+  /** Cached metadata for writes that have no reason. */
   readonly #authorship: RequestMetadata;
 
   constructor(options: ClientOptions) {
@@ -107,7 +107,7 @@ export class Client extends KeyCalls {
     this.#leases = new LeaseKeeper(this.#endpoints, (id, options) => this.#revokeKept(id, options));
   }
 
-  /** The current login token; undefined before the first call, and without credentials. */
+  /** The current auth token. Undefined before the first call, or if there are no credentials. */
   get token(): string | undefined {
     return this.#endpoints.login.token;
   }
@@ -177,7 +177,10 @@ export class Client extends KeyCalls {
     return this.#leases.keep(granted.ID, granted.TTL, sentAt, options);
   }
 
-  /** Like {@link keepLease}, for a lease that another process has stopped renewing. Undefined if it has expired. */
+  /**
+   * Like {@link keepLease}, but takes over a lease that another process has stopped renewing. Returns undefined if the
+   * lease has expired.
+   */
   async resumeLease(id: bigint, options?: KeepLeaseOptions): Promise<KeptLease | undefined> {
     this.#leases.refuseWhenFull();
     const sentAt = this.#leases.nowMs();
@@ -186,7 +189,7 @@ export class Client extends KeyCalls {
     return TTL > 0 ? this.#leases.keep(id, TTL, sentAt, options) : undefined;
   }
 
-  /** Grants a lease that the caller must renew. With `id` 0, the server chooses an id. */
+  /** Grants a lease that the caller must renew. If `id` is 0, the server assigns an ID. */
   leaseGrant(ttlSeconds: number, options?: DelegatedCall & { id?: bigint }): Promise<LeaseGrantResponse> {
     return this.#grant(ttlSeconds, options);
   }
@@ -241,7 +244,7 @@ export class Client extends KeyCalls {
     return this.#call(rpcs.memberList, { linearizable: options?.serializable !== true }, options);
   }
 
-  /** All alarms of the cluster. */
+  /** Lists all active alarms in the cluster. */
   async alarms(options?: CallTarget): Promise<AlarmMember[]> {
     return (await this.#call(rpcs.alarm, {}, options)).alarms;
   }
@@ -250,7 +253,7 @@ export class Client extends KeyCalls {
     return this.#life.signal;
   }
 
-  /** Ends all watches and calls and stops all renewals; leases expire by themselves. */
+  /** Cancels all watches and calls, and stops all renewals. Leases are left to expire. */
   close(): void {
     if (this.closed.aborted) return;
     this.#life.abort();
@@ -261,7 +264,7 @@ export class Client extends KeyCalls {
 
   // ---- calls
 
-  /** Calls any RPC of rpcs.ts that has a single response. */
+  /** Calls any unary RPC defined in rpcs.ts. */
   call<Req extends object, Res extends object>(
     method: Callable<Req, Res>,
     request: Partial<Req>,
@@ -271,7 +274,7 @@ export class Client extends KeyCalls {
   }
 
   /**
-   * Calls any RPC of rpcs.ts with a stream of responses. They arrive without a time limit until the server ends the
+   * Calls any server-streaming RPC defined in rpcs.ts. Yields responses, with no timeout, until the server ends the
    * stream.
    */
   async *answers<Req extends object, Res extends object>(
@@ -322,7 +325,7 @@ export class Client extends KeyCalls {
           renewed = true;
           continue;
         }
-        // Connecting has used up the time. To fail over would cost a busy cluster another handshake.
+        // Connecting consumed most of the timeout. Failing over would cost an already busy cluster another handshake.
         if (isLate && error.status === GrpcStatus.DEADLINE_EXCEEDED) throw error;
         this.#endpoints.report(endpoint, error);
         if (error.status !== GrpcStatus.UNAVAILABLE) throw error;
@@ -344,7 +347,7 @@ export class Client extends KeyCalls {
     };
   }
 
-  /** Connects until `deadline` and logs in until `callDeadline`. */
+  /** Connects by `deadline` and authenticates by `callDeadline`. */
   async #endpointFor(deadline: number, options: CallTarget | undefined, callDeadline: number): Promise<Endpoint> {
     checkCall(options);
     this.#refuseWhenClosed();
@@ -364,7 +367,10 @@ export class Client extends KeyCalls {
     if (this.closed.aborted) throw otherError(GrpcStatus.CANCELLED, 'the client is closed');
   }
 
-  /** Works after `close` as well: `await using lock` releases the lock after the last statement, which may close this client. */
+  /**
+   * Also works after `close`, because `await using lock` releases the lock after the block's last statement, which may
+   * have closed this client.
+   */
   async #revokeKept(id: bigint, options: CallOptions | undefined): Promise<void> {
     const client = this.closed.aborted ? new Client(this.#options) : this;
     try {

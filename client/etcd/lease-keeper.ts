@@ -1,7 +1,7 @@
 /**
- * Renews leases: one stream for all leases of a client, with a renewal per lease every third of its TTL. Reports a
- * lease as lost when the server says so, or before the server can have ended it. The time counts from when the last
- * answered renewal was sent, because the server counts from when it arrived.
+ * Renews all of a client's leases over one stream, each at intervals of a third of its TTL. Reports a lease as lost
+ * when the server reports it missing, or just before the server could expire it. The TTL is measured from when the last
+ * acknowledged renewal was sent, because the server measures it from when that renewal arrived.
  */
 import { GrpcStatus, otherError, RosterError, rosterError } from '../../core/errors.ts';
 import { rpcs } from '../../core/rpc/table.ts';
@@ -12,34 +12,34 @@ import { checkedSignal } from '../kv/checked-signal.ts';
 import type { EndpointSet } from '../transport/endpoint-set.ts';
 import { LastingStream } from '../transport/persistent-stream.ts';
 
-/** Limit on the leases renewed by one client. */
+/** Maximum number of leases that one client can keep alive. */
 export const KEPT_LEASES_MAX = 10_000;
 
 const RENEWALS_PER_TTL = 3;
 /** Minimum time without a response before the stream is replaced. */
 const SILENCE_MS_MIN = 1_000;
-/** Interval at which leases are checked even if none is due, because timers stop while the machine sleeps. */
+/** Leases are checked at this interval even if none is due, because timers pause while the host is suspended. */
 const CHECK_MS = 250;
-/** A lease counts as lost this long before its end, to allow for late timers and clocks that run at different rates. */
+/** Safety margin before expiry at which a lease counts as lost, to allow for late timers and clock drift. */
 const MARGIN_MS_MIN = 50;
 const MARGIN_SHARE = 0.01;
 
 export type LeaseHooks = Pick<KeepLeaseOptions, 'onUnreachable' | 'onResumed' | 'onOverdue'>;
 
-/** A lease with the keeper's own data. Times are those of the keeper's clock. */
+/** A lease and its renewal state. Timestamps use the keeper's clock. */
 class Lease implements KeptLease {
   readonly id: bigint;
   readonly ttlSeconds: number;
   readonly hooks: LeaseHooks;
   readonly #keeper: LeaseKeeper;
   readonly #lost = new AbortController();
-  /** The server cannot have ended the lease before this time. */
+  /** The server cannot have expired the lease before this time. */
   lostAt = 0;
   renewAt = 0;
-  /** Closed or revoked by its holder, who has not lost it therefore. */
+  /** Whether the holder closed or revoked the lease, in which case it does not count as lost. */
   isGivenUp = false;
   isInterrupted = false;
-  /** When the oldest unanswered renewal on the current stream was sent. */
+  /** Send time of the oldest unacknowledged renewal on the current stream. */
   unansweredSince: number | undefined;
 
   constructor(keeper: LeaseKeeper, id: bigint, ttlSeconds: number, sentAt: number, hooks: LeaseHooks) {
@@ -60,12 +60,12 @@ class Lease implements KeptLease {
     return (this.ttlSeconds * 1_000) / RENEWALS_PER_TTL;
   }
 
-  /** Renewals that are sent together share a packet, and a round trip to the leader. */
+  /** Renewing early lets renewals share a packet and a round trip to the leader. */
   mayRenewEarly(now: number): boolean {
     return this.unansweredSince === undefined && this.renewAt - now <= this.renewalMs / 2;
   }
 
-  /** The server has granted `ttlSeconds` in response to a request sent at `sentAt`. */
+  /** Records that the server granted `ttlSeconds` in response to a request sent at `sentAt`. */
   extend(sentAt: number, ttlSeconds: number): void {
     const ttlMs = ttlSeconds * 1_000;
     this.lostAt = sentAt + ttlMs - Math.max(MARGIN_MS_MIN, ttlMs * MARGIN_SHARE);
@@ -81,7 +81,7 @@ class Lease implements KeptLease {
     return this.#keeper.revoke(this.id, options);
   }
 
-  /** The server may have ended the lease by now. */
+  /** Called once the server may have expired the lease. */
   becomeOverdue(): void {
     if (this.hooks.onOverdue === undefined) {
       const { code, status } = rosterError('LeaseNotFound');
@@ -101,12 +101,12 @@ class Lease implements KeptLease {
 }
 
 export class LeaseKeeper {
-  /** Revokes the lease on the server. One that no longer exists counts as revoked. */
+  /** Revokes the lease on the server. Succeeds if the lease no longer exists. */
   readonly revoke: (id: bigint, options?: CallOptions) => Promise<void>;
   readonly #stream: LastingStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
   readonly #clock: { nowMs(): number };
   readonly #leases = new Map<bigint, Lease>();
-  /** When the first renewal after the latest response was sent. */
+  /** Send time of the first renewal since the latest response. */
   #silentSince = Number.POSITIVE_INFINITY;
   #timer: NodeJS.Timeout | undefined;
 
@@ -134,18 +134,18 @@ export class LeaseKeeper {
     );
   }
 
-  /** Must be read right before a lease is requested: see `keep`. */
+  /** Read this immediately before requesting a lease, and pass it to `keep` as `sentAt`. */
   nowMs(): number {
     return this.#clock.nowMs();
   }
 
-  /** Throws RESOURCE_EXHAUSTED if no more leases can be renewed. Call it before granting one. */
+  /** Throws RESOURCE_EXHAUSTED if the lease limit has been reached. Call this before granting a lease. */
   refuseWhenFull(): void {
     if (this.#leases.size < KEPT_LEASES_MAX) return;
     throw otherError(GrpcStatus.RESOURCE_EXHAUSTED, `a client can keep at most ${KEPT_LEASES_MAX} leases alive`);
   }
 
-  /** Renews a lease that was granted in response to a request sent at `sentAt`. */
+  /** Starts renewing a lease that was granted in response to a request sent at `sentAt`. */
   keep(id: bigint, ttlSeconds: number, sentAt = this.nowMs(), hooks: LeaseHooks = {}): KeptLease {
     const lease = new Lease(this, id, ttlSeconds, sentAt, hooks);
     this.#leases.set(id, lease);
@@ -156,7 +156,10 @@ export class LeaseKeeper {
     return lease;
   }
 
-  /** Reports a lease as lost if its time is over, also after the client was closed, which ends the renewals. */
+  /**
+   * Reports a lease as lost if its deadline has passed. Works even after the client is closed and renewals have
+   * stopped.
+   */
   check(lease: Lease): void {
     if (!lease.isGivenUp && this.nowMs() >= lease.lostAt) lease.becomeOverdue();
   }
@@ -201,7 +204,7 @@ export class LeaseKeeper {
     lease.hooks.onResumed?.();
   }
 
-  /** Checks all leases, and schedules the next check. */
+  /** Checks all leases and schedules the next check. */
   #tick(): void {
     const now = this.nowMs();
     let next = now + CHECK_MS;
@@ -238,7 +241,7 @@ export class LeaseKeeper {
     }
     lease.renewAt = now + lease.renewalMs;
     const { unansweredSince } = lease;
-    // After a stall of this process, timers run before the sockets are read.
+    // After a process stall, timers fire before sockets are polled, so let pending responses arrive first.
     setImmediate(() => {
       if (lease.isGivenUp) return;
       // The next stream renews every lease when it opens.

@@ -1,6 +1,6 @@
 /**
- * Shows only the keys under a prefix, without the prefix (etcd: clientv3/namespace). It is added
- * to requests and removed from responses. Every message with keys must pass through here.
+ * Restricts a client to the keys under a prefix, like etcd's clientv3/namespace. The prefix is added to requests and
+ * stripped from responses. Every message that contains keys must pass through this class.
  */
 
 import type { RosterError } from '../../core/errors.ts';
@@ -9,20 +9,20 @@ import { type ByteString, prefixEnd } from '../../core/util/bytes.ts';
 import type { AuthorsRequest, ChangesRequest, ChangesResponse } from '../../core/wire/history.ts';
 import type * as m from '../../core/wire/messages.ts';
 
-/** The end of a range that extends to the last key. */
+/** The `range_end` value for an unbounded range. */
 const OPEN_END = '\0';
 
 export class Namespace {
   readonly #prefix: ByteString;
   readonly #end: ByteString;
 
-  /** An empty prefix changes nothing. */
+  /** An empty prefix is a no-op. */
   constructor(prefix: ByteString) {
     this.#prefix = prefix;
     this.#end = prefix === '' ? OPEN_END : prefixEnd(prefix);
   }
 
-  // ---- requests. With a prefix no key is empty any more, so what the store would reject must be rejected here.
+  // ---- requests. Prefixing makes every key non-empty, so requests that the store would reject must be rejected here.
 
   range(request: m.RangeRequest): m.RangeRequest | RosterError {
     return this.#checked(checkRange, request) ?? this.#within(request);
@@ -96,13 +96,13 @@ export class Namespace {
     this.#strip(event.prev_kv);
   }
 
-  /** Hides the lease's keys outside the namespace. */
+  /** Omits any of the lease's keys that are outside the namespace. */
   leaseAnswer(response: m.LeaseTimeToLiveResponse): m.LeaseTimeToLiveResponse {
     const own = response.keys.filter((key) => key.startsWith(this.#prefix));
     return { ...response, keys: own.map((key) => key.slice(this.#prefix.length)) };
   }
 
-  // ---- inner
+  // ---- internals
 
   #checked<Req>(check: (request: Req) => RosterError | undefined, request: Req): RosterError | undefined {
     return this.#prefix === '' ? undefined : check(request);

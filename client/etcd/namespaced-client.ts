@@ -1,4 +1,4 @@
-/** A client that sees only the keys under a prefix, without the prefix. It uses the connections of another one. */
+/** A client scoped to a prefix, with keys relative to that prefix. It shares its parent client's connections. */
 import { RosterError } from '../../core/errors.ts';
 import { fromByteString } from '../../core/util/bytes.ts';
 import { defaults } from '../../core/wire/binary.ts';
@@ -151,7 +151,7 @@ export class NamespacedClient extends KeyCalls {
     return this.#client.closed;
   }
 
-  /** Has no effect: the connections belong to the other client. */
+  /** No-op, because the connections belong to the parent client. */
   close(): void {}
 }
 

@@ -1,7 +1,7 @@
 import { InvalidArgumentError } from 'commander';
 import { nameFault, trimmed } from '../../model/services/name-rules.ts';
 
-/** Parses a name or id of a service, by the rules for containers and files. */
+/** Parses a service name or ID, using the same rules as for containers and service files. */
 export function keyPart(text: string): string {
   const part = trimmed(text);
   const fault = nameFault(part);

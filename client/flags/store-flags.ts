@@ -1,6 +1,6 @@
 /**
- * Flags for the connection to the store. Names and meanings are etcdctl's, and each flag is also a variable
- * ETCDCTL_<NAME>.
+ * Store connection flags. Their names and semantics match etcdctl's, and each can also be set through an ETCDCTL_<NAME>
+ * environment variable.
  */
 import { randomInt } from 'node:crypto';
 import type { Command } from 'commander';
@@ -49,8 +49,8 @@ export interface StoreSettings extends Credentials {
 }
 
 /**
- * Combines the flags with the variables, and reads the certificates and the password.
- * @throws UsageError if a flag or variable cannot be used
+ * Merges the flags with the environment variables, and loads the certificates and password.
+ * @throws UsageError if a flag or environment variable is invalid
  */
 export function storeSettings(given: StoreFlags, env: Environment, log: Logger): StoreSettings {
   const settings = withEtcdctlVariables(given, env);
@@ -64,18 +64,21 @@ export function storeSettings(given: StoreFlags, env: Environment, log: Logger):
   });
 }
 
-/** @throws UsageError if a flag or variable cannot be used */
+/** @throws UsageError if a flag or environment variable is invalid */
 export function openStore(settings: StoreSettings, program: 'registrator' | 'exec' = 'registrator'): Client {
   return asUsageError(() => new Client({ ...settings, author: agentName(program) }));
 }
 
-/** A client prefers its first endpoint, so a fleet with one list would put all of its load on one member. */
+/**
+ * Clients prefer their first endpoint, so without shuffling, a fleet that shares one list would send all of its load to
+ * one member.
+ */
 export function shuffleEndpoints(endpoints: readonly string[]): string[] {
   const rest = [...endpoints];
   return endpoints.flatMap(() => rest.splice(randomInt(rest.length), 1));
 }
 
-/** Returns a function that connects to the same store as somebody else. */
+/** Returns a factory for clients that connect to the same store with different credentials. */
 export function storeForOthers({ endpoints: list, tls }: StoreSettings): (credentials: Credentials) => Client {
   const author = agentName('registrator');
   return (credentials) => new Client({ endpoints: list, ...(tls && { tls }), author, ...credentials });

@@ -1,4 +1,4 @@
-/** Who made changes that a caller already has. Another store than Roster knows none of it. */
+/** Looks up the authors of changes that the caller already has. Only Roster stores record authors. */
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
 import { AuthorKind, CHANGES_MAX, type Author as WireAuthor } from '../../core/wire/history.ts';
@@ -24,7 +24,7 @@ export function authorOf(wire: WireAuthor | undefined): Author {
   };
 }
 
-/** One author for each pair or event, in their order. */
+/** Returns one author per key-value pair or event, in input order. */
 export async function authorsOf(
   client: KeyCalls,
   pairs: readonly { readonly key: ByteString; readonly mod_revision: number }[],
@@ -42,7 +42,7 @@ export async function authorsOf(
   return pairs.map((_, index) => authors[index] ?? UNKNOWN_AUTHOR);
 }
 
-/** Whether `error` says that the store is etcd, or a release of Roster before 0.2.0. */
+/** Whether `error` indicates that the store is etcd, or a Roster version before 0.2.0. */
 export function keepsNoHistory(error: unknown): boolean {
   return error instanceof RosterError && error.status === GrpcStatus.UNIMPLEMENTED;
 }

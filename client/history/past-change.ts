@@ -5,13 +5,13 @@ export interface PastChange {
   readonly type: 'put' | 'delete';
   readonly key: ByteString;
   readonly revision: number;
-  /** Equal to `revision` if the change created the key; 0 for a deletion. */
+  /** Equals `revision` if the change created the key. 0 for a deletion. */
   readonly createdRevision: number;
   readonly author: Author;
 }
 
 export interface PastPage {
   readonly changes: readonly PastChange[];
-  /** With it as `cursor`, another call goes on after this page; '' at the end. */
+  /** Pass this as `cursor` to fetch the next page. Empty on the last page. */
   readonly next: string;
 }

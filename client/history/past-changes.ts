@@ -1,6 +1,6 @@
 /**
- * The past changes of a range of keys, newest first. Roster knows who made them and when; from another store, they are
- * read with a watch (watched-changes.ts).
+ * Lists the past changes to a key range, newest first. Roster also records each change's author and time. For other
+ * stores, the changes are replayed with a watch (watched-changes.ts).
  */
 import type { ByteString } from '../../core/util/bytes.ts';
 import { CHANGES_DEFAULT } from '../../core/wire/history.ts';
@@ -14,10 +14,10 @@ import { watchedChanges } from './watched-changes.ts';
 
 export interface PastOptions {
   readonly pageSize?: number;
-  /** Only changes at this revision or later. */
+  /** Include only changes at or after this revision. */
   readonly minRevision?: number;
   readonly cursor?: string;
-  /** Also the changes of Roster's own records. Always true if the range has nothing else. */
+  /** Include changes to Roster's internal records. Implied if the range contains only internal records. */
   readonly own?: boolean;
 }
 

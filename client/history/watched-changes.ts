@@ -1,4 +1,4 @@
-/** The past changes of a range of keys, read with a watch from the oldest revision that the store still has. */
+/** Reads the past changes to a key range by watching from the oldest revision that the store retains. */
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { type ByteString, fromByteString } from '../../core/util/bytes.ts';
 import { EventType, type KeyValue, SortOrder, SortTarget } from '../../core/wire/messages.ts';
@@ -7,13 +7,13 @@ import type { KeyCalls } from '../kv/key-calls.ts';
 import { UNKNOWN_AUTHOR } from '../options/authorship.ts';
 import type { PastChange, PastPage } from './past-change.ts';
 
-/** Interval at which the server is asked for the progress of the watch. */
+/** Interval between watch progress requests. */
 const PROGRESS_MS = 50;
 /**
- * etcd before 3.5 may report progress before it has sent earlier events, so a time without events is needed as well.
+ * etcd before 3.5 may report progress before it has sent earlier events, so also require a quiet period with no events.
  */
 const QUIET_MS = 1_000;
-/** Limit on the changes in memory: the newest ones are kept. */
+/** Maximum number of changes to buffer. The newest are kept. */
 export const WATCHED_MAX = 100_000;
 
 interface Range {
@@ -39,7 +39,7 @@ export async function* watchedChanges(
   } while (end > 0);
 }
 
-/** The position before `all[index]`: its revision, and its place among the changes of that. */
+/** Returns the cursor for the position just before `all[index]`: its revision and its offset within that revision. */
 function cursorAt(all: readonly PastChange[], index: number): string {
   const { revision } = all[index]!;
   return `${revision}.${index - all.findIndex((change) => change.revision === revision)}`;
@@ -52,11 +52,11 @@ function positionOf(cursor: string): [main: number, sub: number] {
   throw otherError(GrpcStatus.INVALID_ARGUMENT, `invalid cursor "${cursor}": use a cursor from a previous response`);
 }
 
-/** Oldest first. */
+/** Returns the changes, oldest first. */
 async function changesOf(client: KeyCalls, range: Range, minRevision: number, call: CallTarget): Promise<PastChange[]> {
   const now = await client.range({ ...range, keys_only: true, limit: 1 }, call);
   const last = now.header?.revision ?? 0;
-  // A single key that exists has been changed last at a known revision.
+  // For a single existing key, the replay can stop at its last modification.
   const end = (range.range_end === '' && now.kvs[0]?.mod_revision) || last;
   const start = Math.max(minRevision, 1);
   for (let from = start; ; ) {
@@ -65,7 +65,7 @@ async function changesOf(client: KeyCalls, range: Range, minRevision: number, ca
     from = found;
   }
 
-  /** The last changes of keys that still exist, although history no longer has them. */
+  /** Returns the latest change to each existing key whose history has been compacted. */
   async function survivors(before: number): Promise<PastChange[]> {
     const { kvs } = await client.range(
       {

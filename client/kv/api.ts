@@ -1,7 +1,7 @@
 /**
- * The interface through which Roster's own programs (registrator, renderer, command line) use a store: plain etcd v3,
- * so that they work with any etcd. Implemented by client.ts. A key given as `string` is UTF-8 text, one given as
- * Uint8Array raw bytes.
+ * The interface through which Roster's own components (agent, renderer and CLI) access a store. It is plain etcd v3, so
+ * they work with any etcd cluster. Implemented in client.ts. A `string` key is encoded as UTF-8, and a Uint8Array key
+ * is used as raw bytes.
  */
 import type { RosterError } from '../../core/errors.ts';
 import type {
@@ -23,9 +23,9 @@ export type Key = string | Uint8Array;
 
 export interface CallOptions {
   signal?: AbortSignal;
-  /** Time limit of this call in milliseconds; the client's default if absent. */
+  /** Timeout for this call in milliseconds. Defaults to the client's timeout. */
   timeoutMs?: number;
-  /** Why a write is made, in one line: kept with the change, and shown by `rosterctl history`. Reads ignore it. */
+  /** A one-line reason for a write, stored with the change and shown by `rosterctl history`. Ignored for reads. */
   reason?: string | undefined;
 }
 
@@ -34,21 +34,21 @@ export interface DelegatedCall extends CallTarget {
   authorToken?: string | undefined;
 }
 
-/** The target of a call: any reachable endpoint, or the named one. */
+/** Call options that can pin the call to one endpoint. By default, any reachable endpoint is used. */
 export interface CallTarget extends CallOptions {
   endpoint?: string;
 }
 
-/** A change of one key. A deletion has the key and the revision of the deletion, and no value. */
+/** A change to one key. A delete event has the key and the deletion revision, but no value. */
 export type WatchEvent = Event & { kv: KeyValue };
 
-/** One item of a watch. Revisions arrive whole, in order and exactly once, even across reconnects. */
+/** An item yielded by a watch. Revisions arrive complete, in order and exactly once, even across reconnects. */
 export type WatchItem =
   | { kind: 'events'; revision: number; events: WatchEvent[]; header?: ResponseHeader }
   /**
-   * The server has compacted the revision from which the watch must continue: the watch has ended. List the keys again
-   * and watch from there. With `reset`, the store was restored or rebuilt instead, and `compactRevision` is its current
-   * revision, which can be lower than those already delivered.
+   * The watch has ended because the server compacted the revision that it needed to resume from. Relist the keys and
+   * start a new watch from there. If `reset` is set, the store was restored or rebuilt instead, and `compactRevision`
+   * is its current revision, which can be lower than revisions already delivered.
    */
   | { kind: 'compacted'; compactRevision: number; reset?: true }
   /** All events up to and including `revision` have been delivered (progress_notify). */
@@ -59,31 +59,34 @@ export interface WatchOptions extends Partial<Omit<WatchCreateRequest, 'key' | '
   rangeEnd?: Key;
   signal?: AbortSignal;
   /**
-   * Return the server's responses with their headers instead of one item per revision. During catch-up, one response
-   * has many revisions.
+   * Yield each server response, with its header, instead of one item per revision. During catch-up, a response can span
+   * many revisions.
    */
   whole?: boolean;
   /** Called whenever the stream is (re-)created on the server. */
   onCreated?: (revision: number) => void;
-  /** Called with the reason whenever no endpoint could be reached. The watch goes on trying. */
+  /** Called with the error whenever no endpoint is reachable. The watch keeps retrying. */
   onUnreachable?: ((error: RosterError) => void) | undefined;
-  /** Confirm periodically that the watch misses nothing. */
+  /** Periodically confirm that the watch is up to date. */
   heartbeat?: WatchHeartbeat;
-  /** Replaces the watch's own record of what it has seen, which lacks the keys that existed when it started. */
+  /** Replaces the watch's built-in history, which does not cover keys that existed before the watch started. */
   history?: WatchHistory;
 }
 
 export interface WatchHeartbeat {
-  /** Default 4,000; read before each heartbeat. All watches of a client share one heartbeat, at the shortest interval. */
+  /**
+   * Default 4,000. Reread before each heartbeat. All of a client's watches share one heartbeat, at the shortest
+   * requested interval.
+   */
   readonly intervalMs?: number | undefined;
   /** Whether the caller has just read the keys, so that the first confirmation can wait for an interval. */
   readonly isConfirmed?: boolean;
   onConfirmed(): void;
-  /** Called with the reason whenever the stream breaks or a confirmation fails. The watch goes on trying. */
+  /** Called with the error whenever the stream breaks or a confirmation fails. The watch keeps retrying. */
   onUnconfirmed(error: Error): void;
-  /** For a caller with thousands of watches: those that are idle are confirmed together, at the default interval. */
+  /** For callers with thousands of watches. Idle watches in a group are confirmed together, at the default interval. */
   readonly group?: HeartbeatGroup | undefined;
-  /** Called when the confirmations of `group` start or stop standing in for calls of `onConfirmed`. */
+  /** Called when the group's confirmations start or stop replacing this watch's `onConfirmed` calls. */
   onGrouped?(isGrouped: boolean): void;
 }
 
@@ -96,18 +99,27 @@ export interface WatchHistory {
   record(revision: number, events: readonly WatchEvent[], header?: ResponseHeader): void;
   /** Resolves with the store's current revision if it no longer has the recorded history, otherwise with undefined. */
   findReset(signal: AbortSignal): Promise<number | undefined>;
-  /** After `findReset`, the store's revision if compaction prevented the comparison and the reader must list again. */
+  /**
+   * Set by `findReset` to the store's revision if compaction prevented the comparison, in which case the reader must
+   * relist.
+   */
   readonly unverifiedAt?: number | undefined;
 }
 
 export interface KeepLeaseOptions extends CallOptions {
-  /** Called with the reason whenever no endpoint could be reached for the renewals. They go on until the lease is lost. */
+  /**
+   * Called with the error whenever no endpoint is reachable for a renewal. Renewals continue until the lease is lost.
+   */
   onUnreachable?: (error: RosterError) => void;
-  /** Called at the first renewal after any interruption. The store may have been restored, with the lease but not all its keys. */
+  /**
+   * Called on the first successful renewal after an interruption. The store may have been restored with the lease but
+   * without some of its keys.
+   */
   onResumed?: () => void;
   /**
-   * Called when a whole TTL has passed without an answered renewal. With this option, the lease is not lost then:
-   * renewals continue until the store reports that it has expired. Never use it for a lock.
+   * Called when a full TTL passes without an acknowledged renewal. If this option is set, the lease is not considered
+   * lost at that point, and renewals continue until the store reports that it has expired. Never use this option for a
+   * lock.
    */
   onOverdue?: () => void;
 }
@@ -117,33 +129,33 @@ export interface KeptLease {
   readonly id: bigint;
   readonly ttlSeconds: number;
   /**
-   * Fires once when the lease is lost: the server no longer knows it, or a whole TTL has passed since the last answered
-   * renewal was sent. The server does not end the lease before that. Reading `lost.aborted` checks the clock, so it is
-   * right even when timers are late. See also `onOverdue`.
+   * Aborted when the lease is lost, either because the server no longer has it or because a full TTL has passed since
+   * the last acknowledged renewal was sent. The server does not expire the lease before then. Reading `lost.aborted`
+   * checks the clock, so it is accurate even when timers fire late. See also `onOverdue`.
    */
   readonly lost: AbortSignal;
   /** Stops the renewals and revokes the lease, which deletes its keys. */
   revoke(options?: CallOptions): Promise<void>;
-  /** Stops the renewals: the lease expires by itself. */
+  /** Stops the renewals and leaves the lease to expire. */
   close(): void;
 }
 
 /**
- * All promises reject with a RosterError that has the server's code and text, or UNAVAILABLE with the name of the
- * endpoint.
+ * Failed calls reject with a RosterError that carries either the server's code and message, or UNAVAILABLE and the
+ * endpoint's name.
  */
 export interface EtcdClient {
   range(request: Partial<RangeRequest>, options?: CallOptions): Promise<RangeResponse>;
   get(key: Key, options?: CallOptions): Promise<KeyValue | undefined>;
-  /** All pairs under a prefix at one revision, read in pages. A watch can continue at `header.revision` + 1. */
+  /** Reads all keys under a prefix, in pages, at a single revision. A watch can resume at `revision` + 1. */
   getPrefix(prefix: Key, options?: CallOptions): Promise<{ kvs: KeyValue[]; revision: number }>;
   put(key: Key, value: string | Uint8Array, options?: CallOptions & { lease?: bigint }): Promise<PutResponse>;
   delete(key: Key, options?: CallOptions & { prefix?: boolean }): Promise<DeleteRangeResponse>;
   txn(request: Partial<TxnRequest>, options?: CallOptions): Promise<TxnResponse>;
   compact(revision: number, options?: CallOptions & { physical?: boolean }): Promise<void>;
   /**
-   * Reconnects and resumes without limit, until `signal` fires, `return()` is called, or the revision to resume from is
-   * compacted or no longer part of the store's history.
+   * Reconnects and resumes indefinitely, until `signal` is aborted, `return()` is called, or the resume revision is
+   * compacted or is no longer part of the store's history.
    */
   watch(key: Key, options?: WatchOptions): AsyncIterableIterator<WatchItem>;
   /** Grants a lease and renews it in the background (one stream per client, every third of the TTL). */
@@ -153,5 +165,5 @@ export interface EtcdClient {
   close(): void;
 }
 
-/** Where a recipe works: a byte-level client, or a text client, which has one. */
+/** The clients that recipes accept: a byte-level client, or a high-level client that wraps one. */
 export type AnyClient = EtcdClient | { readonly etcd: EtcdClient };

@@ -1,16 +1,16 @@
-/** Splits reads and writes into transactions that the store accepts. */
+/** Splits reads and writes into transactions that fit within the store's limits. */
 import type { KeyValue, RequestOp } from '../../core/wire/messages.ts';
 import type { CallOptions, EtcdClient } from './api.ts';
 import { get, pairAt } from './txn.ts';
 
-/** etcd allows 128 operations in a transaction, and nested ones only what their parent leaves. */
+/** etcd allows 128 operations per transaction, and nested transactions share their parent's budget. */
 const BATCH_OPS_MAX = 100;
-/** Well within etcd's default of 1.5 MiB. */
+/** Well below etcd's default request limit of 1.5 MiB. */
 const BATCH_BYTES_MAX = 512 * 1024;
 
 export type TxnClient = Pick<EtcdClient, 'txn'>;
 
-/** An item that is too large gets a batch of its own. */
+/** An oversized item gets its own batch. */
 export function* splitIntoBatches<T>(
   items: readonly T[],
   itemsMax: number,

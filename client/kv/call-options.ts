@@ -1,9 +1,9 @@
-/** Checks arguments, because callers in JavaScript have no compiler that would tell them. */
+/** Runtime argument validation for JavaScript callers, who get no compile-time checks. */
 import { GrpcStatus, otherError, type RosterError } from '../../core/errors.ts';
 import { type OptionNames, type OtherNames, optionCheck } from '../options/option-names.ts';
 import type { CallOptions, CallTarget } from './api.ts';
 
-/** The options of every call. */
+/** The options that every call accepts. */
 export const CALL_NAMES: OptionNames<CallTarget> = {
   signal: 'call',
   timeoutMs: 'call',
@@ -11,7 +11,7 @@ export const CALL_NAMES: OptionNames<CallTarget> = {
   endpoint: 'call',
 };
 
-/** Makes a check that throws INVALID_ARGUMENT for a wrong name in an option object: see option-names.ts. */
+/** Creates a validator that throws INVALID_ARGUMENT for an invalid option name. See option-names.ts. */
 export function namesCheck<Options extends object>(
   names: OptionNames<Options>,
   others?: OtherNames,
@@ -21,7 +21,7 @@ export function namesCheck<Options extends object>(
 
 export const checkCallNames = namesCheck<CallTarget>(CALL_NAMES);
 
-/** Throws INVALID_ARGUMENT with the name of the wrong option. */
+/** Throws INVALID_ARGUMENT, naming the invalid option. */
 export function checkCall({ signal, timeoutMs }: CallOptions = {}): void {
   if (signal !== undefined && typeof signal?.addEventListener !== 'function') {
     const hint = (signal as unknown) instanceof AbortController ? '; pass its .signal property' : '';
@@ -32,19 +32,19 @@ export function checkCall({ signal, timeoutMs }: CallOptions = {}): void {
   }
 }
 
-/** The error for an argument `name` that should be `wanted`. */
+/** Creates the error for an argument `name` that does not match the `expected` description. */
 export function wrong(name: string, wanted: string, got: unknown, hint = ''): RosterError {
   const isObject = typeof got === 'object' && got !== null;
   const told = isObject ? (got.constructor?.name ?? 'object') : typeof got === 'string' ? JSON.stringify(got) : got;
   return otherError(GrpcStatus.INVALID_ARGUMENT, `${name} must be ${wanted}, not ${String(told)}${hint}`);
 }
 
-/** The error for two options that exclude each other. */
+/** Creates the error for two mutually exclusive options. */
 export function conflicting(name: string, other: string): RosterError {
   return otherError(GrpcStatus.INVALID_ARGUMENT, `${name} and ${other} cannot be used together`);
 }
 
-/** Throws unless `name` can be a part of a key. */
+/** Throws unless `name` is a valid key segment. */
 export function checkName(what: string, name: unknown): void {
   if (typeof name !== 'string' || name === '' || /[/\p{Cc}]/u.test(name)) {
     throw wrong(what, 'a non-empty string without "/" or control characters', name);
@@ -56,7 +56,7 @@ export function checkWork(work: unknown): void {
   if (typeof work !== 'function') throw wrong('work', 'a function', work);
 }
 
-/** Throws unless `signal` is one. For calls that end with nothing else. */
+/** Throws unless `signal` is an AbortSignal. Used for calls that can only be stopped by their signal. */
 export function checkSignal(signal: unknown): void {
   if (signal === undefined) throw wrong('signal', 'an AbortSignal', signal);
   checkCall({ signal: signal as AbortSignal });

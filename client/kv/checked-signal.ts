@@ -1,6 +1,6 @@
 /**
- * Abort signals that check their condition when they are read. A timer fires only when the event loop gets to it, and
- * after a pause of the process other callbacks may run first.
+ * Abort signals that re-evaluate their condition whenever they are read. A timer fires only when the event loop reaches
+ * it, so after a process pause other callbacks may run first.
  */
 
 /** Makes `signal.aborted` and `signal.throwIfAborted()` call `check` first, which may abort the signal. */
@@ -21,7 +21,7 @@ export function checkedSignal(signal: AbortSignal, check: () => void): AbortSign
   });
 }
 
-/** Fires when `lost` or `other` does. Reading it also checks `lost`. */
+/** Returns a signal that aborts when either `lost` or `other` does. Reading it also re-evaluates `lost`. */
 export function lostOr(lost: AbortSignal, other: AbortSignal | undefined): AbortSignal {
   if (other === undefined) return lost;
   return checkedSignal(AbortSignal.any([lost, other]), () => void lost.aborted);

@@ -1,4 +1,7 @@
-/** Detects missing permissions. The store's "permission denied" names no key, so these functions find out which one. */
+/**
+ * Detects missing permissions. The store's "permission denied" error does not name a key, so these functions identify
+ * it.
+ */
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import { byteStringToUtf8, prefixEnd } from '../../core/util/bytes.ts';
 import type { RequestOp } from '../../core/wire/messages.ts';
@@ -18,7 +21,7 @@ export function ignoreDenial(error: unknown): undefined {
   if (!isDenial(error)) throw error;
 }
 
-/** Returns a copy of `error` that names the range. */
+/** Returns a copy of `error` whose message names the denied range. */
 export function nameDenial(
   error: RosterError,
   access: 'read' | 'write',
@@ -30,7 +33,10 @@ export function nameDenial(
   return new RosterError(error.code, error.status, `${error.message}: cannot ${access} ${range}`, { cause: error });
 }
 
-/** The store checks the permissions for both branches of a transaction, and without conditions this one never runs. */
+/**
+ * Checks permission without side effects. The store authorizes both branches of a transaction, but with no conditions
+ * the failure branch never runs.
+ */
 export async function isPermitted(client: Client, operation: RequestOp, options: CallOptions): Promise<boolean> {
   return (await client.txn({ failure: [operation] }, options).catch(ignoreDenial)) !== undefined;
 }
@@ -45,7 +51,7 @@ export async function filterReadable<R extends KeyRange>(
   return readable;
 }
 
-/** Rethrows `error`. If it is a denial, it then names the first of `operations` that the user may not perform. */
+/** Rethrows `error`. A denial is first annotated with the first of `operations` that the user may not perform. */
 export async function rethrowNamed(
   error: unknown,
   client: Client,

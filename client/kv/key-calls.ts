@@ -1,4 +1,4 @@
-/** The calls on keys that are made of others. Every kind of client has them. */
+/** Base class for all clients. Implements the convenience key operations in terms of the primitive RPCs. */
 import type {
   AuthorsRequest,
   AuthorsResponse,
@@ -35,7 +35,7 @@ import { keyBytes, prefixRange, valueBytes } from './key.ts';
 import { leaseId } from './lease-reference.ts';
 import { PAGE_PAIRS, type PageOptions, readAll, readPages } from './pages.ts';
 
-/** Some of the pairs under a prefix, in the order of their keys. */
+/** A page of the key-value pairs under a prefix, in key order. */
 export interface PairPage {
   readonly kvs: readonly KeyValue[];
   readonly revision: number;
@@ -52,18 +52,18 @@ const checkDelete = namesCheck<CallTarget & { prefix?: boolean }>(
 
 export abstract class KeyCalls implements EtcdClient {
   abstract range(request: Partial<RangeRequest>, options?: CallTarget): Promise<RangeResponse>;
-  /** Like `put`, with all fields of the request. */
+  /** Like `put`, but exposes all request fields. */
   abstract putRequest(request: Partial<PutRequest>, options?: CallTarget): Promise<PutResponse>;
-  /** Like `delete`, with all fields of the request. */
+  /** Like `delete`, but exposes all request fields. */
   abstract deleteRange(request: Partial<DeleteRangeRequest>, options?: CallTarget): Promise<DeleteRangeResponse>;
   abstract txn(request: Partial<TxnRequest>, options?: CallTarget): Promise<TxnResponse>;
   abstract compact(revision: number, options?: CallTarget & { physical?: boolean }): Promise<void>;
-  /** The calls of Roster's history (history/): etcd rejects them with UNIMPLEMENTED. */
+  /** Roster's history RPCs (see history/). etcd rejects them with UNIMPLEMENTED. */
   abstract changes(request: Partial<ChangesRequest>, options?: CallTarget): Promise<ChangesResponse>;
   abstract authors(request: AuthorsRequest, options?: CallTarget): Promise<AuthorsResponse>;
   abstract revisionAt(timeMs: number, options?: CallTarget): Promise<RevisionAtResponse>;
   abstract watch(key: Key, options?: WatchOptions): AsyncIterableIterator<WatchItem>;
-  /** Asks the server for the progress of this client's watches: if none is behind, each gets a progress item. */
+  /** Requests a progress notification for this client's watches. If none is lagging, each receives a progress item. */
   abstract requestProgress(): void;
   /** Grants a lease that the caller must renew. */
   abstract leaseGrant(ttlSeconds: number, options?: CallTarget): Promise<LeaseGrantResponse>;
@@ -72,7 +72,7 @@ export abstract class KeyCalls implements EtcdClient {
   abstract status(endpoint: string, options?: CallOptions): Promise<StatusResponse>;
   abstract memberList(options?: CallTarget): Promise<MemberListResponse>;
   abstract close(): void;
-  /** Fires when the client is closed. */
+  /** Aborted when the client is closed. */
   abstract readonly closed: AbortSignal;
 
   async get(key: Key, options?: CallTarget): Promise<KeyValue | undefined> {
@@ -87,8 +87,8 @@ export abstract class KeyCalls implements EtcdClient {
   }
 
   /**
-   * Reads the pairs under a prefix page by page, all at one revision. There is at least one page. Rejects with Compacted
-   * if that revision is compacted meanwhile.
+   * Reads the keys under a prefix page by page, all at one revision. Always yields at least one page. Rejects with
+   * Compacted if that revision is compacted mid-read.
    */
   async *pages(prefix: Key, options: PageOptions = {}): AsyncGenerator<PairPage, void, void> {
     const paged = { ...options, pageSize: options.pageSize ?? PAGE_PAIRS };

@@ -1,10 +1,10 @@
-/** A lease as callers name it: the one that they keep, or its id. */
+/** Lease references: callers can pass either a lease object or its ID. */
 import { wrong } from './call-options.ts';
 
-/** An id can be a text as `rosterctl` prints it, too: 16 hexadecimal digits. */
+/** An ID can also be a string of 16 hexadecimal digits, as printed by `rosterctl`. */
 export type LeaseReference = bigint | string | { readonly id: bigint };
 
-/** The id in a request; 0 for no lease. */
+/** Returns the lease ID to send in a request, or 0 for no lease. */
 export function leaseId(lease: LeaseReference | undefined): bigint {
   if (lease === undefined) return 0n;
   if (typeof lease === 'bigint') return lease;
@@ -17,7 +17,8 @@ export function leaseId(lease: LeaseReference | undefined): bigint {
 
 function idOf(text: string): bigint {
   const isDecimal = /^\d+$/.test(text);
-  // An id that rosterctl prints has letters nearly always. Without one, it could be another lease in decimal digits.
+  // IDs printed by rosterctl almost always contain a letter. Sixteen digits without one are ambiguous: they could be
+  // hexadecimal or decimal.
   if (isDecimal && text.length === 16) {
     throw wrong(
       'lease',

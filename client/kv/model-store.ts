@@ -1,4 +1,4 @@
-/** The model's store interface over a client. */
+/** Implements the model's `Store` interface on top of a client. */
 
 import { RosterError } from '../../core/errors.ts';
 import { type ByteString, fromByteString, toByteString } from '../../core/util/bytes.ts';
@@ -49,7 +49,7 @@ export class ClientStore implements Store {
   }
 
   async validate(writes: readonly Write[]): Promise<void> {
-    // The store checks both branches, and without conditions this one never runs.
+    // The store validates both branches, but with no conditions the failure branch never runs.
     await this.#txn({ failure: toOperations(writes, 0) });
   }
 

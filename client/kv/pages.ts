@@ -4,35 +4,35 @@ import type { KeyValue } from '../../core/wire/messages.ts';
 import type { CallOptions, EtcdClient } from './api.ts';
 import type { KeyRange } from './key.ts';
 
-/** Default page size of a list, in pairs. */
+/** Default number of keys per page. */
 export const PAGE_PAIRS = 1_000;
-/** Limit on restarts of {@link readAll} after its revision was compacted. */
+/** Maximum number of attempts that {@link readAll} makes when its revision keeps getting compacted. */
 export const LISTING_ATTEMPTS_MAX = 5;
 
 const ADAPTIVE = { firstPairs: 200, pairsMax: 5_000, targetBytes: 2 * 1024 * 1024 };
-/** Size of a pair's fields other than key and value. */
+/** Per-entry overhead of the fields other than the key and value. */
 const PAIR_BYTES = 32;
 
 export interface PageOptions extends CallOptions {
-  /** Maximum number of pairs on a page. Default 1,000. */
+  /** Maximum number of keys per page. Default 1,000. */
   pageSize?: number;
-  /** Read the keys as they were at this revision; by default, as they are at the first page. */
+  /** Read the keys as of this revision. Defaults to the revision at which the first page is read. */
   revision?: number;
-  /** Leave out the values. */
+  /** Omit the values. */
   keysOnly?: boolean;
 }
 
 export interface RangePage {
   readonly kvs: KeyValue[];
-  /** The revision of all pages. A watch can continue at the next one. */
+  /** The revision at which every page is read. A watch can resume at the next revision. */
   readonly revision: number;
   /** The number of keys on this and all later pages. */
   readonly left: number;
 }
 
 /**
- * Yields at least one page, which may be empty. Rejects with Compacted if the revision is compacted meanwhile. Without
- * `pageSize`, the size adapts, so that large values need no more memory than small ones.
+ * Yields at least one page, which may be empty. Rejects with Compacted if the revision is compacted mid-read. Without
+ * `pageSize`, the page size adapts so that large values use no more memory than small ones.
  */
 export async function* readPages(
   client: Pick<EtcdClient, 'range'>,
@@ -56,7 +56,7 @@ export async function* readPages(
     }
     revision ||= page.header?.revision ?? 0;
     const { kvs } = page;
-    // Consumers may change the pairs.
+    // Capture the last key before yielding, because consumers may mutate the entries.
     const last = kvs.at(-1)?.key;
     yield { kvs, revision, left: page.count };
     if (!page.more || last === undefined) return;
@@ -67,7 +67,7 @@ export async function* readPages(
   }
 }
 
-/** Reads all pairs of a range. Unless a revision is given, starts again if its own is compacted meanwhile. */
+/** Reads an entire range. Restarts if the revision is compacted mid-read, unless the caller specified that revision. */
 export async function readAll(
   client: Pick<EtcdClient, 'range'>,
   range: KeyRange,

@@ -15,7 +15,7 @@ import {
 import type { Key } from './api.ts';
 import { keyBytes } from './key.ts';
 
-/** A key, or a key or range that is already encoded, such as a stored pair or the result of `prefixRange`. */
+/** A key, or an already encoded key or range, such as a stored key-value pair or the result of `prefixRange`. */
 export type Target = Key | { readonly key: ByteString; readonly range_end?: ByteString };
 
 const { CREATE, LEASE, MOD, VALUE } = CompareTarget.values;
@@ -38,7 +38,7 @@ export function del(target: Target): RequestOp {
   return { request_delete_range: { ...defaults(DeleteRangeRequest), ...toRange(target) } };
 }
 
-/** An unconditional transaction within another one. */
+/** An unconditional nested transaction. */
 export function nested(success: RequestOp[]): RequestOp {
   return { request_txn: { compare: [], success, failure: [] } };
 }
@@ -62,7 +62,7 @@ export function unchanged(target: Target, modRevision: number): Compare {
   return compare(target, { target: MOD, mod_revision: modRevision });
 }
 
-/** True if no key was written after `revision`. A deletion does not show. */
+/** True if no key was written after `revision`. Does not detect deletions. */
 export function unchangedSince(target: Target, revision: number): Compare {
   return compare(target, { target: MOD, result: LESS, mod_revision: revision + 1 });
 }
@@ -72,12 +72,12 @@ export function hasValue(target: Target, value: Uint8Array): Compare {
   return compare(target, { target: VALUE, value });
 }
 
-/** True if the key is attached to `lease`. 0 matches a missing key, and one without a lease. */
+/** True if the key is attached to `lease`. 0 matches a missing key or a key without a lease. */
 export function hasLease(target: Target, lease: bigint): Compare {
   return compare(target, { target: LEASE, lease });
 }
 
-/** The pair found by the get at `index` of a transaction. */
+/** Returns the key-value pair that the get operation at `index` found, if any. */
 export function pairAt(response: TxnResponse, index: number): KeyValue | undefined {
   return response.responses[index]?.response_range?.kvs[0];
 }

@@ -1,12 +1,12 @@
-/** Waits that outlast an unreachable store, until a signal ends them. */
+/** Retry and timeout helpers for calls that must ride out a store outage until they are aborted. */
 import { GrpcStatus, isTransient, otherError, type RosterError } from '../../core/errors.ts';
 import { retry } from '../../lib/host/retry.ts';
 import { onAbort } from '../../lib/host/wait.ts';
 import type { CallOptions } from './api.ts';
 
 /**
- * Repeats a call while the store is unreachable or overloaded. Only for calls that may be repeated. `onUnreachable`
- * gets the reason of each failure.
+ * Retries a call while the store is unreachable or overloaded. The call must be safe to retry. `onUnreachable` receives
+ * the error from each failed attempt.
  */
 export async function untilAnswered<T>(
   signal: AbortSignal,
@@ -24,7 +24,7 @@ export async function untilAnswered<T>(
   }
 }
 
-/** Runs `work` with a signal that fires with that of the caller, or after `timeoutMs`, if given. */
+/** Runs `work` with a signal that aborts when the caller's signal does, or after `timeoutMs` if set. */
 export async function limited<T>(
   { signal, timeoutMs }: CallOptions,
   work: (signal: AbortSignal) => Promise<T>,
@@ -41,7 +41,7 @@ export async function limited<T>(
   }
 }
 
-/** The error of a wait that `signal` has ended. */
+/** Returns the error to throw when `signal` aborts a wait. */
 export function reasonOf(signal: AbortSignal): Error {
   const reason: unknown = signal.reason;
   return reason instanceof Error ? reason : otherError(GrpcStatus.CANCELLED, 'the wait was canceled');

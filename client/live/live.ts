@@ -1,6 +1,6 @@
 /**
- * A value that follows the store: read from some keys, kept current, and restored from a snapshot file while the store
- * cannot be reached. What the keys mean is up to the subclass.
+ * A value that is derived from a set of keys and kept current by watching the store. It falls back to a snapshot file
+ * while the store is unreachable. Subclasses interpret the keys.
  */
 import { EventEmitter } from 'node:events';
 import { isDeepStrictEqual } from 'node:util';
@@ -12,15 +12,15 @@ import type { TailOptions } from '../mirror/mirror.ts';
 import { type Snapshot, SnapshotFile } from './snapshot-file.ts';
 
 export interface LiveOptions {
-  /** File for the last known state. The value starts with it while the store cannot be reached. */
+  /** File that caches the last known state. Supplies the initial value if the store is unreachable. */
   snapshot?: string;
-  /** Ends the following of the store. The last value stays readable. */
+  /** Stops watching the store. The last value remains readable. */
   signal?: AbortSignal;
 }
 
 export interface LiveEvents<T> {
   change: [value: T];
-  /** The state of the store cannot be read or used, and the last value stays. See {@link Live.problem}. */
+  /** The stored state is unreadable or invalid, so the last value is kept. See {@link Live.problem}. */
   problem: [error: Error];
   /** The value has become stale, or is current again. See {@link Live.freshness}. */
   freshness: [freshness: Freshness];
@@ -32,7 +32,7 @@ interface Known<T> {
   readonly source: 'store' | 'snapshot';
 }
 
-/** `for await` yields the present value and then the latest one after each change. */
+/** `for await` yields the current value, then the latest value after each change. */
 export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements AsyncIterable<T>, Disposable {
   readonly #stop = new AbortController();
   readonly #ends: readonly (AbortSignal | undefined)[];
@@ -41,11 +41,11 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
   readonly #prefixes: readonly string[];
   protected readonly tracker = new FreshnessTracker((freshness) => this.#freshnessChanged(freshness));
   #known: Known<T> | undefined;
-  /** Why the keys make no valid value. */
+  /** Set while the keys do not produce a valid value. */
   #invalid: Error | undefined;
-  /** Why the keys cannot be read. */
+  /** Set while the keys cannot be read. */
   #unreadable: Error | undefined;
-  /** Ends the wait for the first value. */
+  /** Settles the promise that `start` awaits for the first value. */
   #first: { resolve(): void; reject(error: Error): void } | undefined;
   readonly #changes = new Notifier();
 
@@ -56,11 +56,11 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
     this.#ends = [closed, options.signal];
   }
 
-  /** Reads the prefixes until `signal` fires, and calls `received` with each state of them. */
+  /** Watches the prefixes until `signal` aborts, and calls `received` with each new state. */
   protected abstract follow(signal: AbortSignal): Promise<void>;
-  /** Rejects if the keys make no valid value. */
+  /** Rejects if the keys do not produce a valid value. */
   protected abstract interpret(snapshot: Snapshot): T | Promise<T>;
-  /** Whether a program should start with this value later, rather than with an earlier one. */
+  /** Whether this value should replace the saved snapshot that the application starts from. */
   protected isWorthSaving(_value: T): boolean {
     return true;
   }
@@ -69,7 +69,7 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
     return this.#known!.value;
   }
 
-  /** The revision of the store that the value shows. */
+  /** The store revision that the value reflects. */
   get revision(): number {
     return this.#known!.revision;
   }
@@ -79,19 +79,19 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
     return this.#known!.source;
   }
 
-  /** Why the value may not be that of the store: it cannot be reached, or its keys are not valid. */
+  /** Why the value may be out of date: the store is unreachable, or the stored keys are invalid. */
   get problem(): Error | undefined {
     return this.#unreadable ?? this.#invalid;
   }
 
-  /** Whether the store has recently confirmed that no change is missing. */
+  /** Whether the store has recently confirmed that the value is up to date. */
   get freshness(): Freshness {
     return this.tracker.freshness;
   }
 
   /**
-   * Resolves with this object when it has a value. If the store cannot give one, takes that of the snapshot, or else
-   * rejects.
+   * Resolves with this object once it has a value. If the store cannot provide a value, falls back to the snapshot
+   * file, and rejects if that fails too.
    */
   async start(): Promise<this> {
     const first = new Promise<void>((resolve, reject) => {
@@ -117,7 +117,7 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
     }
   }
 
-  /** Stops following the store. The last value stays readable. */
+  /** Stops watching the store. The last value remains readable. */
   close(): void {
     if (this.#stop.signal.aborted) return;
     this.#stop.abort();
@@ -131,7 +131,10 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
     this.close();
   }
 
-  /** Uses a state that the file does not keep. Returns the reason if it is not valid, and the last value stays. */
+  /**
+   * Applies a state without saving it to the snapshot file. If the state is invalid, keeps the last value and returns
+   * the error.
+   */
   protected async tried(snapshot: Snapshot): Promise<Error | undefined> {
     try {
       const value = await this.interpret(snapshot);
@@ -144,7 +147,10 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
     }
   }
 
-  /** Returns false if the state is not valid. `instead` is then called for the first one, and may find another to start with. */
+  /**
+   * Returns false if the state is invalid. If there is no value yet, `fallback` is then called to find another initial
+   * state.
+   */
   protected async received(snapshot: Snapshot, instead?: () => Promise<void>): Promise<boolean> {
     let isValid = false;
     try {
@@ -170,12 +176,12 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
     return this.#file?.read(this.#prefixes).catch(() => undefined);
   }
 
-  /** Changes the value without news from the store. */
+  /** Changes the value locally, without an update from the store. */
   protected revise(value: T): void {
     if (this.#known !== undefined && !this.#stop.signal.aborted) this.#show({ ...this.#known, value });
   }
 
-  /** The options for a mirror of the keys. */
+  /** Returns the options for mirroring the keys. */
   protected mirrorOptions(signal: AbortSignal): TailOptions {
     return {
       signal,
@@ -188,7 +194,7 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
   }
 
   #freshnessChanged(freshness: Freshness): void {
-    // A silent store causes no error.
+    // An unresponsive store raises no error, so create one here.
     if (freshness.state === 'stale' && this.#unreadable === undefined) {
       this.#fail(otherError(GrpcStatus.UNAVAILABLE, freshness.reason), 'unreadable');
     }
@@ -223,7 +229,7 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
       const snapshot = this.#stop.signal.aborted ? undefined : await this.#file?.read(this.#prefixes);
       if (snapshot !== undefined) {
         const value = await this.interpret(snapshot);
-        // The store may have answered meanwhile.
+        // The store may have responded in the meantime.
         if (this.#known === undefined) this.#show({ value, revision: snapshot.revision, source: 'snapshot' });
       }
     } catch (error) {
@@ -244,11 +250,13 @@ export abstract class Live<T> extends EventEmitter<LiveEvents<T>> implements Asy
     this.#first = undefined;
     if (isSame) return;
     this.#changes.notify();
-    // Later, so that an exception in a listener is not taken for a problem of the store.
+    // Deferred, so that an exception in a listener is not mistaken for a store error.
     if (before !== undefined) process.nextTick(() => (this as EventEmitter).emit('change', known.value));
   }
 
-  /** Nobody may have asked for problems, and an old configuration should not go unnoticed. */
+  /**
+   * Emits a process warning if there is no `problem` listener, so that outdated configuration does not go unnoticed.
+   */
   #report(error: Error): void {
     process.nextTick(() => {
       const isHeard = (this as EventEmitter).emit('problem', error);

@@ -1,4 +1,7 @@
-/** The last known keys of some prefixes, in a file: a program can start with them while the store is away. */
+/**
+ * Caches the last known keys under a set of prefixes in a file, so that an application can start while the store is
+ * unreachable.
+ */
 import { readFile } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
@@ -10,14 +13,14 @@ const FORMAT = 1;
 /** The keys under one prefix. */
 export interface Layer {
   readonly prefix: string;
-  /** By key, without the prefix. */
+  /** Indexed by key, relative to the prefix. */
   readonly values: Readonly<Record<string, string>>;
 }
 
 export interface Snapshot {
   readonly revision: number;
   readonly layers: readonly Layer[];
-  /** For a service: what outage protection knows. Earlier versions ignore it. */
+  /** Outage protection state, for service snapshots. Earlier versions ignore this field. */
   readonly catalog?: unknown;
 }
 
@@ -45,7 +48,7 @@ export class SnapshotFile {
     return snapshot;
   }
 
-  /** Replaces the file as a whole. If several wait, only the latest is written. */
+  /** Replaces the whole file. If several saves are pending, only the latest is written. */
   save(snapshot: Snapshot): Promise<void> {
     this.#latest = snapshot;
     this.#writing ??= this.#write();
@@ -64,7 +67,7 @@ export class SnapshotFile {
         throw otherError(GrpcStatus.FAILED_PRECONDITION, `cannot write the snapshot ${this.path}: ${message}`);
       }
     }
-    // Not in a later callback, which could miss a snapshot that arrives in between.
+    // Cleared synchronously: a later callback could miss a snapshot that arrives in between.
     this.#writing = undefined;
   }
 }

@@ -1,11 +1,14 @@
-/** Whether a reader's data is current. Only a confirmation from the store makes it so; silence does not. */
+/**
+ * Tracks whether a reader's data is current. That requires a confirmation from the store; an absence of errors is not
+ * enough.
+ */
 import { RosterError } from '../../core/errors.ts';
 import { messageOf } from '../../lib/host/log.ts';
 import { ScheduledTask } from '../../lib/host/scheduled-task.ts';
 import type { HeartbeatGroup } from '../kv/api.ts';
 import { LagError } from '../watch/lag-error.ts';
 
-/** A shorter failure is not reported, because it may be a leader election or a restart. */
+/** Shorter failures are not reported, because they may just be a leader election or a restart. */
 export const STALE_AFTER_MS = 3_000;
 
 /** Three missed heartbeats. This catches a reader that has stopped without an error. */
@@ -25,11 +28,11 @@ export type Freshness =
     };
 
 interface Source {
-  /** By `Date.now()`; 0 for never. */
+  /** `Date.now()` at the last confirmation, or 0 if there has been none. */
   confirmedMs: number;
-  /** The latest error since the confirmation. */
+  /** The latest error since the last confirmation. */
   error: unknown;
-  /** When the source becomes stale, by `performance.now()`. */
+  /** When the source becomes stale, on the `performance.now()` clock. */
   deadlineMs: number;
 }
 
@@ -47,7 +50,7 @@ export class FreshnessTracker {
   readonly #onChange: (freshness: Freshness) => void;
   readonly #onReset: () => void;
   #reported: StaleCause | undefined;
-  /** One timer for all sources, of which a renderer can have thousands. */
+  /** A single timer serves all sources, because a renderer can have thousands. */
   readonly #reports = new ScheduledTask(() => this.#report(), { unref: true });
   #resetMs = Number.NEGATIVE_INFINITY;
   #savedAt: Date | undefined;
@@ -87,7 +90,7 @@ export class FreshnessTracker {
     return { state: 'stale', cause: 'starting', reason: 'no response yet', confirmedAt: this.#savedAt };
   }
 
-  /** The reader starts with saved data, which the store last confirmed at this time; 0 if that is unknown. */
+  /** Records when the store last confirmed the saved data that the reader starts from. Pass 0 if unknown. */
   resumeFrom(confirmedMs: number): void {
     if (confirmedMs > 0) this.#savedAt = new Date(confirmedMs);
   }
@@ -97,32 +100,35 @@ export class FreshnessTracker {
     this.#renew(this.#findOrAdd(key), ttlMs);
   }
 
-  /** A grouped source shares the confirmations of {@link group}, until it fails or is confirmed by itself. */
+  /** A grouped source shares the confirmations of {@link group} until it fails or is confirmed individually. */
   setGrouped(key: unknown, isGrouped: boolean): void {
     if (this.#sources.has(key)) this.#sources.set(key, isGrouped ? this.#group : this.#findOrAdd(key));
   }
 
   fail(key: unknown, error: unknown): void {
     const source = this.#findOrAdd(key);
-    // A source that has never been read has no data that could outlast a short failure.
+    // A source that has never been read gets no grace period, because it has no data to serve in the meantime.
     const graceMs = source.confirmedMs === 0 ? 0 : STALE_AFTER_MS;
     source.error = error;
     source.deadlineMs = Math.min(source.deadlineMs, performance.now() + graceMs);
     this.#reportAt(source.deadlineMs);
   }
 
-  /** The store was restored or rebuilt. All sources notice that at about the same time, and it is reported once. */
+  /**
+   * Records that the store was restored or rebuilt. All sources detect this at about the same time, so it is reported
+   * only once.
+   */
   noteReset(): void {
     if (performance.now() - this.#resetMs > STALE_AFTER_MS) this.#onReset();
     this.#resetMs = performance.now();
   }
 
-  /** The source is no longer read. A closed tracker keeps it, so that the time of its confirmation can be saved. */
+  /** Stops tracking a source. A closed tracker keeps the source so that its confirmation time can still be saved. */
   forget(key: unknown): void {
     if (!this.#reports.isClosed && this.#sources.delete(key) && this.#reported !== undefined) this.#reportAt(0);
   }
 
-  /** Stops the reports. */
+  /** Stops reporting changes. */
   close(): void {
     void this.#reports.close();
   }

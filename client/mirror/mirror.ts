@@ -1,6 +1,6 @@
 /**
- * The one loop that lists a range, watches it and recovers. Every long-running reader uses it, and learns through its
- * {@link FreshnessTracker} whether its data is current.
+ * The shared list, watch and recover loop. Every long-running reader uses it, with a {@link FreshnessTracker} that
+ * reports whether the reader's data is current.
  */
 
 import { isTransient, RosterError } from '../../core/errors.ts';
@@ -21,7 +21,7 @@ const UNWATCHED_MS_MAX = 1_000;
 
 export type MirrorClient = Pick<EtcdClient, 'range' | 'watch'>;
 
-/** All pairs of a range at one revision. */
+/** All key-value pairs in a range at one revision. */
 export interface RangeList {
   readonly revision: number;
   readonly kvs: readonly KeyValue[];
@@ -40,33 +40,35 @@ export interface TailOptions {
   readonly tracker: FreshnessTracker;
   /** Identifies the range to the tracker. */
   readonly source?: unknown;
-  /** Whether to throw a rejection by the store instead of retrying it. Outages and overload are always retried. */
+  /** Whether to throw an error returned by the store instead of retrying. Outages and overload are always retried. */
   readonly isFatal?: (error: RosterError) => boolean;
   /**
-   * For readers that also work without the permission: a denial is no failure unless the range was readable before.
-   * Returns the delay until the next attempt in milliseconds.
+   * For readers whose permission is optional: a denial counts as a failure only if the range was previously readable.
+   * Returns the delay before the next attempt, in milliseconds.
    */
   readonly onDenied?: (error: RosterError) => number;
   /** Called whenever no endpoint could be reached, or a request has failed and will be retried. */
   readonly onError?: ((error: RosterError) => void) | undefined;
-  /** Called whenever the store confirms that nothing is missing. */
+  /** Called whenever the store confirms that the reader is up to date. */
   readonly onConfirmed?: (() => void) | undefined;
-  /** Called before each heartbeat. Undefined stands for the default. */
+  /** Called before each heartbeat. Return undefined to use the default interval. */
   readonly heartbeatIntervalMs?: () => number | undefined;
-  /** For a reader with thousands of ranges, all on one client: idle ones are confirmed together, without `onConfirmed`. */
+  /**
+   * For readers with thousands of ranges on one client: confirms idle ranges as a group, without calling `onConfirmed`.
+   */
   readonly isGrouped?: boolean;
 }
 
 export interface MirrorOptions extends TailOptions {
-  /** Start from a list that the caller has made itself. */
+  /** Start from a list that the caller has already fetched. */
   readonly from?: Checkpoint | undefined;
   /** Start with the keys as they were at this revision. */
   readonly revision?: number;
-  /** Omit the values from the first list, or from all of them. */
+  /** Omit values from the first list, or from every list. */
   readonly keysOnly?: 'first' | 'all' | undefined;
 }
 
-/** Yields the pairs of `range`, then every change. Yields a new list when changes are lost. */
+/** Yields the key-value pairs in `range`, then every change. Yields a new list if changes were missed. */
 export async function* mirror(
   client: MirrorClient,
   range: KeyRange,
@@ -85,7 +87,8 @@ export async function* mirror(
       yield { kind: 'list', cause, checkpoint, ...list };
     }
     cause = 'gap';
-    // A caller with thousands of ranges takes a while to start their watches, which is no reason to read them all again.
+    // A caller with thousands of ranges is slow to start their watches, but that should not force it to reread them
+    // all.
     const isRecent = checkpoint === options.from || isJustListed(checkpoint);
     for await (const item of tail(client, checkpoint, options, isRecent)) {
       if (item.kind !== 'compacted') yield item;
@@ -176,9 +179,9 @@ export function toLists(ranges: readonly KeyRange[], { header, responses }: TxnR
 }
 
 /**
- * For readers that need several ranges at one revision and read them in a transaction: resolves when any of them may
- * have changed since its list, or when `signal` fires. `endsOnReconnect` suits many small ranges, which are cheaper to
- * read again together than to verify one by one.
+ * Resolves when any of the ranges may have changed since it was listed, or when `signal` aborts. Intended for readers
+ * that fetch several ranges at one revision in a transaction. `endsOnReconnect` suits many small ranges, which are
+ * cheaper to reread together than to verify individually.
  */
 export async function waitForChange(
   client: MirrorClient,
@@ -196,8 +199,8 @@ export async function waitForChange(
 }
 
 /**
- * Repeats a linearizable read with backoff, and reports its failures and its success to the tracker. Resolves with
- * undefined when `signal` fires.
+ * Retries a linearizable read with backoff and reports each outcome to the tracker. Resolves with undefined when
+ * `signal` aborts.
  */
 export async function readConfirmed<T>(options: TailOptions, read: () => Promise<T>): Promise<T | undefined> {
   const backoff = new Backoff(RETRY_MIN_MS, RETRY_MAX_MS);

@@ -1,8 +1,8 @@
-/** Freshness in the form that every program uses in its log, health endpoint, status command and metrics. */
+/** Shared formatting of freshness for logs, health endpoints, status commands and metrics. */
 import type { Logger } from '../../lib/host/log.ts';
 import { type Freshness, FreshnessTracker, type StaleCause } from './freshness.ts';
 
-/** The readers of one program by name. A reader that is not running is undefined. */
+/** The readers in a process, by name. The value is undefined for a reader that is not running. */
 export type Readers = Readonly<Record<string, Freshness | undefined>>;
 
 const CAUSES: Readonly<Record<StaleCause, string>> = {
@@ -14,7 +14,7 @@ const CAUSES: Readonly<Record<StaleCause, string>> = {
   failed: 'an error is preventing updates',
 };
 
-/** One sentence about `reader`. */
+/** Describes the freshness of `reader` in one sentence. */
 export function describeFreshness(reader: string, freshness: Freshness): string {
   if (freshness.state === 'current') return `${reader} is current`;
   const { cause, reason, confirmedAt } = freshness;
@@ -22,15 +22,15 @@ export function describeFreshness(reader: string, freshness: Freshness): string 
   return `${reader} is stale: ${CAUSES[cause]}${cause === 'starting' ? '' : ` (${reason})`}${since}`;
 }
 
-/** Describes the stale readers; undefined if there is none. */
+/** Describes the stale readers. Returns undefined if there are none. */
 export function describeStale(readers: Readers): string | undefined {
   const stale = running(readers).filter(([, { state }]) => state === 'stale');
   return stale.length === 0 ? undefined : stale.map((entry) => describeFreshness(...entry)).join('. ');
 }
 
 /**
- * The body of `/health`, which lists the readers if `url` has the parameter `verbose`. A stale program still counts as
- * healthy, because a restart would only lose its data.
+ * Builds the `/health` response body, which lists the readers if `url` has the `verbose` parameter. A stale process
+ * still counts as healthy, because a restart would only discard its data.
  */
 export function reportHealth(url: string, readers: Readers, warning = describeStale(readers)): object {
   return { health: 'true', warning, ...(isVerbose(url) && { readers }) };
@@ -52,7 +52,7 @@ export function trackFreshness(reader: string, log: Logger): FreshnessTracker {
   );
 }
 
-/** Returns lines in Prometheus' text format. */
+/** Formats the metrics in the Prometheus text format. */
 export function formatFreshnessMetrics(readers: Readers): string {
   const gauge = (name: string, help: string, read: (freshness: Freshness) => number): string[] => [
     `# HELP ${name} ${help}`,

@@ -1,7 +1,9 @@
 /** `count` includes the other keys that were skipped since the last report. */
 export type SkipReport = (first: { readonly key: string; readonly reason: string; readonly count: number }) => void;
 
-/** The keys that a reader skips because they are invalid. Each is reported once per reason, however often it is read. */
+/**
+ * Tracks the invalid keys that a reader skips. Each key is reported once per reason, no matter how often it is read.
+ */
 export class SkippedKeys {
   readonly #reasons = new Map<string, Set<string>>();
   readonly #report: SkipReport;
@@ -9,7 +11,7 @@ export class SkippedKeys {
   #size = 0;
   #unreported: { readonly key: string; readonly reason: string; count: number } | undefined;
 
-  /** A reader that never sees deletions needs a `limit` on what is remembered. Beyond it, nothing is reported. */
+  /** Set `limit` to bound memory use if the reader never sees deletions. Keys beyond the limit are not reported. */
   constructor(report: SkipReport, limit = Number.POSITIVE_INFINITY) {
     this.#report = report;
     this.#limit = limit;
@@ -34,21 +36,24 @@ export class SkippedKeys {
     for (const key of this.#reasons.keys()) if (!existing.has(key)) this.set(key, undefined);
   }
 
-  /** For readers that parse all their records each time. Reports the keys that are new. */
+  /**
+   * Replaces the set of skipped keys and reports the new ones. For readers that reparse all their records on each
+   * change.
+   */
   replace(keys: ReadonlySet<string>, reason: string): void {
     this.retain(keys);
     for (const key of keys) this.set(key, reason);
     this.flush();
   }
 
-  /** Makes one report of all keys since the last call, so that a large list does not flood the log. */
+  /** Emits a single report for all keys skipped since the last call, so that a large list does not flood the log. */
   flush(): void {
     if (this.#unreported !== undefined) this.#report(this.#unreported);
     this.#unreported = undefined;
   }
 }
 
-/** The report of the client library, which has no log. */
+/** Reports skipped keys as a process warning, because the client library has no logger. */
 export const warnOfSkipped: SkipReport = ({ key, reason, count }) => {
   const others = count > 1 ? ` and ${count - 1} more` : '';
   process.emitWarning(`skipped invalid record ${JSON.stringify(key)} (${reason})${others}`, 'RosterWarning');

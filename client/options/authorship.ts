@@ -1,37 +1,43 @@
-/** Who made a change, when and why: what both clients send with writes, and what they return. */
+/** Authorship metadata (author, time and reason) that both clients send with writes and return to callers. */
 
 export interface Author {
-  /** By the clock of the store's leader. `undefined` if the store has not kept it, or is etcd. */
+  /** Taken from the leader's clock. `undefined` if the store did not retain it or the server is etcd. */
   readonly time: Date | undefined;
-  /** `undefined` if nobody gave a name. */
+  /** `undefined` if no name was provided. */
   readonly name: string | undefined;
   /**
-   * - `user`: has logged in, or has a certificate
-   * - `claimed`: the name that the client gave itself
+   * - `user`: authenticated by login or certificate
+   * - `claimed`: a self-reported, unverified name
    * - `lease`: the store deleted the key because its lease expired
-   * - `unknown`: nobody gave a name, or nothing is known of the change
+   * - `unknown`: no name was provided, or there is no record of the change
    */
   readonly kind: 'user' | 'claimed' | 'lease' | 'unknown';
-  /** Why, if the writer gave a reason. */
+  /** The reason for the change, if the writer provided one. */
   readonly reason: string | undefined;
 }
 
 export const UNKNOWN_AUTHOR: Author = { time: undefined, name: undefined, kind: 'unknown', reason: undefined };
 
-/** What a client says of a write. */
+/** The metadata that a client attaches to a write. */
 export interface Authorship {
   readonly author?: string | undefined;
   readonly reason?: string | undefined;
 }
 
-/** The store's limits in bytes of UTF-8, checked here too because another store would not name the option. */
+/**
+ * The store's limits, in UTF-8 bytes. They are also checked here because other servers would not name the offending
+ * option.
+ */
 const FIELDS = {
   author: { header: 'x-roster-author', bytesMax: 128 },
   reason: { header: 'x-roster-reason', bytesMax: 512 },
 } as const;
 const CONTROL = /[\p{Cc}\p{Surrogate}\u2028\u2029]/u;
 
-/** The metadata of a write. Throws what `refuse` returns if a text is too long or more than one line. */
+/**
+ * Builds the authorship headers for a write. Throws the result of `createError` if a value is too long or spans
+ * multiple lines.
+ */
 export function authorshipHeaders(of: Authorship, refuse: (text: string) => Error): Record<string, string> {
   const headers: Record<string, string> = {};
   for (const name of ['author', 'reason'] as const) {

@@ -1,25 +1,28 @@
 /**
- * Checks the names in option objects, because callers in JavaScript have no compiler that would tell them. Every public
- * function with options has a check here or beside it. The browser's client uses this file as well.
+ * Validates property names in option objects, because JavaScript callers have no compiler to catch typos. Every public
+ * function that takes options has a validator here or next to its definition. The browser client also uses this file.
  */
 import { similarNames } from '../../core/util/similar-names.ts';
 
-/** `data`: the option decides what is written or where, so a name that was probably meant to be this one is an error. */
+/** `data` marks an option that affects what is written or where, so a likely misspelling of it is an error. */
 type Effect = 'data' | 'call';
 
-/** All names of an option object: the compiler refuses a list that lacks one. */
+/** Every name in an option object. The compiler rejects an incomplete list. */
 export type OptionNames<Options> = { readonly [Name in keyof Options]-?: Effect };
 
-/** Names that others use for an option, such as `then` for `do`, or for what another method does. */
+/**
+ * Names that callers may use by mistake: another library's name for an option (`then` for `do`), or an option that
+ * belongs to another method.
+ */
 export type OtherNames = Readonly<Record<string, readonly string[]>>;
 
-/** Limit on the remembered warnings. */
+/** Maximum number of warnings remembered for deduplication. */
 const WARNINGS_MAX = 1_000;
 const warned = new Set<string>();
 
 /**
- * Makes a check of option objects. An unknown name without an effect on data only causes a warning, once, because
- * programs may run with it.
+ * Creates a validator for option objects. An unknown name that cannot affect data only triggers a one-time warning,
+ * because existing applications may be passing it.
  */
 export function optionCheck<Options extends object>(
   names: OptionNames<Options>,
@@ -44,7 +47,10 @@ export function optionCheck<Options extends object>(
   };
 }
 
-/** `ttlSeconds` and `leaseId` are taken for `ttl` and `lease`, and `revision` for `ifRevision`. */
+/**
+ * Guesses the intended option: `ttlSeconds` matches `ttl`, `leaseId` matches `lease`, and `revision` matches
+ * `ifRevision`.
+ */
 function likeliest<Name extends string>(name: string, known: readonly Name[]): Name | undefined {
   const [similar] = similarNames(name, known);
   if (similar !== undefined) return similar as Name;

@@ -1,4 +1,4 @@
-/** One key that the store has while this program runs: `client.keep`. */
+/** A single key that exists for as long as this process runs. Implements `client.keep`. */
 import { namesCheck } from '../kv/call-options.ts';
 import { valueBytes } from '../kv/key.ts';
 import type { KeyCalls } from '../kv/key-calls.ts';
@@ -20,7 +20,10 @@ export class KeptKey extends KeptKeys {
     this.#value = valueBytes(value);
   }
 
-  /** Changes the value. Resolves when the store has it, or cannot be reached: it follows when that answers. */
+  /**
+   * Changes the value. Resolves once it is stored, or if the store is unreachable, in which case it is written on
+   * recovery.
+   */
   async update(value: string | Uint8Array): Promise<void> {
     this.#value = valueBytes(value);
     return this.written();

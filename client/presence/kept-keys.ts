@@ -1,6 +1,6 @@
 /**
- * Keeps keys in the store while this process runs: on a lease, and rewritten whenever the store loses them. A subclass
- * says which keys it wants.
+ * Maintains keys in the store while this process runs. The keys are attached to a lease and rewritten whenever the
+ * store loses them. Subclasses supply the desired keys.
  */
 import { EventEmitter } from 'node:events';
 import { GrpcStatus, hasCode, isTransient, otherError, RosterError } from '../../core/errors.ts';
@@ -13,20 +13,20 @@ import { LeaseWriter, type WantedPairs } from './lease-writer.ts';
 
 /** Interval at which the keys are compared with the store. In between, watches report changes. */
 const VERIFY_MS = 30_000;
-/** Time limit for each call that removes the keys on close. After that, they expire with their lease. */
+/** Timeout for each call that removes the keys on close. On timeout, the keys expire with their lease. */
 const CLOSE_TIMEOUT_MS = 2_000;
 
 export interface KeptEvents {
-  /** The store does not have the keys as they should be. The program goes on trying. See {@link KeptKeys.problem}. */
+  /** The stored keys do not match the desired state. Retries continue. See {@link KeptKeys.problem}. */
   problem: [error: Error];
-  /** The store has the keys: at first, after a change, and after a problem. */
+  /** The keys have been stored: initially, after a change, or after recovering from a problem. */
   written: [];
 }
 
 export interface KeepOptions {
-  /** The key disappears this many seconds after the program has died. Default 15. */
+  /** The key expires this many seconds after the process dies. Default 15. */
   ttlSeconds?: number;
-  /** Ends it, like `close`. */
+  /** Aborting this signal is equivalent to calling `close`. */
   signal?: AbortSignal;
 }
 
@@ -35,7 +35,7 @@ export const KEEP_TTL_SECONDS = 15;
 export const KEEP_NAMES: OptionNames<KeepOptions> = { ttlSeconds: 'call', signal: 'call' };
 
 export interface KeepPolicy {
-  /** A prefix of all wanted keys. One watch on it replaces the watch per key. */
+  /** A prefix shared by all desired keys. If set, a single prefix watch replaces the per-key watches. */
   readonly watchPrefix?: string;
   /** Accept a user that may write the keys but not read them. */
   readonly allowWriteOnly?: boolean;
@@ -52,7 +52,7 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
   readonly #closeSignals: readonly (AbortSignal | undefined)[];
   #removeListeners: readonly (() => void)[] = [];
   readonly #stop = new AbortController();
-  /** Ends the current wait, because the keys have changed, the lease is lost or the keeper closes. */
+  /** Interrupts the current wait when the keys change, the lease is lost, or `close` is called. */
   #wake = new AbortController();
   #isPresent = false;
   #problem: Error | undefined;
@@ -69,30 +69,33 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
     this.#writer = new LeaseWriter(client, { ttlSeconds, allowWriteOnly, onLeaseInDoubt: () => this.#wake.abort() });
   }
 
-  /** Names what is kept, for messages. */
+  /** Describes the keys in error messages. */
   protected abstract readonly title: string;
-  /** Called before each comparison with the store. */
+  /** Returns the desired keys. Called before each reconciliation. */
   protected abstract wanted(): WantedPairs;
-  /** Changes what is wanted before the end, so that others can tell it from a crash. Returns false if nothing changes. */
+  /**
+   * Updates the desired keys before shutdown, so that watchers can distinguish it from a crash. Returns false if
+   * nothing changed.
+   */
   protected prepareEnd(): boolean {
     return false;
   }
 
-  /** Runs before each comparison with the store. */
+  /** Runs before each reconciliation. */
   protected async beforeWrite(_options: CallOptions): Promise<void> {}
-  /** Runs after each comparison. `lease` is undefined if another writer has taken over a key. */
+  /** Runs after each reconciliation. `lease` is undefined if another writer has taken over a key. */
   protected async afterWrite(_lease: bigint | undefined, _options: CallOptions): Promise<void> {}
   /** Runs on close, before the keys are removed. Must not reject. */
   protected async beforeRemoval(_options: CallOptions): Promise<void> {}
 
-  /** Why the store does not have the keys as they should be; `undefined` if it has them. */
+  /** Why the stored keys do not match the desired state, or `undefined` if they do. */
   get problem(): Error | undefined {
     return this.#problem;
   }
 
   /**
-   * Resolves when the store has the keys, or is unreachable or overloaded: they are written when it recovers. Closes and
-   * rejects if the store rejects them.
+   * Resolves once the keys are stored. Also resolves if the store is unreachable or overloaded, in which case the keys
+   * are written when it recovers. Closes and rejects if the store rejects the keys.
    */
   async start(): Promise<this> {
     try {
@@ -120,7 +123,7 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
     return this.#closed;
   }
 
-  /** Compares the keys with the store now, and from then on until `close`. Failures are retried with backoff. */
+  /** Reconciles the keys with the store now, and keeps doing so until `close`. Failures are retried with backoff. */
   protected reconcile(): void {
     this.#wake.abort();
     if (this.#running !== undefined) return;
@@ -128,7 +131,7 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
     this.#removeListeners = this.#closeSignals.map((signal) => onAbort(signal, () => void this.close()));
   }
 
-  /** Like `reconcile`, and resolves or rejects like `start`, without closing. */
+  /** Calls `reconcile` and settles like `start`, but does not close on failure. */
   protected async written(): Promise<void> {
     if (!this.#stop.signal.aborted) {
       const compared = new Promise<void>((resolve) => this.#waiting.push(resolve));
@@ -141,7 +144,7 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
     if (problem !== undefined && !isTransient(problem)) throw problem;
   }
 
-  /** Called after every failed attempt. `previous` is undefined for the first failure in a row. */
+  /** Called after every failed attempt. `previous` is undefined for the first of a series of failures. */
   protected reportProblem(problem: Error, previous: Error | undefined): void {
     if (previous?.message === problem.message) return;
     // Deferred, so that an exception in a listener is not mistaken for a store error.
@@ -210,8 +213,8 @@ export abstract class KeptKeys extends EventEmitter<KeptEvents> implements Async
         prefix: watchPrefix !== undefined,
         start_revision,
         signal: until,
-        // The store may have been restored during an interruption. A watch that has seen no keys cannot always tell, so
-        // they are compared as soon as it resumes.
+        // The store may have been restored during an interruption. A watch that has seen no keys cannot always detect
+        // that, so reconcile as soon as it resumes.
         history: {
           record() {},
           async findReset() {

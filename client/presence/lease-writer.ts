@@ -1,4 +1,4 @@
-/** Reconciles keys with the store, on a lease of their own. One call of `reconcile` writes only what differs. */
+/** Reconciles keys with the store, using a dedicated lease. Each `reconcile` call writes only the keys that differ. */
 import { hasCode } from '../../core/errors.ts';
 import type { Compare, KeyValue, RequestOp } from '../../core/wire/messages.ts';
 import type { EtcdClient, KeptLease } from '../kv/api.ts';
@@ -7,7 +7,7 @@ import { isDenial } from '../kv/denial.ts';
 import { del, get, pairAt, put, unchanged } from '../kv/txn.ts';
 
 const BATCH_KEYS_MAX = 64;
-/** How many past leases are remembered. A key on one of them does not belong to another writer. */
+/** Number of past leases to remember. A key attached to one of them does not belong to another writer. */
 const OWN_LEASES_MAX = 16;
 
 /** The value of each key; `undefined` if the key should not exist. */
@@ -17,7 +17,7 @@ type Stored = Pick<KeyValue, 'lease' | 'mod_revision'>;
 
 export interface LeaseWriterOptions {
   readonly ttlSeconds: number;
-  /** If the user may not read the keys, write them anyway. Changes by others then go unnoticed. */
+  /** Write the keys even if the user lacks read permission. Changes by other writers then go unnoticed. */
   readonly allowWriteOnly: boolean;
   /** Called when the lease is lost, or when its renewals have failed for a whole TTL. */
   readonly onLeaseInDoubt: () => void;
@@ -27,7 +27,7 @@ export interface Reconciled {
   /** Changes after this revision have not been seen. Undefined if no key could be read. */
   revision: number | undefined;
   hasWritten: boolean;
-  /** A wanted key that another writer has taken over. */
+  /** A desired key that another writer has taken over. */
   conflict: string | undefined;
 }
 
@@ -35,7 +35,9 @@ export class LeaseWriter {
   readonly #client: Pick<EtcdClient, 'txn' | 'keepLease'>;
   readonly #options: LeaseWriterOptions;
   readonly #ownLeases: bigint[] = [];
-  /** Keys that were reconciled once. The first write takes a key over; after that, a newer writer wins. */
+  /**
+   * Keys that have been reconciled at least once. The first write takes over a key; after that, a newer writer wins.
+   */
   readonly #claimed = new Set<string>();
   /** The last write of each key, so that values never have to be read back. Undefined while its outcome is unknown. */
   readonly #writes = new Map<string, (Stored & { value: Uint8Array }) | undefined>();
@@ -50,7 +52,7 @@ export class LeaseWriter {
     return this.#lease;
   }
 
-  /** Also deletes the keys that are no longer wanted. */
+  /** Writes the desired keys and deletes keys that are no longer desired. */
   async reconcile(readWanted: () => WantedPairs, signal: AbortSignal): Promise<Reconciled> {
     const lease = await this.#ensureLease(signal);
     const wanted = readWanted();
@@ -69,7 +71,7 @@ export class LeaseWriter {
       }
     } catch (error) {
       if (hasCode(error, 'LeaseNotFound')) {
-        // The lease has expired, or the store was restored, and no renewal has noticed yet.
+        // The lease expired or the store was restored, and no renewal has detected it yet.
         lease.close();
         this.#lease = undefined;
       }
@@ -125,7 +127,7 @@ export class LeaseWriter {
   async #ensureLease(signal: AbortSignal): Promise<KeptLease> {
     if (this.#lease !== undefined && !this.#lease.lost.aborted) return this.#lease;
     const { ttlSeconds, onLeaseInDoubt } = this.#options;
-    // A lease survives an outage of the store, and a full store would not grant another one.
+    // Keep the lease through a store outage: it stays valid, and a full store would not grant a new one.
     const lease = await this.#client.keepLease(ttlSeconds, { signal, onOverdue: onLeaseInDoubt });
     lease.lost.addEventListener('abort', onLeaseInDoubt, { once: true });
     this.#lease = lease;

@@ -1,8 +1,9 @@
 /**
- * Keeps the record and the liveness key of one process (`model/fleet/node-record.ts`). The process works without them.
+ * Maintains the node record and liveness key of one process (`model/fleet/node-record.ts`). The process does not depend
+ * on them.
  *
- * A starting process takes over the keys of its name, so a restart leaves nothing behind. If their owner is still running,
- * the older process moves on to `<name>#2` and so on. The number of records then equals the number of processes.
+ * A starting process takes over the keys for its name, so a restart leaves nothing behind. If the previous owner is
+ * still running, it moves to `<name>#2`, and so on. There is therefore one record per process.
  */
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import { ROSTER_VERSION } from '../../core/util/roster-version.ts';
@@ -31,9 +32,9 @@ import type { Readers } from '../mirror/report.ts';
 import { KEEP_TTL_SECONDS, KeptKeys } from './kept-keys.ts';
 import type { WantedPairs } from './lease-writer.ts';
 
-/** Limit on the processes with one name on one node. */
+/** Maximum number of processes with the same name on one node. */
 export const NAMESAKES_MAX = 100;
-/** Also the minimum time between two changes of the record, except for its details. */
+/** Also the minimum interval between record updates, except for changes to its details. */
 const POLL_MS = 1_000;
 const RENEWAL_MS = NODE_RECORD_RENEWAL_SECONDS * 750;
 
@@ -42,11 +43,11 @@ type ReporterClient = EtcdClient & Pick<Client, 'leaseGrant' | 'leaseKeepAliveOn
 export interface NodeReporterOptions {
   readonly node: string;
   readonly role: NodeRole;
-  /** Tells this process from others on the node, and is the same after a restart. Only its hash is stored. */
+  /** Distinguishes this process from others on the node, and is stable across restarts. Only its hash is stored. */
   readonly identity: string;
   readonly ttlSeconds?: number | undefined;
   readonly log: Logger;
-  /** How long a reader may stay stale after the store has answered. Readers retry at least this often. */
+  /** How long a reader may remain stale after the store responds again. Readers retry at least this often. */
   readonly recoveryMs?: number;
 }
 
@@ -68,13 +69,13 @@ export class NodeReporter extends KeptKeys {
   readonly #startedMs = Date.now();
   #sources: ReportSources = {};
   #slot = 1;
-  /** A key that another process has taken is only written again after a round without it. */
+  /** A key that another process has taken over must be left out of one reconciliation before it can be reclaimed. */
   #isRetaking = false;
   /** Set while this process owns the keys. */
   #liveLease: bigint | undefined;
   #recordLease: bigint | undefined;
   #value = '';
-  /** When the store first answered although a reader was stale, by `performance.now()`. */
+  /** When the store first responded while a reader was stale, on the `performance.now()` clock. */
   #answeredWhileStaleMs: number | undefined;
   #wasStale = false;
   #timers: NodeJS.Timeout[] | undefined;
@@ -93,7 +94,7 @@ export class NodeReporter extends KeptKeys {
     this.#sources = { ...this.#sources, ...sources };
   }
 
-  /** Starts to report. Call it when the sources know their values, so that a restart does not change the record. */
+  /** Starts reporting. Call this once the sources have their values, so that a restart does not change the record. */
   begin(): void {
     if (this.#timers !== undefined) return;
     this.#timers = [setInterval(() => this.#poll(), POLL_MS), setInterval(() => this.#renew(), RENEWAL_MS)];
@@ -106,7 +107,7 @@ export class NodeReporter extends KeptKeys {
     if (this.#timers?.length) this.#poll();
   }
 
-  /** For interchangeable processes: removes the records of those with the same name that are no longer alive. */
+  /** Removes the records of dead processes that share this name. Intended for interchangeable processes. */
   async forgetUnreachableNamesakes(options: CallOptions): Promise<void> {
     const prefix = formatNodeKey({ node: this.#options.node, process: this.#name, isLiveness: false });
     const { kvs } = await this.#client.getPrefix(prefix, options);
@@ -118,7 +119,10 @@ export class NodeReporter extends KeptKeys {
     }
   }
 
-  /** Removes both keys. With `isRestart`, they stay, and the node becomes unreachable unless a successor starts in time. */
+  /**
+   * Removes both keys. With `isRestart`, the keys remain, and the node is reported unreachable unless a successor
+   * starts in time.
+   */
   override close(isRestart = false): Promise<void> {
     for (const timer of this.#timers ?? []) clearInterval(timer);
     this.#timers = [];
@@ -157,7 +161,7 @@ export class NodeReporter extends KeptKeys {
     }
   }
 
-  /** Warns once, and only about permissions: the process itself reports other trouble with the store. */
+  /** Warns once, and only about permissions, because the process reports other store errors itself. */
   protected override reportProblem({ cause }: Error): void {
     const { log } = this.#options;
     if (cause instanceof RosterError && cause.status === GrpcStatus.ALREADY_EXISTS) return;
@@ -181,7 +185,7 @@ export class NodeReporter extends KeptKeys {
     const hasBecomeStale = stale.length > 0 && !this.#wasStale;
     this.#wasStale = stale.length > 0;
     if (!this.#wasStale) this.#answeredWhileStaleMs = undefined;
-    // Otherwise every process would write twice after each outage of the store.
+    // Report only persistent staleness. Otherwise, every process would write twice after each store outage.
     const { role, recoveryMs = 2 * RETRY_MAX_MS } = this.#options;
     const isLasting = performance.now() - (this.#answeredWhileStaleMs ?? Number.POSITIVE_INFINITY) >= recoveryMs;
     const counts: NodeRecord['services'] = services();
@@ -201,7 +205,7 @@ export class NodeReporter extends KeptKeys {
     this.reconcile();
   }
 
-  /** A failure shows in the next comparison with the store. */
+  /** Errors are ignored because the next reconciliation detects them. */
   #renew(): void {
     if (this.#recordLease !== undefined) this.#client.leaseKeepAliveOnce(this.#recordLease).catch(() => {});
   }
@@ -218,7 +222,7 @@ export class NodeReporter extends KeptKeys {
     await this.#client.txn({ compare: [hasLease(this.#key(true), liveLease)], success }, options);
   }
 
-  /** Prefers the lease of the predecessor, which would otherwise stay in the store for days. */
+  /** Reuses the predecessor's lease if possible, because it would otherwise linger in the store for days. */
   async #chooseLease(candidates: readonly (bigint | undefined)[], options: CallOptions): Promise<bigint> {
     for (const id of candidates) {
       if (id && (await this.#client.leaseKeepAliveOnce(id, options)).TTL === NODE_RECORD_TTL_SECONDS) return id;
@@ -226,7 +230,7 @@ export class NodeReporter extends KeptKeys {
     return (await this.#client.leaseGrant(NODE_RECORD_TTL_SECONDS, options)).ID;
   }
 
-  /** An earlier process has the key if it has just moved here, or if a restore has brought its key back. */
+  /** An older process can hold the key if it has just moved to this slot, or if a restore brought its key back. */
   async #resolveConflict(options: CallOptions): Promise<void> {
     const holder = pairAt(await this.#client.txn({ success: [get(this.#key(true))] }, options), 0);
     if (holder === undefined) return;

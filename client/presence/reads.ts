@@ -1,4 +1,4 @@
-/** Tells people in the store which keys a program reads. Nothing else depends on it. */
+/** Publishes the keys that an application reads, for operators to inspect. Purely informational. */
 import { hostname } from 'node:os';
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import { READS_MAX, READS_PREFIX, type ReadsRecord, readKeyFault } from '../../model/services/reads.ts';
@@ -7,7 +7,7 @@ import type { KeyCalls } from '../kv/key-calls.ts';
 import { KeptKey } from './kept-key.ts';
 import type { KeepOptions } from './kept-keys.ts';
 
-/** Throws unless the option `reads` is a list of keys. */
+/** Throws unless the `reads` option is a list of keys. */
 export function checkReads(reads: unknown): void {
   const isList = Array.isArray(reads) && reads.length <= READS_MAX;
   if (isList && reads.every((key) => readKeyFault(key) === undefined)) return;
@@ -15,8 +15,8 @@ export function checkReads(reads: unknown): void {
 }
 
 /**
- * Keeps the record of one program while it runs. `writer` is unique among the programs of the service. A store that
- * refuses the record is worth one warning.
+ * Maintains the reads record of one process while it runs. `writer` must be unique within the service. Emits a single
+ * warning if the store rejects the record.
  */
 export function keepReads(
   client: KeyCalls,
@@ -27,7 +27,7 @@ export function keepReads(
 ): KeptKey {
   const record: ReadsRecord = { host: hostname(), keys: [...new Set(keys)].sort() };
   const kept = new KeptKey(client, `${READS_PREFIX}${service}/${writer}`, JSON.stringify(record), options);
-  // Later problems are those of the store, which others report.
+  // Any later problem is a store failure, which is reported elsewhere.
   kept.on('problem', () => {});
   kept.start().catch((error: Error) => {
     if (error instanceof RosterError && error.status === GrpcStatus.CANCELLED) return;

@@ -1,7 +1,7 @@
 /**
- * Barriers: a gate that one client closes until all may continue, and a meeting of a given number of participants that
- * begins and ends together. The keys of participants are attached to their leases, so that one that dies does not block
- * the others for ever.
+ * Barriers. A gate blocks all clients until it is opened. A meeting is a double barrier that a fixed number of
+ * participants enter and leave together. Participant keys are attached to leases, so a crashed participant does not
+ * block the others forever.
  */
 
 import type { AnyClient, CallOptions, CallTarget, EtcdClient, KeptLease } from '../kv/api.ts';
@@ -12,7 +12,7 @@ import { reasonOf, untilAnswered } from '../kv/until-answered.ts';
 import { etcdOf, nameOf } from './any-client.ts';
 import { untilDeleted, waitOnLease } from './line.ts';
 
-/** Closed while its key exists. */
+/** A barrier that is closed while its key exists. */
 export class Gate {
   readonly #client: EtcdClient;
   readonly #key: string;
@@ -22,7 +22,7 @@ export class Gate {
     this.#key = nameOf(name);
   }
 
-  /** Closes the gate for all clients that arrive from now on. Does nothing if it is closed. */
+  /** Closes the gate to clients that arrive from now on. Does nothing if it is already closed. */
   async shut(options?: CallOptions): Promise<void> {
     checkCallNames('shut', options);
     await this.#client.txn({ compare: [absent(this.#key)], success: [put(this.#key)] }, options);
@@ -49,13 +49,13 @@ export class Gate {
 }
 
 export interface MeetingOptions extends CallOptions {
-  /** A participant counts as gone after this many seconds without a renewal. Default 10. */
+  /** A participant is considered gone after this many seconds without a lease renewal. Default 10. */
   ttlSeconds?: number;
 }
 
-/** A participant that has entered. */
+/** A participant that has entered a meeting. */
 export interface Participant {
-  /** Fires when the participant's lease is lost, so that the others see it as gone. */
+  /** Fires when the participant's lease is lost, at which point the other participants consider it gone. */
   readonly lost: AbortSignal;
   /** Resolves when all participants have left. */
   leave(options?: CallOptions): Promise<void>;
@@ -66,8 +66,8 @@ export const MEETING_TTL_SECONDS = 10;
 const checkMeeting = namesCheck<MeetingOptions & CallTarget>({ ttlSeconds: 'call', ...CALL_NAMES });
 
 /**
- * Enters the meeting `name` of `size` participants, and resolves when all are there. After that everyone may continue,
- * even if a participant leaves before the others have seen it. Use each name for one meeting only.
+ * Enters the meeting `name` and resolves once all `size` participants have arrived. All of them can then proceed, even
+ * if one leaves before the others notice its arrival. Do not reuse a name for another meeting.
  */
 export async function meet(
   anyClient: AnyClient,
@@ -78,7 +78,7 @@ export async function meet(
   const client = etcdOf(anyClient);
   const waiting = `${nameOf(name)}/waiting/`;
   const full = `${name}/full`;
-  // Without it, the meeting would never begin.
+  // Without a valid size, the meeting would never begin.
   if (size === undefined || !(Number(size) >= 0)) throw wrong('size', 'the number of participants', size);
   checkMeeting('meet', options);
   return waitOnLease(client, options.ttlSeconds ?? MEETING_TTL_SECONDS, options, async (lease, signal) => {
@@ -95,7 +95,7 @@ async function untilFull(
   signal: AbortSignal,
 ): Promise<void> {
   const { kvs: present } = await untilAnswered(signal, () => client.getPrefix(waiting, { signal }));
-  // The last one to arrive records that all were there, for those that look after someone has left.
+  // The last participant to arrive marks the meeting as full, in case others only check after someone has left.
   if (present.length >= size) {
     await untilAnswered(signal, () => client.put(full, '', { signal }));
     return;

@@ -1,4 +1,4 @@
-/** A number that many clients change. It is stored as decimal text, so that everybody can read it. */
+/** A distributed counter. The value is stored as a decimal string, so any client can read it. */
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import type { AnyClient } from '../kv/api.ts';
 import { etcdOf, nameOf } from './any-client.ts';
@@ -15,8 +15,8 @@ export class Counter {
   }
 
   /**
-   * Adds `amount`, which may be negative, and resolves with the new value. No two calls resolve with the same one as
-   * long as all amounts have one sign. If it rejects with the kind `unreachable`, the amount may have been added.
+   * Adds `amount`, which may be negative, and resolves with the new value. Each call gets a unique value as long as all
+   * amounts have the same sign. If the call rejects with an `unreachable` error, the amount may still have been added.
    */
   add(amount = 1, options?: AtomicallyOptions): Promise<number> {
     return atomically(

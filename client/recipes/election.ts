@@ -1,6 +1,6 @@
 /**
- * Leader election: the client with the oldest key under `<name>/` leads, and the value of the key is what it proclaims.
- * Compatible with `etcdctl elect`, etcd's Go package `concurrency` and the v3election service.
+ * Leader election. The client with the oldest key under `<name>/` is the leader, and the key holds its proclaimed
+ * value. Compatible with `etcdctl elect`, etcd's Go `concurrency` package and the v3election service.
  */
 import { rosterError } from '../../core/errors.ts';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
@@ -14,20 +14,20 @@ import { etcdOf, nameOf } from './any-client.ts';
 import { firstInLine, takePlace, untilFirst, waitOnLease } from './line.ts';
 
 export interface CampaignOptions extends CallOptions {
-  /** The next candidate leads after this many seconds without a renewal. Default 10. */
+  /** The next candidate takes over after this many seconds without a lease renewal. Default 10. */
   ttlSeconds?: number;
 }
 
-/** The leadership of an election. */
+/** A handle held by the elected leader. */
 export interface Leadership {
   readonly key: string;
-  /** Grows from leader to leader (fencing token). */
+  /** Fencing token that increases with each new leader. */
   readonly revision: number;
-  /** Fires when the leadership is lost. */
+  /** Fires when leadership is lost. */
   readonly lost: AbortSignal;
-  /** Changes the value that observers see. Rejects with LeaseNotFound if this client no longer leads. */
+  /** Changes the value that observers see. Rejects with LeaseNotFound if this client is no longer the leader. */
   proclaim(value: string | Uint8Array, options?: CallOptions): Promise<void>;
-  /** Ends the leadership; the next candidate leads at once. */
+  /** Gives up leadership. The next candidate takes over immediately. */
   resign(options?: CallOptions): Promise<void>;
 }
 
@@ -36,8 +36,9 @@ export const CAMPAIGN_TTL_SECONDS = 10;
 const checkCampaign = namesCheck<CampaignOptions & CallTarget>({ ttlSeconds: 'call', ...CALL_NAMES });
 
 /**
- * Waits until this client is elected. If `signal` fires, rejects with its reason and withdraws the candidate. A candidate
- * that loses its place, because the store was away for longer than `ttlSeconds`, takes the last one.
+ * Waits until this client is elected. If `signal` aborts, withdraws the candidacy and rejects with the abort reason. A
+ * candidate that loses its place because the store was unreachable for longer than `ttlSeconds` rejoins at the back of
+ * the queue.
  */
 export async function campaign(
   anyClient: AnyClient,
@@ -66,9 +67,9 @@ export async function campaign(
 }
 
 /**
- * Runs `work` whenever this client leads. Its signal fires when the leadership is lost; the client then stands for
- * election again, so `work` can run several times. Resolves with the result of `work` if that ends while the client
- * leads, and rejects with its error, or with the reason of `signal`.
+ * Runs `work` whenever this client is the leader. The signal passed to `work` fires when leadership is lost. The client
+ * then campaigns again, so `work` can run more than once. Settles with the outcome of `work` if it finishes while the
+ * client is still the leader. Rejects with the abort reason if `signal` aborts.
  */
 export async function lead<T>(
   client: AnyClient,
@@ -89,7 +90,7 @@ export async function lead<T>(
       if (!lost.aborted) throw error;
     } finally {
       await leadership.resign().catch(() => {
-        // The server is unreachable: the leadership ends with the lease.
+        // The server is unreachable. Leadership ends when the lease expires.
       });
     }
     if (own.aborted) throw reasonOf(own);
@@ -97,15 +98,15 @@ export async function lead<T>(
   }
 }
 
-/** The pair of the current leader, if any. */
+/** Returns the current leader's key-value pair, if any. */
 export async function leaderOf(client: AnyClient, name: string, options?: CallOptions): Promise<KeyValue | undefined> {
   checkCallNames('leaderOf', options);
   return (await firstInLine(etcdOf(client), `${nameOf(name)}/`, options)).first;
 }
 
 /**
- * Yields the current leader's pair and every change of leader or value, in order; `undefined` while there is no leader.
- * Ends with `signal`.
+ * Yields the current leader's key-value pair, then every change of leader or value, in order. Yields `undefined` while
+ * there is no leader. Stops when `signal` aborts.
  */
 export async function* observe(
   anyClient: AnyClient,

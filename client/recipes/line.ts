@@ -1,7 +1,7 @@
 /**
- * A queue of waiting clients, each with a key `<prefix><lease id in hex>`; the oldest key is first. Locks and elections
- * use it with the layout of etcd's own `concurrency` package, so that Go clients, `etcdctl lock` and `etcdctl elect`
- * wait in the same queue.
+ * A queue of waiting clients, each with a key `<prefix><lease id in hex>`, ordered oldest first. Locks and elections
+ * use the same layout as etcd's `concurrency` package, so Go clients, `etcdctl lock` and `etcdctl elect` share the
+ * queue.
  */
 import { RosterError, rosterError } from '../../core/errors.ts';
 import { EventType, type KeyValue, SortOrder, SortTarget } from '../../core/wire/messages.ts';
@@ -11,19 +11,19 @@ import { prefixRange } from '../kv/key.ts';
 import { absent, get, pairAt, put } from '../kv/txn.ts';
 import { reasonOf, untilAnswered } from '../kv/until-answered.ts';
 
-/** A place in the queue. */
+/** A client's entry in the queue. */
 export interface Place {
   readonly key: string;
-  /** The create revision of the key. It grows from holder to holder and can serve as a fencing token. */
+  /** The key's create revision. It increases with each new holder, so it can serve as a fencing token. */
   readonly revision: number;
 }
 
-/** The key of the client with `lease` in the queue under `prefix`. */
+/** Returns the queue key for the client that holds `lease`. */
 export function placeKey(prefix: string, lease: KeptLease): string {
   return `${prefix}${lease.id.toString(16)}`;
 }
 
-/** Takes a place, or finds the one that this lease already has. Retries until there is a response or `signal` fires. */
+/** Joins the queue, or finds this lease's existing entry. Retries until the store responds or `signal` aborts. */
 export async function takePlace(
   client: EtcdClient,
   prefix: string,
@@ -41,8 +41,9 @@ export async function takePlace(
 }
 
 /**
- * Resolves when `place` is first. Watches only the place right before it, so that a long queue wakes one client at a
- * time. Rejects with LeaseNotFound if the place no longer exists, and with the reason of `signal`.
+ * Resolves when `entry` reaches the head of the queue. Watches only its immediate predecessor, so a long queue wakes
+ * one client at a time. Rejects with LeaseNotFound if the entry no longer exists, or with the abort reason if `signal`
+ * aborts.
  */
 export async function untilFirst(client: EtcdClient, prefix: string, place: Place, signal: AbortSignal): Promise<void> {
   for (;;) {
@@ -66,7 +67,7 @@ export async function untilFirst(client: EtcdClient, prefix: string, place: Plac
   if (own?.create_revision !== place.revision) throw rosterError('LeaseNotFound');
 }
 
-/** The first place under `prefix`, if any, at the revision of the response. */
+/** Reads the oldest entry under `prefix`, if any, along with the store revision. */
 export async function firstInLine(
   client: EtcdClient,
   prefix: string,
@@ -92,8 +93,8 @@ export async function untilDeleted(
 }
 
 /**
- * Runs `wait` on a lease of its own, for something that is not held yet. If the lease is lost during the wait, because
- * the store was away for too long, begins again with another one.
+ * Runs `wait` with a dedicated lease. If the lease is lost during the wait because the store was unreachable for too
+ * long, starts over with a new lease. Only for resources that are not yet held.
  */
 export async function waitOnLease<T>(
   client: EtcdClient,
@@ -116,7 +117,7 @@ export async function waitOnLease<T>(
   }
 }
 
-/** Fires when the lease is lost or the caller aborts. */
+/** Returns a signal that fires when the lease is lost or the caller aborts. */
 export function whileKept(lease: KeptLease, options: CallOptions | undefined): AbortSignal {
   return lostOr(lease.lost, options?.signal);
 }

@@ -1,7 +1,7 @@
 /**
- * Distributed locks. The holder of a plain lock has the oldest key under `<name>/`, and loses the lock with its lease.
- * That is compatible with `etcdctl lock`, etcd's Go package `concurrency` and the v3lock service. A read-write lock has
- * its readers under `<name>/read/` and its writers under `<name>/write/`.
+ * Distributed locks. The holder of a plain lock owns the oldest key under `<name>/` and loses the lock when its lease
+ * expires. This is compatible with `etcdctl lock`, etcd's Go `concurrency` package and the v3lock service. A read-write
+ * lock keeps readers under `<name>/read/` and writers under `<name>/write/`.
  */
 
 import type { AnyClient, CallOptions, CallTarget, KeptLease } from '../kv/api.ts';
@@ -12,25 +12,26 @@ import { etcdOf, nameOf } from './any-client.ts';
 import { firstInLine, type Place, takePlace, untilFirst, waitOnLease, whileKept } from './line.ts';
 
 export interface LockOptions extends CallOptions {
-  /** The lock passes on after this many seconds without a renewal. Default 10. */
+  /** The lock passes to the next waiter after this many seconds without a lease renewal. Default 10. */
   ttlSeconds?: number;
 }
 
-/** A lock that is held. `await using` releases it at the end of the block. */
+/** An acquired lock. `await using` releases it at the end of the block. */
 export interface HeldLock extends AsyncDisposable {
   /**
-   * The key of the holder. A transaction that compares its create revision with `revision` succeeds only while the lock
-   * is held.
+   * The holder's key. A transaction that compares the key's create revision with `revision` succeeds only while the
+   * lock is held.
    */
   readonly key: string;
   /**
-   * Grows from holder to holder. A protected resource should reject a smaller value than it has seen (fencing token).
+   * Fencing token that increases with each new holder. A protected resource should reject any token lower than the
+   * highest it has seen.
    */
   readonly revision: number;
   /**
-   * Fires when the lock is lost, because its lease expired or was revoked, and before another client can get it. After
-   * a pause of the process, `lost.aborted` is right at once, while listeners run with the next timers. Stop whatever
-   * needs the lock.
+   * Fires when the lease expires or is revoked, before another client can acquire the lock. Stop any work that depends
+   * on the lock at that point. After a process pause, `lost.aborted` is accurate immediately, but listeners do not run
+   * until the next timers fire.
    */
   readonly lost: AbortSignal;
   release(): Promise<void>;
@@ -41,26 +42,26 @@ export const LOCK_TTL_SECONDS = 10;
 const checkLock = namesCheck<LockOptions & CallTarget>({ ttlSeconds: 'call', ...CALL_NAMES });
 
 /**
- * Waits for the lock. If `signal` fires, rejects with its reason and leaves the queue. A client that loses its place,
- * because the store was away for longer than `ttlSeconds`, takes the last one. A lock that was held and lost is never
- * taken again.
+ * Waits for the lock. If `signal` aborts, leaves the queue and rejects with the abort reason. A client that loses its
+ * place because the store was unreachable for longer than `ttlSeconds` rejoins at the back of the queue. A lock that is
+ * lost after being acquired is never reacquired automatically.
  */
 export function acquireLock(client: AnyClient, name: string, options?: LockOptions): Promise<HeldLock> {
   return acquire(client, 'acquireLock', name, (path) => ({ own: path, before: path }), options);
 }
 
-/** Waits until no writer holds the lock or has asked for it earlier. Several readers hold it at the same time. */
+/** Waits until no writer holds the lock or is ahead in the queue. Multiple readers can hold it at the same time. */
 export function acquireReadLock(client: AnyClient, name: string, options?: LockOptions): Promise<HeldLock> {
   const places = (path: string) => ({ own: `${path}read/`, before: `${path}write/` });
   return acquire(client, 'acquireReadLock', name, places, options);
 }
 
-/** Waits until nobody else holds the lock or has asked for it earlier. */
+/** Waits until no other client holds the lock or is ahead in the queue. */
 export function acquireWriteLock(client: AnyClient, name: string, options?: LockOptions): Promise<HeldLock> {
   return acquire(client, 'acquireWriteLock', name, (path) => ({ own: `${path}write/`, before: path }), options);
 }
 
-/** Returns the lock if no client holds it or waits for it, else `undefined`, without waiting. */
+/** Acquires the lock without waiting. Returns `undefined` if another client holds it or is waiting for it. */
 export async function tryLock(
   anyClient: AnyClient,
   name: string,
@@ -82,7 +83,7 @@ export async function tryLock(
   }
 }
 
-/** Runs `work` while the lock is held. Its signal fires when the lock is lost or the caller aborts. */
+/** Runs `work` while holding the lock. The signal passed to `work` fires when the lock is lost or the caller aborts. */
 export async function withLock<T>(
   client: AnyClient,
   name: string,
@@ -98,7 +99,7 @@ export async function withLock<T>(
   }
 }
 
-/** Takes a place under `own`, and waits until there is no earlier one under `before`. */
+/** Joins the queue under the `own` prefix and waits until no earlier entry remains under the `before` prefix. */
 async function acquire(
   anyClient: AnyClient,
   call: string,

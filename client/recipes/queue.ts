@@ -1,6 +1,6 @@
 /**
- * A FIFO queue: items are keys under `<name>/` that sort in the order in which they were put, and each is taken by
- * exactly one consumer. If one item was acknowledged before another was put, they come out in that order.
+ * A FIFO queue. Items are keys under `<name>/` that sort in insertion order, and each is taken by exactly one consumer.
+ * If one item is acknowledged before another is enqueued, they are dequeued in that order.
  */
 import { randomBytes } from 'node:crypto';
 import { EventType, type KeyValue } from '../../core/wire/messages.ts';
@@ -11,11 +11,11 @@ import { absent, del, put, unchanged } from '../kv/txn.ts';
 import { limited, reasonOf, untilAnswered } from '../kv/until-answered.ts';
 import { etcdOf, nameOf } from './any-client.ts';
 
-/** Decimal digits of a revision in a key, enough for 2^63. */
+/** Width of the zero-padded revision in a key, enough for 2^63. */
 const REVISION_DIGITS = 20;
-/** Random bytes that distinguish items put at the same revision. */
+/** Random bytes that distinguish items enqueued at the same revision. */
 const CHANCE_BYTES = 8;
-/** Limit on the next items that a consumer tries when others have taken the first ones. */
+/** Maximum number of items that a consumer tries per read, in case other consumers take the first ones. */
 const CANDIDATES = 16;
 
 export class Queue {
@@ -27,15 +27,15 @@ export class Queue {
     this.#prefix = `${nameOf(name)}/`;
   }
 
-  /** Resolves with the item's key when the item is in the queue, exactly once even across reconnects. */
+  /** Enqueues an item exactly once, even across reconnects, and resolves with its key. */
   async put(value: string | Uint8Array, options?: CallOptions): Promise<string> {
     checkCallNames('put', options);
     return putLast(this.#client, this.#prefix, value, options);
   }
 
   /**
-   * Waits for the first item and takes it. Rejects with the reason of `signal`, and with UNAVAILABLE when the response
-   * was lost: the item may then have been taken without being delivered.
+   * Waits for the first item and removes it. Rejects with the abort reason if `signal` aborts. Rejects with UNAVAILABLE
+   * if the response is lost, in which case the item may have been removed without being delivered.
    */
   async take(options: CallOptions = {}): Promise<KeyValue> {
     checkCallNames('take', options);
@@ -70,8 +70,9 @@ export class Queue {
 }
 
 /**
- * Puts an item behind all those under `prefix` that have been acknowledged before, and resolves with its key. Exactly
- * once even across reconnects, unless the item is consumed before its response is lost: then it is put again.
+ * Enqueues an item after all previously acknowledged items under `prefix`, and resolves with its key. The item is
+ * written exactly once, even across reconnects, unless the response is lost and the item is consumed before the retry,
+ * in which case it is enqueued again.
  */
 export async function putLast(
   client: EtcdClient,

@@ -1,6 +1,6 @@
 /**
- * Software transactional memory: consistent reads at one revision and atomic writes, repeated from the start if
- * anything that was read has changed. Serializable; etcd's Go package calls this SerializableSnapshot.
+ * Software transactional memory: consistent reads at one revision and atomic writes, retried from the start if any key
+ * that was read has changed. Transactions are serializable; etcd's Go package calls this level SerializableSnapshot.
  */
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { asBuffer, type ByteString } from '../../core/util/bytes.ts';
@@ -13,10 +13,10 @@ import { del, put, unchanged } from '../kv/txn.ts';
 import { reasonOf } from '../kv/until-answered.ts';
 import { etcdOf } from './any-client.ts';
 
-/** The interface with which the function given to `atomically` reads and writes. */
+/** The read/write interface passed to the `atomically` callback. */
 export interface Memory {
   get(key: Key): Promise<Uint8Array | undefined>;
-  /** Like `get`, as text. */
+  /** Like `get`, but decodes the value as UTF-8. */
   getText(key: Key): Promise<string | undefined>;
   put(key: Key, value: string | Uint8Array): void;
   delete(key: Key): void;
@@ -32,9 +32,8 @@ export const ATOMICALLY_ATTEMPTS_MAX = 100;
 const checkAtomically = namesCheck<AtomicallyOptions & CallTarget>({ attemptsMax: 'call', ...CALL_NAMES });
 
 /**
- * Runs `work` until its writes can be committed while everything that it has read is unchanged, and resolves with its
- * result. `work` may run several times and should have no other effects. Rejects with ABORTED after `attemptsMax`
- * attempts.
+ * Runs `work` until its writes commit with none of the keys it read having changed, and resolves with its result.
+ * `work` may run several times and should have no side effects. Rejects with ABORTED after `attemptsMax` attempts.
  */
 export async function atomically<T>(
   client: AnyClient,
@@ -51,7 +50,7 @@ export async function atomically<T>(
     const memory = new Attempt(etcd, options);
     const result = await work(memory);
     if (await memory.commit()) return result;
-    // The first few retries are immediate; under contention they are spread out.
+    // The first few retries are immediate. Back off if contention persists.
     if (attempt > 3) await sleep(backoff.next(), signal);
   }
   throw otherError(GrpcStatus.ABORTED, `transaction conflicted with concurrent writes on all ${attemptsMax} attempts`);
@@ -60,7 +59,7 @@ export async function atomically<T>(
 class Attempt implements Memory {
   readonly #client: EtcdClient;
   readonly #options: CallOptions;
-  /** The revision of the first read, which all others use. */
+  /** The revision of the first read. All later reads are pinned to it. */
   #revision = 0;
   readonly #read = new Map<ByteString, KeyValue | undefined>();
   readonly #written = new Map<ByteString, { op: RequestOp; value: Uint8Array | undefined }>();
@@ -96,7 +95,7 @@ class Attempt implements Memory {
     this.#written.set(keyBytes(key), { op: del(key), value: undefined });
   }
 
-  /** Returns false if something that was read has changed. */
+  /** Returns false if a key in the read set has changed. */
   async commit(): Promise<boolean> {
     if (this.#written.size === 0) return true;
     const compare = [...this.#read].map(([key, pair]) =>

@@ -1,6 +1,6 @@
 /**
- * Publish and subscribe on one key. Each message is a revision of the key, so the store holds one pair per topic, and
- * subscribers that were away catch up from the history as far as it is not compacted.
+ * Publish/subscribe on a single key. Each message is a revision of that key, so the store holds one key per topic.
+ * Subscribers that reconnect catch up from the history, unless it has been compacted.
  */
 import { asBuffer } from '../../core/util/bytes.ts';
 import { EventType } from '../../core/wire/messages.ts';

@@ -1,9 +1,9 @@
 /**
- * A queue whose items stay until their work is done. A worker claims an item with a key on its lease; if the worker
- * dies, the claim expires and another worker gets the item. Items with a smaller priority number come first, and those
- * of the same priority in the order in which they were put.
+ * A queue whose items remain until they are completed. A worker claims an item by writing a key attached to its lease.
+ * If the worker dies, the claim expires and another worker gets the item. Lower priority numbers come first, and items
+ * of equal priority are served in insertion order.
  *
- * Keys: `<name>/items/<priority>/<place>` and `<name>/claims/<priority>/<place>`.
+ * Keys: `<name>/items/<priority>/<position>` and `<name>/claims/<priority>/<position>`.
  */
 import { randomBytes } from 'node:crypto';
 import { GrpcStatus, otherError, RosterError, rosterError } from '../../core/errors.ts';
@@ -19,7 +19,7 @@ import { whileKept } from './line.ts';
 import { putLast } from './queue.ts';
 
 export interface WorkQueueOptions {
-  /** The items of a worker go to others after this many seconds without a renewal. Default 10. */
+  /** A worker's items become available to other workers after this many seconds without a lease renewal. Default 10. */
   ttlSeconds?: number;
 }
 
@@ -28,14 +28,14 @@ export interface Job {
   readonly id: string;
   readonly value: string;
   readonly bytes: Uint8Array;
-  /** Fires when the claim is lost, before another worker can get the item. Stop the work then. */
+  /** Fires when the claim is lost, before another worker can get the item. Stop processing at that point. */
   readonly lost: AbortSignal;
   /**
-   * Removes the item: its work is done. Only one worker can do that; for the others, and after the claim was lost, it
-   * rejects with LeaseNotFound.
+   * Marks the item as done and removes it. Only one worker can complete an item. Rejects with LeaseNotFound for any
+   * other worker, or if the claim has been lost.
    */
   done(options?: CallOptions): Promise<void>;
-  /** Gives the item back, for any worker. */
+  /** Returns the item to the queue for any worker to claim. */
   release(options?: CallOptions): Promise<void>;
 }
 
@@ -43,9 +43,9 @@ export const CLAIM_TTL_SECONDS = 10;
 export const PRIORITY_MAX = 999;
 const PRIORITY_DEFAULT = 500;
 const PRIORITY_DIGITS = 3;
-/** Limit on the free items that a worker tries to claim before it reads the queue again. */
+/** Maximum number of unclaimed items that a worker tries before rereading the queue. */
 const CANDIDATES = 16;
-/** Distinguishes the claims of one worker. */
+/** Size of the random token that distinguishes one worker's claims from each other. */
 const TOKEN_BYTES = 8;
 
 const checkQueue = namesCheck<WorkQueueOptions>({ ttlSeconds: 'call' });
@@ -69,7 +69,7 @@ export class WorkQueue implements AsyncDisposable {
     this.#ttlSeconds = options.ttlSeconds ?? CLAIM_TTL_SECONDS;
   }
 
-  /** Resolves with the item's id when it is in the queue. `priority` is 0 (first) to 999; default 500. */
+  /** Resolves with the item's ID once it is enqueued. `priority` ranges from 0 (highest) to 999 and defaults to 500. */
   async put(value: string | Uint8Array, options: CallOptions & { priority?: number } = {}): Promise<string> {
     checkPut('put', options);
     const { priority = PRIORITY_DEFAULT, ...call } = options;
@@ -80,7 +80,7 @@ export class WorkQueue implements AsyncDisposable {
     return (await putLast(this.#client, place, value, call)).slice(this.#items.length);
   }
 
-  /** Waits for a free item and claims it. Rejects with the reason of `signal`, and when the queue is closed. */
+  /** Waits for an unclaimed item and claims it. Rejects if `signal` aborts (with its reason) or the queue is closed. */
   async take(given: CallOptions = {}): Promise<Job> {
     checkCallNames('take', given);
     const { signal: own, ...call } = given;
@@ -95,7 +95,7 @@ export class WorkQueue implements AsyncDisposable {
         const [item] = free.splice(next, 1);
         const job = await this.#claim(item!, lease, signal);
         if (job !== undefined) return job;
-        // Another worker was faster. The same ones would compete for the next item, too, so continue anywhere.
+        // Another worker won the race. The same workers would compete for the next item too, so pick one at random.
       }
     }
   }
@@ -106,7 +106,7 @@ export class WorkQueue implements AsyncDisposable {
     return (await this.#client.range({ ...prefixRange(this.#items), count_only: true }, options)).count;
   }
 
-  /** Takes no more items, and gives back all that this worker has claimed and not done. */
+  /** Stops taking items and releases all of this worker's unfinished claims. */
   async close(): Promise<void> {
     this.#ending.abort(otherError(GrpcStatus.CANCELLED, 'the queue is closed'));
     const lease = this.#lease;
@@ -118,13 +118,13 @@ export class WorkQueue implements AsyncDisposable {
     return this.close();
   }
 
-  /** The lease of this worker's claims. */
+  /** Returns the lease for this worker's claims, granting a new one if needed. */
   async #keptLease(options: CallOptions): Promise<KeptLease> {
     for (;;) {
       const current = this.#lease;
       const lease = await current?.catch(() => undefined);
       if (lease !== undefined && !lease.lost.aborted) return lease;
-      // Another call may have asked for one meanwhile, and may give up before it comes.
+      // Another call may have requested a lease in the meantime, and may be aborted before it is granted.
       if (this.#lease !== current) continue;
       const granted = this.#client.keepLease(this.#ttlSeconds, options);
       this.#lease = granted;
@@ -151,7 +151,7 @@ export class WorkQueue implements AsyncDisposable {
     try {
       const response = await untilAnswered(signal, () => this.#client.txn(attempt, { signal }));
       if (response.succeeded) return this.#job(item, response.header!.revision, lease);
-      // An earlier attempt may have succeeded, and its response was lost.
+      // An earlier attempt may have succeeded even though its response was lost.
       const other = pairAt(response, 0);
       const isOwn = other !== undefined && token.equals(other.value);
       return isOwn ? this.#job(item, other.create_revision, lease) : undefined;
@@ -178,7 +178,7 @@ export class WorkQueue implements AsyncDisposable {
         const response = await untilAnswered(signal, () =>
           this.#client.txn({ compare, success, failure: [get(key)] }, { ...options, signal }),
         );
-        // While the claim is kept, nobody else can have removed the item: an earlier attempt has.
+        // While the claim is valid, no other worker can remove the item, so an earlier attempt must have removed it.
         const wasDone = pairAt(response, 0) === undefined && !lease.lost.aborted;
         if (!response.succeeded && !wasDone) throw rosterError('LeaseNotFound');
       },
@@ -189,7 +189,7 @@ export class WorkQueue implements AsyncDisposable {
     };
   }
 
-  /** Resolves when an item was put or given back at `fromRevision` or later. */
+  /** Resolves when an item is enqueued or released at or after `fromRevision`. */
   async #untilFree(fromRevision: number, signal: AbortSignal): Promise<void> {
     const watch = this.#client.watch(`${this.#name}/`, { prefix: true, start_revision: fromRevision, signal });
     for await (const item of watch) {
@@ -201,7 +201,7 @@ export class WorkQueue implements AsyncDisposable {
   #frees(events: readonly WatchEvent[]): boolean {
     const isDeletion = ({ type }: WatchEvent) => type === EventType.values.DELETE;
     const isItem = ({ kv }: WatchEvent) => byteStringToUtf8(kv.key).startsWith(this.#items);
-    // Work that is done deletes the item together with its claim.
+    // Completing a job also deletes a claim, but deletes the item along with it.
     return (
       events.some((event) => isItem(event) !== isDeletion(event)) &&
       !events.some((one) => isItem(one) && isDeletion(one))

@@ -1,4 +1,6 @@
-/** Ends the holds of an address's previous users, because a probe would now reach its new user. */
+/**
+ * Releases the holds on instances that previously used an address, because a probe would now reach the new instance.
+ */
 import { isPermanent } from '../../core/errors.ts';
 import type { KeyValue } from '../../core/wire/messages.ts';
 import { groupBy } from '../../model/grouping.ts';
@@ -18,12 +20,12 @@ import { del } from '../kv/txn.ts';
 export interface Eviction {
   /** `<name>/<id>` of the instance. */
   readonly name: string;
-  /** The key and lease of the address record that named it. */
+  /** The key and lease of the address record that listed the instance. */
   readonly addressKey: string;
   readonly lease: bigint;
 }
 
-/** Takes `<name>/<id>`. */
+/** Extracts the service name from `<name>/<id>`. */
 export const serviceOf = (fullName: string): string => fullName.slice(0, fullName.indexOf('/'));
 
 export function listEvictions(addressRecords: readonly (KeyValue | undefined)[]): Eviction[] {
@@ -40,7 +42,7 @@ export async function evictMarkers(
   evictions: readonly Eviction[],
   options: CallOptions,
 ): Promise<void> {
-  // Permissions are per service, and the address may have been another team's.
+  // Permissions are per service, and the address may have belonged to another team.
   for (const group of groupBy(evictions, ({ name }) => serviceOf(name)).values()) {
     const deletions = group.map(({ name }) => del(MARKERS_PREFIX + name));
     await commitInBatches(client, deletions, options).catch(ignoreDenial);
@@ -50,7 +52,7 @@ export async function evictMarkers(
   await commitInBatches(client, deletions, options);
 }
 
-/** For instances without markers of their own. */
+/** Evicts the previous owners of these addresses, on behalf of instances that write no markers of their own. */
 export async function releaseAddresses(
   client: TxnClient,
   instances: ReadonlyMap<string, Pick<Instance, 'ip' | 'port' | 'protocol'>>,
@@ -61,7 +63,7 @@ export async function releaseAddresses(
   await evictMarkers(client, evictions, options);
 }
 
-/** Users need no permission for holds. */
+/** Ignores permanent errors, because users are not required to have permissions for holds. */
 export function ignoreRejection(error: unknown): void {
   if (!isPermanent(error)) throw error;
 }

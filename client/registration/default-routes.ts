@@ -1,4 +1,4 @@
-/** Reads over which interfaces this host reaches other networks. */
+/** Reads the host's default routes to find the interfaces that reach other networks. */
 import { readFileOrEmpty } from '../../lib/host/read-file.ts';
 
 export interface DefaultRoute {
@@ -7,11 +7,14 @@ export interface DefaultRoute {
   readonly metric: number;
 }
 
-/** Flags of a route in the kernel (linux/route.h). */
+/** Kernel route flags (linux/route.h). */
 const UP = 0x1;
 const REJECT = 0x200;
 
-/** Returns the default routes, the preferred one first and IPv4 before IPv6; none where Linux's files are missing. */
+/**
+ * Returns the default routes in order of preference, IPv4 before IPv6. Returns an empty list if the Linux `/proc` files
+ * are missing.
+ */
 export function defaultRoutes(read: (path: string) => string = readFileOrEmpty): DefaultRoute[] {
   return [...parseIPv4(read('/proc/net/route')), ...parseIPv6(read('/proc/net/ipv6_route'))].sort(
     (a, b) => a.family - b.family || a.metric - b.metric,
@@ -30,7 +33,10 @@ function parseIPv4(text: string): DefaultRoute[] {
     .map((row) => ({ interface: row[0]!, family: 4, metric: Number(row[6]) }));
 }
 
-/** Columns: destination, its length, source, its length, next hop, metric, references, uses, flags, interface. */
+/**
+ * Columns: destination, destination prefix length, source, source prefix length, next hop, metric, references, uses,
+ * flags, interface.
+ */
 function parseIPv6(text: string): DefaultRoute[] {
   return rows(text)
     .filter(([destination, length, , , , , , , flags]) => {

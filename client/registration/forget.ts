@@ -1,4 +1,4 @@
-/** Releases expired instances in every reader, including those that are offline now. */
+/** Makes every reader release expired instances, including readers that are currently offline. */
 import { hasCode } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
@@ -11,7 +11,7 @@ import { absent, del, unchanged } from '../kv/txn.ts';
 export interface Forgotten {
   /** The IDs of the expired instances whose markers were deleted. */
   readonly forgotten: string[];
-  /** The IDs of the instances that are still registered, and keep their markers. */
+  /** The IDs of the instances that are still registered and therefore keep their markers. */
   readonly registered: string[];
 }
 
@@ -34,7 +34,7 @@ export async function forgetInstances(
     (succeeded ? result.forgotten : result.registered).push(found);
   }
   if (id === undefined) {
-    // For instances whose markers were lost in a restore or rebuild.
+    // This service-wide record covers instances whose markers were lost in a restore or rebuild.
     try {
       const { ID: lease } = await client.leaseGrant(MARKER_TTL_SECONDS, options);
       await client.put(prefix, new Date().toISOString(), { ...options, lease });

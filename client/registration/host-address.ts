@@ -1,11 +1,11 @@
-/** Finds the addresses of this host that other machines can reach, best first. */
+/** Finds this host's externally reachable addresses, in order of preference. */
 import { isIPv4 } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { type DefaultRoute, defaultRoutes } from './default-routes.ts';
 
 /**
- * Interfaces of container engines, hypervisors and tunnels. Where no default route decides, their addresses come last,
- * because other machines can rarely reach them.
+ * Interfaces created by container engines, hypervisors and tunnels. Unless they carry a default route, their addresses
+ * rank last, because other hosts can rarely reach them.
  */
 const INNER = /^(?:docker|br-|veth|virbr|cni|cbr|flannel|podman|lxc|lxd|u?tun|tap|wg|tailscale)/;
 

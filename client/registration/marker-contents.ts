@@ -1,4 +1,4 @@
-/** The markers and address records that a writer's instances need. An update derives only those that have changed. */
+/** Derives the markers and address records for a writer's instances. An update recomputes only those that changed. */
 import {
   formatAddressKey,
   MARKERS_PREFIX,
@@ -10,13 +10,13 @@ import { readHoldAttribute } from './hold-attribute.ts';
 
 /** Must not be modified after it has been published. */
 export interface MarkedInstance extends Pick<Instance, 'ip' | 'port' | 'protocol' | 'attrs'> {
-  /** Its node, if that is not the writer's. */
+  /** The instance's node, if it differs from the writer's. */
   readonly remoteNode?: string | undefined;
   /** The leases of its keys, by layout prefix. */
   readonly leases: ReadonlyMap<string, bigint>;
 }
 
-/** By `<name>/<id>`. */
+/** Keyed by `<name>/<id>`. */
 export type MarkedInstances = ReadonlyMap<string, MarkedInstance>;
 
 interface Marker extends Pick<MarkedInstance, 'leases'>, Pick<MarkerContent, 'fixedMs' | 'node'> {
@@ -29,7 +29,7 @@ export type Content = Marker | string;
 
 export class MarkerContents {
   readonly #instances = new Map<string, MarkedInstance>();
-  /** By key, like the next two. */
+  /** This map and the next two are indexed by store key. */
   readonly #markers = new Map<string, Content>();
   readonly #addresses = new Map<string, Content>();
   readonly #namesByAddress = new Map<string, Set<string>>();
@@ -42,7 +42,9 @@ export class MarkerContents {
     return [...(this.#namesByAddress.get(addressKey) ?? [])];
   }
 
-  /** Markers come first, so that whoever claims an address finds the markers that its record names. */
+  /**
+   * Lists markers first, so that a writer claiming an address can find every marker that the address record references.
+   */
   listChanged(stored: ReadonlyMap<string, { readonly content: Content } | undefined>): [key: string, Content][] {
     const changed: [string, Content][] = [];
     for (const contents of [this.#markers, this.#addresses]) {
@@ -106,7 +108,7 @@ function isSameContent(stored: Content | undefined, wanted: Content): boolean {
   return stored.fixedMs === wanted.fixedMs && stored.node === wanted.node && hasSameLeases(stored, wanted);
 }
 
-/** Runs for every instance after each change, which is too often for a generic deep comparison. */
+/** Runs for every instance after each change, so a generic deep comparison would be too slow. */
 function hasSameLeases(a: Pick<MarkedInstance, 'leases'>, b: Pick<MarkedInstance, 'leases'>): boolean {
   for (const [prefix, lease] of a.leases) if (b.leases.get(prefix) !== lease) return false;
   return a.leases.size === b.leases.size;

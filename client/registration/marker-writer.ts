@@ -1,4 +1,4 @@
-/** Keeps the hold markers of one agent or program in the store. See model/services/hold-marker.ts. */
+/** Maintains the hold markers for one agent or application. See model/services/hold-marker.ts. */
 
 import { GrpcStatus, hasCode, RosterError } from '../../core/errors.ts';
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
@@ -31,7 +31,9 @@ export type MarkerClient = Pick<EtcdClient, 'getPrefix' | 'txn' | 'keepLease'> &
 export interface MarkerWriterEvents {
   /** The store has lost acknowledged writes. */
   onReset?(): void;
-  /** Other writers have registered these instances at addresses that this one uses for the same services. */
+  /**
+   * Other writers have registered these instances with the same service and address as one of this writer's instances.
+   */
   onDuplicates?(fullNames: readonly string[]): void;
 }
 
@@ -40,48 +42,53 @@ interface Written {
   readonly text: string;
 }
 
-/** Calls must not overlap. All of them reject with a RosterError, and can be repeated. */
+/** Calls must not overlap. Every method rejects with a RosterError on failure and is safe to retry. */
 export class MarkerWriter {
   readonly #client: MarkerClient;
   readonly #writer: string;
   readonly #events: MarkerWriterEvents;
   readonly #wanted = new MarkerContents();
-  /** By key; undefined if the key must be written again. */
+  /** Indexed by key. The value is undefined if the key must be rewritten. */
   readonly #stored = new Map<string, Written | undefined>();
-  /** The markers among those keys, and the names of their instances. */
+  /** Maps each marker key in `#stored` to its instance name. */
   readonly #markerNames = new Map<string, string>();
-  /** The markers that were deleted since the writer record was written. A restore of only those leaves it unchanged. */
+  /**
+   * Markers deleted since the writer record was last written. A restore that undoes only these deletions leaves the
+   * record unchanged.
+   */
   readonly #retracted = new Set<string>();
   #lease: KeptLease | undefined;
-  /** The writer record is rewritten after every change, so its revision shows whether the store still has them all. */
+  /**
+   * The writer record is rewritten after every change, so its revision reveals whether the store has lost any writes.
+   */
   #recordRevision = 0;
   #isRecordDue = false;
   #isSweepDue = true;
-  /** The markers of previous runs and their leases, once a sweep is overdue. */
+  /** Markers left by previous runs, with their leases. Loaded only when a sweep is overdue. */
   #inherited: Map<string, bigint> | undefined;
   #sinceMs = Date.now();
   #writtenMs = 0;
   #digest: string | undefined;
 
-  /** `writer` stays the same across restarts, and is unique among the running writers. */
+  /** `writer` must be stable across restarts and unique among running writers. */
   constructor(client: MarkerClient, writer: string, events: MarkerWriterEvents = {}) {
     this.#client = client;
     this.#writer = writer;
     this.#events = events;
   }
 
-  /** Undefined until it has been written. Its deletion calls for {@link verify}. */
+  /** Undefined until the sentinel has been written. Call {@link verify} if it is deleted. */
   get sentinelKey(): string | undefined {
     return this.#lease && this.#recordRevision > 0 ? formatSentinelKey(this.#lease.id) : undefined;
   }
 
-  /** The next {@link publish} puts it into the writer record, even if no marker has changed. */
+  /** The next {@link publish} stores the digest in the writer record, even if no marker has changed. */
   setDigest(digest: string | undefined): void {
     this.#isRecordDue ||= digest !== this.#digest;
     this.#digest = digest;
   }
 
-  /** Must succeed before an instance is removed. Only deletes, which a full store still allows. */
+  /** Must succeed before an instance is removed. Performs only deletes, which a full store still allows. */
   async retract(usable: { has(fullName: string): boolean }, options: CallOptions): Promise<void> {
     const keys: string[] = [];
     for (const [key, name] of this.#markerNames) if (!usable.has(name)) keys.push(key);
@@ -90,7 +97,7 @@ export class MarkerWriter {
     try {
       await this.#delete(keys, options);
     } catch (error) {
-      // One service that has lost its permission must not cause the instances of others to be held.
+      // Losing permission for one service must not cause instances of other services to be held.
       if (isDenial(error)) for (const key of written) await this.#delete([key], options).catch(ignoreRejection);
       throw error;
     }
@@ -112,8 +119,8 @@ export class MarkerWriter {
   }
 
   /**
-   * Like {@link retract}, for the markers of previous runs. {@link publish} deletes those, but cannot while the store is
-   * full. `usable` must be complete.
+   * Like {@link retract}, but for markers left by previous runs. {@link publish} normally deletes them, but cannot
+   * while the store is full. `usable` must be complete.
    */
   async retractInherited(usable: { has(fullName: string): boolean }, options: CallOptions): Promise<void> {
     if (!this.#isSweepDue) return;
@@ -127,7 +134,7 @@ export class MarkerWriter {
     for (const [key] of unusable) this.#inherited.delete(key);
   }
 
-  /** Finds markers that others have deleted or changed, for {@link publish} to restore. */
+  /** Finds markers that other clients have deleted or changed, so that {@link publish} can restore them. */
   async verify(options: CallOptions): Promise<void> {
     const lease = this.#lease;
     if (lease === undefined) return;
@@ -148,8 +155,9 @@ export class MarkerWriter {
   }
 
   /**
-   * Call it after the instances have been written. Writes only what differs. With `isComplete`, also deletes the markers
-   * of previous runs. Resolves with false, and must be called again, if the store has lost earlier writes.
+   * Writes the markers that have changed. Call this after writing the instances. With `isComplete`, also deletes
+   * markers left by previous runs. Resolves with false if the store has lost earlier writes, in which case it must be
+   * called again.
    */
   async publish(instances: MarkedInstances, isComplete: boolean, options: CallOptions): Promise<boolean> {
     if (isComplete && this.#sinceMs !== 0) {
@@ -165,7 +173,10 @@ export class MarkerWriter {
     return true;
   }
 
-  /** Deletes all markers, so that no instance is held when its lease ends. The writer record stays, as proof. */
+  /**
+   * Deletes all markers, so that no instance is held when its lease expires. The writer record remains as proof that
+   * the deletion was deliberate.
+   */
   async release(options: CallOptions): Promise<void> {
     if (this.#writtenMs === 0) return;
     try {
@@ -180,7 +191,7 @@ export class MarkerWriter {
     }
   }
 
-  /** Leaves the markers for a successor. */
+  /** Leaves the markers in place for a successor. */
   close(): void {
     this.#lease?.close();
   }
@@ -192,7 +203,7 @@ export class MarkerWriter {
     const changed = wanted.listChanged(this.#stored);
     const vacated = [...this.#stored.keys()].filter((key) => !wanted.has(key) && key.startsWith(ADDRESSES_PREFIX));
     if (changed.length + vacated.length === 0 && !this.#isRecordDue) return true;
-    // A lease survives an outage of the store, however long.
+    // Keep the lease through a store outage of any length.
     this.#lease ??= await this.#client.keepLease(MARKER_TTL_SECONDS, { ...options, onOverdue() {} });
     const { id } = this.#lease;
     const recordKey = this.#recordKey(this.#lease);
@@ -201,7 +212,7 @@ export class MarkerWriter {
     if (this.#isOutdated(record) || found.slice(claimed.length).some((marker) => marker?.lease === id)) return false;
 
     await this.#claim(found.slice(0, claimed.length), options);
-    // Both stay in order if the clock is set back.
+    // Keeps `sinceMs` and `writtenMs` in order even if the clock is set back.
     const writtenMs = Math.max(Date.now(), this.#sinceMs, this.#writtenMs + 1);
     const written = changed.map(([key, content]): [string, Written] => {
       if (typeof content === 'string') return [key, { content, text: content }];
@@ -254,12 +265,12 @@ export class MarkerWriter {
     if (duplicates.length > 0) this.#events.onDuplicates?.(duplicates.map(({ name }) => name));
   }
 
-  /** A later revision is no reset, but a write whose response was lost. */
+  /** A later revision indicates a write whose response was lost, not a reset. */
   #isOutdated(record: KeyValue | undefined): boolean {
     return (record?.mod_revision ?? 0) < this.#recordRevision;
   }
 
-  /** Continues on a new lease, because a restore can bring back deleted markers on the old one. */
+  /** Switches to a new lease, because a restore can resurrect deleted markers on the old one. */
   async #startOver(options: CallOptions): Promise<void> {
     const others = (await this.#listRecords(options)).map(({ value }) => readWriterRecord(textOf(value)));
     this.#lease?.close();
@@ -269,7 +280,7 @@ export class MarkerWriter {
     this.#retracted.clear();
     this.#recordRevision = 0;
     this.#isRecordDue = true;
-    // A second process with the same name has revoked the lease. To do the same would start an endless exchange.
+    // A second process with the same name revoked the lease. Revoking its lease in turn would start an endless loop.
     if (others.some((record) => record !== undefined && record.writtenMs > this.#writtenMs)) return;
     this.#isSweepDue = true;
     this.#events.onReset?.();
@@ -312,7 +323,10 @@ export class MarkerWriter {
 
 const putSentinel = (lease: bigint): RequestOp => put(formatSentinelKey(lease), undefined, lease);
 
-/** Another writer can have the same name and ID under other prefixes. The later marker wins, as two would never settle. */
+/**
+ * Another writer can use the same name and ID under different prefixes. The later marker wins; otherwise the two
+ * writers would overwrite each other forever.
+ */
 function isSettled(found: KeyValue | undefined, written: string | undefined, lease: bigint): boolean {
   if (found === undefined || written === undefined) return false;
   if (found.lease === lease) return textOf(found.value) === written;

@@ -1,4 +1,4 @@
-/** The hold marker of a program that registers itself. A store that rejects the marker does not affect the registration. */
+/** The hold marker for a self-registering application. Registration is unaffected if the store rejects the marker. */
 
 import { isPermanent } from '../../core/errors.ts';
 import { HOLDS_PREFIX } from '../../model/services/hold-marker.ts';

@@ -1,4 +1,7 @@
-/** A program that registers itself as an instance of a service, in the layouts that `resolve` and the registrator's readers read. */
+/**
+ * Self-registration of an application as a service instance, in the layouts that `resolve` and the agent's consumers
+ * read.
+ */
 import { hostname } from 'node:os';
 import { basename } from 'node:path';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
@@ -31,33 +34,40 @@ import { ignoreRejection, releaseAddresses } from './address-claims.ts';
 import { hostAddresses } from './host-address.ts';
 import { OwnMarker } from './own-marker.ts';
 
-/** What can be changed while the instance is registered. */
+/** The fields that can be updated while the instance is registered. */
 export interface InstanceDetails {
   tags?: readonly string[];
-  /** Whatever clients should know, such as `zone`. */
+  /** Arbitrary metadata for clients, such as `zone`. */
   attrs?: Readonly<Record<string, string | number | boolean>>;
-  /** The share of requests that `pick` gives to this instance. Default 1; 0 for none. */
+  /** The relative share of requests that `pick` sends to this instance. Default 1; 0 sends none. */
   weight?: number;
 }
 
 export interface RegisterOptions extends InstanceDetails, KeepOptions {
   port: number;
   /**
-   * The IP address at which clients reach this program. Default: that of this host, chosen as by `roster registrator`.
+   * The IP address at which clients reach this application. Defaults to the host address that `roster registrator`
+   * would choose.
    */
   address?: string;
   /** Unique among the instances of the service. Default: `<hostname>:<service>:<port>`. */
   id?: string;
   protocol?: Protocol;
-  /** The keys that this program reads, for people who look for the cause of a change; with `/` at the end, all keys below. */
+  /**
+   * The keys that this application reads, which helps operators trace the cause of a change. A trailing `/` covers all
+   * keys under that prefix.
+   */
   reads?: readonly string[];
-  /** The layouts of `roster registrator` to write: `address`, `json`, or with a prefix, as in `json:/catalog`. Default: both. */
+  /**
+   * The `roster registrator` layouts to write: `address` or `json`, optionally with a prefix, as in `json:/catalog`.
+   * Default: both.
+   */
   layouts?: readonly string[];
   /** Lets readers hold the instance if most of the service expires. Off by default, because a hung process still accepts connections. */
   hold?: boolean;
 }
 
-/** What others see of the instance is data. */
+/** These options are published with the instance, so they count as `data`. */
 const DETAILS: OptionNames<InstanceDetails> = { tags: 'data', attrs: 'data', weight: 'data' };
 const checkDetails = namesCheck<InstanceDetails>(DETAILS, { attrs: ['attributes', 'meta', 'metadata'] });
 const checkRegister = namesCheck<RegisterOptions>(
@@ -125,14 +135,14 @@ export class Registration extends KeptKeys {
     await Promise.all([super.close(), this.#reads?.close()]);
   }
 
-  /** Where clients reach this instance: `ip:port`. */
+  /** The `ip:port` at which clients reach this instance. */
   get address(): string {
     return formatEndpoint(this.#service());
   }
 
   /**
-   * Replaces the given details and keeps the others. Resolves when the store has them, or cannot be reached: they follow
-   * when it answers.
+   * Replaces the given details and keeps the rest. Resolves once they are stored, or if the store is unreachable, in
+   * which case they are written on recovery.
    */
   async update(details: InstanceDetails): Promise<void> {
     checkDetails('update', details);
@@ -140,7 +150,10 @@ export class Registration extends KeptKeys {
     return this.written();
   }
 
-  /** Shows the instance as draining: clients send no new requests, and it can finish its work before `close`. */
+  /**
+   * Marks the instance as draining, so that clients stop sending new requests and it can finish its work before
+   * `close`.
+   */
   drain(): Promise<void> {
     this.#state = 'draining';
     return this.written();
@@ -175,7 +188,10 @@ export class Registration extends KeptKeys {
     await this.#marker?.release(options);
   }
 
-  /** Otherwise clients would keep the last instance for a while, because it could have lost its lease. */
+  /**
+   * Drains first. Otherwise, clients would retain a service's last instance for a while, in case it had only lost its
+   * lease.
+   */
   protected override prepareEnd(): boolean {
     if (this.#state === 'draining' || !this.#layouts.some(([layout]) => layout === 'json')) return false;
     this.#state = 'draining';
@@ -200,7 +216,7 @@ export class Registration extends KeptKeys {
   }
 }
 
-/** Read again for each comparison with the store, because a machine can get another address. */
+/** Looked up on every reconciliation, because the host's address can change. */
 function ownAddress(): string {
   const [best] = hostAddresses();
   if (best !== undefined) return best.ip;
@@ -219,7 +235,7 @@ function detailsOf(
   if (weight !== undefined && !(Number.isInteger(weight) && weight >= 0)) {
     throw wrong('weight', 'a non-negative integer', weight);
   }
-  // The layouts have the weight as an attribute.
+  // The layouts store the weight as an attribute.
   const { weight: weightBefore } = before.attrs;
   const texts = Object.entries(attrs ?? before.attrs).map(([name, value]) => [name, String(value)]);
   const own = weight ?? (attrs?.weight === undefined ? weightBefore : undefined);

@@ -1,4 +1,4 @@
-/** Loads the values of a group's baseline, for an instance that starts while a change is untested or halted. */
+/** Loads a group's baseline values for an instance that starts while a change is untested or halted. */
 import { type ByteString, toByteString, utf8ToByteString } from '../../core/util/bytes.ts';
 import { releaseKey } from '../../model/releases/key-layout.ts';
 import { parseRelease } from '../../model/releases/release.ts';
@@ -12,7 +12,7 @@ import { isHistoryLost, readStamps, toKeyRange } from './stamps.ts';
 
 export interface BaselineValues {
   readonly change: Change;
-  /** By full key. */
+  /** Indexed by full key. */
   readonly values: ReadonlyMap<ByteString, ByteString>;
 }
 
@@ -29,7 +29,7 @@ export async function loadBaseline(
     const exact =
       (await readExact(client, range, change, 0, options)) ??
       (await readExact(client, range, change, change.revision, options)) ??
-      // A baseline is often older than the history, but the change that replaced it is recent.
+      // A baseline often predates the retained history, but the change that replaced it is recent.
       (await readExact(client, range, change, await findOldestRevision(client, range, options), options));
     const pairs = exact ?? (await readReleased(client, range, change, options));
     if (pairs === undefined) return undefined;
@@ -38,7 +38,7 @@ export async function loadBaseline(
   return { change, values };
 }
 
-/** Only a watch tells where the history starts. Resolves with 0 if nothing was compacted. */
+/** Only a watch reports the compaction revision. Resolves with 0 if nothing has been compacted. */
 async function findOldestRevision(client: EtcdClient, range: string, options: CallOptions): Promise<number> {
   const probe = await client
     .range({ key: toKeyRange(range).key, revision: 1, count_only: true }, options)
@@ -87,7 +87,7 @@ async function readReleased(
   const pairs = [...decodeValues(entry && parseRelease(entry.value), bytes)].filter(([key]) =>
     range.endsWith('/') ? key.startsWith(start) : key === start,
   );
-  // Drift may have been the fix for a bad release.
+  // Ignore a release that has drifted, because the drift may have fixed a bad release.
   const [modRevision, count] = change.stamps[range]!;
   return entry !== undefined && modRevision <= entry.modRevision && count === pairs.length ? pairs : undefined;
 }

@@ -1,6 +1,6 @@
 /**
- * Reconciles one instance with its group's records. Each pass reads the group and makes at most one change, so a lost
- * response, a restore or a partition needs no handling of its own.
+ * Reconciles one instance with its group's records. Each pass reads the group and makes at most one change, so lost
+ * responses, restores and partitions need no special handling.
  */
 import { randomUUID } from 'node:crypto';
 import { hasCode } from '../../core/errors.ts';
@@ -34,7 +34,7 @@ export interface CoordinatedInstance {
   wake(): void;
 }
 
-/** What makes the next pass due, besides the ranges that every instance watches. */
+/** Triggers for the next pass, in addition to the ranges that every instance watches. */
 export interface Wait {
   readonly ranges?: readonly KeyRange[];
   readonly untilMs?: number | undefined;
@@ -46,11 +46,11 @@ export class Coordinator {
   readonly #instance: CoordinatedInstance;
   readonly #lease: TurnLease;
   #turn: Turn | undefined;
-  /** The wanted values, if the store is known to have newer ones. */
+  /** The desired values, if the store is known to have newer ones. */
   #outdated: Values | undefined;
-  /** By halt ID: this instance's local inputs when it learned of the halt. */
+  /** This instance's local inputs at the time it learned of each halt, by halt ID. */
   #localInputs = new Map<string, string | undefined>();
-  /** The last halt that an edit on this host has ended. Hosts that have yet to get the edit record it again. */
+  /** The last halt cleared by an edit on this host. Hosts that have not received the edit yet will record it again. */
   #editedHalt: string | undefined;
   #stopped: Stoppage | undefined;
 
@@ -77,7 +77,9 @@ export class Coordinator {
     }
   }
 
-  /** Removes a halt that is over, or turns an abandoned turn into a halt. Resolves with false if there is none. */
+  /**
+   * Removes an obsolete halt, or converts an abandoned turn into a halt. Resolves with false if there is nothing to do.
+   */
   async sweep(group: GroupSnapshot, wanted: Change | undefined, options: CallOptions): Promise<boolean> {
     const known = this.#localInputs;
     this.#localInputs = new Map(group.halts.map(({ id }) => [id, known.get(id) ?? wanted?.local]));
@@ -99,7 +101,10 @@ export class Coordinator {
     return true;
   }
 
-  /** For a deliberate stop. If a failure cannot be recorded, the turn is abandoned, which halts the rollout as well. */
+  /**
+   * Leaves the group on a graceful shutdown. If a failure cannot be recorded, the turn is abandoned, which also halts
+   * the rollout.
+   */
   async leave(options: CallOptions): Promise<void> {
     try {
       while (this.#instance.getState().failure?.halt === 'pending') {
@@ -117,7 +122,7 @@ export class Coordinator {
     wanted: Change | undefined,
     options: CallOptions,
   ): Promise<boolean> {
-    // Hosts may have different templates, so only one that is known to have changed counts as a newer change.
+    // Hosts may have different templates, so a template counts as a newer change only if it is known to have changed.
     const before = halt.instance === this.#instance.name ? halt.change.local : this.#localInputs.get(halt.id);
     if (wanted !== undefined && ![halt.change.local, before].includes(wanted.local) && this.#editedHalt !== halt.id) {
       this.#editedHalt = halt.id;
@@ -126,7 +131,7 @@ export class Coordinator {
     return group.resumed?.includes(halt.id) || isSuperseded(this.#client, halt.change, options);
   }
 
-  /** A host that has the fix for a template need not wait until all others have it. */
+  /** A host that has received a template fix need not wait for the other hosts to receive it. */
   #withoutEditedHalt(group: GroupSnapshot): GroupSnapshot {
     const local = this.#instance.getState().wanted.change?.local;
     return {
@@ -135,7 +140,10 @@ export class Coordinator {
     };
   }
 
-  /** Records a halt again if it has ended although the values are the same, as after a secret was reencrypted. */
+  /**
+   * Re-records a halt that was cleared even though the values are unchanged, for example after a secret is
+   * re-encrypted.
+   */
   async #keepHalt(group: GroupSnapshot, options: CallOptions): Promise<boolean> {
     const state = this.#instance.getState();
     const { change } = state.wanted;
@@ -182,12 +190,12 @@ export class Coordinator {
     return baseline !== undefined;
   }
 
-  /** Makes the store agree with the instance on whether it holds a turn. */
+  /** Syncs the stored turn with whether the instance currently holds one. */
   async #recordTurn(group: GroupSnapshot, options: CallOptions): Promise<boolean> {
     const state = this.#instance.getState();
     if (!holdsTurn(state)) {
       if (!group.isTurnStored) return false;
-      // The pass that follows records these first.
+      // A pending failure or success must be recorded first, which the next pass does.
       if (state.failure?.halt !== 'pending' && !state.hasPassed) await this.#release(options);
       return true;
     }
@@ -219,7 +227,7 @@ export class Coordinator {
       await this.#store.enqueue(this.#createTurn(change), lease.id, options);
       return undefined;
     }
-    // Only the head watches the turns, so a finished turn wakes one instance.
+    // Only the head of the queue watches the turns, so a finished turn wakes just one instance.
     const predecessor = await this.#store.findPredecessor(group.ticket, options);
     if (predecessor !== undefined) return { ranges: [{ key: predecessor.key, range_end: '' }] };
     const decision = decideTurn(state, group, this.#instance.policy, performance.now());
@@ -234,7 +242,7 @@ export class Coordinator {
     options: CallOptions,
   ): Promise<undefined> {
     const change = wanted.change!;
-    // An instance that lags behind must not run a bad change whose halt a newer one has cleared.
+    // A lagging instance must not run a bad change whose halt was cleared by a newer change.
     if (!matchesStamps(change.stamps, await readStamps(this.#client, Object.keys(change.stamps), 0, options))) {
       this.#outdated = wanted;
       return;

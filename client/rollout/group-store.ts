@@ -1,4 +1,4 @@
-/** The transactions on one group's records; see model/rollouts/records.ts. Each read and each write is one request. */
+/** Transactions on one group's records; see model/rollouts/records.ts. Each read or write is a single request. */
 import { byteStringToUtf8 } from '../../core/util/bytes.ts';
 import {
   type Compare,
@@ -32,11 +32,11 @@ import { del, get, present, put, unchanged, unchangedSince } from '../kv/txn.ts'
 
 export interface GroupSnapshot extends Group {
   readonly revision: number;
-  /** The IDs of the halts that an operator has resumed. Undefined if the user may not read them. */
+  /** The IDs of the halts that an operator has lifted. Undefined if the user lacks permission to read them. */
   readonly resumed: readonly string[] | undefined;
   /** Whether a held turn has lost its marker. */
   readonly hasAbandonedTurns: boolean;
-  /** What the store has of this instance's own records. */
+  /** This instance's own records, as currently stored. */
   readonly ticket: KeyValue | undefined;
   readonly isTurnStored: boolean;
   readonly turnLease: bigint | undefined;
@@ -49,7 +49,7 @@ export interface AbandonedTurn {
 }
 
 const COUNT = { count_only: true } as const;
-/** The first records are enough to tell which change is rolling out. */
+/** A small sample of records is enough to identify the change that is rolling out. */
 const SAMPLE_SIZE = 8;
 
 const encode = (record: Parameters<typeof formatRecord>[0]): Buffer => Buffer.from(formatRecord(record));
@@ -59,9 +59,9 @@ const nameOf = ({ key }: KeyValue): string => byteStringToUtf8(key.slice(key.las
 export class GroupStore {
   readonly #client: EtcdClient;
   readonly #root: string;
-  /** Names this process's ticket and turn. */
+  /** Identifies this process's ticket and turn. */
   readonly #id: string;
-  /** Undefined if the user may not read it. */
+  /** Undefined if the user lacks permission to read the key. */
   #resumeKey: string | undefined;
 
   constructor(client: EtcdClient, name: GroupName, id: string) {
@@ -71,17 +71,17 @@ export class GroupStore {
     this.#id = id;
   }
 
-  /** What every instance watches. It changes a few times per rollout, whatever the size of the group. */
+  /** The ranges that every instance watches. They change only a few times per rollout, regardless of group size. */
   get sharedRanges(): KeyRange[] {
     return [this.#stateRange, ...(this.#resumeKey === undefined ? [] : [single(this.#resumeKey)])];
   }
 
-  /** What the head of the queue watches. */
+  /** The ranges that the instance at the head of the queue watches. */
   get headRanges(): KeyRange[] {
     return [this.#turnsRange, this.#range('unhealthy')];
   }
 
-  /** `member` is the last part of this instance's member key, if it has written one. */
+  /** `member` is the last segment of this instance's member key, if it has written one. */
   async read(member: string | undefined, options: CallOptions): Promise<GroupSnapshot> {
     const success = [
       ...(['members', 'unhealthy', 'held', 'alive'] as const).map((section) => get(this.#range(section), COUNT)),
@@ -92,7 +92,7 @@ export class GroupStore {
       ...(this.#resumeKey === undefined ? [] : [get(this.#resumeKey)]),
     ];
     const response = await this.#client.txn({ success }, options).catch(async (error: unknown) => {
-      // An instance that may not read releases can still take turns.
+      // An instance without permission to read releases can still take turns.
       if (!isDenial(error) || this.#resumeKey === undefined) throw error;
       if (await isPermitted(this.#client, get(this.#resumeKey), options)) throw error;
       if (!(await isPermitted(this.#client, get(this.#stateRange), options))) throw error;
@@ -124,7 +124,7 @@ export class GroupStore {
     };
   }
 
-  /** Whether some instance is waiting for `change`, restarting with it, or has failed with it. */
+  /** Whether another instance is waiting for `change`, restarting with it, or has failed with it. */
   async isRollingOut(change: Change, options: CallOptions): Promise<boolean> {
     const success = (['queue', 'held', 'halts'] as const).map((section) =>
       get(this.#range(section), { limit: SAMPLE_SIZE }),
@@ -139,13 +139,13 @@ export class GroupStore {
     await this.#client.put(this.#key('queue'), encode(turn), { ...options, lease });
   }
 
-  /** The ticket before this instance's, at the snapshot's revision or later. */
+  /** Finds the ticket immediately ahead of this instance's ticket, at the snapshot's revision or later. */
   async findPredecessor(ticket: KeyValue, options: CallOptions): Promise<KeyValue | undefined> {
     const order = { sort_target: SortTarget.values.CREATE, sort_order: SortOrder.values.DESCEND };
     const request = { ...this.#range('queue'), ...order, max_create_revision: ticket.create_revision - 1 };
     const [found] = (await this.#client.range({ ...request, limit: 1, keys_only: true }, options)).kvs;
     if (found === undefined || found.lease !== 0n) return found;
-    // A ticket without a lease, as a copied store has, would block the queue forever.
+    // A ticket without a lease, as found in a copied store, would block the queue forever.
     await this.#client.txn({ success: [del(found)] }, options);
     return this.findPredecessor(ticket, options);
   }
@@ -162,7 +162,7 @@ export class GroupStore {
     await this.#commit([], [del(this.#key('queue')), ...this.#turnWrites(turn, lease)], options);
   }
 
-  /** Gives up the ticket and the turn. A full store accepts this, too. */
+  /** Gives up the ticket and the turn. This works even when the store is full. */
   async leave(options: CallOptions): Promise<void> {
     await this.#commit(
       [],
@@ -182,12 +182,15 @@ export class GroupStore {
       .map((stored) => ({ stored, turn: parseTurn(textOf(stored.value)) }));
   }
 
-  /** Does nothing if the turn's holder has returned. */
+  /** Deletes an abandoned turn, unless its holder has come back. */
   async dropTurn({ stored }: AbandonedTurn, options: CallOptions): Promise<void> {
     await this.#commit([unchanged(stored, stored.mod_revision)], [del(stored)], options);
   }
 
-  /** Also returns the baseline to the values before the failed change. Fails if the state has changed since `snapshot`. */
+  /**
+   * Records a halt and resets the baseline to the values before the failed change. Fails if the state has changed since
+   * `snapshot`.
+   */
   putHalt(
     { id, instance, change, previous, reason }: Halt,
     snapshot: GroupSnapshot,
@@ -209,7 +212,7 @@ export class GroupStore {
     await this.#commit([unchanged(key, revision)], [del(key)], options);
   }
 
-  /** Undefined deletes the baseline. Fails if the state has changed since `snapshot`. */
+  /** Pass undefined to delete the baseline. Fails if the state has changed since `snapshot`. */
   putBaseline(
     track: string,
     baseline: Baseline | undefined,

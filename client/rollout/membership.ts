@@ -1,4 +1,7 @@
-/** Keeps an instance's member record in its group, and a copy under each of its other prefixes for their publishers. */
+/**
+ * Maintains an instance's member record in its group, plus a copy under each of its other prefixes so that their
+ * publishers can see it.
+ */
 import type { Stamps } from '../../model/rollouts/change.ts';
 import {
   formatGroupPrefix,
@@ -13,7 +16,7 @@ import type { WantedPairs } from '../presence/lease-writer.ts';
 
 export interface MemberStatus extends Pick<Member, 'state' | 'stamps' | 'reason' | 'halt'> {
   readonly releases: Readonly<Record<string, number>>;
-  /** Whether healthy instances should give way to this one. */
+  /** Whether healthy instances should yield to this one. */
   readonly isUnhealthy: boolean;
 }
 
@@ -47,7 +50,7 @@ export class Membership {
   readonly #name: GroupName;
   readonly #instance: string;
   readonly #own: MemberKey;
-  /** By prefix, including the group's own. */
+  /** Keyed by prefix, including the group's own prefix. */
   readonly #keys = new Map<string, SubscriberKey>();
 
   constructor(client: EtcdClient, name: GroupName, prefixes: readonly string[], instance: string) {
@@ -60,7 +63,7 @@ export class Membership {
     }
   }
 
-  /** The last part of the member key. It gets a suffix if another process has the same instance name. */
+  /** The last segment of the member key. It has a suffix if another process uses the same instance name. */
   get keyName(): string {
     return this.#own.name;
   }

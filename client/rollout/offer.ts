@@ -1,4 +1,4 @@
-/** The values that a program offers to its rollout, and their place in the store's history. */
+/** The values that an application offers to its rollout, and their position in the store's history. */
 import { canaryKey } from '../../model/releases/key-layout.ts';
 import { type Change, formatTrack } from '../../model/rollouts/change.ts';
 import type { Values } from '../../model/rollouts/instance.ts';
@@ -6,7 +6,7 @@ import type { CallOptions, EtcdClient } from '../kv/api.ts';
 import { isHistoryLost, readStamps } from './stamps.ts';
 
 export interface Origin extends Pick<Change, 'revision' | 'releases' | 'local'> {
-  /** The prefixes whose canary the values include. */
+  /** The prefixes for which the values come from a canary. */
   readonly canaries: readonly string[];
 }
 
@@ -14,7 +14,7 @@ export interface Offer<T> {
   /** See {@link Values.id}. */
   readonly id: string;
   readonly payload: T;
-  /** Undefined for values that the store does not have at present, such as those of a snapshot. */
+  /** Undefined for values that are not currently in the store, such as those loaded from a snapshot. */
   readonly origin: Origin | undefined;
 }
 
@@ -24,7 +24,7 @@ export interface PacedValues<T> extends Values {
 
 export const toValues = <T>({ id, payload }: Offer<T>, change?: Change): PacedValues<T> => ({ id, payload, change });
 
-/** `ranges` are those that the program reads; see {@link Stamps}. */
+/** `ranges` are the ranges that the application reads; see {@link Stamps}. */
 export async function readChange(
   client: EtcdClient,
   ranges: readonly string[],
@@ -34,7 +34,7 @@ export async function readChange(
   const all = [...ranges, ...canaries.map(canaryKey)];
   const stamps = await readStamps(client, all, origin.revision, options).catch((error: unknown) => {
     if (!isHistoryLost(error)) throw error;
-    // If these are newer than the values, the next offer follows at once.
+    // If the current stamps are newer than the values, another offer follows immediately.
     return readStamps(client, all, 0, options);
   });
   return { ...origin, track: formatTrack(ranges, canaries.length > 0), stamps };

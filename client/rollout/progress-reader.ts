@@ -1,4 +1,4 @@
-/** Reads the rollouts under a configuration for its operators. */
+/** Reads the progress of a configuration's rollouts, for display to operators. */
 import { utf8ToByteString } from '../../core/util/bytes.ts';
 import { SUBSCRIBERS_PREFIX } from '../../model/releases/report.ts';
 import type { Stamps } from '../../model/rollouts/change.ts';
@@ -21,7 +21,7 @@ export class ProgressReader {
     this.#store = store;
   }
 
-  /** Omits the halts that are over, also if no instance is running to remove them. `prefix` is a byte string. */
+  /** Omits obsolete halts, even if no instance is running to remove them. `prefix` is a byte string. */
   async read(prefix: string): Promise<GroupProgress[]> {
     const source: HaltSource = {
       ...createRangeSource(this.#client, this.#call),
@@ -33,15 +33,15 @@ export class ProgressReader {
     return groups;
   }
 
-  /** The current stamps of everything that the members have reported on. */
+  /** Reads the current stamps of every range that the members have reported. */
   readStamps(groups: readonly GroupProgress[]): Promise<Stamps> {
     const ranges = groups.flatMap(({ records }) => records.flatMap(({ stamps }) => Object.keys(stamps)));
     return readStamps(this.#client, [...new Set(ranges)], 0, this.#call);
   }
 
-  /** Lifts the halts that the groups' own records show. */
+  /** Lifts the halts listed in the groups' own records. */
   async resume(prefix: string): Promise<void> {
-    // Halts that were resumed earlier stay in the list for as long as their records exist.
+    // Previously lifted halts stay in the list for as long as their records exist.
     const groups = summarizeRollouts(await listEntries(this.#store, SUBSCRIBERS_PREFIX + prefix));
     const ids = new Map<string, string[]>();
     for (const { prefix: own, halts } of groups) {

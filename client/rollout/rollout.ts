@@ -1,6 +1,6 @@
 /**
- * The driver of a rolling restart, which the `exec` commands and the renderer share. The program offers new values and
- * reports its health. The driver runs model/rollouts against the clock and the store, and says when to restart.
+ * Rolling restart driver, shared by the `exec` commands and the renderer. The application offers new values and reports
+ * its health. The driver runs model/rollouts against the clock and the store, and decides when to restart.
  */
 import { randomUUID } from 'node:crypto';
 import { isTransient } from '../../core/errors.ts';
@@ -31,23 +31,26 @@ import { Membership } from './membership.ts';
 import { type Offer, type PacedValues, readChange, toValues } from './offer.ts';
 import { TURN_TTL_SECONDS } from './turn-lease.ts';
 
-/** Limit on the delay that the store can add to a start. */
+/** Maximum time that the store can delay startup. */
 const START_TIMEOUT_MS = 5_000;
-/** Limit on the delay that the store can add to a stop or to the recovery from a crash. */
+/** Maximum time that the store can delay shutdown or crash recovery. */
 const CALL_TIMEOUT_MS = 2_000;
-/** A turn that was abandoned just before a change shows only after its lease has expired. */
+/** A turn abandoned just before a change only becomes visible once its lease expires. */
 const RECHECK_MS = (TURN_TTL_SECONDS + 5) * 1_000;
 
 export interface RolloutOptions {
   readonly group: string;
   readonly instance: string;
-  /** With trailing slashes. The group belongs to the last one. */
+  /** Prefixes with trailing slashes. The group belongs to the last prefix. */
   readonly prefixes: readonly string[];
-  /** What the program reads, if not exactly `prefixes`. A range without a trailing slash is one key. */
+  /**
+   * The ranges that the application reads, if they differ from `prefixes`. A range without a trailing slash is a single
+   * key.
+   */
   readonly ranges?: readonly string[];
   readonly policy: RolloutPolicy;
   readonly log: Logger;
-  /** The program must be restarted with {@link Rollout.target}. */
+  /** Called when the application must be restarted with {@link Rollout.target}. */
   onRestart(): void;
   /** Called after every change of {@link Rollout.state} or {@link Rollout.halt}. */
   onChange?(): void;
@@ -56,9 +59,9 @@ export interface RolloutOptions {
 export type Fallback<T> = Offer<T> & { readonly isBaseline?: boolean };
 
 export interface StartOptions<T> {
-  /** What the program already runs with, if it outlives this process. */
+  /** The values that the application is already running with, if it outlives this process. */
   readonly running?: Offer<T> | undefined;
-  /** Interprets the group's baseline, or finds other values that have worked if there is none. */
+  /** Interprets the group's baseline. If there is no baseline, finds other known-good values. */
   loadFallback(baseline: BaselineValues | undefined): Promise<Fallback<T> | undefined>;
 }
 
@@ -116,7 +119,7 @@ export class Rollout<T> {
     return describeState(this.state, { halts: this.#halts });
   }
 
-  /** What stops the wanted values. */
+  /** The halt that blocks the desired values, if any. */
   get halt(): StoredHalt | undefined {
     return findHalt({ halts: this.#halts }, this.#state?.wanted.change);
   }
@@ -139,21 +142,21 @@ export class Rollout<T> {
     this.#running = this.#run(this.#stop.signal);
   }
 
-  /** Must be called after every read of the configuration, also if the values are the same. */
+  /** Must be called after every configuration read, even if the values are unchanged. */
   offer(offer: Offer<T>): void {
     this.#unstamped = offer;
     this.#offeredMs = performance.now();
     this.#wake.abort();
   }
 
-  /** Makes `offer` the target without a turn, for a program that has already exited. */
+  /** Makes `offer` the target without taking a turn. Use this when the application has already exited. */
   force(offer: Offer<T>): void {
     this.offer(offer);
     this.#dispatch({ kind: 'offer', values: toValues(offer) });
     this.#dispatch({ kind: 'bypass' });
   }
 
-  /** The program has been started with {@link target}. */
+  /** Records that the application has been started with {@link target}. */
   noteStarted(): void {
     this.#dispatch({ kind: 'started' });
   }
@@ -165,7 +168,7 @@ export class Rollout<T> {
     void this.#isRollingOut().then((isRollingOut) => this.#dispatch({ kind: 'degraded', isRollingOut }));
   }
 
-  /** The program has exited by itself. Resolves with true if it should be started with {@link target}. */
+  /** Records that the application exited on its own. Resolves with true if it should be started with {@link target}. */
   async noteExit(exit: Pick<Exit, 'reason' | 'isClean'>): Promise<boolean> {
     const exitedId = this.state.target.id;
     const isRollingOut = await this.#isRollingOut();
@@ -187,7 +190,7 @@ export class Rollout<T> {
     return startedMs === undefined;
   }
 
-  /** Leaves the group on purpose, which halts nothing. */
+  /** Leaves the group gracefully, without halting the rollout. */
   close(): Promise<void> {
     this.#closed ??= this.#leave();
     return this.#closed;
@@ -261,7 +264,7 @@ export class Rollout<T> {
     const offer = this.#unstamped;
     if (offer === undefined) return;
     const change = offer.origin && (await readChange(this.#client, this.#ranges, offer.origin, call));
-    // `force` may have made a newer offer the wanted one.
+    // `force` may have replaced this offer with a newer one.
     if (this.#unstamped !== offer) return this.#stampOffer(call);
     this.#unstamped = undefined;
     const known = this.state.wanted.change;
@@ -342,7 +345,7 @@ export class Rollout<T> {
     this.#options.onChange?.();
   }
 
-  /** False if the store does not answer, because a failure long after a rollout must not undo it. */
+  /** Resolves with false if the store does not respond, because a failure long after a rollout must not undo it. */
   async #isRollingOut(): Promise<boolean> {
     const { phase, target } = this.state;
     if (phase.kind !== 'probation' || target.change === undefined) return false;
@@ -351,7 +354,7 @@ export class Rollout<T> {
   }
 
   #warn(error: unknown): void {
-    // The configuration's reader reports an outage.
+    // The configuration reader already reports outages.
     if (isTransient(error)) return;
     const reason = messageOf(error);
     const message = isDenial(error)
@@ -369,7 +372,7 @@ export class Rollout<T> {
     await this.#running;
     if (this.#running === undefined) return;
     const left = this.#coordinator.leave({ timeoutMs: CALL_TIMEOUT_MS }).catch(() => {
-      // The leases expire.
+      // The leases will expire on their own.
     });
     await Promise.all([left, this.#membership.close()]);
   }

@@ -1,4 +1,4 @@
-/** Reads the stamps that identify a state of the configuration; see model/rollouts/change.ts. */
+/** Reads the stamps that identify a configuration state; see model/rollouts/change.ts. */
 import { hasCode } from '../../core/errors.ts';
 import { SortOrder, SortTarget } from '../../core/wire/messages.ts';
 import type { Change, Stamp, Stamps } from '../../model/rollouts/change.ts';
@@ -27,7 +27,7 @@ export const toKeyRange = (range: string): KeyRange =>
 /** Whether the store no longer has the revision, because it was compacted or restored. */
 export const isHistoryLost = (error: unknown): boolean => hasCode(error, 'Compacted') || hasCode(error, 'FutureRev');
 
-/** Revision 0 is the current one. Omits the ranges that the user may not read. */
+/** Revision 0 means the current revision. Omits ranges that the user lacks permission to read. */
 export async function readStamps(
   client: Client,
   ranges: readonly string[],

@@ -1,4 +1,7 @@
-/** The lease of an instance's ticket and turn. It exists only during a rollout, so an idle group renews nothing extra. */
+/**
+ * The lease for an instance's ticket and turn. It exists only during a rollout, so an idle group causes no extra
+ * renewals.
+ */
 import type { CallOptions, EtcdClient, KeptLease } from '../kv/api.ts';
 
 /** Limits how long a dead instance delays the queue. */
@@ -36,7 +39,7 @@ export class TurnLease {
     const lease = this.#lease;
     this.#lease = undefined;
     await lease?.revoke(options).catch(() => {
-      // It expires.
+      // The lease will expire on its own.
     });
   }
 }

@@ -9,14 +9,14 @@ import { SecretKeys } from './secret-keys.ts';
 
 const GROUP_READ = 0o040;
 const OTHERS_READ = 0o004;
-/** All permissions of the group and of other users. */
+/** All group and other permission bits. */
 const NOT_OWNER = 0o077;
 /** The kubelet writes the files of a Secret into a directory like `..2026_01_31_12_00_00.123456789`. */
 const KUBERNETES_VOLUME = /\/\.\.\d{4}(?:_\d\d){5}\.\d+\//;
-/** Secrets are mounted as links that are replaced, which only polling notices everywhere. */
+/** Secrets are mounted as symlinks that get swapped, and only polling detects that on every platform. */
 export const KEY_FILE_POLL_MS = 1_000;
 
-/** Somebody has given the content of a key file as its path. Messages must not repeat it. */
+/** Detects key file contents passed in place of a path, which error messages must not echo. */
 const KEY_LINE = /^(?:[A-Za-z0-9-]{1,32} [\w-]{43}|cipher .+)$/m;
 
 const REASONS: Readonly<Record<string, string>> = {
@@ -26,9 +26,9 @@ const REASONS: Readonly<Record<string, string>> = {
 };
 
 /**
- * Platforms hand a file of root to a service through the group bits: Kubernetes with `fsGroup`, and systemd's
- * `LoadCredential=` with an ACL, whose mask appears there. A Secret volume has mode 0644 by default, but only its pod can
- * reach it.
+ * Platforms share a root-owned file with a service through the group bits: Kubernetes does so with `fsGroup`, and
+ * systemd's `LoadCredential=` uses an ACL whose mask shows up in those bits. A Secret volume defaults to mode 0644, but
+ * only its pod can access it.
  */
 async function isExposed(file: string, stats: Stats): Promise<boolean> {
   const granted = stats.mode & NOT_OWNER;
@@ -65,7 +65,7 @@ export async function readSecretKeys(file: string): Promise<SecretKeys> {
   return SecretKeys.parse(await readText(file), file);
 }
 
-/** Adds a key before the others, so that it seals from now on. Creates the file if there is none. */
+/** Prepends a new key, making it the active encryption key. Creates the file if it does not exist. */
 export async function addSecretKey(file: string, name: string): Promise<void> {
   const present = await stat(file).catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return undefined;
@@ -90,7 +90,7 @@ async function keepOwner(handle: FileHandle, { uid, gid, mode }: Stats): Promise
   await handle.chmod(0o600 | (mode & GROUP_READ));
 }
 
-/** A text that changes with the content, mode and owner of the file. Take it before the file is read. */
+/** Returns a stamp that changes with the file's content, mode or owner. Call this before reading the file. */
 export function stampOf(file: string): Promise<string> {
   return stat(file, { bigint: true }).then(
     (stats) => (stats.isFile() ? [stats.ino, stats.ctimeNs, stats.size, stats.mode].join() : 'no regular file'),
@@ -98,7 +98,7 @@ export function stampOf(file: string): Promise<string> {
   );
 }
 
-/** Resolves when the file has another stamp, or with `signal`. */
+/** Resolves when the file's stamp changes or `signal` aborts. */
 export async function keysChanged(file: string, stamp: string, signal: AbortSignal): Promise<void> {
   while (!signal.aborted && (await stampOf(file)) === stamp) {
     await delay(KEY_FILE_POLL_MS, undefined, { signal, ref: false }).catch(() => {});

@@ -1,4 +1,4 @@
-/** Opens the sealed texts of a configuration. */
+/** Decrypts the encrypted values in a configuration. */
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 import type { Layer } from '../live/snapshot-file.ts';
 import { readSecretKeys } from './key-file.ts';

@@ -1,6 +1,6 @@
 /**
- * Seals texts for those who have a key file: `sealed(KEY.DATA)` can stand anywhere in a value, and the store only ever has
- * that. DATA is the nonce, the ciphertext and the tag of AES-256-GCM as base64url.
+ * Encrypts strings for holders of a key file. `sealed(KEY.DATA)` can appear anywhere in a value, and the store only
+ * ever sees that form. DATA is the base64url-encoded AES-256-GCM nonce, ciphertext and tag.
  */
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
@@ -40,7 +40,7 @@ function parseLines(text: string, file: string): KeyLines {
   return { keys, spring: password === undefined ? undefined : new SpringCipher(password, spring.get(SPRING_SALT)) };
 }
 
-/** The lines of a key file. The first key seals, and all of them open. */
+/** The keys in a key file. The first key encrypts, and any of them can decrypt. */
 export class SecretKeys {
   readonly #file: string;
   readonly #keys: ReadonlyMap<string, Uint8Array>;
@@ -52,14 +52,14 @@ export class SecretKeys {
     this.#spring = spring;
   }
 
-  /** Reads the text of a key file. The errors name `file` and the line, and never have a key in them. */
+  /** Parses the contents of a key file. Errors name `file` and the line number, and never include key material. */
   static parse(text: string, file: string): SecretKeys {
     const lines = parseLines(text, file);
     if (lines.keys.size === 0 && lines.spring === undefined) throw failed(`${file} contains no keys`);
     return new SecretKeys(file, lines);
   }
 
-  /** The text of a key file with another key before its own. */
+  /** Returns the key file contents with a new key prepended. */
   static withNewKey(text: string, file: string, name: string): string {
     if (parseLines(text, file).keys.has(name)) {
       throw failed(`${file} already has a key named ${name}; choose a different name`);
@@ -67,7 +67,7 @@ export class SecretKeys {
     return SecretKeys.newLine(name) + text;
   }
 
-  /** A line for a key file. */
+  /** Generates a random key and formats it as a key file line. */
   static newLine(name: string): string {
     if (!/^[A-Za-z0-9-]{1,32}$/.test(name)) {
       throw failed(`invalid key name ${JSON.stringify(name)}: use 1 to 32 letters, digits or hyphens`);
@@ -94,10 +94,13 @@ export class SecretKeys {
     return `sealed(${name}.${data.toString('base64url')})`;
   }
 
-  /** Opens every sealed text in `text`. Passes each to `onOpened`. Throws if one cannot be opened. */
+  /**
+   * Decrypts every encrypted value in `text` and passes each plaintext to `onDecrypted`. Throws if any value cannot be
+   * decrypted.
+   */
   open(text: string, onOpened?: (secret: string) => void): string {
     return text.replace(ENCRYPTED, (whole, name: string, data: string, hex: string | undefined) => {
-      // Without Spring's password, the text is for a program that opens it itself.
+      // Without the Spring password, leave the value for the application to decrypt.
       if (hex !== undefined && this.#spring === undefined) return whole;
       const secret = hex === undefined ? this.#open(name, data) : this.#openSpring(hex);
       onOpened?.(secret);
@@ -105,7 +108,10 @@ export class SecretKeys {
     });
   }
 
-  /** Seals every sealed text in `text` again, with the first key. Spring's texts stay, because Spring reads no others. */
+  /**
+   * Re-encrypts every `sealed(...)` value in `text` with the first key. Spring values are left unchanged, because
+   * Spring cannot read any other format.
+   */
   renew(text: string): string {
     return text.replace(SEALED, (_, name: string, data: string) => this.seal(this.#open(name, data)));
   }

@@ -1,10 +1,10 @@
 /**
- * Opens what Spring Cloud has encrypted with a password (`encrypt.key`). After `{cipher}` come the IV and the ciphertext of
- * AES-256-CBC as hex digits.
+ * Decrypts values that Spring Cloud encrypted with a password (`encrypt.key`). `{cipher}` is followed by the
+ * hex-encoded AES-256-CBC IV and ciphertext.
  */
 import { createDecipheriv, pbkdf2Sync } from 'node:crypto';
 
-/** The default of Spring's `encrypt.salt`. */
+/** The default value of Spring's `encrypt.salt`. */
 const DEFAULT_SALT = 'deadbeef';
 const ITERATIONS = 1_024;
 const KEY_BYTES = 32;
@@ -17,13 +17,14 @@ export class SpringCipher {
     this.#key = pbkdf2Sync(password, Buffer.from(saltHex, 'hex'), ITERATIONS, KEY_BYTES, 'sha1');
   }
 
-  /** Returns undefined if the text was encrypted with another password or salt. */
+  /** Returns undefined if the value was encrypted with a different password or salt. */
   open(hex: string): string | undefined {
     const data = Buffer.from(hex, 'hex');
     try {
       const decipher = createDecipheriv('aes-256-cbc', this.#key, data.subarray(0, IV_BYTES));
       const bytes = Buffer.concat([decipher.update(data.subarray(IV_BYTES)), decipher.final()]);
-      // CBC has no tag. One wrong password in 256 gives a valid padding, but hardly ever UTF-8 as well.
+      // CBC has no authentication tag. About one in 256 wrong passwords yields valid padding, but almost never valid
+      // UTF-8 as well.
       return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
     } catch {
       return undefined;

@@ -1,4 +1,4 @@
-/** Parses the name of an endpoint like etcd's clients do. */
+/** Parses endpoint strings the same way etcd clients do. */
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 
 const DEFAULT_PORT = 2379;
@@ -15,13 +15,13 @@ export interface Address {
 }
 
 /**
- * Accepts `host`, `host:port`, `http://` and `https://` URLs, and for Unix sockets `unix:///absolute/path`, `unix:path` and
- * `unix://path` (`unix://localhost:2379` is a file of that name in the working directory), each also with `unixs`.
- * `tls` decides where the scheme does not.
+ * Accepts `host`, `host:port`, and `http://` or `https://` URLs. For Unix sockets, accepts `unix:///absolute/path`,
+ * `unix:path` and `unix://path` (`unix://localhost:2379` is a file with that name in the working directory), as well as
+ * their `unixs` variants. `tls` applies when the scheme does not determine whether to use TLS.
  */
 export function parseEndpoint(name: string, tls: boolean): Address {
   const socket = /^unix(s?):(?:\/\/)?((?!\/\/)\S+)$/.exec(name);
-  // Certificates cannot name a socket file: servers on Unix sockets have one for localhost.
+  // A certificate cannot name a socket file, so servers on Unix sockets use a certificate for localhost.
   if (socket !== null) {
     const path = socket[2]!;
     return { host: 'localhost', target: `unix:${path}`, secure: tls || socket[1] === 's', path };
@@ -38,7 +38,7 @@ export function parseEndpoint(name: string, tls: boolean): Address {
   return { host, target: `${host}:${port}`, secure: match[1] === undefined ? tls : match[1] === 'https' };
 }
 
-/** The options for node:net and node:tls. */
+/** Returns the connect options for node:net and node:tls. */
 export function socketAddress({ host, target, path }: Address): { path: string } | { host: string; port: number } {
   if (path !== undefined) return { path };
   return { host: host.replace(/^\[|\]$/g, ''), port: Number(target.slice(host.length + 1)) };

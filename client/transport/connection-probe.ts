@@ -1,6 +1,6 @@
 /**
- * Finds out why an endpoint cannot be connected to, where gRPC does not tell: connects once more, sends only the HTTP/2
- * preface, and examines the server's reaction. Sends no request and no token.
+ * Diagnoses a connection failure when gRPC gives no reason. Reconnects, sends only the HTTP/2 preface, and inspects the
+ * server's reaction. Never sends a request or a token.
  */
 import { X509Certificate } from 'node:crypto';
 import net from 'node:net';
@@ -10,7 +10,7 @@ import { allowsPurpose } from '../../lib/host/trust-anchors.ts';
 import { type Address, socketAddress } from './address.ts';
 import { connectionOptions, type TlsOptions } from './tls.ts';
 
-/** The client's preface with an empty SETTINGS frame (RFC 9113, 3.4). */
+/** The client connection preface with an empty SETTINGS frame (RFC 9113, 3.4). */
 const GREETING = Buffer.concat([
   Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'),
   Buffer.from([0, 0, 0, 4, 0, 0, 0, 0, 0]),
@@ -30,12 +30,15 @@ interface Outcome {
   connected: boolean;
   /** The first bytes received; empty if there were none. */
   answer: Buffer;
-  /** The error that ended the connection. Absent if there was an answer, or the server closed without an error. */
+  /** The error that closed the connection. Absent if the server responded or closed the connection cleanly. */
   error?: NodeJS.ErrnoException;
   timedOut?: true;
 }
 
-/** Returns the reason as a sentence without a full stop, by `deadline` (epoch, ms) but with at least 100 ms. */
+/**
+ * Returns the reason as a sentence without a trailing period. Finishes by `deadline` (epoch ms), but allows at least
+ * 100 ms.
+ */
 export async function whyNotConnected(address: Address, options: TlsOptions, deadline: number): Promise<string> {
   const left = () => Math.max(deadline - Date.now(), 100);
   return address.secure ? withTls(address, options, left) : withoutTls(address, left);
@@ -46,7 +49,7 @@ async function withoutTls(address: Address, left: () => number): Promise<string>
   if (timedOut) return 'no response';
   if (answer.length === 0) {
     if (!connected) return error?.message ?? 'the server closed the connection';
-    // Closed without an error: some servers do that when a client does not start the TLS handshake.
+    // Some TLS servers close the connection cleanly when a client does not start a handshake.
     const secure = tls.connect({ ...socketAddress(address), rejectUnauthorized: false, ALPNProtocols: ['h2'] });
     const shaken = await greet(secure, 'secureConnect', left());
     const isTls = shaken.connected || /SSL alert/.test(shaken.error?.message ?? '');
@@ -83,7 +86,7 @@ async function withTls(address: Address, options: TlsOptions, left: () => number
     return `${UNTRUSTED_SERVER}: ${message}`;
   }
   if (error !== undefined && !/disconnected before secure|ECONNRESET/.test(message)) return firstLine(message);
-  // Closed without an error: some servers without TLS do that when a client starts a handshake.
+  // Some plaintext servers close the connection cleanly when a client starts a TLS handshake.
   const plain = await greet(net.connect(socketAddress(address)), 'connect', left());
   return isHttp2(plain.answer) ? SPEAKS_NO_TLS : 'the server closed the connection during the TLS handshake';
 }
@@ -112,7 +115,7 @@ function isHttp2(answer: Buffer): boolean {
   return answer.length >= 4 && answer[3] === SETTINGS_FRAME && answer[0] === 0;
 }
 
-/** Sends the preface once `ready` fires, and waits for the first reaction. */
+/** Sends the preface once `ready` fires, and waits for the first data, error or close event. */
 function greet(socket: net.Socket, ready: 'connect' | 'secureConnect', limitMs: number): Promise<Outcome> {
   return new Promise((resolve) => {
     let connected = false;

@@ -1,4 +1,7 @@
-/** The endpoints of a client, and the one in use. A connected endpoint is used until a caller reports a failure. */
+/**
+ * Tracks a client's endpoints and which one is active. A connected endpoint stays active until a caller reports a
+ * failure.
+ */
 
 import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
 import { sleep } from '../../lib/host/wait.ts';
@@ -7,11 +10,11 @@ import type { DialRace } from './grpc/channel.ts';
 import { type Credentials, Login } from './login.ts';
 import type { TlsOptions } from './tls.ts';
 
-/** Time limit for a login outside of a call. Servers with a high --bcrypt-cost need seconds, and queue logins. */
+/** Timeout for a login outside of a call. Servers with a high --bcrypt-cost take seconds per login, and queue them. */
 const LOGIN_MS_MAX = 60_000;
-/** Between rounds, and before a failure, so that a caller that retries at once does not spin. */
+/** Minimum delay between rounds and before failing, so that a caller that retries immediately does not spin. */
 const PAUSE_MS_MIN = 50;
-/** Limit on the endpoints, more than the members of any cluster. */
+/** Maximum number of endpoints, well above the size of any cluster. */
 export const ENDPOINTS_MAX = 64;
 
 class Race {
@@ -29,13 +32,13 @@ class Race {
 
 export class EndpointSet {
   readonly #endpoints: readonly Endpoint[];
-  /** Endpoints outside the list that calls have named. */
+  /** Unlisted endpoints that individual calls have requested by name. */
   readonly #others = new Map<string, Endpoint>();
   readonly #make: (name: string) => Endpoint;
   /** The credentials, shared by all endpoints. */
   readonly login: Login;
   #current = 0;
-  /** A slow attempt to connect continues while the next endpoint is tried. */
+  /** A slow connection attempt keeps running while the next endpoint is tried. */
   #race = new Race();
   #closed = false;
 
@@ -45,7 +48,7 @@ export class EndpointSet {
     connection: ConnectionOptions = {},
     identity: Credentials = {},
   ) {
-    // Callers in JavaScript have no compiler that would tell them.
+    // JavaScript callers have no compiler to catch this.
     if (!Array.isArray(names)) {
       throw otherError(GrpcStatus.INVALID_ARGUMENT, "endpoints must be an array, such as ['127.0.0.1:2379']");
     }
@@ -60,12 +63,12 @@ export class EndpointSet {
     this.#endpoints = names.map(this.#make);
   }
 
-  /** Whether an attempt to connect is still waiting, possibly for its handshake. */
+  /** Whether a connection attempt is still pending, possibly waiting for its handshake. */
   get mayBeQueued(): boolean {
     return this.#endpoints.some(({ mayBeQueued }) => mayBeQueued);
   }
 
-  /** The endpoint with this name, in the list or not. */
+  /** Returns the endpoint with this name, creating it if it is not in the list. */
   named(name: string): Endpoint {
     const known = this.#endpoints.find((endpoint) => endpoint.name === name) ?? this.#others.get(name);
     if (known !== undefined) return known;
@@ -78,9 +81,9 @@ export class EndpointSet {
   }
 
   /**
-   * Returns an endpoint that is connected and logged in to. Tries all of them until `deadline` (epoch, ms), then
-   * rejects with UNAVAILABLE and the reason of each. A login may take until `callDeadline`, the limit of the whole
-   * call. If this rejects, nothing but the login has been sent.
+   * Returns a connected, authenticated endpoint. Tries every endpoint until `deadline` (epoch ms), then rejects with
+   * UNAVAILABLE and the reason for each failure. Login may take until `callDeadline`, the deadline for the whole call.
+   * If this rejects, nothing other than the login has been sent.
    */
   async connected(
     deadline: number,
@@ -119,12 +122,12 @@ export class EndpointSet {
     throw otherError(GrpcStatus.UNAVAILABLE, reasons.join('; '));
   }
 
-  /** `endpoint` has failed: the next call starts with another one. */
+  /** Marks `endpoint` as failed, so that the next call starts with a different endpoint. */
   failed(endpoint: Endpoint): void {
     if (this.#endpoints[this.#current] === endpoint) this.#current = (this.#current + 1) % this.#endpoints.length;
   }
 
-  /** A call on `endpoint` has failed with `error`. If it got no answer, the next call starts with another endpoint. */
+  /** Reports a failed call. If `endpoint` was unreachable, the next call starts with a different endpoint. */
   report(endpoint: Endpoint, error: unknown): void {
     if (error instanceof RosterError && error.kind === 'unreachable') this.failed(endpoint);
   }
@@ -136,7 +139,10 @@ export class EndpointSet {
   }
 }
 
-/** The channels back off with jitter, so an earlier round would find nothing to do. Undefined if none is left. */
+/**
+ * Returns the delay before the next round, or undefined if there is no time for another. Channels back off with jitter,
+ * so an earlier round would have nothing to try.
+ */
 function choosePause(candidates: readonly Endpoint[], remainingMs: number, isFirst: boolean): number | undefined {
   if (remainingMs <= PAUSE_MS_MIN) return undefined;
   if (candidates.some(({ backoffMs }) => backoffMs === 0)) return PAUSE_MS_MIN;

@@ -1,6 +1,6 @@
 /**
- * One server address and its gRPC channel: connecting, single calls, streams. Converts gRPC's errors to RosterErrors.
- * Never repeats a call.
+ * A server address and its gRPC channel. Handles connecting, unary calls and streams, and converts gRPC errors to
+ * RosterErrors. Never retries a call.
  */
 import { errorFromText, GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
 import type { Callable } from '../../core/rpc/rpc.ts';
@@ -17,28 +17,28 @@ import { connectionOptions, loadSecureContext, type TlsOptions } from './tls.ts'
 export type Duplex<Req, Res> = MessageStream<Req, Res>;
 
 export interface StreamOptions {
-  /** The server ends the stream when it loses its leader, instead of staying silent. */
+  /** Makes the server close the stream when it loses its leader, instead of leaving it idle. */
   requireLeader?: boolean;
-  /** Time limit of the stream (epoch, ms). */
+  /** Stream deadline (epoch ms). */
   deadline?: number;
-  /** Sent with the request; names must be lower case. */
+  /** Sent with the request. Names must be lowercase. */
   metadata?: RequestMetadata;
 }
 
 export type RequestMetadata = Readonly<Record<string, string>>;
 
-/** These reasons are clear. The probe finds out what is behind all others. */
+/** Failure reasons that need no further diagnosis. Any other reason triggers a connection probe. */
 const CLEAR = /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|ENOENT|EACCES|UNREACH|ETIMEDOUT|proxy|no response/i;
-/** Time limit for finding the reason of a failed connection, after the time for connecting is over. */
+/** Timeout for diagnosing a failed connection, in addition to the connect timeout. */
 const PROBE_MS_MAX = 1_000;
-/** A probe costs the server a TLS handshake, so all calls that fail within this time share one. */
+/** A probe costs the server a TLS handshake, so all calls that fail within this interval share one probe. */
 const PROBE_INTERVAL_MS = 10_000;
 /** Servers reject more frequent pings. */
 const KEEPALIVE_MS_MIN = 10_000;
 
 /**
- * Errors of Go and of etcd's Raft library that etcd 3.4 passes on with the status UNKNOWN when it has no leader, moves
- * its leader, or stops. None of them is a refusal, and after the first two a write may still be applied.
+ * Go and Raft library errors that etcd 3.4 returns with status UNKNOWN when it has no leader, is transferring
+ * leadership, or is stopping. None of them is a rejection, and after the first two a write may still be applied.
  */
 const GIVEN_UP: ReadonlyMap<string, GrpcStatus> = new Map([
   ['context deadline exceeded', GrpcStatus.DEADLINE_EXCEEDED],
@@ -47,18 +47,18 @@ const GIVEN_UP: ReadonlyMap<string, GrpcStatus> = new Map([
   ['raft: stopped', GrpcStatus.UNAVAILABLE],
 ]);
 
-/** Connection settings besides TLS. */
+/** Connection settings other than TLS. */
 export interface ConnectionOptions {
   /**
-   * Interval of keepalive pings on a silent connection (at least 10 s, since servers reject more), and the time limit
-   * for their answer.
+   * The keepalive ping interval on an idle connection (at least 10 s, because servers reject more frequent pings), and
+   * the timeout for the acknowledgment.
    */
   keepaliveTimeMs?: number;
   keepaliveTimeoutMs?: number;
-  /** Limits on the size of messages; none by default. */
+  /** Message size limits. Unlimited by default. */
   sendBytesMax?: number;
   receiveBytesMax?: number;
-  /** Limits the memory of all large responses together. */
+  /** Caps the combined memory use of large responses. */
   responseBudget?: ResponseBudget;
 }
 
@@ -91,7 +91,7 @@ export class Endpoint {
         ...(keepaliveTimeMs && { timeMs: Math.max(keepaliveTimeMs, KEEPALIVE_MS_MIN) }),
         ...(keepaliveTimeoutMs && { timeoutMs: keepaliveTimeoutMs }),
       },
-      // 0 is no limit.
+      // 0 means no limit.
       sendBytesMax: sendBytesMax || undefined,
       receiveBytesMax: receiveBytesMax || undefined,
       responseBudget,
@@ -107,14 +107,12 @@ export class Endpoint {
     return this.#channel.backoffMs;
   }
 
-  /**
-   * Returns whether there is a connection, and waits until `deadline` (epoch, ms) for one that is being established.
-   */
+  /** Resolves with whether the endpoint is connected, waiting until `deadline` (epoch ms) for a pending attempt. */
   connect(deadline: number, signal?: AbortSignal, race?: DialRace): Promise<boolean> {
     return this.#channel.connect(deadline, signal, race);
   }
 
-  /** Returns the reason why there is no connection, as a sentence, by `deadline` (epoch, ms) or shortly after. */
+  /** Describes why the endpoint is not connected. Resolves by `deadline` (epoch ms) or shortly after. */
   async reason(deadline: number): Promise<string> {
     // Without a reason, the attempt is still pending, and a probe would only add to the load of a slow server.
     const reason = this.#channel.reason || 'no response';
@@ -126,7 +124,7 @@ export class Endpoint {
     return this.#probe.result;
   }
 
-  /** Makes one call without repeating it. Rejects with a RosterError. */
+  /** Makes a single call without retries. Rejects with a RosterError. */
   async unary<Req extends object, Res extends object>(
     method: Callable<Req, Res>,
     request: Partial<Req>,
@@ -175,14 +173,14 @@ export class Endpoint {
     }
   }
 
-  /** Converts the error of a call or stream of this endpoint to a RosterError. */
+  /** Converts a call or stream error from this endpoint to a RosterError. */
   errorOf(error: Error): RosterError {
     if (error instanceof RosterError) return error;
     if (!(error instanceof GrpcError)) throw error;
     const { message } = error;
     const status = (error.status === GrpcStatus.UNKNOWN && GIVEN_UP.get(message)) || error.status;
     const known = errorFromText(status, message, { cause: error });
-    // Keeps the server's own text. If there was no answer, adds the name of the endpoint.
+    // Preserve the server's message. If there was no response, prefix it with the endpoint name.
     const silent = status === GrpcStatus.UNAVAILABLE || status === GrpcStatus.DEADLINE_EXCEEDED;
     return known.code === 'Other' && silent ? otherError(status, `${this.name}: ${message}`, { cause: error }) : known;
   }
@@ -197,12 +195,12 @@ export class Endpoint {
   }
 }
 
-/** Whether the server has certainly not handled the call, so that even a write may be repeated. */
+/** Whether the server definitely did not handle the call, so that even a write is safe to retry. */
 export function wasUnhandled({ cause }: RosterError): boolean {
   return cause instanceof GrpcError && cause.unhandled;
 }
 
-/** The error of a call that was aborted by its AbortSignal. */
+/** Returns the error for a call that was aborted through its AbortSignal. */
 export function cancelled(signal: AbortSignal): RosterError {
   return otherError(GrpcStatus.CANCELLED, 'the call was canceled', { cause: signal.reason });
 }

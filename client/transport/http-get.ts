@@ -1,4 +1,4 @@
-/** A plain HTTP request to a member's client port, with the TLS settings of a client. */
+/** A plain HTTP request to a member's client port, using the client's TLS settings. */
 import { type IncomingMessage, request as plainRequest } from 'node:http';
 import { request as secureRequest } from 'node:https';
 import { parseEndpoint, socketAddress } from './address.ts';

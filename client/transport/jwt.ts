@@ -1,6 +1,6 @@
 import { objectOf } from '../../model/json.ts';
 
-/** The user that a JWT names, without verifying it. Undefined for any other token. */
+/** Reads the username from a JWT without verifying it. Returns undefined for any other kind of token. */
 export function readJwtUser(token: string): string | undefined {
   const [, claims = '', signature] = token.split('.');
   if (signature === undefined) return undefined;

@@ -1,24 +1,27 @@
 /**
- * The credentials of a client: a given token, or a user and password that are exchanged for a token, once and again
- * whenever the server no longer accepts it.
+ * Client credentials: either a fixed token, or a username and password that are exchanged for a token initially and
+ * whenever the server stops accepting it.
  */
 import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
 import { rpcs } from '../../core/rpc/table.ts';
 import { Backoff, sleep, withTimeout } from '../../lib/host/wait.ts';
 import { cancelled, type Endpoint } from './endpoint.ts';
 
-/** No login is attempted for this long after the server had too many. */
+/** Backoff bounds for logins after the server reports too many requests. */
 const OVERLOAD_PAUSE_MS_MIN = 200;
 const OVERLOAD_PAUSE_MS_MAX = 10_000;
-/** A call sits out those pauses as long as it keeps this much of its time, or half of it, for the login and itself. */
+/**
+ * A call waits out the backoff only if that leaves this much time, or half of its remaining time if less, for the login
+ * and the call itself.
+ */
 const RESERVED_MS = 2_500;
 
 export interface Credentials {
-  /** With `password`: they are exchanged for a token before the first call. */
+  /** Exchanged for a token, together with `password`, before the first call. */
   user?: string;
-  /** A function is called for each login. */
+  /** If this is a function, it is called for each login. */
   password?: string | (() => string);
-  /** A token from elsewhere, for example a JWT. */
+  /** An externally issued token, such as a JWT. */
   token?: string;
 }
 
@@ -32,7 +35,7 @@ export class Login {
   #done: boolean;
   #hasSucceeded = false;
   #underWay: Promise<void> | undefined;
-  /** Shared by all calls of the client, whose own retries would add up. */
+  /** Shared by all of the client's calls, because independent retries would multiply the load. */
   readonly #backoff = new Backoff(OVERLOAD_PAUSE_MS_MIN, OVERLOAD_PAUSE_MS_MAX);
   #overload: { readonly error: RosterError; readonly untilMs: number } | undefined;
 
@@ -49,8 +52,8 @@ export class Login {
   }
 
   /**
-   * Gets a token from `endpoint` if there is none yet. Calls that start during a login wait for it, because a password
-   * check can take the server seconds. Rejects with the RosterError of a refused login.
+   * Obtains a token from `endpoint` if there is none yet. Concurrent calls wait for the pending login, because a
+   * password check can take the server seconds. Rejects with a RosterError if the login is rejected.
    */
   async on(endpoint: Endpoint, deadline: number, signal?: AbortSignal): Promise<void> {
     const started = Date.now();
@@ -99,14 +102,16 @@ export class Login {
     this.#hasSucceeded = true;
   }
 
-  /** Whether `error` may end by itself, because the password has changed in the store but not yet in its file. */
+  /**
+   * Whether `error` may be temporary because the password has changed in the store but not yet in the password file.
+   */
   isRotating(error: RosterError): boolean {
     return error.code === 'AuthFailed' && this.#hasSucceeded && typeof this.#password === 'function';
   }
 
   /**
-   * Whether a request that had the token `sent` and failed with `error` may succeed after a new login. If so, drops the
-   * token, unless another request has already dropped or replaced it.
+   * Returns whether a request that used the token `sent` and failed with `error` may succeed after a new login. If so,
+   * discards the token, unless another request has already discarded or replaced it.
    */
   renewable(error: unknown, sent: string | undefined): boolean {
     if (this.#user === undefined || !(error instanceof RosterError) || !NEEDS_LOGIN.has(error.code)) return false;
@@ -127,7 +132,7 @@ const PASSING: ReadonlySet<number> = new Set([
   GrpcStatus.UNAVAILABLE,
 ]);
 
-/** A time limit or connection error of the call that logs in does not concern the calls that wait for it. */
+/** A timeout or connection error in the call that performs the login must not fail the calls waiting for it. */
 function ignorePassing(error: unknown): void {
   if (!(error instanceof RosterError && PASSING.has(error.status))) throw error;
 }

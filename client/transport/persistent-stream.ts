@@ -1,6 +1,6 @@
 /**
- * A stream that is reopened for as long as it is needed, to any reachable endpoint. Handles connecting, backoff and
- * changing endpoints. Its owner sends the requests, and repeats them after a reconnect.
+ * A stream that reconnects to any reachable endpoint for as long as it is needed. Handles connecting, backoff and
+ * failover. The owner sends the requests and resends them after a reconnect.
  */
 import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
 import type { Callable } from '../../core/rpc/rpc.ts';
@@ -8,16 +8,16 @@ import { Backoff, onAbort, sleep } from '../../lib/host/wait.ts';
 import type { Duplex, StreamOptions } from './endpoint.ts';
 import type { EndpointSet } from './endpoint-set.ts';
 
-/** Time limit of one attempt to connect, after which the owner is notified. */
+/** Timeout for a single connection attempt, after which the owner is notified. */
 const CONNECT_MS = 5_000;
 
 export interface StreamOwner<Res> {
-  /** A new stream is open: requests sent on earlier streams must be repeated. */
+  /** A new stream is open. Requests sent on earlier streams must be resent. */
   opened(): void;
   message(response: Res): void;
   /** The stream ended or could not be opened. Another attempt follows unless `stop` is called. */
   broken(error: RosterError): void;
-  /** Before `broken`: no endpoint could be reached, or logged in to. */
+  /** Called before `broken` if connecting or logging in failed on every endpoint. */
   unreachable?(error: RosterError): void;
 }
 
@@ -59,14 +59,14 @@ export class LastingStream<Req extends object, Res extends object> {
     this.#stream?.cancel();
   }
 
-  /** Replaces the current stream if `error`, which came in a response, asks for a new login. Returns whether it does. */
+  /** Reopens the stream if `error`, received in a response, requires a new login. Returns true in that case. */
   renewLogin(error: RosterError): boolean {
     const renewable = this.#endpoints.login.renewable(error, this.#token);
     if (renewable) this.restart(otherError(GrpcStatus.UNAVAILABLE, error.message, { cause: error }));
     return renewable;
   }
 
-  /** Sends on the current stream. Returns false if there is none: `opened` will be called. */
+  /** Sends on the current stream. Returns false if there is none; `opened` is called once there is. */
   send(request: Req): boolean {
     if (this.#stream === undefined) return false;
     this.#stream.write(request);

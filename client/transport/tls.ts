@@ -1,6 +1,6 @@
 /**
- * TLS connections to an endpoint, and which certificate the server must have: one signed by the given authorities or
- * those of the system, unless verification is turned off.
+ * TLS settings for connections to an endpoint. Unless verification is disabled, the server certificate must be signed
+ * by one of the given CAs or, by default, a system CA.
  */
 
 import { isIP } from 'node:net';
@@ -14,15 +14,15 @@ import { isDeepStrictEqual } from 'node:util';
 import { checkPem, type Pem, pemOptions } from '../../lib/host/pem.ts';
 
 export interface TlsOptions extends Pem {
-  /** Accepts any certificate. For tests only: it gives no protection against an impostor. */
+  /** Accepts any certificate. For testing only, because it offers no protection against impersonation. */
   insecureSkipVerify?: boolean;
 }
 
 type Verification = Pick<ConnectionOptions, 'rejectUnauthorized' | 'checkServerIdentity'>;
 
 /**
- * With older OpenSSL, a handshake that starts with P-256 costs both sides less than half, which decides how fast a fleet
- * reconnects. From 3.5, the default is a post-quantum group, and stays.
+ * With older OpenSSL versions, a handshake that starts with P-256 costs both sides less than half as much, which
+ * determines how quickly a fleet reconnects. From 3.5 on, the default is a post-quantum group and is left unchanged.
  */
 function chooseKeyExchange(): string {
   if (nodeTls.DEFAULT_ECDH_CURVE !== 'auto' || !/^3\.[0-4]\./.test(process.versions.openssl))
@@ -33,8 +33,8 @@ function chooseKeyExchange(): string {
 const contexts = new WeakMap<TlsOptions, { readonly pem: Pem; readonly context: SecureContext }>();
 
 /**
- * Throws if the certificates are invalid. They are parsed only when they have changed, because that would otherwise be
- * most of the cost of each attempt to reconnect.
+ * Throws if the certificates are invalid. They are reparsed only when they change, because parsing would otherwise
+ * dominate the cost of each reconnect attempt.
  */
 export function loadSecureContext(tls: TlsOptions, pem = pemOptions(tls)): SecureContext {
   const known = contexts.get(tls);
@@ -45,15 +45,15 @@ export function loadSecureContext(tls: TlsOptions, pem = pemOptions(tls)): Secur
   return context;
 }
 
-/** The options of node:tls for a new connection to `host`. An IPv6 address includes its brackets. */
+/** Builds the node:tls options for a new connection to `host`. An IPv6 address includes its brackets. */
 export function connectionOptions(host: string, tls: TlsOptions): ConnectionOptions {
   const pem = pemOptions(tls);
   return {
-    // An HTTPS agent tells its connections apart by these.
+    // An HTTPS agent uses these fields to key its connection pool.
     ...pem,
     secureContext: loadSecureContext(tls, pem),
     ...verification(host, tls),
-    // RFC 6066 allows no address as a server name.
+    // RFC 6066 does not allow an IP address as the server name.
     ...(addressOf(host) === undefined && { servername: host }),
   };
 }
@@ -67,8 +67,8 @@ function verification(host: string, tls: TlsOptions): Verification {
 }
 
 /**
- * `host` as an IP address, or undefined. The zone is dropped: it has a meaning on this machine only, so no certificate
- * has it.
+ * Returns `host` as an IP address, or undefined if it is not one. The zone is dropped because it is local to this host,
+ * so no certificate includes it.
  */
 function addressOf(host: string): string | undefined {
   const address = host.replace(/^\[([^%]*)(?:%.*)?\]$/, '$1');

@@ -1,6 +1,7 @@
 /**
- * Remembers enough of what a watch has seen to tell whether the store still has that history. After a restore or
- * rebuild, the cluster ID can be the same and the revision can have passed the old one, so keys are compared as well.
+ * Records enough of what a watch has seen to detect whether the store still has the same history. After a restore or
+ * rebuild, the cluster ID may be unchanged and the revision may have overtaken the old one, so keys are compared as
+ * well.
  */
 import { RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
@@ -15,29 +16,34 @@ import {
 import type { EtcdClient, WatchEvent, WatchHistory } from '../kv/api.ts';
 import type { KeyRange } from '../kv/key.ts';
 
-/** A listed range within these limits is compared in full, which also detects a script that was replayed with changes. */
+/**
+ * A listed range within these limits is compared in full, which also detects a rebuild that replayed a modified script.
+ */
 export const COMPARED_KEYS_MAX = 256;
 const COMPARED_BYTES_MAX = 256 * 1024;
 const HASHED_BYTES_MAX = 16 * 1024;
 
-/** No reader misses this many revisions. `snapshot restore --bump-revision` is documented with ten times as many. */
+/**
+ * No reader falls this many revisions behind. The documented value for `snapshot restore --bump-revision` is ten times
+ * larger.
+ */
 export const BUMPED_REVISIONS_MIN = 100_000_000;
 
 interface Fingerprint {
   readonly revision: number;
   readonly lease: bigint;
-  /** 0 also for a pair that was listed without its value. */
+  /** Also 0 if the key was listed without its value. */
   readonly bytes: number;
   readonly checksum: number;
 }
 
 export interface CheckpointStart {
   readonly revision: number;
-  /** All pairs of the range at `revision`, if they were listed. */
+  /** All key-value pairs in the range at `revision`, if they were listed. */
   readonly kvs?: readonly KeyValue[];
-  /** The watch's start revision, if it is known before the store has reported any. */
+  /** The watch's start revision, if it is known before the store reports one. */
   readonly startRevision?: number | undefined;
-  /** Whether the watch filters events, so that the range can change without the checkpoint's knowledge. */
+  /** Whether the watch filters events, in which case the range can change without the checkpoint seeing it. */
   readonly isFiltered?: boolean;
 }
 
@@ -49,12 +55,12 @@ export class Checkpoint implements WatchHistory {
   readonly #isFiltered: boolean;
   #revision: number;
   #clusterId = 0n;
-  /** No key of the range was written after this revision, up to {@link revision}. */
+  /** No key in the range was written between this revision (exclusive) and {@link revision}. */
   #lastWrite: number;
-  /** The key that changed at `#lastWrite`; without a fingerprint if it was deleted. */
+  /** The key that changed at `#lastWrite`. It has no fingerprint if it was deleted. */
   #witness: { readonly key: ByteString; readonly fingerprint: Fingerprint | undefined } | undefined;
   #count: number | undefined;
-  /** Every key, for as long as the range is small. */
+  /** The fingerprint of every key, kept only while the range is small. */
   #all: Map<ByteString, Fingerprint> | undefined;
 
   constructor(client: Pick<EtcdClient, 'range'>, range: KeyRange, start: CheckpointStart) {
@@ -73,13 +79,13 @@ export class Checkpoint implements WatchHistory {
     if (kvs.length <= COMPARED_KEYS_MAX) this.#all = new Map(kvs.map((kv) => [kv.key, takeFingerprint(kv)]));
   }
 
-  /** All changes of the range up to this revision have been seen. */
+  /** All changes to the range up to this revision have been seen. */
   get revision(): number {
     return this.#revision;
   }
 
   record(revision: number, events: readonly WatchEvent[], header?: ResponseHeader): void {
-    // Until the first record, a watch without a list knows nothing about any revision.
+    // A watch without an initial list knows nothing about the history before its first recorded revision.
     if (this.#revision === 0) this.#lastWrite = Math.max(this.#lastWrite, revision);
     this.#revision = Math.max(this.#revision, revision);
     this.#clusterId ||= header?.cluster_id ?? 0n;
@@ -113,14 +119,15 @@ export class Checkpoint implements WatchHistory {
       if (!(error instanceof RosterError) || !(error.code === 'FutureRev' || error.code === 'Compacted')) throw error;
       const current = (await read({ key: this.range.key, count_only: true })).header?.revision ?? 0;
       isIntact = error.code === 'Compacted' && current - this.#revision < BUMPED_REVISIONS_MIN;
-      // A watch can start at the compacted revision, and would then continue a list that may be of another history.
+      // A watch can start at the compacted revision, and would then extend a list that may belong to a different
+      // history.
       if (this.#count !== undefined) this.unverifiedAt = current;
     }
     const isSameCluster = this.#clusterId === 0n || this.#clusterId === header?.cluster_id;
     return isIntact && isSameCluster ? undefined : (header?.revision ?? 1);
   }
 
-  /** A restore keeps a prefix of the history, so a matching change also vouches for all earlier ones. */
+  /** A restore preserves a prefix of the history, so one matching change implies that all earlier changes match too. */
   async #compare(read: Read): Promise<boolean> {
     const revision = this.#revision;
     const all = this.#all;
@@ -148,7 +155,7 @@ export class Checkpoint implements WatchHistory {
     if (fingerprint !== undefined) return found !== undefined && matches(found, fingerprint);
     if (found !== undefined) return false;
     try {
-      // A key that one transaction both writes and deletes is rejected, so a deleted key existed a revision earlier.
+      // A transaction cannot both write and delete a key, so a deleted key must have existed one revision earlier.
       return (await read({ key, revision: this.#lastWrite - 1, count_only: true })).count === 1;
     } catch (error) {
       if (error instanceof RosterError && error.code === 'Compacted') return true;
@@ -169,7 +176,7 @@ function takeFingerprint({ mod_revision, lease, value }: KeyValue): Fingerprint 
 function matches(kv: KeyValue, seen: Fingerprint | undefined): boolean {
   if (seen?.revision !== kv.mod_revision) return false;
   const { lease, bytes, checksum } = takeFingerprint(kv);
-  // Of a pair that was listed without its value, only the revision is known for certain.
+  // If the key was listed without its value, only the revision can be compared.
   return seen.bytes === 0 || (lease === seen.lease && bytes === seen.bytes && checksum === seen.checksum);
 }
 

@@ -1,10 +1,10 @@
 /**
- * Confirms that the watches of a stream miss nothing, because a silent stream looks the same as an idle store. One
- * linearizable read per interval serves all watches: it needs a quorum and valid credentials, and returns the store's
- * revision. If the stream has not reported that revision yet, it must answer a probe as well.
+ * Confirms that a stream's watches are not missing events, because a dead stream looks the same as an idle store. One
+ * linearizable read per interval covers all watches: it requires a quorum and valid credentials, and returns the
+ * store's revision. If the stream has not reported that revision yet, it must also respond to a probe.
  *
- * Progress requests cannot do this job: etcd's gRPC proxy does not support them, and a server ignores them while any
- * watch of the stream starts at a future revision.
+ * Progress requests are no substitute: etcd's gRPC proxy does not support them, and a server ignores them while any
+ * watch on the stream starts at a future revision.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
@@ -15,14 +15,17 @@ import type { CallOptions, HeartbeatGroup } from '../kv/api.ts';
 import { isDenial } from '../kv/denial.ts';
 import { HEARTBEAT_INTERVAL_MS, type RevisionSample, type Watch } from './watch.ts';
 
-/** Leaves time to try another member. It grows with each failure, because a slow login counts toward it. */
+/**
+ * Short enough to leave time to try another member. The timeout grows with each failure, because a slow login counts
+ * against it.
+ */
 const READ_TIMEOUT_MS = 2_000;
 const READ_TIMEOUT_MS_MAX = 10_000;
 const PROBE_TIMEOUT_MS = 1_500;
 const SLOW_READ_FACTOR = 3;
 /** Lets the other watches of a reopened stream resume before the first heartbeat. */
 const RESUME_DELAY_MS = 100;
-/** For a watch that was lagging. */
+/** Delay before rechecking a lagging watch. */
 const RECHECK_MS = 1_000;
 
 export interface HeartbeatHost {
@@ -33,29 +36,29 @@ export interface HeartbeatHost {
   readonly isAwaitingAnswer: boolean;
   /** The number of responses so far. */
   readonly responses: number;
-  /** Resolves when the stream has answered a request about `key`, or when `signal` fires. */
+  /** Resolves when the stream responds to a request for `key`, or when `signal` aborts. */
   probe(key: ByteString, signal: AbortSignal): Promise<void>;
   /** Replaces the stream. */
   restart(reason: RosterError): void;
 }
 
-/** Runs for the life of one stream. */
+/** Runs for the lifetime of one stream. */
 export class Heartbeat {
   readonly #host: HeartbeatHost;
   readonly #signal: AbortSignal;
   readonly #backoff = new Backoff(100, 2_000);
-  /** Each heartbeat visits these watches. */
+  /** Watches that every heartbeat checks individually. */
   readonly #single = new Set<Watch>();
-  /** Idle watches, which a heartbeat visits only if it fails. No set is empty. */
+  /** Idle watches, which are checked individually only when a heartbeat fails. The sets are never empty. */
   readonly #grouped = new Map<HeartbeatGroup, Set<Watch>>();
-  /** Added since the latest heartbeat began, which therefore says nothing about them. */
+  /** Watches added after the latest heartbeat began, which it therefore cannot confirm. */
   readonly #added = new Set<Watch>();
   readonly #beats = new ScheduledTask(() => this.#beat(), { unref: true });
   #isBeating = false;
-  /** The delay that watches added during the running heartbeat have asked for. */
+  /** The shortest delay requested by watches added during the current heartbeat. */
   #deferredMs = Number.POSITIVE_INFINITY;
   #failures = 0;
-  /** From the previous heartbeat. Any healthy member has reached it by now. */
+  /** The sample from the previous heartbeat. Any healthy member has reached this revision by now. */
   #sample: RevisionSample = { revision: 0, atMs: 0 };
 
   constructor(host: HeartbeatHost, signal: AbortSignal) {
@@ -64,7 +67,7 @@ export class Heartbeat {
     signal.addEventListener('abort', () => void this.#beats.close());
   }
 
-  /** Must be called when a watch that wants confirmations is requested on the stream. */
+  /** Must be called when a watch that needs confirmations is created on the stream. */
   add(watch: Watch): void {
     this.#single.add(watch);
     this.#added.add(watch);
@@ -130,9 +133,13 @@ export class Heartbeat {
     return watches.every(({ isConfirmed }) => isConfirmed) ? Number.POSITIVE_INFINITY : RECHECK_MS;
   }
 
-  /** Returns the delay until an early retry. A rejection gets none, because each attempt may cost the server a login. */
+  /**
+   * Returns the delay before an early retry. Rejections are not retried early, because each attempt may cost the server
+   * a login.
+   */
   #doubt(checked: Watch, error: RosterError): number {
-    // etcd keeps serving a watch whose permission was revoked. The other watches may still have theirs.
+    // etcd keeps serving a watch after its permission is revoked. End only this watch, because the others may still be
+    // permitted.
     if (isDenial(error)) checked.end(error);
     else {
       for (const members of this.#grouped.values()) for (const watch of members) this.ungroup(watch);
@@ -141,7 +148,7 @@ export class Heartbeat {
     return error.kind === 'unreachable' ? this.#backoff.next() : Number.POSITIVE_INFINITY;
   }
 
-  /** Resolves with the reason if the stream may be missing changes. */
+  /** Resolves with an error if the stream may be missing changes. */
   async #check(key: ByteString): Promise<RosterError | undefined> {
     const host = this.#host;
     const reported = host.revision;
@@ -158,7 +165,7 @@ export class Heartbeat {
     // A proxy keeps the stream open while the store behind it is replaced.
     if (revision < reported) return this.#restart(`the store revision decreased from ${reported} to ${revision}`);
     const needsProbe = host.revision < revision || host.isAwaitingAnswer;
-    // Replacing the stream of a slow member would make it slower.
+    // Allow a slow member extra time, because reopening its stream would only add load.
     const patienceMs = PROBE_TIMEOUT_MS + SLOW_READ_FACTOR * (atMs - startMs);
     if (needsProbe && !(await this.#isResponsive(key, patienceMs)))
       return this.#restart('the watch stream is not responding');
@@ -169,11 +176,11 @@ export class Heartbeat {
     return undefined;
   }
 
-  /** Any response counts, because the answer to the probe may be queued behind many events. */
+  /** Any response counts, because the probe response may be queued behind many events. */
   async #isResponsive(key: ByteString, timeoutMs: number): Promise<boolean> {
     const before = this.#host.responses;
     await within(this.#signal, (until) => Promise.race([this.#host.probe(key, until), sleep(timeoutMs, until)]));
-    // After a stall of this process, timers run before the sockets are read.
+    // After a process stall, timers run before sockets are read, so give a pending response a chance to arrive.
     await nextTurn();
     return this.#host.responses > before;
   }

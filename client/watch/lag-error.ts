@@ -1,2 +1,2 @@
-/** The store is healthy, but the reader does not keep up with it. */
+/** The store is healthy, but the reader cannot keep up with it. */
 export class LagError extends Error {}

@@ -1,6 +1,7 @@
 /**
- * Runs all watches of a client on one stream: creates them, dispatches responses by id, and creates the watches again
- * after a reconnect, once each has verified the store's history. The position of each watch and its queue are in watch.ts.
+ * Multiplexes all of a client's watches over one stream. Creates the watches, dispatches responses by ID, and recreates
+ * each watch after a reconnect once it has verified the store's history. Per-watch position and queueing live in
+ * watch.ts.
  */
 import { errorFromText, GrpcStatus, otherError, RosterError } from '../../core/errors.ts';
 import { rpcs } from '../../core/rpc/table.ts';
@@ -12,19 +13,22 @@ import { LastingStream } from '../transport/persistent-stream.ts';
 import { Heartbeat, type HeartbeatHost } from './heartbeat.ts';
 import { Watch, type WatchHost } from './watch.ts';
 
-/** Limit on the watches of one client, because each uses memory of the server. */
+/** Maximum number of watches per client, because each one uses server memory. */
 export const WATCHES_MAX = 10_000;
 
-/** Asks Roster's gRPC proxy to end the stream when it loses the store, so that the watches verify its history. */
+/**
+ * Asks Roster's gRPC proxy to close the stream when it loses its upstream connection, so that the watches verify the
+ * store's history.
+ */
 export const VERIFIES_HEADER = 'x-roster-verifies-history';
 
-/** Limit on the watches that verify the store's history concurrently. */
+/** Maximum number of watches that verify the store's history concurrently. */
 const VERIFYING_MAX = 32;
 
-/** The id in a response that concerns all watches of a stream. */
+/** The watch ID of a response that applies to all watches on the stream. */
 const ALL_WATCHES = -1n;
 
-/** Final errors: repeating the request would not change the result. */
+/** Retrying after these errors would not change the result. */
 const FINAL: ReadonlySet<number> = new Set([
   GrpcStatus.UNIMPLEMENTED,
   GrpcStatus.PERMISSION_DENIED,
@@ -36,7 +40,7 @@ const FINAL: ReadonlySet<number> = new Set([
 interface Session {
   readonly life: AbortController;
   readonly heartbeat: Heartbeat;
-  /** Watches that wait for their turn to verify. */
+  /** Watches queued for verification. */
   readonly unverified: Watch[];
   verifying: number;
 }
@@ -48,8 +52,8 @@ export class WatchHub implements WatchHost, HeartbeatHost {
   readonly #stream: LastingStream<WatchRequest, WatchResponse>;
   readonly #watches = new Set<Watch>();
   /**
-   * Watches requested on the current stream and not answered yet, in the order in which the server will answer.
-   * Undefined if no longer needed.
+   * Watches whose create request on the current stream is still pending, in the order that the server will respond. An
+   * entry is undefined if its watch is no longer needed.
    */
   #creating: (Watch | undefined)[] = [];
   #byId = new Map<bigint, Watch>();
@@ -83,7 +87,7 @@ export class WatchHub implements WatchHost, HeartbeatHost {
     this.create(watch);
   }
 
-  /** Without a stream there is nothing to ask: watches continue at their position when it opens. */
+  /** Does nothing without a stream, because watches resume from their positions when it opens. */
   requestProgress(): void {
     this.#stream.send({ progress_request: {} });
   }
@@ -128,7 +132,7 @@ export class WatchHub implements WatchHost, HeartbeatHost {
     return this.#creating.length > 0;
   }
 
-  /** Creates a watch and cancels it again. A rejection is an answer, too. */
+  /** Creates a watch and immediately cancels it. A rejection also counts as a response. */
   probe(key: ByteString, signal: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
       const watch: Watch = new Watch(this, { key }, { onCreated: () => watch.end() });
@@ -167,7 +171,7 @@ export class WatchHub implements WatchHost, HeartbeatHost {
 
   #received(response: WatchResponse): void {
     this.responses++;
-    // etcd's gRPC proxy makes up some headers, without a cluster ID.
+    // etcd's gRPC proxy synthesizes some headers, which have no cluster ID.
     if (response.header?.cluster_id) this.revision = Math.max(this.revision, response.header.revision);
     if (response.created) {
       const watch = this.#creating.shift();
@@ -190,10 +194,10 @@ export class WatchHub implements WatchHost, HeartbeatHost {
     const watch = this.#byId.get(response.watch_id);
     if (watch === undefined) return;
     if (response.canceled && response.compact_revision === 0) {
-      // A password change ends the watches of earlier tokens.
+      // A password change cancels the watches created with older tokens.
       if (this.#tokenIsOld(response)) return;
-      // The server has already removed the watch, so it need not be cancelled. After a compaction it must be: etcd
-      // still counts the watch as one that is behind, and sends no progress on this stream until it is cancelled.
+      // The server has already removed the watch, so there is no need to cancel it. A compacted watch is different:
+      // etcd still counts it as unsynced, and sends no progress notifications on this stream until it is canceled.
       this.#byId.delete(response.watch_id);
       this.#ids.delete(watch);
     }
@@ -201,7 +205,7 @@ export class WatchHub implements WatchHost, HeartbeatHost {
     watch.receive(response);
   }
 
-  /** Whether a new login will help: the stream is then reopened with all its watches. */
+  /** If a new login would help, reopens the stream with all its watches and returns true. */
   #tokenIsOld({ cancel_reason }: WatchResponse): boolean {
     const error = errorFromText(
       GrpcStatus.UNAUTHENTICATED,

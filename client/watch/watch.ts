@@ -1,6 +1,6 @@
 /**
- * One watch as seen by its consumer: an iterator over whole revisions, each exactly once, even across reconnects. Has
- * the position in the history and a bounded queue; the stream is handled by watch-hub.ts.
+ * The consumer's view of a watch: an iterator that yields each complete revision exactly once, even across reconnects.
+ * Holds the watch's position and a bounded queue. watch-hub.ts manages the stream.
  */
 import { errorFromText, GrpcStatus, isPermanent, otherError, type RosterError } from '../../core/errors.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
@@ -10,9 +10,9 @@ import type { WatchEvent, WatchHeartbeat, WatchHistory, WatchItem } from '../kv/
 import { LagError } from './lag-error.ts';
 
 /**
- * Limits on the queue of one watch. Past them, the watch is cancelled on the server, and resumed at its position when
- * half of the queue has been consumed. So a slow consumer neither delays other watches nor uses much memory. One
- * response may exceed the limits (in etcd it has at most 1,000 revisions).
+ * Per-watch queue limits. When they are exceeded, the watch is canceled on the server, then resumed from its position
+ * once half of the queue is consumed. A slow consumer therefore neither delays other watches nor uses much memory. A
+ * single response may exceed the limits (etcd sends at most 1,000 revisions per response).
  */
 export const WATCH_QUEUE_ITEMS_MAX = 4_096;
 export const WATCH_QUEUE_BYTES_MAX = 16 * 1024 * 1024;
@@ -21,7 +21,7 @@ export const HEARTBEAT_INTERVAL_MS = 4_000;
 /** A watch is lagging if a change takes longer than this to arrive. */
 const LAG_MS_MAX = 500;
 
-/** A revision of the store, and when it was read, by `performance.now()`. */
+/** A store revision and the time it was read, on the `performance.now()` clock. */
 export interface RevisionSample {
   readonly revision: number;
   readonly atMs: number;
@@ -35,13 +35,13 @@ export interface WatchHooks {
   readonly history?: WatchHistory | undefined;
 }
 
-/** The interface of a watch to the hub. */
+/** The hub operations that a watch depends on. */
 export interface WatchHost {
-  /** Create this watch on the server, now or as soon as there is a stream. */
+  /** Creates the watch on the server, immediately or as soon as a stream is open. */
   create(watch: Watch): void;
-  /** Cancel the watch on the server. It receives nothing more until `create`. */
+  /** Cancels the watch on the server. It receives nothing more until `create` is called. */
   release(watch: Watch): void;
-  /** The watch has ended. */
+  /** Removes a watch that has ended. */
   remove(watch: Watch): void;
 }
 
@@ -123,7 +123,7 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
 
   // ---- called by the hub
 
-  /** Whether the watch is cancelled on the server until the consumer has caught up. */
+  /** Whether the watch is canceled on the server until the consumer catches up. */
   get released(): boolean {
     return this.#released;
   }
@@ -132,12 +132,12 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
     return this.#request.key;
   }
 
-  /** Whether the stream has broken since the watch last knew that the store has the history that it delivered. */
+  /** Whether the stream has been interrupted since the watch last verified the store's history. */
   get mustVerify(): boolean {
     return this.#mustVerify;
   }
 
-  /** The stream has broken, or could not be opened. */
+  /** Called when the stream fails or cannot be opened. */
   interrupt(error: RosterError): void {
     this.#mustVerify = true;
     this.doubt(error);
@@ -150,7 +150,7 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
   /** Ends the watch if the store was restored or rebuilt. Rejects if the store is unreachable or `signal` fires. */
   async verify(signal: AbortSignal): Promise<void> {
     const current = await this.#hooks.history?.findReset(signal).catch((error: unknown) => {
-      // The server gives its own reason when it rejects the watch.
+      // Ignore it here, because the server reports its own reason when it rejects the watch.
       if (isPermanent(error)) return undefined;
       throw error;
     });
@@ -162,7 +162,7 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
     this.end();
   }
 
-  /** The request with which the watch resumes without gaps or duplicates. */
+  /** Builds a request that resumes the watch without gaps or duplicates. */
   createRequest(): WatchCreateRequest {
     this.#parts = [];
     return { ...this.#request, start_revision: this.#next };
@@ -188,8 +188,8 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
   }
 
   /**
-   * Handles the answer to a progress request. Does not change the position of the watch, because etcd before 3.5
-   * answers before it has sent the events of a catch-up.
+   * Handles the response to a progress request. Does not advance the watch's position, because etcd before 3.5 responds
+   * before it has finished sending catch-up events.
    */
   receiveAnswer(revision: number): void {
     if (this.#over || this.#released || revision === 0) return;
@@ -215,7 +215,7 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
 
   // ---- called by the heartbeat
 
-  /** Undefined if the consumer wants no confirmations. */
+  /** Undefined if the consumer does not need confirmations. */
   get heartbeat(): WatchHeartbeat | undefined {
     return this.#hooks.heartbeat;
   }
@@ -233,7 +233,7 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
     return this.#hooks.heartbeat?.intervalMs ?? HEARTBEAT_INTERVAL_MS;
   }
 
-  /** The stream is healthy. `earlier` is from the previous heartbeat. */
+  /** Called when the stream is healthy. `earlier` is the sample from the previous heartbeat. */
   confirm(earlier: RevisionSample): void {
     if (this.#over || this.#released) return;
     if (this.#next <= earlier.revision && this.#lastEventsMs > earlier.atMs + LAG_MS_MAX) {
@@ -254,8 +254,8 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
 
   #created(header: ResponseHeader | undefined): void {
     const revision = header?.revision ?? 0;
-    // A watch without a start revision begins after the revision at which the server created it. That is recorded, so
-    // that a reconnect before the first event does not start later.
+    // A watch without a start revision begins after the revision at which the server created it. Record that revision,
+    // so that a reconnect before the first event does not skip ahead.
     if (this.#next === 0) this.#next = revision + 1;
     this.#hooks.history?.record(Math.min(this.#next - 1, revision), [], header);
     this.#hooks.onCreated?.(revision);
@@ -283,7 +283,7 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
     );
   }
 
-  /** A response during catch-up has many revisions: one item each. */
+  /** A catch-up response spans many revisions. Each revision becomes its own item. */
   #receiveEvents(events: readonly WatchEvent[]): void {
     let from = 0;
     while (from < events.length) {
@@ -338,10 +338,10 @@ export class Watch implements AsyncIterableIterator<WatchItem> {
   }
 }
 
-/** Every event that a server sends has one; the message would allow it to be missing. */
+/** The schema makes `kv` optional, but servers always send it. */
 const hasPair = (event: Event): event is WatchEvent => event.kv !== undefined;
 
-/** Estimated memory of an event. */
+/** Estimates an event's memory use, in bytes. */
 function sizeOf({ kv, prev_kv: before }: WatchEvent): number {
   return 128 + kv.key.length + kv.value.length + (before === undefined ? 0 : before.key.length + before.value.length);
 }

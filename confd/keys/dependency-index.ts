@@ -1,6 +1,6 @@
 /**
- * Finds the readers affected by a changed key, based on the reads of each reader's last render. The cost depends on the
- * depth of the key, not on the number of readers.
+ * Finds the readers affected by a changed key, based on what each one read during its last render. The cost depends on
+ * the key's depth, not on the number of readers.
  */
 import type { Change } from './key-tree.ts';
 import type { GlobRead, Reads } from './reader.ts';
@@ -43,7 +43,7 @@ export class DependencyIndex<T> {
     }
   }
 
-  /** Returns what the reader has read in its last render. */
+  /** Returns the reads from the reader's last render. */
   get(reader: T): Reads | undefined {
     return this.#reads.get(reader);
   }

@@ -1,4 +1,4 @@
-/** Keeps the keys of held instances in the renderer's tree, where every key function sees them. */
+/** Keeps the keys of held instances in the renderer's tree, where every template key function can see them. */
 import { CatalogReader, formatKey, type HoldOptions, toStoredValue } from '../../client/catalog/catalog-reader.ts';
 import type { HoldStatus } from '../../client/catalog/report.ts';
 import type { FreshnessTracker } from '../../client/mirror/freshness.ts';
@@ -40,7 +40,10 @@ export class HeldKeys {
     return this.#reader.holds;
   }
 
-  /** Adds the saved instances to the tree, so that the first list shows which are missing. Has an effect only once. */
+  /**
+   * Adds the saved instances to the tree, so that the first list reveals which ones are missing. Only the first call
+   * has an effect.
+   */
   async load(isRead: (key: string) => boolean): Promise<void> {
     this.#loading ??= this.#reader.load((key) => isRead(formatKey(key))).then(() => this.#showSaved());
     this.#parts.onChange((await this.#loading).splice(0));
@@ -69,7 +72,7 @@ export class HeldKeys {
     if (key !== undefined) this.#reader.state.delete(key);
   }
 
-  /** No resource requests the key any more. */
+  /** Stops tracking a key that no resource requests anymore. */
   forget(text: string): void {
     const key = splitInstanceKey(text);
     const list = key && this.#reader.state.findList(key);
@@ -77,7 +80,7 @@ export class HeldKeys {
     if (list !== undefined && tracked !== undefined) this.#reader.state.release(list, tracked);
   }
 
-  /** Whether the rules for holds decide what happens if the key is missing. */
+  /** Whether the hold rules determine what happens when the key goes missing. */
   isMarked(text: string): boolean {
     const key = splitInstanceKey(text);
     return key !== undefined && this.#reader.state.findList(key)?.instances.get(key.id)?.isMarked === true;
@@ -120,7 +123,7 @@ export class HeldKeys {
       for (const key of this.#shown.get(list) ?? []) {
         if (!held.has(key) && tree.node(key)?.isHeld) changes.push(stored.delete(key));
       }
-      // A key that now has a value other than an instance keeps it.
+      // Do not overwrite a key that now holds something other than an instance.
       for (const [key, value] of held)
         if (tree.node(key)?.value === undefined) changes.push(stored.set(key, value, true));
       if (held.size > 0) this.#shown.set(list, new Set(held.keys()));

@@ -1,6 +1,6 @@
 /**
- * Interface for the sources of the renderer's keys: the mirror of an etcd store, the other backends, and a merge of
- * several. test/conformance/key-source.ts tests all of them.
+ * The interface shared by the renderer's key sources: the etcd store mirror, the other backends, and a merge of several
+ * sources. test/conformance/key-source.ts tests all of them.
  */
 
 import type { HoldStatus } from '../../client/catalog/report.ts';
@@ -10,13 +10,13 @@ import type { Logger } from '../../lib/host/log.ts';
 import type { Change, KeyTree } from './key-tree.ts';
 import type { CanaryOverlay } from './releases.ts';
 
-/** Called synchronously after a change of the tree, with all keys that changed together. */
+/** Called synchronously after the tree changes, with all keys that changed together. */
 export type ChangeListener = (changes: readonly Change[], revision: number) => void;
 
 export interface KeySource {
-  /** All keys in the scopes that are loaded. */
+  /** All keys in the loaded scopes. */
   readonly tree: KeyTree;
-  /** Whether the source follows its backend by itself. Otherwise, {@link refresh} reads it. */
+  /** Whether the source watches its backend automatically. If not, call {@link refresh} to read it. */
   readonly watching: boolean;
   /** Undefined while no keys are requested. */
   readonly freshness: Freshness | undefined;
@@ -24,28 +24,28 @@ export interface KeySource {
   readonly retainedKeys: number;
   /** The services whose expired instances are still in the tree. */
   readonly holds?: readonly HoldStatus[];
-  /** Why the keys may be out of date, in one sentence; undefined if they are not. */
+  /** A one-sentence explanation of why the keys may be out of date, or undefined if they are current. */
   readonly trouble: string | undefined;
-  /** The releases of the configurations among the keys, if this renderer takes part in their trials. */
+  /** Release state for the configurations among the keys, if this renderer takes part in canaries. */
   readonly releases?: CanaryOverlay | undefined;
   onChange(listener: ChangeListener): void;
   /** Sets the scopes to load. Keys outside all scopes are dropped. */
   setScopes(scopes: Iterable<string>): void;
-  /** Reads everything again. Rejects if the backend does not answer or has unusable content. */
+  /** Rereads everything. Rejects if the backend is unreachable or its content is invalid. */
   refresh(signal: AbortSignal): Promise<void>;
   /**
-   * Returns the current revision of all keys in `scopes`, or undefined while they are not loaded or show different
+   * Returns the current revision of all keys in `scopes`, or undefined while they are not loaded or are at different
    * revisions.
    */
   revisionOf(scopes: readonly string[]): number | undefined;
   /** Calls `use` with the tree as soon as {@link revisionOf} returns a revision. Rejects when `signal` fires. */
   snapshot<T>(scopes: readonly string[], signal: AbortSignal, use: (tree: KeyTree, revision: number) => T): Promise<T>;
-  /** Resolves when all background work has ended. */
+  /** Resolves when all background work has finished. */
   close(): Promise<void>;
 }
 
-/** Creates a source for one run of the renderer, which closes it. */
+/** Creates a key source for one renderer run. The renderer closes it. */
 export type OpenKeys = (log: Logger, options: { watch: boolean }) => KeySource;
 
-/** Where the renderer gets its keys: a client of an etcd v3 store, or a function that opens any other source. */
+/** The origin of the renderer's keys: an etcd v3 client, or a factory for any other source. */
 export type KeyOrigin = EtcdClient | OpenKeys;

@@ -1,20 +1,20 @@
 /**
- * Stores keys as a tree of path segments, so that listing one level costs no more than its size. Each write returns the
- * key and the directories that it changed.
+ * Stores keys as a tree of path segments, so that listing a directory costs time proportional to its size. Each write
+ * returns the key and the directories that it changed.
  */
 import type { KeyValueText } from '../../lib/text/byte-text.ts';
 import { compareText } from '../../lib/text/go-path.ts';
 
-/** A key, a directory above keys, or both. */
+/** A key, a directory that contains keys, or both. */
 export interface KeyNode {
   readonly name: string;
-  /** The complete key; '' for the root. */
+  /** The full key, or '' for the root. */
   readonly path: string;
   readonly parent: KeyNode | undefined;
-  /** undefined for a directory that is not a key. */
+  /** Undefined for a directory that is not also a key. */
   value: KeyValueText | undefined;
   children: Map<string, KeyNode> | undefined;
-  /** The key is that of an expired instance, which outage protection keeps. */
+  /** Whether the key belongs to an expired instance that outage protection is holding. */
   isHeld: boolean;
 }
 
@@ -44,7 +44,10 @@ function segmentsOf(key: string): string[] | undefined {
   return isCleanKey(key) ? key.slice(1).split('/') : undefined;
 }
 
-/** Returns whether a key is a clean absolute path. The tree does not store others (`/a//b`, `/a/`, `/a/../b`, `a`). */
+/**
+ * Returns whether a key is a normalized absolute path. The tree does not store other keys (`/a//b`, `/a/`, `/a/../b`,
+ * `a`).
+ */
 export function isCleanKey(key: string): boolean {
   return key.startsWith('/') && !/\/\.{0,2}(?:\/|$)/.test(key);
 }
@@ -54,7 +57,7 @@ function newNode(parent: Node | undefined, name: string): Node {
   return { name, path, parent, value: undefined, children: undefined, sorted: undefined, isHeld: false };
 }
 
-/** Whether there is a key at or below the node that is not held. */
+/** Whether the node or any of its descendants is a key that is not held. */
 export function hasStoredKey(node: KeyNode): boolean {
   if (node.value !== undefined && !node.isHeld) return true;
   for (const child of node.children?.values() ?? []) if (hasStoredKey(child)) return true;
@@ -79,7 +82,7 @@ export class KeyTree {
     return this.#root;
   }
 
-  /** Returns the node at a path ('' or `/a/b`), or undefined if there is no key at or below it. */
+  /** Returns the node at a path ('' or `/a/b`), or undefined if there is no key at or under it. */
   node(path: string): KeyNode | undefined {
     if (path === '') return this.#root;
     const segments = segmentsOf(path);
@@ -96,7 +99,7 @@ export class KeyTree {
     return own.sorted;
   }
 
-  /** Sets a clean key. Returns undefined if the value is unchanged. */
+  /** Sets a key, which must be normalized. Returns undefined if the value is unchanged. */
   set(key: string, value: KeyValueText, isHeld = false): Change | undefined {
     const names: string[] = [];
     let node = this.#root;
@@ -143,7 +146,7 @@ export class KeyTree {
     return { key, names: changed ?? names };
   }
 
-  /** While any key is held, a write can show or hide any directory above it for a resource that does not hold. */
+  /** While any key is held, a write can reveal or hide any ancestor directory for resources that opt out of holds. */
   #setHeld(node: Node, isHeld: boolean): string[] | undefined {
     const wasHolding = this.#held > 0;
     this.#held += Number(isHeld) - Number(node.isHeld);
@@ -151,13 +154,13 @@ export class KeyTree {
     return wasHolding || isHeld ? listAncestors(node) : undefined;
   }
 
-  /** Yields all keys at or below a path, in no particular order. */
+  /** Yields all keys at or under a path, in no particular order. */
   *keysUnder(path: string): Generator<string> {
     const start = this.node(path);
     const waiting = start === undefined ? [] : [start];
     for (let node = waiting.pop(); node !== undefined; node = waiting.pop()) {
       if (node.value !== undefined) yield node.path;
-      // Not one call with all children: a folder may have more than a call has room for.
+      // Push one at a time, because spreading a large directory could exceed the argument limit.
       for (const child of node.children?.values() ?? []) waiting.push(child);
     }
   }

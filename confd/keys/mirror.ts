@@ -1,6 +1,6 @@
 /**
- * The renderer's tree of keys, fed by one mirror per range. All keys of a snapshot are at the same revision of the store,
- * although the watches of the ranges advance independently.
+ * The renderer's key tree, fed by one mirror per range. All keys in a snapshot are at the same store revision, even
+ * though the range watches advance independently.
  */
 
 import type { HoldOptions } from '../../client/catalog/catalog-reader.ts';
@@ -34,13 +34,13 @@ import { inScope, mergeScopes, rangesWith, type ScopeRange } from './scope.ts';
 import { listSmallRanges } from './small-ranges.ts';
 import { type Overlay, StoredKeys } from './stored-keys.ts';
 
-/** Limit on the ranges that are listed concurrently. */
+/** Maximum number of ranges listed concurrently. */
 const LISTS_AT_ONCE = 16;
-/** With more keys, a warning says what they cost. The quota of the store is the only limit. */
+/** Above this many keys, a warning reports the memory cost. The store's quota is the only hard limit. */
 const MANY_KEYS = 500_000;
-/** Limit on checks whether quiet ranges are up to date. After that, they are listed again. */
+/** Maximum number of checks on whether idle ranges are up to date, after which they are relisted. */
 export const FENCES_MAX = 8;
-/** Time for a range that is behind to receive its events, before it is checked again. */
+/** How long a lagging range may wait for its events before it is checked again. */
 export const FENCE_PAUSE_MS = 50;
 
 const MANY_KEYS_ADVICE = 'each key uses about 1 KB of memory; list more specific prefixes in `keys` to load fewer';
@@ -48,15 +48,15 @@ const MANY_KEYS_ADVICE = 'each key uses about 1 KB of memory; list more specific
 type ListingClient = MirrorClient & Pick<EtcdClient, 'txn'>;
 
 interface MirrorRange extends ScopeRange {
-  /** The tree includes all changes of the range up to this revision. */
+  /** The tree includes all changes to the range up to this revision. */
   frontier: number;
-  /** Revision of the last write to the range. From here to `frontier`, the content of the range is the same. */
+  /** Revision of the last write to the range. The range's content is unchanged from here to `frontier`. */
   lastWrite: number;
   /** Number of keys in the range, including those outside the scopes. */
   count: number;
   /** Undefined until the range is loaded. */
   checkpoint: Checkpoint | undefined;
-  /** Whether the log has said that there are many keys. */
+  /** Whether the key count warning has been logged. */
   toldMany: boolean;
   readonly stop: AbortController;
 }
@@ -70,16 +70,16 @@ const isLoaded = (range: MirrorRange): boolean => range.checkpoint !== undefined
 const toKeyRange = ({ start, end }: ScopeRange): KeyRange => ({ key: start, range_end: end });
 const nameOf = ({ start, scopes }: ScopeRange): string => JSON.stringify([start, scopes]);
 
-/** Returns the key as text, or undefined if it is not UTF-8. */
+/** Decodes the key, or returns undefined if it is not valid UTF-8. */
 function keyText(key: ByteString): string | undefined {
   const text = byteStringToUtf8(key);
   return !text.includes('\ufffd') || utf8ToByteString(text) === key ? text : undefined;
 }
 
 export interface MirrorOptions {
-  /** Load and follow ranges automatically. Otherwise, {@link Mirror.refresh} lists them. */
+  /** Load and watch ranges automatically. Otherwise, call {@link Mirror.refresh} to list them. */
   readonly watch: boolean;
-  /** A range with more keys is worth a warning. */
+  /** Log a warning for any range with more keys than this. */
   readonly manyKeys?: number;
   readonly retainMs?: number;
   readonly hold?: HoldOptions | undefined;
@@ -141,7 +141,7 @@ export class Mirror implements KeySource {
     return [problem, describeHolds(this.holds)].filter(Boolean).join('. ') || undefined;
   }
 
-  /** `listener` is called synchronously after each revision that changed something, with all of its changes. */
+  /** `listener` is called synchronously with all the changes from each revision that modifies the tree. */
   onChange(listener: ChangeListener): void {
     this.#listeners.add(listener);
   }
@@ -153,7 +153,7 @@ export class Mirror implements KeySource {
     this.#ranges = mergeScopes(this.#scopes, this.#directoryScopes).map(
       (range) => before.get(nameOf(range)) ?? unloaded(range),
     );
-    // Ranges that are kept leave the map.
+    // Ranges that are kept are deleted from the map, leaving only the removed ones.
     const added = this.#ranges.filter((range) => !before.delete(nameOf(range)));
     const gone = [...before.values()];
     for (const range of gone) {
@@ -173,11 +173,11 @@ export class Mirror implements KeySource {
     if (this.watching && added.length > 0) this.#spawn(this.#load(added));
   }
 
-  /** Lists all ranges again at one revision. Rejects if the store does not answer. */
+  /** Relists all ranges at one revision. Rejects if the store is unreachable. */
   async refresh(signal: AbortSignal): Promise<void> {
     try {
       await this.#list(this.#ranges, signal);
-      // Valid until the next poll, whose failure is reported.
+      // The confirmation never expires, because a failure of the next poll is reported anyway.
       this.tracker.confirm(this, Number.POSITIVE_INFINITY);
     } catch (error) {
       if (!signal.aborted) this.tracker.fail(this, error);
@@ -193,8 +193,8 @@ export class Mirror implements KeySource {
   }
 
   /**
-   * Calls `use` with the tree when all keys of `scopes` are loaded and show the same revision of the store. Rejects
-   * when `signal` fires, or if the store does not answer while ranges show different revisions.
+   * Calls `use` with the tree once all keys in `scopes` are loaded and at the same store revision. Rejects when
+   * `signal` aborts, or if the store is unreachable while the ranges are at different revisions.
    */
   async snapshot<T>(
     scopes: readonly string[],
@@ -217,13 +217,13 @@ export class Mirror implements KeySource {
     }
   }
 
-  /** Resolves when the tree includes all changes of the store up to `revision`. Rejects if the store does not answer. */
+  /** Resolves when the tree includes all store changes up to `revision`. Rejects if the store is unreachable. */
   async reach(revision: number, signal: AbortSignal): Promise<void> {
     for (let fences = 0; ; ) {
       signal.throwIfAborted();
       const behind = this.#ranges.filter((range) => range.frontier < revision);
       if (behind.length === 0) return;
-      // Most often, the events are on their way.
+      // Usually the events are already in flight.
       if (this.watching) await this.#activity.next({ signal, timeoutMs: FENCE_PAUSE_MS });
       if (this.watching && !behind.every(isLoaded)) continue;
       if (this.watching && fences++ < FENCES_MAX) await this.#fence(behind, signal);
@@ -231,12 +231,12 @@ export class Mirror implements KeySource {
     }
   }
 
-  /** Replaces the overlay for the keys below `prefix`, or removes it. All at once. */
+  /** Atomically replaces or removes the overlay for the keys under `prefix`. */
   replace(prefix: string, overlay: Overlay | undefined): void {
     this.#publish(this.#stored.replace(prefix, overlay), this.#newestRevision());
   }
 
-  /** Stops all watches. Resolves when all background work has ended. */
+  /** Stops all watches. Resolves when all background work has finished. */
   async close(): Promise<void> {
     this.#stopped.abort();
     for (const range of this.#ranges) range.stop.abort();
@@ -297,7 +297,7 @@ export class Mirror implements KeySource {
         if (update.cause === 'gap')
           this.#log.info({}, 'the watch revision has been compacted; reloaded all watched keys');
         range.checkpoint = update.checkpoint;
-        // A list made in the meantime may be newer.
+        // A concurrent list may have returned a newer revision.
         if (update.cause !== 'reset' && range.frontier > update.revision) continue;
         this.#publish([...this.#replace(range, update, update.cause), ...this.#held.settle()], update.revision);
         this.#activity.notify();
@@ -306,7 +306,7 @@ export class Mirror implements KeySource {
   }
 
   #applyEvents(range: MirrorRange, events: readonly Event[], revision: number): void {
-    // A list made in the meantime already includes this revision.
+    // A concurrent list already included this revision.
     if (revision <= range.frontier) return;
     const changes: Change[] = [];
     for (const { type, kv } of events) {
@@ -341,10 +341,10 @@ export class Mirror implements KeySource {
     this.#activity.notify();
   }
 
-  /** Returns the key as text, or undefined if it does not belong in the tree. */
+  /** Decodes the key, or returns undefined if it does not belong in the tree. */
   #keyIn(range: MirrorRange, raw: ByteString): string | undefined {
     const key = keyText(raw);
-    // A template that reads every key would otherwise change the state that is published about it, without end.
+    // Otherwise, a template that reads every key would be re-rendered endlessly by its own status reports.
     if (key !== undefined && isReport(key)) return undefined;
     if (key === undefined || !isCleanKey(key)) {
       this.#log.debug({ key: key ?? raw }, 'ignoring a key that is not valid UTF-8 or not a normalized path');
@@ -357,7 +357,10 @@ export class Mirror implements KeySource {
     if (changes.length > 0) for (const listener of this.#listeners) listener(changes, revision);
   }
 
-  /** Narrows the ranges that the user may not read in full. In watch mode, their successors are loaded separately. */
+  /**
+   * Lists the ranges, narrowing any that the user cannot read in full. In watch mode, the narrowed ranges are loaded
+   * separately.
+   */
   async #list(ranges: readonly MirrorRange[], signal: AbortSignal): Promise<void> {
     try {
       await this.#listAtOnce(ranges, signal);
@@ -375,13 +378,13 @@ export class Mirror implements KeySource {
     }
   }
 
-  /** Lists `ranges` at one revision and updates the tree. Publishes only real differences. */
+  /** Lists `ranges` at one revision and updates the tree. Publishes only actual changes. */
   async #listAtOnce(ranges: readonly MirrorRange[], signal: AbortSignal): Promise<void> {
     await this.#held.load((key) => this.#rangeOf(key) !== undefined);
     const lists: { range: MirrorRange; list: RangeList; isReset: boolean }[] = [];
     let revision = 0;
     while (lists.length < ranges.length) {
-      // The first list chooses the revision for the others.
+      // The first list pins the revision for the rest.
       const next = ranges.slice(lists.length, lists.length + (revision === 0 ? 1 : LISTS_AT_ONCE));
       const isFull = next.length === LISTS_AT_ONCE;
       const small = isFull ? await listSmallRanges(this.#client, next.map(toKeyRange), revision, signal) : [];
@@ -412,7 +415,7 @@ export class Mirror implements KeySource {
     return { range, list, isReset: isSuspect && (await checkpoint?.findReset(signal)) !== undefined };
   }
 
-  /** Returns the differences from the tree. */
+  /** Replaces a range's keys with those in the list, and returns the changes to the tree. */
   #replace(range: MirrorRange, { kvs, revision }: RangeList, cause: ListCause): Change[] {
     const changes: Change[] = [];
     const seen = new Map<string, KeyValue>();
@@ -424,7 +427,7 @@ export class Mirror implements KeySource {
       const change = this.#set(key, kv);
       if (change === undefined) continue;
       changes.push(change);
-      // An old write that the tree does not have belongs to another history, also if the revision was bumped.
+      // An old write that is missing from the tree must come from a different history, even if the revision was bumped.
       isReset ||= kv.mod_revision <= range.frontier;
     }
     const isMissing = (key: string): boolean => !seen.has(key) && !this.tree.node(key)?.isHeld;
@@ -451,7 +454,7 @@ export class Mirror implements KeySource {
     return changes;
   }
 
-  /** Asks the store whether anything was written to quiet ranges. If not, they advance to the current revision. */
+  /** Checks whether anything has been written to idle ranges. Those without writes advance to the current revision. */
   async #fence(ranges: readonly MirrorRange[], signal: AbortSignal): Promise<void> {
     let revision = 0;
     for (const range of ranges) {
@@ -461,7 +464,7 @@ export class Mirror implements KeySource {
         { signal },
       );
       revision ||= answer.header?.revision ?? 0;
-      // Every later write leaves a key with a newer mod_revision, or one key fewer.
+      // Any later write either leaves a key with a newer mod_revision or reduces the key count.
       const unchanged = answer.kvs.length === 0 && answer.count === count;
       if (unchanged && range.frontier === frontier) this.#advance(range, revision);
       else if (!unchanged && range.frontier < revision) {

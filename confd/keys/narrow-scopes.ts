@@ -1,10 +1,16 @@
-/** A user who may read only `/web/` is denied the usual range of the scope `/web`, which includes `/web-admin`. */
+/**
+ * A user who can read only `/web/` is denied the default range for the scope `/web`, because that range includes
+ * `/web-admin`.
+ */
 import { ignoreDenial, isDenial, nameDenial } from '../../client/kv/denial.ts';
 import type { MirrorClient } from '../../client/mirror/mirror.ts';
 import type { RangeResponse } from '../../core/wire/messages.ts';
 import { rangeOf } from './scope.ts';
 
-/** Returns the scopes of which the user may read only the directory. Rejects, and names the range, if not even that. */
+/**
+ * Returns the scopes that the user can read only as a directory. Rejects with an error that names the range if the
+ * directory is unreadable too.
+ */
 export async function findDirectoryScopes(
   client: MirrorClient,
   scopes: readonly string[],

@@ -1,6 +1,6 @@
 /**
- * The keys that one synchronous render can read: those in the scopes of a resource, without its prefix. Records
- * everything that is read, which later shows whether a change affects the resource.
+ * The keys that one synchronous render can read: those in the resource's scopes, relative to its prefix. Records every
+ * read, which later determines whether a change affects the resource.
  */
 
 import { bytesToText } from '../../lib/text/byte-text.ts';
@@ -15,15 +15,15 @@ export interface KeyPair {
   value: string;
 }
 
-/** A recorded glob. It matches complete keys below `directory` without `prefix`. */
+/** A recorded glob. It is matched against keys under `directory`, with `prefix` removed. */
 export interface GlobRead {
   readonly prefix: string;
-  /** All matching keys are below this path. */
+  /** All matching keys are under this path. */
   readonly directory: string;
   readonly glob: Glob;
 }
 
-/** Everything that one render has read, as complete keys. */
+/** Everything that one render read, as full keys. */
 export interface Reads {
   /** Keys whose presence or value was read. */
   readonly keys: ReadonlySet<string>;
@@ -32,12 +32,12 @@ export interface Reads {
   readonly globs: ReadonlyMap<string, GlobRead>;
 }
 
-/** A function found no value. The message names the key and never a value. */
+/** Thrown when a template function finds no value. The message names the key but never includes a value. */
 export class ReadError extends Error {
   override name = 'ReadError';
 }
 
-/** Returns what a template gets for the value of a complete key. */
+/** Transforms the value of a full key before a template receives it. */
 type OpenValue = (key: string, value: string) => string;
 
 export class Reader {
@@ -60,13 +60,13 @@ export class Reader {
     this.#open = open;
   }
 
-  /** With false, the keys of held instances do not exist for this reader. */
+  /** Pass false to hide the keys of held instances from this reader. */
   withHeld(seesHeld: boolean): this {
     this.#seesHeld = seesHeld;
     return this;
   }
 
-  /** Number of keys and folders visited by globs, which measures their cost. */
+  /** Number of keys and directories visited by globs, as a measure of their cost. */
   get visited(): number {
     return this.#visited;
   }
@@ -76,8 +76,8 @@ export class Reader {
   }
 
   /**
-   * Paths and globs, as the template has them, that could find nothing because no scope includes them, each with the path
-   * that a scope needs.
+   * Paths and globs, as written in the template, that cannot match because no scope covers them. Each maps to the path
+   * that a scope would have to cover.
    */
   get outside(): ReadonlyMap<string, string> {
     return this.#outside;
@@ -98,7 +98,7 @@ export class Reader {
     return node === undefined ? undefined : this.#text(node);
   }
 
-  /** Returns the pairs whose key (without the prefix) matches a Go glob, sorted by key. */
+  /** Returns the key-value pairs whose key (without the prefix) matches a Go glob, sorted by key. */
   glob(pattern: string): KeyPair[] {
     const glob = compileGlob(pattern);
     if (!pattern.startsWith('/')) {
@@ -121,14 +121,14 @@ export class Reader {
         if (glob.match(this.#strip(path))) add(this.#tree.node(path)!);
       }
     } else this.#walk(start, glob.segments, 0, add);
-    // Segments and keys have the same order within one level only: "-" and "." sort before "/".
+    // Segment order matches key order only within one level, because "-" and "." sort before "/".
     if (glob.segments?.length !== 1) pairs.sort((a, b) => compareText(a.key, b.key));
     return pairs;
   }
 
   /**
-   * Returns the sorted names one level below a path. With `self`, includes the last part of the path itself if it is a
-   * key, as in confd.
+   * Returns the sorted names of a path's children. With `self`, also includes the path's last segment if the path is
+   * itself a key, as confd does.
    */
   list(path: string, self = true): string[] {
     const whole = this.#whole(path);
@@ -142,7 +142,7 @@ export class Reader {
     return names;
   }
 
-  /** Returns the sorted names one level below a path that have keys below them. */
+  /** Returns the sorted names of a path's subdirectories. */
   listDirectories(path: string): string[] {
     return this.#children(this.#whole(path))
       .filter(({ children }) => children !== undefined && (this.#seesHeld || [...children.values()].some(hasStoredKey)))
@@ -162,7 +162,7 @@ export class Reader {
     return this.#scopes.some((scope) => inScope(scope, path));
   }
 
-  /** Returns whether a path is inside a scope or leads to one. */
+  /** Returns whether a path is inside a scope or is an ancestor of one. */
   #passable(path: string): boolean {
     return this.#scopes.some((scope) => inScope(scope, path) || inScope(path, scope));
   }
@@ -203,7 +203,7 @@ export class Reader {
     return children.filter((child) => this.#readable(child.path) || this.#leadsToKeys(child));
   }
 
-  /** Returns whether a directory above a scope leads to existing keys. Others are hidden. */
+  /** Returns whether an ancestor directory of a scope leads to existing keys. Directories that do not are hidden. */
   #leadsToKeys(node: KeyNode): boolean {
     return (
       this.#passable(node.path) &&

@@ -1,10 +1,10 @@
-/** Sums up for people what templates have read: keys, and folders that end with a slash. */
+/** Summarizes template reads for operators, as keys and directories (which end with a slash). */
 import type { Reads } from './reader.ts';
 
-/** The reads of one render do not change, and each change of its state asks for them again. */
+/** Cached because a render's reads never change, but are requested again on every state change. */
 const known = new WeakMap<Reads, readonly string[]>();
 
-/** Returns at most `max` entries, sorted. If there are more, folders stand for the deepest keys in them. */
+/** Returns at most `max` sorted entries. If there are more, the deepest keys are collapsed into their directories. */
 export function summaryOf(all: Iterable<Reads>, max: number): string[] {
   const entries = new Set<string>();
   for (const reads of all) {
@@ -30,7 +30,7 @@ function folded(entries: ReadonlySet<string>, max: number): string[] {
   return left;
 }
 
-/** Whether a folder in `entries` includes the entry. Listing a folder also reads the key of the same name. */
+/** Whether a directory in `entries` covers the entry. Listing a directory also reads the key of the same name. */
 function isCovered(entry: string, entries: ReadonlySet<string>): boolean {
   if (entry === '/') return false;
   if (!entry.endsWith('/') && entries.has(`${entry}/`)) return true;
@@ -44,7 +44,7 @@ function isCovered(entry: string, entries: ReadonlySet<string>): boolean {
   return false;
 }
 
-/** Returns the folder that contains a key or folder. */
+/** Returns the parent directory of a key or directory. */
 function folderOf(entry: string): string {
   if (entry === '/') return entry;
   return entry.slice(0, entry.lastIndexOf('/', entry.length - 2) + 1) || '/';

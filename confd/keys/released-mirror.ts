@@ -1,4 +1,4 @@
-/** The key mirror of a renderer that can be a canary. */
+/** The key mirror for a renderer that can take part in canaries. */
 import type { EtcdClient } from '../../client/kv/api.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import { aborted, within } from '../../lib/host/wait.ts';
@@ -32,7 +32,7 @@ class ReleasedMirror extends Mirror implements KeySource {
     return this.releases.isKnown ? super.revisionOf(scopes) : undefined;
   }
 
-  /** A renderer that starts as a canary must not render the stable keys first. */
+  /** A renderer that starts during a canary must not render the stable keys first. */
   override async snapshot<T>(
     scopes: readonly string[],
     signal: AbortSignal,

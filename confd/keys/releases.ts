@@ -31,15 +31,15 @@ import { parseState } from '../../model/releases/state.ts';
 import { inScope } from './scope.ts';
 import type { Overlay } from './stored-keys.ts';
 
-/** Limit on the watches. With more, one for the records of all configurations is cheaper. */
+/** Maximum number of watches. Beyond this, a single watch on all configurations' records is cheaper. */
 const RANGES_MAX = 20;
-/** etcd's limit on the operations of a transaction. */
+/** etcd's limit on operations per transaction. */
 const READS_MAX = 128;
 
 export interface RendererAssignment extends Assignment {
-  /** With a trailing slash. */
+  /** Includes a trailing slash. */
   readonly prefix: string;
-  /** Why this renderer rejected the canary and returned to the keys. */
+  /** Why this renderer rejected the canary and reverted to the stored values. */
   readonly canaryError?: string;
 }
 
@@ -48,7 +48,7 @@ interface State extends RendererAssignment {
   readonly source: string;
 }
 
-/** The keys that templates see. mirror.ts implements it. */
+/** The keys that templates see. Implemented by mirror.ts. */
 export interface ReplaceableKeys {
   readonly tracker: FreshnessTracker;
   reach(revision: number, signal: AbortSignal): Promise<void>;
@@ -58,20 +58,20 @@ export interface ReplaceableKeys {
 export class CanaryOverlay {
   readonly #client: EtcdClient;
   readonly #keys: ReplaceableKeys;
-  /** Named after the node, so that all its files show the same release. */
+  /** Named after the node, so that all files on that node use the same release. */
   readonly #instance: Instance;
   readonly #log: Logger;
   readonly #stopped = new AbortController();
   readonly #listeners = new Set<() => void>();
   readonly #states = new Map<string, State>();
-  /** By key relative to {@link CONFIGURATIONS_PREFIX}. */
+  /** Indexed by key, relative to {@link CONFIGURATIONS_PREFIX}. */
   #records = new Map<string, ByteString>();
   readonly #skipped = new SkippedKeys(({ key, count }) => {
     this.#log.warn({ key: byteStringToUtf8(key), count }, 'invalid release record skipped');
   });
   #scopes: readonly string[] = [];
   #running: Promise<void> | undefined;
-  /** Ends the present watch, because the scopes have changed. */
+  /** Aborts the current watch when the scopes change. */
   #round = new AbortController();
   #isKnown = false;
   #canaryRevision = 0;
@@ -98,7 +98,7 @@ export class CanaryOverlay {
     return this.#isKnown;
   }
 
-  /** A revision that includes the records of the running canaries, and that the keys have reached. */
+  /** A revision that includes the records of the active canaries and that the keys have caught up to. */
   get canaryRevision(): number {
     return this.#canaryRevision;
   }
@@ -115,12 +115,12 @@ export class CanaryOverlay {
     if (this.#running !== undefined && scopes.join('\0') === this.#scopes.join('\0')) return;
     this.#scopes = scopes;
     this.#round.abort();
-    // The renderer may lack the permission for the new records.
+    // The renderer may lack permission to read the new records.
     this.#keys.tracker.forget(this);
     this.#running ??= this.#run();
   }
 
-  /** Returns to the keys if this renderer is running the canary of `prefix`. */
+  /** Reverts to the stored values if this renderer is running the canary for `prefix`. */
   rejectCanary(prefix: string, why: string): void {
     const state = this.#states.get(prefix);
     if (state === undefined || !isOverlaid(state)) return;
@@ -140,7 +140,7 @@ export class CanaryOverlay {
     for (const listener of this.#listeners) listener();
   }
 
-  /** Any change of the records leads to another read of all, so that they are of one revision. */
+  /** Rereads all records after any change, so that they are always at one revision. */
   async #run(): Promise<void> {
     while (!this.#stopped.signal.aborted) {
       this.#round = new AbortController();
@@ -159,7 +159,7 @@ export class CanaryOverlay {
     }
   }
 
-  /** Leaves out what the user may not read, such as the records of outer prefixes. */
+  /** Skips ranges that the user cannot read, such as the records of parent prefixes. */
   async #read(
     separate: readonly KeyRange[],
     signal: AbortSignal,
@@ -189,7 +189,7 @@ export class CanaryOverlay {
     return this.#deniedBackoff.next();
   }
 
-  /** Brings what templates see to the state of the records at `revision`. */
+  /** Updates the keys that templates see to match the records at `revision`. */
   async #settle(revision: number, signal: AbortSignal): Promise<void> {
     const wanted = this.#assign();
     const changed = [...wanted.values()].filter(({ prefix, source }) => this.#states.get(prefix)?.source !== source);
@@ -263,8 +263,8 @@ export class CanaryOverlay {
 const isOverlaid = ({ canary, canaryError }: State): boolean => canary !== undefined && canaryError === undefined;
 
 /**
- * The records of all configurations that include a key in `scopes`. Watching those of all others, too, would cost the store
- * many times as much at each release.
+ * Returns the record ranges for every configuration that includes a key in `scopes`. Watching all other configurations
+ * too would multiply the store's load on each release.
  */
 function recordRanges(scopes: readonly string[]): KeyRange[] {
   const below = new Set(scopes.map((scope) => `${CONFIGURATIONS_PREFIX}${scope}/`));

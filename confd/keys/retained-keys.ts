@@ -1,10 +1,10 @@
 /**
- * Keys that the store has lost and templates still see. A restored or rebuilt store lacks the registrations until the
- * agents write them again, and rendering that state would empty a load balancer.
+ * Keys that the store has lost but that templates still see. A restored or rebuilt store has no registrations until the
+ * agents rewrite them, and rendering that state would empty a load balancer.
  */
 import { inScope } from './scope.ts';
 
-/** Keys are released at the second check that allows it, so that all agents have had at least this long to return. */
+/** A key is released on the second check that allows it, which gives all agents at least this long to re-register. */
 export const RETAIN_CHECK_MS = 15_000;
 
 export interface RetainingKeys {
@@ -17,7 +17,10 @@ export interface RetainingKeys {
 }
 
 interface Retention {
-  /** Whether it stays while its scope has no other key. Not if it may simply have been deleted, or have expired by now. */
+  /**
+   * Whether the key is kept for as long as its scope has no other keys. False if it may simply have been deleted or
+   * expired.
+   */
   readonly isLasting: boolean;
   isDue: boolean;
 }
@@ -42,13 +45,16 @@ export class RetainedKeys {
     return this.#keys.has(key);
   }
 
-  /** Retains all keys that a reset has removed. */
+  /** Retains all keys that a reset removed. */
   retainAfterReset(missing: readonly string[]): void {
     for (const key of missing) this.#keys.set(key, { isLasting: !this.#leased.has(key), isDue: false });
     this.#schedule();
   }
 
-  /** A compaction can hide a restore. Retains only the keys of scopes that would be empty, and no lock or leader key. */
+  /**
+   * A compaction can hide a restore. Retains only keys in scopes that would otherwise be empty, and never lock or
+   * leader keys.
+   */
   retainAfterGap(missing: readonly string[]): void {
     const gone = new Set(missing);
     const empty = gone.size === 0 ? [] : this.#findEmptyScopes((key) => gone.has(key) || this.has(key));
@@ -59,13 +65,13 @@ export class RetainedKeys {
     this.#schedule();
   }
 
-  /** The store has the key. */
+  /** Records that the key exists in the store. */
   confirm(key: string, isLeased: boolean): void {
     this.forget(key);
     if (isLeased) this.#leased.add(key);
   }
 
-  /** The store has deleted the key, or no resource requests it any more. */
+  /** Call when the key is deleted from the store or no resource requests it anymore. */
   forget(key: string): void {
     this.#keys.delete(key);
     this.#leased.delete(key);

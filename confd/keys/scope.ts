@@ -1,12 +1,13 @@
 /**
- * Scopes, which describe the keys that a template resource requests. A scope is a clean path ('' for all keys) and
- * includes the key with that name and all keys below it: `/web` does not include `/web-admin`.
+ * Scopes describe the keys that a template resource requests. A scope is a normalized path ('' for all keys) that
+ * covers the key with that name and all keys under it: `/web` does not cover `/web-admin`.
  */
 import { type ByteString, utf8ToByteString } from '../../core/util/bytes.ts';
 import { cleanPath } from '../../lib/text/go-path.ts';
 
 /**
- * `replace`: a global prefix replaces that of the resource, as in confd since 0.12. `join`: it is put in front of it.
+ * `replace`: a global prefix replaces the resource's prefix, as in confd since 0.12. `join`: the global prefix is
+ * prepended to it.
  */
 export type PrefixMode = 'replace' | 'join';
 
@@ -25,24 +26,22 @@ export function inScope(scope: string, key: string): boolean {
   return scope === '' || key === scope || (key.startsWith(scope) && key[scope.length] === '/');
 }
 
-/**
- * Half-open range of keys in the store that includes all keys of its scopes, and maybe siblings such as `/web-admin`.
- */
+/** A half-open key range that covers all keys in its scopes, and possibly siblings such as `/web-admin`. */
 export interface ScopeRange {
   readonly start: ByteString;
   readonly end: ByteString;
   readonly scopes: readonly string[];
 }
 
-/** '0' is the character after '/': `[/web, /web0)` includes `/web`, `/web/...`, and few others. */
+/** '0' is the character after '/', so `[/web, /web0)` covers `/web`, `/web/...` and little else. */
 export function rangeOf(scope: string, isDirectory = false): { start: ByteString; end: ByteString } {
   const path = utf8ToByteString(scope);
   return { start: isDirectory || scope === '' ? `${path}/` : path, end: `${path}0` };
 }
 
 /**
- * Returns the fewest ranges that include all scopes, in key order. Scopes inside others are dropped, and overlapping
- * ranges are merged. Of `directories`, only the keys below the path are included.
+ * Returns the smallest set of ranges that covers all scopes, in key order. Nested scopes are dropped and overlapping
+ * ranges are merged. For scopes in `directories`, only the keys under the path are covered.
  */
 export function mergeScopes(scopes: Iterable<string>, directories: ReadonlySet<string> = new Set()): ScopeRange[] {
   const all = new Set(scopes);
@@ -68,7 +67,7 @@ function isInsideAny(scope: string, others: ReadonlySet<string>): boolean {
   return false;
 }
 
-/** Returns those of `ranges` that have keys of `scope`. They must be in key order and must not overlap. */
+/** Returns the ranges that contain keys in `scope`. `ranges` must be sorted by key and must not overlap. */
 export function rangesWith<T extends ScopeRange>(ranges: readonly T[], scope: string): T[] {
   const { start, end } = rangeOf(scope);
   let first = 0;

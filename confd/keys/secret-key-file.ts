@@ -1,4 +1,6 @@
-/** The keys of `--secret-key-file`. If the file becomes unusable, the keys that it had stay in use. */
+/**
+ * The decryption keys from `--secret-key-file`. If the file becomes unusable, the previously loaded keys stay in use.
+ */
 import { KEY_FILE_POLL_MS, readSecretKeys, stampOf } from '../../client/secrets/key-file.ts';
 import type { SecretKeys } from '../../client/secrets/secret-keys.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
@@ -29,12 +31,12 @@ export class SecretKeyFile {
     return this.#keys;
   }
 
-  /** Why the keys are not those of the present file. */
+  /** Why the current file could not be loaded, if the previous keys are still in use. */
   get trouble(): string | undefined {
     return this.#trouble;
   }
 
-  /** Calls `onChange` after each change of the keys, until the returned function is called. */
+  /** Calls `onChange` whenever the keys change. Returns a function that stops watching. */
   follow(onChange: () => void): () => void {
     this.#onChange = onChange;
     const timer = setInterval(() => void this.refresh(), KEY_FILE_POLL_MS);
@@ -44,7 +46,7 @@ export class SecretKeyFile {
     };
   }
 
-  /** Reads the file again if it has changed. Never rejects. */
+  /** Rereads the file if it has changed. Never rejects. */
   refresh(): Promise<void> {
     this.#refreshing ??= this.#readAgain().finally(() => {
       this.#refreshing = undefined;

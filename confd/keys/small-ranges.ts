@@ -1,4 +1,4 @@
-/** Lists many small ranges in one request. A request for each costs far more than its keys. */
+/** Lists many small ranges in a single request, because per-request overhead far exceeds the cost of their keys. */
 import type { EtcdClient } from '../../client/kv/api.ts';
 import type { KeyRange } from '../../client/kv/key.ts';
 import { PAGE_PAIRS } from '../../client/kv/pages.ts';
@@ -7,7 +7,10 @@ import { RosterError } from '../../core/errors.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import { RangeRequest } from '../../core/wire/messages.ts';
 
-/** Returns the lists by position. The caller reads the missing ones in pages. The response is limited to one page. */
+/**
+ * Returns the lists in the order of `ranges`. The response is limited to one page, so the caller must read any missing
+ * list with pagination.
+ */
 export async function listSmallRanges(
   client: Pick<EtcdClient, 'txn'>,
   ranges: readonly KeyRange[],
@@ -20,7 +23,8 @@ export async function listSmallRanges(
     const { responses } = await client.txn({ success }, { signal });
     return responses.map(({ response_range: page }) => (page && !page.more ? { revision, kvs: page.kvs } : undefined));
   } catch (error) {
-    // Transactions have limits of their own, such as --max-txn-ops. The separate reads report any other failure.
+    // Transactions have their own limits, such as --max-txn-ops. Any other failure will surface in the individual
+    // reads.
     if (error instanceof RosterError) return [];
     throw error;
   }

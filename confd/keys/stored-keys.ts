@@ -1,12 +1,15 @@
-/** The keys of the store behind a tree. During a canary, the tree shows its changes, and the real values are kept here. */
+/**
+ * The stored keys that back a tree. During a canary, the tree shows the canary's changes while the stored values are
+ * kept here.
+ */
 import type { KeyValueText } from '../../lib/text/byte-text.ts';
 import { type Change, isCleanKey, type KeyTree } from './key-tree.ts';
 import { inScope } from './scope.ts';
 
-/** Undefined stands for a missing key. */
+/** Undefined represents a missing key. */
 type Value = KeyValueText | undefined;
 
-/** By key. `value` is shown for as long as the store has `before`. */
+/** Indexed by key. `value` is visible for as long as the stored value equals `before`. */
 export type Overlay = ReadonlyMap<string, { readonly before: Value; readonly value: Value }>;
 
 interface Overlaid {
@@ -36,14 +39,14 @@ export class StoredKeys {
     return overlaid === undefined ? this.#tree.delete(key) : this.#store(key, overlaid, undefined);
   }
 
-  /** All keys at or below a path. */
+  /** Returns all keys at or under a path. */
   under(path: string): string[] {
     const keys = [...this.#tree.keysUnder(path)].filter((key) => !this.#overlaid.has(key));
     for (const [key, { stored }] of this.#overlaid) if (stored !== undefined && inScope(path, key)) keys.push(key);
     return keys;
   }
 
-  /** Replaces the overlay for the keys below `prefix`, or removes it. */
+  /** Replaces or removes the overlay for the keys under `prefix`. */
   replace(prefix: string, overlay: Overlay = new Map()): Change[] {
     const changes: (Change | undefined)[] = [];
     for (const [key, { stored }] of this.#overlaid) {

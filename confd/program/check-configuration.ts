@@ -1,6 +1,6 @@
 /**
- * `--check-config`: loads all resources and templates like a normal run and prints errors and warnings. Contacts no
- * backend.
+ * `--check-config`: loads all resources and templates as a normal run would, and prints errors and warnings. Does not
+ * contact any backend.
  */
 
 import { readSecretKeys } from '../../client/secrets/key-file.ts';

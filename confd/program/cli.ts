@@ -1,6 +1,6 @@
 /**
- * The `roster confd` command: reads the settings, opens the backends, runs the renderer and returns the exit code. When
- * the settings are reloaded, it restarts the renderer. The caller handles signals.
+ * The `roster confd` command: reads the settings, opens the backends, runs the renderer and returns the exit code.
+ * Restarts the renderer when the settings are reloaded. The caller handles signals.
  */
 import { resolveSrv } from 'node:dns/promises';
 import { resolve } from 'node:path';
@@ -22,22 +22,22 @@ import type { Publisher } from './publisher.ts';
 import { readSettings, type Settings } from './settings.ts';
 import { usage } from './settings-table.ts';
 
-/** Input and output of the command. Everything has a default. */
+/** The command's input and output. Every field has a default. */
 export interface ConfdIo {
   environment?: NodeJS.ProcessEnv;
-  /** Standard output for help, reports and the diff of --noop. */
+  /** Writes help, reports and the --noop diff to stdout. */
   print?: (text: string) => void;
-  /** Standard output for the files that --stdout prints. */
+  /** Writes the files rendered by --stdout to stdout. */
   printBytes?: (bytes: Uint8Array) => void;
-  /** Standard error for the reason why the command cannot run. */
+  /** Writes fatal errors to stderr. */
   complain?: (text: string) => void;
   /** Opens the log with the configured level and format. If absent, nothing is logged. */
   openLog?: (options: { level: Settings['logLevel']; format: Settings['logFormat'] }) => Logger;
-  /** Replaces `openLog`. */
+  /** Overrides `openLog`. */
   log?: Logger;
-  /** Replaces the client for --node. Not closed here. */
+  /** Overrides the client created from --node. The caller must close it. */
   client?: EtcdClient;
-  /** Replaces the DNS resolver of the system. */
+  /** Overrides the system DNS resolver. */
   resolveSrv?: BackendWorld['resolveSrv'];
   hooks?: RendererHooks;
   /** Called when every file has been rendered once or has failed. */
@@ -50,7 +50,7 @@ const EXIT_FAILED = 1;
 const EXIT_USAGE = 2;
 const EXIT_MISSING_KEYS = 3;
 
-/** Valid settings with their open backends and log. */
+/** Validated settings, with their open backends and logger. */
 interface Session {
   settings: Settings;
   opened: OpenedBackends;
@@ -78,7 +78,7 @@ export async function runConfd(argv: readonly string[], signal: AbortSignal, io:
       return 0;
     }
     if (settings.checkConfig) return (await checkConfiguration(settings, environment, print)) ? 0 : EXIT_FAILED;
-    // A service waits for its DNS without a time limit.
+    // In daemon mode, wait indefinitely for DNS.
     const limitMs = settings.onetime ? settings.timeoutMs : Number.POSITIVE_INFINITY;
     return await runSessions(await begin(settings, limitMs, signal, io), argv, signal, io, children);
   } catch (error) {
@@ -95,8 +95,8 @@ export async function runConfd(argv: readonly string[], signal: AbortSignal, io:
 }
 
 /**
- * Opens the log and the backends, and retries temporary failures for up to `limitMs`. Rejects with a {@link
- * UsageError} or a {@link BackendError}.
+ * Opens the log and the backends, retrying transient failures for up to `limitMs`. Rejects with a {@link UsageError} or
+ * a {@link BackendError}.
  */
 async function begin(settings: Settings, limitMs: number, signal: AbortSignal, io: ConfdIo): Promise<Session> {
   const { logLevel: level, logFormat: format } = settings;
@@ -119,7 +119,7 @@ async function readKeyFile({ secretKeyFile }: Settings, log: Logger): Promise<Se
   });
 }
 
-/** Runs one session after another: a reload of the settings ends the current session and starts the next. */
+/** Runs sessions in sequence. Reloading the settings ends the current session and starts the next. */
 async function runSessions(
   first: Session,
   argv: readonly string[],
@@ -156,14 +156,14 @@ async function runSessions(
   for (;;) {
     const publisher = await openPublisher(session);
     try {
-      // Loaded on demand, because importing its library takes longer than a small render.
+      // Loaded on demand, because importing the metrics library takes longer than a small render.
       if (session.settings.listen !== undefined) monitor ??= new (await import('./monitor.ts')).Monitor();
       const running = { ...session, children, accepted, stopping: signal, publisher };
       const code = await runSession(running, AbortSignal.any([signal, restart.signal]), io, monitor);
       if (signal.aborted || next === undefined) return code;
     } finally {
       if (next !== undefined && !isSameReporter(session.settings, next.settings)) await publisher?.reporter?.close();
-      // The next session replaces the keys.
+      // Leave the published keys in place if another session will replace them.
       await publisher?.close(next !== undefined && !signal.aborted);
       session.opened.close();
     }
@@ -174,7 +174,7 @@ async function runSessions(
 }
 
 interface RunningSession extends Session {
-  /** They outlive the session. */
+  /** Child processes outlive the session. */
   children: SupervisedChildren;
   accepted: AcceptedTemplates;
   stopping: AbortSignal;
@@ -201,7 +201,10 @@ async function openPublisher({ settings, opened, log }: Session): Promise<Publis
   });
 }
 
-/** Otherwise no successor takes over the node record, and the renderer would be listed as unreachable. */
+/**
+ * Whether the next session takes over the node record. If not, the record must be removed, or the renderer would be
+ * listed as unreachable.
+ */
 function isSameReporter(before: Settings, after: Settings): boolean {
   return after.publish !== 'none' && before.nodeName === after.nodeName && before.confDir === after.confDir;
 }
@@ -213,7 +216,7 @@ async function runSession(
   monitor: Monitor | undefined,
 ): Promise<number> {
   const { settings } = session;
-  // The address may belong to the renderer whose files are previewed.
+  // A preview must not listen, because the renderer being previewed may already own the address.
   const isPreview = settings.onetime && (settings.noop || settings.stdout);
   const address = isPreview ? undefined : settings.listen;
   const listener = address === undefined ? undefined : await monitor?.listen(address, settings.allowedHosts);
@@ -251,7 +254,7 @@ async function renderOnce(
   }
 }
 
-/** Prints a single file as it is, and several files with headers like `head`. */
+/** Prints a single file verbatim, or several files with `head`-style headers. */
 function printFiles(files: ReadonlyMap<string, Uint8Array>, print: (bytes: Uint8Array) => void): void {
   for (const [dest, content] of [...files].sort(([a], [b]) => (a < b ? -1 : 1))) {
     if (files.size > 1) print(Buffer.from(`==> ${dest} <==\n`));

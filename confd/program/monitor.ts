@@ -1,5 +1,5 @@
 /**
- * HTTP endpoints of a running renderer: /health, /ready, /metrics and /status. The hooks of the renderer feed the
+ * HTTP endpoints for a running renderer: /health, /ready, /metrics and /status. The renderer's hooks update the
  * counters.
  */
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client';
@@ -16,14 +16,14 @@ import { parseListenFlag } from './settings.ts';
 
 /** The response of `/status`, which `roster confd status` prints. */
 export interface StatusReport {
-  /** The newest revision that a target shows. */
+  /** The newest revision reflected in any target. */
   revision: number;
   resources: readonly ResourceStatus[];
   /** Invalid resource files. */
   files: readonly { file: string; error: string }[];
   /** Why the files may be out of date, for example because the store is unreachable. */
   trouble?: string | undefined;
-  /** Missing in the report of version 0.2.0. */
+  /** Absent in reports from version 0.2.0. */
   readers?: Readers;
   /** Present while expired instances are held. */
   holds?: readonly HoldStatus[];
@@ -55,7 +55,7 @@ export class Monitor {
   readonly #toReload: Histogram;
   /** Targets that have been in sync at least once. */
   readonly #seenGood = new Set<string>();
-  /** By target: time of the first change that is written but not loaded yet. */
+  /** For each target, the time of the first change that has been written but not yet loaded. */
   readonly #unloaded = new Map<string, number>();
   #watched: Watched | undefined;
   #wasDefined = false;
@@ -138,7 +138,7 @@ export class Monitor {
     this.#watched = renderer;
   }
 
-  /** Returns hooks that count events and forward them to `others`. */
+  /** Returns hooks that count events and forward them to `delegate`. */
   hooks(others: RendererHooks = {}): RendererHooks {
     const observe = (histogram: Histogram, sinceMs: number) => {
       histogram.observe(Math.max(0, Date.now() - sinceMs) / 1_000);
@@ -208,8 +208,8 @@ export class Monitor {
   }
 
   /**
-   * Returns the targets that have never been in sync. A target that was in sync once stays ready, because its old file
-   * remains if a new version fails. The same holds for a target whose rollout keeps the old file on purpose.
+   * Returns the targets that have never been in sync. A target stays ready once it has been in sync, because its old
+   * file remains if a new version fails. A target whose rollout deliberately keeps the old file also counts as ready.
    */
   #unready(): string[] {
     const { resources } = this.#report();
@@ -226,7 +226,7 @@ export class Monitor {
   }
 
   #readiness(): Reply {
-    // A renderer that replaces another one after a reload of the settings is ready at once.
+    // A renderer that replaces another after a settings reload is ready immediately.
     this.#wasDefined ||= this.#watched?.isDefined === true;
     const missing = this.#wasDefined ? this.#unready() : ['the first render'];
     return json({ ready: missing.length === 0, missing }, missing.length === 0 ? 200 : 503);

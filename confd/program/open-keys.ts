@@ -1,6 +1,6 @@
 /**
- * Opens the key sources for the backends in the settings: parses the addresses of nodes, assigns credentials and
- * creates the client of the store.
+ * Opens the key sources for the configured backends: parses node addresses, assigns credentials and creates the store
+ * client.
  */
 import { join } from 'node:path';
 import type { RedisOptions } from 'ioredis';
@@ -32,20 +32,20 @@ const REDIS_CONNECT_TIMEOUT_MS = 5_000;
 const REDIS_COMMAND_TIMEOUT_MS = 10_000;
 const REDIS_DISCONNECT_TIMEOUT_MS = 100;
 
-/** Everything that backends need besides the settings. */
+/** Backend dependencies other than the settings. */
 export interface BackendWorld {
   environment: NodeJS.ProcessEnv;
-  /** Replaces the client for the configured endpoints. Not closed here. */
+  /** Overrides the client created from the configured endpoints. The caller must close it. */
   client?: EtcdClient | undefined;
   resolveSrv(name: string): Promise<{ name: string; port: number; priority: number; weight: number }[]>;
 }
 
 export interface OpenedBackends {
   open: OpenKeys;
-  /** The client of the etcd store, if it is one of the backends. */
+  /** The etcd client, if etcd is one of the backends. */
   store: EtcdClient | undefined;
   services: ServiceOrigin | undefined;
-  /** Closes the client of the store. Must be called after the last source is closed. */
+  /** Closes the store client. Must be called after the last source is closed. */
   close(): void;
 }
 
@@ -64,7 +64,7 @@ function readSecrets(settings: Settings, log: Logger): Secrets {
   }
   const onProblem = (message: string): void => log.warn({}, message);
   const { endpoints, scheme } = settings;
-  // Version 0.2.0 accepts half a key pair, and connects over TLS without a client certificate.
+  // Version 0.2.0 accepts an incomplete key pair and connects over TLS without a client certificate.
   const isUnpaired = !cert !== !key;
   if (isUnpaired)
     onProblem(
@@ -85,7 +85,7 @@ function readSecrets(settings: Settings, log: Logger): Secrets {
   }
 }
 
-/** Returns the nodes in the SRV records, preferred ones first. Rejects if there are none. */
+/** Returns the nodes from the SRV records, in order of preference. Rejects if there are none. */
 async function lookUpNodes(record: string, world: BackendWorld): Promise<string[]> {
   const refuse = (why: string) =>
     new BackendError(`cannot discover servers from the SRV records for ${record}: ${why}`, true);
@@ -121,8 +121,8 @@ function connectStore(settings: Settings, endpoints: readonly string[], { tls, p
 }
 
 /**
- * Parses the address of a Redis server: `host:port`, `host:port/db`, `/path/to/socket` or
- * `redis://user:password@host:port/db`, with `rediss:` for TLS.
+ * Parses a Redis server address: `host:port`, `host:port/db`, `/path/to/socket` or
+ * `redis://user:password@host:port/db`. Use `rediss:` for TLS.
  */
 export function redisNode(node: string, defaults: RedisOptions): RedisOptions & { label: string } {
   const refuse = () =>
@@ -164,16 +164,16 @@ async function openRedis(
   const alone = !backends.includes('etcd');
   const defaults: RedisOptions = {
     lazyConnect: true,
-    // It needs the right to use INFO. While the server loads its data, reads fail and are repeated.
+    // The ready check requires permission for INFO. Reads that fail while the server loads its data are retried anyway.
     enableReadyCheck: false,
-    // The backend reconnects by itself, to any node that answers.
+    // The backend handles reconnecting itself, to any node that responds.
     retryStrategy: () => null,
     connectTimeout: REDIS_CONNECT_TIMEOUT_MS,
     commandTimeout: REDIS_COMMAND_TIMEOUT_MS,
-    // A server that does not answer does not close its side either.
+    // An unresponsive server never closes its side of the connection.
     disconnectTimeout: REDIS_DISCONNECT_TIMEOUT_MS,
     ...(Object.keys(tls).length === 0 ? {} : { tls }),
-    // If the etcd store is used too, these credentials belong to it.
+    // If etcd is also a backend, the credentials belong to etcd.
     ...(alone && username !== undefined ? { username } : {}),
   };
   const parsed = nodes.map((node) => redisNode(withScheme(node, node.startsWith('/') ? undefined : scheme), defaults));
@@ -190,14 +190,14 @@ async function openRedis(
   return (log, watch) => new ListedKeys(new RedisBackend(options, log), log, watch);
 }
 
-/** As in confd, --client-key is the password of Redis if there is no client certificate. */
+/** As in confd, --client-key is the Redis password if there is no client certificate. */
 function withRedisPassword(settings: Settings): Settings {
   const { backends, clientKey, clientCert, password } = settings;
   if (!backends.includes('redis') || backends.includes('etcd') || clientCert !== undefined) return settings;
   return { ...settings, clientKey: undefined, password: password ?? clientKey };
 }
 
-/** A single run has seen no instance before, and a dry run must not change the state of a real one. */
+/** A one-time run has no previous instances to hold, and a dry run must not modify a real run's state. */
 function holdOptions({ onetime, noop, maxHoldMs: maxMs, holdProbes, stateDir }: Settings, file: string): HoldOptions {
   if (onetime || maxMs === 0) return { maxMs: 0 };
   return {
@@ -216,7 +216,7 @@ export async function openBackends(
   const settings = withRedisPassword(given);
   const { backends, srvRecord } = settings;
   const first = backends.find((kind) => kind === 'etcd' || kind === 'redis');
-  // Sample data is often rendered on a machine that has no certificates.
+  // Skip the secrets if no backend needs them, because sample data is often rendered on a host without certificates.
   const secrets = first === undefined ? {} : readSecrets(settings, logger);
   const found = srvRecord === undefined || first === undefined ? undefined : await lookUpNodes(srvRecord, world);
   let own: Client | undefined;
@@ -237,7 +237,7 @@ export async function openBackends(
     store = client;
     const { publish, onetime, noop, nodeName } = settings;
     const hold = holdOptions(settings, 'catalog.json');
-    // Only a renderer that tells what it runs can try a release for others.
+    // Only a renderer that publishes its status can act as a canary.
     if (publish !== 'none' && !onetime && !noop) return openReleasedKeys(client, nodeName, hold, settings.labels);
     return (log, options) => new Mirror(client, log, { ...options, hold });
   };

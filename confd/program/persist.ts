@@ -1,5 +1,5 @@
 /**
- * Retries operations after temporary failures, such as a store that does not answer yet or required keys that do not
+ * Retries operations after transient failures, such as a store that is not reachable yet or required keys that do not
  * exist yet.
  */
 
@@ -9,14 +9,14 @@ import { retry } from '../../lib/host/retry.ts';
 import { BackendError } from '../keys/backends/backend.ts';
 import type { OpenKeys } from '../keys/key-source.ts';
 
-/** Required keys do not exist. */
+/** Thrown when required keys do not exist. */
 export class MissingKeysError extends Error {}
 
 function isRetryable(error: unknown): boolean {
   return isTransient(error) || error instanceof MissingKeysError || (error instanceof BackendError && error.mayPass);
 }
 
-/** Like {@link retry}, and logs the first failure. */
+/** Like {@link retry}, but logs the first failure. */
 export function persist<T>(attempt: () => Promise<T>, limitMs: number, signal: AbortSignal, log: Logger): Promise<T> {
   const onRetry = (error: unknown, failures: number): void => {
     if (failures === 1) log.warn({ error: messageOf(error) }, 'keys are not available yet; retrying');
@@ -24,7 +24,7 @@ export function persist<T>(attempt: () => Promise<T>, limitMs: number, signal: A
   return retry(attempt, { signal, limitMs, isRetryable, onRetry });
 }
 
-/** Rejects with a {@link MissingKeysError} unless there is a key at or below each of `keys`. */
+/** Rejects with a {@link MissingKeysError} unless a key exists at or under each of `keys`. */
 export async function requireKeys(
   open: OpenKeys,
   keys: readonly string[],

@@ -1,6 +1,6 @@
 /**
- * Publishes the state of a renderer's templates in the store (`--publish`), one leased key per template. Rendering
- * continues if the store rejects the keys.
+ * Publishes the status of a renderer's templates to the store (`--publish`), as one leased key per template. Rendering
+ * continues even if the store rejects the keys.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { EtcdClient } from '../../client/kv/api.ts';
@@ -26,13 +26,13 @@ const RETRY_MAX_MS = 10_000;
 const STEADY_MS = 60_000;
 
 export interface PublisherOptions {
-  /** Name of this host in the keys. */
+  /** The node name used in the published keys. */
   node: string;
-  /** For selecting canaries. */
+  /** Labels used to select canaries. */
   labels?: Readonly<Record<string, string>>;
-  /** Tells the renderers of one host apart. */
+  /** Distinguishes renderers on the same host. */
   identity?: string;
-  /** Whether the outputs of the templates are published, too. */
+  /** Whether to also publish the rendered output. */
   withOutput: boolean;
   /** Started with the first reports, and closed with the publisher. */
   reporter?: NodeReporter | undefined;
@@ -48,7 +48,7 @@ export class Publisher extends KeptKeys implements StatusPublisher {
   readonly #options: PublisherOptions;
   readonly #subscribers: SubscriberReports;
   #read: () => readonly PublishedTemplate[] = () => [];
-  /** By key, as of the last update. */
+  /** Indexed by key, as of the last update. */
   #reports: ReadonlyMap<string, PublishedTemplate> = new Map();
   #values: WantedPairs = new Map();
   #updatedAtMs = Number.NEGATIVE_INFINITY;
@@ -78,7 +78,10 @@ export class Publisher extends KeptKeys implements StatusPublisher {
     this.#timer ??= setTimeout(() => this.#collectReports(), delayMs);
   }
 
-  /** Removes the keys. With `leaveKeys`, they stay for up to {@link LEASE_SECONDS}, because another publisher follows. */
+  /**
+   * Removes the keys. With `leaveKeys`, they remain for up to {@link LEASE_SECONDS} so that the next publisher can take
+   * them over.
+   */
   override async close(leaveKeys = false): Promise<void> {
     this.#isClosed = true;
     clearTimeout(this.#timer);
@@ -121,7 +124,10 @@ export class Publisher extends KeptKeys implements StatusPublisher {
     this.reconcile();
   }
 
-  /** Once a failure is steady, attempts with the same output that fail in the same step leave the report unchanged. */
+  /**
+   * Once a failure is persistent, attempts that produce the same output and fail at the same step leave the report
+   * unchanged.
+   */
   #addFailureTime(template: PublishedTemplate, previous: PublishedTemplate | undefined): PublishedTemplate {
     if (template.state !== 'failed') return template;
     const failedAt = previous?.failedAt ?? new Date().toISOString();
@@ -144,7 +150,7 @@ function listUsedServices(reports: readonly PublishedTemplate[]): string[] {
   return names.includes(EVERY_SERVICE) ? [EVERY_SERVICE] : [...new Set(names)];
 }
 
-/** For example `check`. */
+/** Returns the step that failed, such as `check`. */
 function getFailedStep({ error = '' }: PublishedTemplate): string {
   return error.slice(0, error.indexOf(':'));
 }

@@ -7,7 +7,7 @@ import { parseToml } from '../../lib/formats/toml.ts';
 import { messageOf } from '../../lib/host/log.ts';
 import { SETTINGS, type Setting } from './settings-table.ts';
 
-/** Rejects with a UsageError. */
+/** Rejects with a UsageError if the file is unreadable or invalid. */
 export async function readSettingsFile(path: string, mustExist: boolean): Promise<FlagLayer> {
   const layer = new Map<string, GivenValue>();
   let fields: Record<string, unknown>;

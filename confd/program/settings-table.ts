@@ -1,4 +1,4 @@
-/** All settings of `roster confd`, including those of confd itself: names, types and the text of `--help`. */
+/** All `roster confd` settings, including those inherited from confd: names, types and `--help` text. */
 import { LOG_FORMATS, LOG_LEVELS } from '../../core/util/log-options.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { parseDuration } from '../../lib/flags/duration.ts';
@@ -9,7 +9,7 @@ import { choice, flag, list, literal } from '../../lib/flags/values.ts';
 export interface Setting<T> extends Flag<T> {
   /** Placeholder for the value in --help. */
   readonly takes?: string;
-  /** Name in confd.toml, in lower case, if it differs from the flag. */
+  /** The lowercase name in confd.toml, if it differs from the flag name. */
   readonly key?: string;
 }
 
@@ -173,7 +173,10 @@ const CREDENTIALS = {
   'basic-auth': { ...toggle('has no effect; setting --username is sufficient'), key: 'basic_auth' },
 };
 
-/** Settings of unsupported backends and of features that confd has dropped, with their purpose. They have no effect. */
+/**
+ * Settings for unsupported backends and for features that confd has dropped, mapped to their purpose. They have no
+ * effect.
+ */
 export const IGNORED_SETTINGS: Readonly<Record<string, string>> = {
   'auth-type': 'vault',
   'app-id': 'vault',
@@ -206,7 +209,7 @@ const SECTIONS: Readonly<Record<string, Readonly<Record<string, Setting<unknown>
   Credentials: CREDENTIALS,
 };
 
-/** Returns the text of `--help`. */
+/** Returns the `--help` text. */
 export function usage(): string {
   const sections = Object.entries(SECTIONS).map(([title, settings]) => {
     const lines = Object.entries(settings).map(([name, setting]) => describeSetting(name, setting));

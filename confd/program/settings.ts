@@ -1,6 +1,6 @@
 /**
- * Reads the settings of `roster confd`. Flags win over `CONFD_*` variables, which win over confd.toml, the variables
- * of etcdctl and the defaults.
+ * Reads the `roster confd` settings. In order of precedence: flags, `CONFD_*` environment variables, confd.toml,
+ * etcdctl's environment variables, and defaults.
  */
 import { hostname } from 'node:os';
 import { join } from 'node:path';
@@ -14,7 +14,7 @@ import { normalPath } from '../keys/scope.ts';
 import { readSettingsFile } from './settings-file.ts';
 import { IGNORED_SETTINGS, SETTINGS } from './settings-table.ts';
 
-/** Kinds of backends by their names in confd. */
+/** Maps confd's backend names to backend kinds. */
 const BACKENDS = { etcdv3: 'etcd', etcd: 'etcd', redis: 'redis', file: 'file', env: 'env' } as const;
 export type BackendKind = (typeof BACKENDS)[keyof typeof BACKENDS];
 
@@ -33,14 +33,14 @@ export interface Settings {
   confDir: string;
   prefix: string;
   prefixMode: 'replace' | 'join';
-  /** Sources of the keys. If several have the same key, the last one wins. */
+  /** The key sources. If several define the same key, the last one wins. */
   backends: readonly BackendKind[];
-  /** Addresses of the etcd store. */
+  /** The etcd endpoints. */
   endpoints: readonly string[];
   redisNodes: readonly string[];
-  /** Scheme for nodes without one. */
+  /** Scheme for node addresses that do not specify one. */
   scheme: 'http' | 'https' | undefined;
-  /** SRV records with the nodes, instead of the configured ones. */
+  /** The SRV record name used to discover nodes, overriding the configured nodes. */
   srvRecord: string | undefined;
   files: readonly string[];
   filter: string;
@@ -58,33 +58,33 @@ export interface Settings {
   secretKeyFile: string | undefined;
   checkConfig: boolean;
   stdout: boolean;
-  /** Keys that must exist, or have a key below them, before --onetime renders. */
+  /** Keys that must exist, or have a key under them, before --onetime renders. */
   require: readonly string[];
-  /** Time limit for these keys to appear, and for the store to answer. */
+  /** How long to wait for the required keys to appear and for the store to respond. */
   timeoutMs: number;
   listen: string | undefined;
-  /** Names by which `listen` may be called, besides those that this host knows of itself. */
+  /** Allowed Host headers for `listen`, in addition to this host's own names. */
   allowedHosts: readonly string[];
-  /** What is published in the store about each template. */
+  /** How much to publish to the store about each template. */
   publish: 'none' | 'state' | 'output';
-  /** Name of this host in the published keys. */
+  /** The node name used in the published keys. */
   nodeName: string;
-  /** For selecting canaries. */
+  /** Labels used to select canaries. */
   labels: Readonly<Record<string, string>>;
-  /** Where the renderer keeps the instances that it has seen. */
+  /** Directory in which the renderer saves the last known instances. */
   stateDir: string;
-  /** Undefined for the default. */
+  /** Undefined selects the default. */
   maxHoldMs: number | undefined;
   holdProbes: boolean;
   logLevel: LogLevel;
   logFormat: LogFormat;
-  /** Settings that have no effect, one sentence each. */
+  /** One-sentence warnings about settings that have no effect. */
   warnings: readonly string[];
 }
 
 type Flags = ParsedFlags<typeof SETTINGS>;
 
-/** As in confd's maintained fork, one backend may stand alone: `confd etcd --watch`. */
+/** As in confd's maintained fork, one backend can be given as a positional argument: `confd etcd --watch`. */
 function matchBackendOperand(word: string, earlier: readonly { name: string }[]): string | undefined {
   const isBackend = Object.hasOwn(BACKENDS, word) || FOREIGN_BACKENDS.has(word);
   return isBackend && !earlier.some(({ name }) => name === 'backend') ? 'backend' : undefined;
@@ -106,7 +106,10 @@ async function readFlags(argv: readonly string[], environment: Environment): Pro
 type Tls = Pick<Settings, 'clientCa' | 'clientCert' | 'clientKey' | 'clientInsecure' | 'forceTls'>;
 type Login = Pick<Settings, 'username' | 'password' | 'passwordFile' | 'authToken'>;
 
-/** A certificate and its key come from the same source: the renderer's settings, or else etcdctl's variables. */
+/**
+ * A certificate and its key must come from the same source: the renderer's settings or, failing that, etcdctl's
+ * environment variables.
+ */
 function readTls({ values, given }: Flags, etcdctl: Environment): Tls {
   const hasKeyPair = given.has('client-cert') || given.has('client-key');
   const { cacert, cert, key, insecureSkipTlsVerify } = withEtcdctlVariables(
@@ -126,7 +129,10 @@ function readTls({ values, given }: Flags, etcdctl: Environment): Tls {
   };
 }
 
-/** etcdctl's variables apply only if the renderer has no login of its own. --password-file combines with either. */
+/**
+ * etcdctl's environment variables apply only if the renderer has no credentials of its own. --password-file works with
+ * either source.
+ */
 function readLogin({ values, given }: Flags, etcdctl: Environment): Login {
   const own: Login = {
     username: values.username || undefined,
@@ -164,7 +170,7 @@ function readBackends({ values, given }: Flags): BackendKind[] {
   return backends.length === 0 ? ['etcd'] : backends;
 }
 
-/** Names are lowercased, as by the `exec` commands. */
+/** Label names are lowercased, as they are by the `exec` commands. */
 function readLabels({ values, given }: Flags): Settings['labels'] {
   const pairs = values.label.map((text) => {
     const at = text.indexOf('=');
@@ -212,11 +218,11 @@ export async function readSettings(argv: readonly string[], environment: Environ
   const hasRedis = backends.includes('redis');
   const shared = (hasEtcd && (environment.ETCDCTL_ENDPOINTS || environment.ETCDCTL_PEERS)) || '';
   const nodes = values.node.length > 0 ? values.node : splitEndpoints(shared);
-  // If the etcd store is used too, nodes of Redis are recognized by their scheme.
+  // If etcd is also a backend, Redis nodes are identified by their scheme.
   const isRedis = (node: string) => hasRedis && (!hasEtcd || /^rediss?:/.test(node));
   const redisNodes = nodes.filter(isRedis);
   const endpoints = nodes.filter((node) => !isRedis(node));
-  // Certificates and credentials would also apply to Redis.
+  // Ignore etcdctl's variables when Redis is used, because their certificates and credentials would apply to Redis too.
   const etcdctl = hasEtcd && !hasRedis ? environment : {};
   const domain = values['srv-domain'];
   const service = values.backend.find((name) => name !== 'file' && name !== 'env') ?? 'etcd';

@@ -75,7 +75,10 @@ export function statusTable({ resources, files, trouble, readers }: StatusReport
   return `${[...lines, ...halted, ...unconfirmed, ...broken, ...troubles].join('\n')}\n`;
 }
 
-/** Returns the exit code: 1 if something has failed or halted, the keys may be out of date or no renderer answers, otherwise 0. */
+/**
+ * Returns exit code 1 if anything has failed or halted, the keys may be out of date, or the renderer is unreachable.
+ * Otherwise returns 0.
+ */
 export async function runStatus(
   argv: readonly string[],
   environment: NodeJS.ProcessEnv,

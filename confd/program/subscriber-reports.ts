@@ -1,4 +1,6 @@
-/** Merges what a renderer's templates run into one report per configuration; see model/releases/report.ts. */
+/**
+ * Merges the releases used by a renderer's templates into one report per configuration; see model/releases/report.ts.
+ */
 import { createHash } from 'node:crypto';
 import { SubscriberKey } from '../../client/config/subscriber-key.ts';
 import type { EtcdClient } from '../../client/kv/api.ts';
@@ -11,10 +13,10 @@ export class SubscriberReports {
   readonly #node: string;
   readonly #identity: string;
   readonly #labels: SubscriberReport['labels'];
-  /** By prefix. */
+  /** Keyed by prefix. */
   readonly #keys = new Map<string, SubscriberKey>();
 
-  /** `identity` tells the renderers of one node apart, and stays the same across restarts. */
+  /** `identity` distinguishes renderers on the same node, and is stable across restarts. */
   constructor(client: EtcdClient, node: string, identity: string, labels: SubscriberReport['labels']) {
     this.#labels = labels;
     this.#client = client;

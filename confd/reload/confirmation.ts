@@ -1,4 +1,4 @@
-/** `confirm_reload`: finds out whether the service has loaded its files, which a delivered signal does not show. */
+/** `confirm_reload`: verifies that the service has loaded its files, which delivering a signal does not prove. */
 import { DockerEngine, engineAddress } from '../../lib/host/docker/engine.ts';
 import { locateEngine } from '../../lib/host/docker/locate.ts';
 import { messageOf } from '../../lib/host/log.ts';
@@ -17,10 +17,10 @@ export type NginxLocation =
 export type Confirmation =
   | { readonly kind: 'nginx'; readonly location: NginxLocation }
   | { readonly kind: 'haproxy'; readonly socket: string }
-  /** The result of the reload action is the confirmation. */
+  /** The reload action's own result serves as the confirmation. */
   | { readonly kind: 'status' };
 
-/** What the reload action addresses. */
+/** The target of the reload action. */
 export interface Recipient {
   /** Whether the action signals the process in a PID file. */
   readonly isPidFile?: boolean;
@@ -28,8 +28,8 @@ export interface Recipient {
 }
 
 /**
- * Call this before the reload action, and the result after it. Neither rejects: a service that cannot be observed still
- * gets its reload, which then counts as failed.
+ * Call this before the reload action, then call the returned function after it. Neither rejects: a service that cannot
+ * be observed is still reloaded, but the reload counts as failed.
  */
 export async function observe(
   confirmation: Confirmation,

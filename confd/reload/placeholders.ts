@@ -1,13 +1,16 @@
-/** Writes file names into the places that a command has for them, so that each arrives as one text, whatever it contains. */
+/**
+ * Substitutes file paths into a command's placeholders, quoted so that each path arrives intact regardless of its
+ * content.
+ */
 import type { Command } from '../../lib/process/command.ts';
 import { judgeWords, type Piece, ShellScript, Slot } from './shell-script.ts';
 
 const PLACEHOLDER = /(\{\{\s*\.?(?:src|dest)\s*\}\})/;
-/** Names that are text in every language, if they do not contain what separates the fields around them. */
+/** Paths that are literal text in any language, provided that they do not contain the surrounding field separator. */
 const HARMLESS = /^[\p{L}\p{M}\p{N}_@%+=:,./ -]*$/u;
 
 interface Files {
-  /** The staged file of a check. */
+  /** The staged file, for a check command. */
   readonly src?: string;
   readonly dest: string;
 }
@@ -21,7 +24,7 @@ function piecesOf(text: string, files: Files): Piece[] {
 
 function nameFor(slot: Slot, files: Files): string {
   const path = files[slot.name]!;
-  // Only a check command gets paths with the names of keys. In all others the path is the administrator's own.
+  // Only check commands receive paths derived from key names. All other paths come from the administrator.
   const isTrusted = files.src === undefined;
   const isSplit = slot.separator !== '' && path.includes(slot.separator);
   if (!isTrusted && (isSplit || (slot.isForeign && !HARMLESS.test(path)))) {
@@ -34,9 +37,8 @@ function nameFor(slot: Slot, files: Files): string {
 }
 
 /**
- * Replaces `{{src}}`, `{{.src}}`, `{{dest}}` and `{{.dest}}` with file names, quoted for the place where they stand.
- * Everything else stays unchanged. Throws if a check command has a placeholder where a path cannot be quoted and is not
- * harmless either.
+ * Replaces `{{src}}`, `{{.src}}`, `{{dest}}` and `{{.dest}}` with file paths, quoted for their context. Everything else
+ * is left unchanged. Throws if a check command would place an unsafe path where it cannot be quoted.
  */
 export function fillCommand(command: Command, files: Files): Command {
   const words = [command].flat().map((word) => piecesOf(word, files));

@@ -1,6 +1,6 @@
 /**
- * Ways to reload a service: a command, a signal to a process or container, an HTTP request, or a signal to or restart
- * of a child process. reload-group.ts decides when to reload.
+ * Ways to reload a service: running a command, signaling a process or container, sending an HTTP request, or signaling
+ * or restarting a child process. reload-group.ts decides when to reload.
  */
 import { readFile } from 'node:fs/promises';
 import { request as httpRequest } from 'node:http';
@@ -20,7 +20,7 @@ export type ReloadAction =
   | { readonly kind: 'http'; readonly url: string }
   | ({ readonly kind: 'child' } & ChildSpec);
 
-/** Limit on the part of a response kept for the log. */
+/** Maximum number of response bytes kept for the log. */
 const ANSWER_BYTES_MAX = 1_024;
 
 /** Describes an action in one line for the log. */
@@ -32,14 +32,14 @@ export function actionText(action: ReloadAction): string {
   return `POST ${action.url.replace(/\?.*$/s, '?...').replace(/\/\/[^/@]*@/, '//')}`;
 }
 
-/** Replaces `{{dest}}` in the command of an action. */
+/** Replaces `{{dest}}` in an action's command. */
 export function fillAction(action: ReloadAction, dest: string): ReloadAction {
   return 'command' in action ? { ...action, command: fillCommand(action.command, { dest }) } : action;
 }
 
 type Call = Exclude<ReloadAction, { kind: 'command' | 'child' }>;
 
-/** Runs an action until it ends. Never rejects. */
+/** Runs an action to completion. Never rejects. */
 export async function runAction(
   action: Exclude<ReloadAction, { kind: 'child' }>,
   timeoutMs: number,
@@ -79,13 +79,13 @@ async function signalProcess(pidFile: string, signal: NodeJS.Signals): Promise<C
   });
   const text = content.trim().split('\n')[0]!;
   const pid = /^\d+$/.test(text) ? Number(text) : 0;
-  // Process 0 would mean our own process group, and 1 is init.
+  // PID 0 would signal the renderer's own process group, and PID 1 is init.
   if (pid <= 1) throw new Error(`${pidFile} does not contain a valid process ID`);
   process.kill(pid, signal);
   return { ok: true, outcome: 'sent', output: '' };
 }
 
-/** Sends an empty POST request. A status of 2xx is a success. */
+/** Sends an empty POST request. Any 2xx status counts as success. */
 function post(url: URL, options: RequestOptions, timeoutMs: number): Promise<CommandResult> {
   const request = url.protocol === 'https:' ? httpsRequest : httpRequest;
   return new Promise((resolve, reject) => {

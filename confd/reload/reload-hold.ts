@@ -1,9 +1,9 @@
-/** Delays the next reload for files that stay on disk although the running service has not loaded them. */
+/** Delays the next reload for files that remain on disk but that the running service has failed to load. */
 import { sleep } from '../../lib/host/wait.ts';
 import { holds, type Refusal, refusal } from './refusals.ts';
 import { HarmfulReloadError } from './reload.ts';
 
-/** Interval for checking whether someone else has restarted the service, which ends the hold. */
+/** Interval for checking whether the service was restarted externally, which ends the hold. */
 const WATCH_MS = 1_000;
 
 export class ReloadHold {
@@ -19,9 +19,9 @@ export class ReloadHold {
     return this.#last && this.#last.atMs + this.#last.pauseMs;
   }
 
-  /** Reports a failed reload. It begins a hold if a retry is harmful, or extends the current hold. */
+  /** Records a failed reload. Starts a hold if a retry would be harmful, or extends the current hold. */
   fail(contents: string, error: Error, nowMs: number): void {
-    // A failed `haproxy -sf` takes the runtime socket with it, so later attempts cannot tell that HAProxy is running.
+    // A failed `haproxy -sf` removes the runtime socket, so later attempts cannot detect that HAProxy is running.
     if (!(error instanceof HarmfulReloadError) && this.#last === undefined) return;
     const earlier = this.#last?.contents === contents ? this.#last : undefined;
     this.#last = { ...refusal(contents, nowMs, earlier), error };
@@ -33,7 +33,7 @@ export class ReloadHold {
     this.#watch.abort();
   }
 
-  /** Returns the error of the last attempt if it is too early to try these files again. */
+  /** Returns the last attempt's error if it is too early to retry these files. */
   reason(contents: string, nowMs: number): Error | undefined {
     return holds(this.#last, contents, nowMs) ? this.#last?.error : undefined;
   }

@@ -1,6 +1,6 @@
 /**
- * How far a target has come, from a render to the service that uses its file. This is the whole state machine; it runs
- * nothing. render-unit.ts reports what has happened to the file, reloader.ts what has happened to the service.
+ * Tracks a target's progress from render to the service that uses its file. This is a pure state machine with no side
+ * effects. render-unit.ts reports file events, and reloader.ts reports service events.
  *
  *   waiting --want--> wanted --stage--> staged --write--> written --load--> loaded
  *                       ^                 |                 |
@@ -8,60 +8,61 @@
  *                       |                                   v
  *                       +---------------fail------------ restored --load--> refused
  *
- * `want` leads back to `wanted` from everywhere. So while one version is wanted or staged, the service may still have to
- * load an earlier one: `reload` tells that, and a marker file beside the target keeps it across restarts (target.ts).
+ * `want` returns to `wanted` from any phase. While one version is wanted or staged, the service may therefore still
+ * need to load an earlier one. `reload` tracks that, and a marker file next to the target persists it across restarts
+ * (target.ts).
  */
 
 export type Phase =
   /** Not rendered yet. */
   | 'waiting'
-  /** Rendered. The file on disk may have another version. */
+  /** Rendered. The file on disk may still be a different version. */
   | 'wanted'
-  /** Beside the target or already in its place, but not all checks have passed. */
+  /** Next to the target or already in place, but not all checks have passed yet. */
   | 'staged'
-  /** On disk. The service has to load it. */
+  /** On disk, waiting for the service to load it. */
   | 'written'
-  /** On disk and in use, or on disk and no service needs a reload. */
+  /** On disk, and either in use or not requiring a reload. */
   | 'loaded'
-  /** The service could not load it, and the previous file is back. The service has to load that one. */
+  /** The service failed to load this version, and the previous file has been restored but not yet loaded. */
   | 'restored'
-  /** The service works with the previous file, so it was this version that it could not load. */
+  /** The service works with the previous file, so this version is at fault. */
   | 'refused';
 
-/** Whether the service has to load the file on disk. `running`: a reload for it has begun. */
+/** Whether the service needs to load the file on disk. `running` means that the reload has started. */
 export type Reload = 'none' | 'due' | 'running';
 
 export type ReloadEvent = 'want' | 'stage' | 'drop' | 'write' | 'match' | 'begin' | 'load' | 'fail' | 'restore';
 
 interface Arrow {
-  /** The event has an effect only in one of these states. */
+  /** The event applies only in these reload states. */
   readonly only?: readonly Reload[];
-  /** Phases that are not named stay. */
+  /** Phases that are not listed are unchanged. */
   readonly phase: Readonly<Partial<Record<Phase, Phase>>>;
   readonly reload?: Reload;
 }
 
-/** From all phases in which a target can be changed or compared with the disk. */
+/** Builds a transition from every phase in which a target can be changed or compared with the file on disk. */
 const fromAny = <T extends Phase>(to: T) => ({ wanted: to, staged: to, written: to, loaded: to, refused: to });
 
 const ARROWS: Readonly<Record<ReloadEvent, Arrow>> = {
-  /** A render has given another version. */
+  /** A render produced a new version. */
   want: { phase: { ...fromAny('wanted'), waiting: 'wanted' } },
   /** The version has passed its own check. */
   stage: { phase: fromAny('staged') },
-  /** The version is not used now, for example because another file failed its check. */
+  /** The version is dropped for now, for example because another file failed its check. */
   drop: { phase: { staged: 'wanted' } },
-  /** The version is on disk, and the service has to load it. */
+  /** The version is on disk, and the service needs to load it. */
   write: { phase: fromAny('written'), reload: 'due' },
-  /** The version is on disk, and nothing has to be reloaded. */
+  /** The version is on disk, and no reload is needed. */
   match: { phase: fromAny('loaded'), reload: 'none' },
-  /** A reload begins. If the file is written again before it ends, the new version needs another one. */
+  /** A reload starts. If the file is rewritten before it finishes, the new version needs another reload. */
   begin: { only: ['due'], phase: {}, reload: 'running' },
   /** The reload has succeeded. */
   load: { only: ['running'], phase: { written: 'loaded', restored: 'refused' }, reload: 'none' },
-  /** The reload has failed. If it fails with the previous file, too, the version is not at fault and is tried again. */
+  /** The reload failed. If it also fails with the previous file, the version is not at fault and is retried. */
   fail: { only: ['running'], phase: { restored: 'wanted' }, reload: 'due' },
-  /** After a failed reload, the previous file is back on disk. */
+  /** The previous file has been restored after a failed reload. */
   restore: { only: ['due'], phase: { written: 'restored' } },
 };
 
@@ -88,12 +89,12 @@ export class ReloadState {
     return this.#phase === 'written' || this.#phase === 'loaded';
   }
 
-  /** The version that the phase is about: the last one that a render gave. */
+  /** The most recently rendered version, to which the phase refers. */
   get version(): string | undefined {
     return this.#version;
   }
 
-  /** Reports the version that a render has given. Nothing changes if it is the same as before. */
+  /** Records a newly rendered version. Does nothing if the version is unchanged. */
   want(version: string): void {
     if (version === this.#version) return;
     this.#version = version;

@@ -9,21 +9,21 @@ import type { Verdict } from './observe/observation.ts';
 import type { ReloadAction } from './reload-action.ts';
 import { type Secrecy, shownResult } from './shown-output.ts';
 
-/** What happens after a change. */
+/** The steps to run after a file changes. */
 export interface ReloadSteps {
   readonly action: ReloadAction | undefined;
-  /** Runtime socket of the HAProxy that uses the file. Changes of its servers then need no reload. */
+  /** Runtime socket of the HAProxy instance that uses the file. If set, server changes need no reload. */
   readonly haproxySocket: string | undefined;
   /** Covers every reload of the service, including those for other resources that share the action. */
   readonly confirmation: Confirmation | undefined;
-  /** Limits the action, and then the confirmation. */
+  /** Timeout that applies separately to the action and to the confirmation. */
   readonly timeoutMs: number;
-  /** Minimum time between two reloads. An earlier reload is delayed. */
+  /** Minimum time between reloads. A reload requested sooner is delayed. */
   readonly minIntervalMs: number;
-  /** Repeated after a reload until it succeeds. If it does not succeed in time, the reload has failed. */
+  /** Retried after a reload until it succeeds. If it times out, the reload counts as failed. */
   readonly probeCommand: Command | undefined;
   readonly probeTimeoutMs: number;
-  /** After a failed reload, the previous files are restored and loaded again. */
+  /** Whether to restore and reload the previous files after a failed reload. */
   readonly rollback: boolean;
 }
 
@@ -32,16 +32,16 @@ export interface ReloadPlan {
   readonly text: string;
   /** Runs the action and waits for its confirmations. */
   act(timeoutMs: number): Promise<Verdict>;
-  /** Those of all affected resources. */
+  /** The steps of all affected resources. */
   readonly steps: readonly ReloadSteps[];
   readonly dests: readonly string[];
   /** Whether success means that the service uses all the files. */
   readonly isConfirmed: boolean;
-  /** Returns an error once further probes are pointless. */
+  /** Returns an error once there is no point in probing again. */
   findFailure(): Error | undefined;
 }
 
-/** A failed reload that must not be repeated soon. */
+/** A failed reload that is unsafe to retry immediately. */
 export class HarmfulReloadError extends Error {
   /** See {@link Verdict.isReplaced}. */
   readonly isReplaced: () => Promise<boolean>;
@@ -52,10 +52,10 @@ export class HarmfulReloadError extends Error {
   }
 }
 
-/** Delay between two attempts of a probe. */
+/** Delay between probe attempts. */
 const PROBE_PAUSE_MS = 500;
 
-/** Repeats a probe until it succeeds. Returns the error of the last attempt if time runs out. */
+/** Retries a probe until it succeeds. Returns the last attempt's error on timeout. */
 async function probe(
   command: Command,
   timeoutMs: number,

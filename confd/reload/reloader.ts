@@ -1,6 +1,6 @@
 /**
- * Reloads one service after its files have changed. If that fails, it restores the previous files and reloads again, which
- * shows whether the new files were at fault or the service.
+ * Reloads one service after its files change. If the reload fails, restores the previous files and reloads again, which
+ * reveals whether the new files or the service was at fault.
  */
 import type { Logger } from '../../lib/host/log.ts';
 import type { RendererHooks } from '../events.ts';
@@ -13,36 +13,39 @@ import type { Secrecy } from './shown-output.ts';
 import type { SupervisedChild } from './supervised-child.ts';
 import type { SupervisedChildren } from './supervised-children.ts';
 
-/** Files that change together and that the service uses. resource-set.ts implements it. */
+/** A set of service files that change together. Implemented by resource-set.ts. */
 export interface Reloadable {
   readonly reload: ReloadSteps;
   /** Files on disk that the service has yet to load. */
   readonly dueFiles: readonly string[];
   /** Identifies the content of these files. */
   readonly dueContents: string;
-  /** Whether files are being changed at present. A reload then says nothing about them. */
+  /** Whether the files are currently being updated, in which case a reload does not confirm them. */
   readonly isChanging: boolean;
   /** Whether every file has the content of the last render. */
   readonly isWritten: boolean;
-  /** Whether the service was confirmed to use the files that it loaded last. */
+  /** Whether the service was confirmed to be using the files that it last loaded. */
   readonly isConfirmed: boolean;
   /** Whether a rollout restores the previous files if the child process exits. */
   readonly takesTurns: boolean;
-  /** The service has yet to start, so an earlier confirmation no longer counts. */
+  /** Called before the service starts, because an earlier confirmation no longer applies. */
   resetConfirmation(): void;
-  /** `isConfirmed`: whether success will mean that the service uses the files. */
+  /** `isConfirmed` is true if a successful reload proves that the service is using the files. */
   beginReload(isConfirmed: boolean): void;
-  /** The reload has failed, or was too early for the present files: they are due again. */
+  /** Marks the files as due again, because the reload failed or started before they were written. */
   reloadAgain(): void;
-  /** The reload has succeeded. `refusal`: for files that were restored before it, why the service refused the new ones. */
+  /**
+   * Called after a successful reload. If the files were restored first, `rejection` is why the service rejected the new
+   * ones.
+   */
   finishReload(refusal?: Error): Promise<void>;
   /** Called after the service has been reloaded for these files. */
   countReload(): void;
-  /** Reports a reload that was not the fault of the files. */
+  /** Reports a reload failure that the files did not cause. */
   reloadFailed(error: Error): void;
-  /** Restores the previous files. Resolves with false if none are kept. */
+  /** Restores the previous files. Resolves with false if none were kept. */
   restore(): Promise<boolean>;
-  /** Changes the running service without a reload. Resolves with false if a reload is needed. */
+  /** Updates the running service without a reload. Resolves with false if a reload is needed. */
   changeLive(): Promise<boolean>;
 }
 
@@ -54,11 +57,11 @@ export interface ReloaderSettings extends Secrecy {
   /** Limits concurrent reloads. */
   reloadSlots: { run<T>(task: () => Promise<T>): Promise<T> };
   children: SupervisedChildren;
-  /** The child process of these resources has exited unexpectedly. `isEarly`: it failed to start. */
+  /** Called when the child process for these resources exits unexpectedly. `isEarly` means that it failed to start. */
   onCrash(members: ReadonlySet<Reloadable>, outcome: string, isEarly: boolean): void;
-  /** The child process has kept running since it was restarted after a crash. */
+  /** Called when the child process stays up after being restarted from a crash. */
   onRecovery(members: ReadonlySet<Reloadable>): void;
-  /** Fires when the program was told to stop, which waits for a running reload. */
+  /** Fires when the renderer is asked to stop. Shutdown waits for a running reload. */
   stopping: AbortSignal | undefined;
 }
 
@@ -67,7 +70,7 @@ export class Reloader {
   readonly #settings: ReloaderSettings;
   /** All resources that share the reload. */
   readonly #members: ReadonlySet<Reloadable>;
-  /** Called when a reload that had to wait is due. */
+  /** Called when a delayed reload becomes due. */
   readonly #onDue: () => void;
   readonly #hold = new ReloadHold(() => this.#onDue());
   #child: SupervisedChild | undefined;
@@ -96,27 +99,27 @@ export class Reloader {
     this.#child.onRecovery = () => settings.onRecovery(members);
   }
 
-  /** Whether the last reload has failed, and not because of the new files. */
+  /** Whether the last reload failed for a reason other than the new files. */
   get failed(): boolean {
     return this.#failed;
   }
 
-  /** After a failed reload, the time before which it is not repeated for the same files, in milliseconds since 1970. */
+  /** After a failed reload, the earliest time at which the same files are retried, in epoch milliseconds. */
   get heldUntilMs(): number | undefined {
     return this.#failed ? this.#hold.endMs : undefined;
   }
 
-  /** False until the child process has been started. Any other service is assumed to run. */
+  /** False until the child process has started. Any other service is assumed to be running. */
   get isServiceStarted(): boolean {
     return this.#child?.started ?? true;
   }
 
-  /** Called if the child process must not be started. */
+  /** Prevents the child process from being started. */
   withoutChild(): void {
     this.#child = undefined;
   }
 
-  /** Starts no further reload. Stops the child process, unless `leaveChild` is set. */
+  /** Stops scheduling reloads. Also stops the child process, unless `leaveChild` is set. */
   async close(leaveChild: boolean): Promise<void> {
     clearTimeout(this.#timer);
     this.#hold.clear();
@@ -128,7 +131,7 @@ export class Reloader {
   /** Applies changes that the running service accepts without a reload. */
   async changeLive(): Promise<void> {
     for (const member of this.#members) {
-      // A runtime update applies only a difference, so it cannot confirm the files that it starts from.
+      // A runtime update applies only a diff, so it cannot confirm the files that it is based on.
       const needsReload = member.reload.confirmation !== undefined && !member.isConfirmed;
       if (member.isChanging || member.dueFiles.length === 0 || needsReload || !(await member.changeLive())) continue;
       member.beginReload(member.isConfirmed);
@@ -143,7 +146,7 @@ export class Reloader {
     const isFirst = this.#child !== undefined && !this.#child.started && this.#isComplete;
     if (this.#action === undefined || (this.#action.kind === 'child' && this.#child === undefined)) return;
     if (isFirst) for (const member of this.#members) member.resetConfirmation();
-    // Files that are changed without a reload can wait until their update is complete.
+    // Files that support runtime updates can wait until their update is complete.
     const due = [...this.#members].filter(
       (member) => member.dueFiles.length > 0 && (member.reload.haproxySocket === undefined || !member.isChanging),
     );
@@ -175,7 +178,10 @@ export class Reloader {
     return !noop && !syncOnly && [...this.#members].every((member) => member.isWritten);
   }
 
-  /** Returns whether it is too early for another reload. It then stays due until a later pass or the next start. */
+  /**
+   * Returns whether it is too early for another reload. If so, the reload stays due until a later pass or the next
+   * start.
+   */
   #mustWait(due: readonly Reloadable[]): boolean {
     const intervalMs = Math.max(0, ...due.map((member) => member.reload.minIntervalMs));
     const waitMs = this.#lastMs + intervalMs - performance.now();
@@ -224,7 +230,7 @@ export class Reloader {
     return results.find(({ ok }) => !ok) ?? result;
   }
 
-  /** `refusal`: why the service refused the new files of `restored`. */
+  /** `rejection` is why the service rejected the new files of the members in `restored`. */
   async #finish(members: readonly Reloadable[], restored: readonly Reloadable[] = [], refusal?: Error): Promise<void> {
     for (const member of members) {
       // The files of a removed resource stay marked on disk.
@@ -236,11 +242,11 @@ export class Reloader {
 
   /**
    * Restores the previous files and reloads the service with them. Returns true if that succeeds, which means that the
-   * new files caused the failure and not the service.
+   * new files, not the service, caused the failure.
    */
   async #rollBack(members: readonly Reloadable[], error: Error): Promise<boolean> {
-    // Files that are being changed right now are no longer those that the service refused. Those of a removed resource
-    // may belong to another one by now.
+    // Skip files that are being updated, because they are no longer the ones that the service rejected. Also skip the
+    // files of a removed resource, which may now belong to another resource.
     const idle = members.filter((member) => !member.isChanging && this.#members.has(member));
     const restored: Reloadable[] = [];
     for (const member of idle) if (await member.restore()) restored.push(member);

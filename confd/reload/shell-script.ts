@@ -1,18 +1,18 @@
 /**
- * Finds out how a file name must be quoted at each {@link Slot} of a shell command: in a word, in quotes, in a command
- * substitution, or in the script of another shell (`sh -c '...'`). Follows the grammar of POSIX, with what dash and bash
- * add to it.
+ * Determines how to quote a file name at each {@link Slot} of a shell command: in a word, in quotes, in a command
+ * substitution, or in a nested shell's script (`sh -c '...'`). Follows the POSIX grammar, plus dash and bash
+ * extensions.
  */
 
-/** Rewrites a text so that one level of quoting returns it unchanged. */
+/** Escapes a string so that it survives one level of quoting unchanged. */
 type Quote = (text: string) => string;
 
-/** The place of a file name in a command. */
+/** A file name placeholder in a command. */
 export class Slot {
   readonly name: 'src' | 'dest';
-  /** One for each level around the slot, the outermost first. */
+  /** One quoting function per enclosing level, outermost first. */
   readonly quotes: Quote[] = [];
-  /** The slot is part of a text in an unknown language, such as a program for `python3 -c`. */
+  /** Whether the slot is embedded in an unknown language, such as a `python3 -c` script. */
   isForeign = false;
   /** The character after the slot if it may separate fields, as in `docker run -v {{src}}:/etc/app.conf`. */
   separator = '';
@@ -26,9 +26,9 @@ export class Slot {
 export type Piece = string | Slot;
 type Word = Piece[];
 
-/** Names that mean the same with and without quotes, in every shell. */
+/** Matches names that need no quoting in any shell. */
 const PLAIN = /^[\w@%+=:,./-]+$/;
-/** Stands for the unknown result of an expansion. */
+/** Placeholder for the unknown result of an expansion. */
 const EXPANDED = 'x';
 
 const escaping =
@@ -45,12 +45,12 @@ const inComment: Quote = (text) => text.replaceAll('\n', ' ');
 const SHELLS = /^(?:sh|bash|dash|ash|ksh|mksh|zsh)$/;
 /** Programs that pass the word after `-c` to a shell. */
 const SHELL_STARTERS = /^(?:su|runuser|sg|flock|script)$/;
-/** Programs that make a new command out of all their words. */
+/** Programs that join their arguments into a new command. */
 const JOINERS = /^(?:eval|ssh|watch|parallel)$/;
-/** Programs for which a word is only text. */
+/** Programs that treat their arguments as plain text. */
 const PRINTERS = /^(?:echo|printf|logger)$/;
 const BEFORE_A_PROGRAM = /^(?:if|then|elif|else|while|until|do|time|!|\{|[A-Za-z_]\w*=.*)$/s;
-/** A slot in a word that is a file name or names a file: `{{src}}.bak`, `--config={{src}}`. */
+/** Matches a word that uses a slot as a file path: `{{src}}.bak`, `--config={{src}}`. */
 const FILE_WORD = /^[\w@%+=:,./~-]*(?:\0[\w@%+=:,./~*?-]*)+$/;
 
 function isSlot(piece: Piece | undefined): piece is Slot {
@@ -61,7 +61,7 @@ function textOf(word: Word): string {
   return word.map((piece) => (isSlot(piece) ? '\0' : piece)).join('');
 }
 
-/** Returns the index of the word that a shell started by this command runs as a script, or -1. */
+/** Returns the index of the argument that this command passes to a shell as a script, or -1. */
 function scriptIndex(texts: readonly string[]): number {
   for (const [index, text] of texts.entries()) {
     const program = text.slice(text.lastIndexOf('/') + 1);
@@ -74,7 +74,7 @@ function scriptIndex(texts: readonly string[]): number {
     let at = index + 1;
     for (; /^[-+]./.test(texts[at] ?? ''); at++) {
       if (/^-[A-Za-z]*c/.test(texts[at]!)) hasScript = true;
-      // `-o pipefail`: the name of the option is the next word.
+      // In `-o pipefail`, the option name is the next word.
       if (/^[-+][A-Za-z]*[oO]$/.test(texts[at]!)) at++;
     }
     if (hasScript) return at;
@@ -82,7 +82,7 @@ function scriptIndex(texts: readonly string[]): number {
   return -1;
 }
 
-/** Decides for the slots of one command, given without quotes, what the program does with them. */
+/** Classifies the slots in a command's unquoted words by how the program uses them. */
 export function judgeWords(words: readonly Word[]): void {
   if (!words.some((word) => word.some(isSlot))) return;
   const texts = words.map(textOf);
@@ -118,7 +118,7 @@ export class ShellScript {
     this.#pieces = pieces;
   }
 
-  /** Notes in all slots how to quote. */
+  /** Parses the script and records the required quoting in each slot. */
   read(): void {
     this.#commands(false);
   }
@@ -130,7 +130,7 @@ export class ShellScript {
     return true;
   }
 
-  /** Reads to the end or, inside a substitution, to its closing parenthesis. */
+  /** Parses to the end of the script or, inside a substitution, to its closing parenthesis. */
   #commands(isInner: boolean): void {
     let words: Word[] = [];
     let parentheses = 0;
@@ -155,7 +155,7 @@ export class ShellScript {
         end();
         if (piece === '\n') this.#readHereDocuments();
         if (piece === '(') parentheses++;
-        // Without an opening parenthesis, this one may end a pattern of `case`.
+        // An unmatched closing parenthesis may end a `case` pattern.
         if (piece === ')' && parentheses > 0) parentheses--;
         else if (piece === ')' && cases === 0 && isInner) return;
       }
@@ -163,7 +163,7 @@ export class ShellScript {
     end();
   }
 
-  /** Reads up to a character, which it leaves, and quotes all slots in the same way. */
+  /** Reads up to, but not including, `until`, and applies `quote` to every slot. */
   #take(until: string, quote: Quote | undefined): Word {
     const word: Word = [];
     for (; this.#at < this.#pieces.length && this.#pieces[this.#at] !== until; this.#at++) {
@@ -174,13 +174,13 @@ export class ShellScript {
     return word;
   }
 
-  /** Without `quote`, there is no way to quote at this place. */
+  /** An undefined `quote` means that the slot cannot be quoted at this position. */
   #place(slot: Slot, quote: Quote | undefined): void {
     if (quote === undefined) slot.isForeign = true;
     else slot.quotes.push(quote);
   }
 
-  /** Reads the target of a redirection, which is not an argument of the program. */
+  /** Reads a redirection target, which is not a program argument. */
   #redirection(operator: '<' | '>'): void {
     const isHere = operator === '<' && this.#pieces[this.#at] === '<' && this.#pieces[this.#at + 1] !== '<';
     while (this.#skip('<') || this.#skip('>') || this.#skip('&') || this.#skip('|'));
@@ -226,7 +226,7 @@ export class ShellScript {
     }
   }
 
-  /** Reads up to `end`: the rest of a text in double quotes, or of `${...}`. */
+  /** Reads the rest of a double-quoted string or of `${...}`, up to `end`. */
   #quoted(end: '"' | '}', word: Word, isQuoted: boolean): void {
     for (;;) {
       const piece = this.#pieces[this.#at++];
@@ -243,7 +243,7 @@ export class ShellScript {
     }
   }
 
-  /** Handles what means the same inside and outside double quotes: backslashes and expansions. */
+  /** Handles backslashes and expansions, which are special both inside and outside double quotes. */
   #special(piece: string, word: Word, isQuoted: boolean): void {
     if (piece === '\\') this.#escaped(word, isQuoted);
     else if (piece === '`') this.#backquotes(word, isQuoted);
@@ -254,7 +254,7 @@ export class ShellScript {
   #escaped(word: Word, isQuoted: boolean): void {
     const next = this.#pieces[this.#at];
     if (isSlot(next)) {
-      // The backslash would take the first character of the quoted name.
+      // The backslash would escape the first character of the quoted name.
       this.#place(next, undefined);
       this.#at++;
       word.push('\\', next);
@@ -318,7 +318,7 @@ export class ShellScript {
     }
   }
 
-  /** Reads the rest of `$'...'`, which dash takes for a dollar sign before single quotes. */
+  /** Reads the rest of `$'...'`, which dash parses as a dollar sign followed by a single-quoted string. */
   #ansiQuoted(word: Word): void {
     for (;;) {
       const piece = this.#pieces[this.#at++];

@@ -1,11 +1,11 @@
 /**
- * A renderer with a key file does not repeat what commands and services say. They quote files in any form, also the files
- * of other resources and earlier versions.
+ * A renderer with a key file redacts the output of commands and services, because it can quote files in any form,
+ * including other resources' files and earlier versions.
  */
 import type { CommandResult } from '../../lib/process/command.ts';
 
 export interface Secrecy {
-  /** Whether any target may have an opened secret. */
+  /** Whether any target may contain a decrypted secret. */
   readonly hasSecrets: boolean;
 }
 

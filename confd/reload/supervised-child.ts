@@ -1,6 +1,6 @@
 /**
- * Runs a service as a child process (`exec_cmd`). Starts it when its files exist, signals or restarts it for a reload,
- * and restarts it when it exits. The child writes to the output of the renderer.
+ * Runs a service as a child process (`exec_cmd`). Starts it once its files exist, signals or restarts it to reload, and
+ * restarts it when it exits. The child inherits the renderer's stdout and stderr.
  */
 import type { StdioOptions } from 'node:child_process';
 import { type Logger, silentLogger } from '../../lib/host/log.ts';
@@ -10,14 +10,11 @@ import { exitText } from '../../lib/process/process-group.ts';
 import { Program, STOP_TIMEOUT_MS } from '../../lib/process/program.ts';
 import type { SignalScope } from '../../lib/process/signal-routing.ts';
 
-/**
- * Delay before a child that has exited is restarted; doubles from the minimum to the maximum. It starts again from the
- * minimum if the child ran for longer than the maximum.
- */
+/** Restart backoff, doubling from the minimum to the maximum. Resets if the child ran for longer than the maximum. */
 export const RESTART_MIN_MS = 500;
 export const RESTART_MAX_MS = 30_000;
 
-/** A child that exits this soon after the reload signal is taken to restart in order to load its files. */
+/** An exit this soon after the reload signal counts as a restart to load the new files, not as a crash. */
 const SIGNAL_EXIT_MS = 10_000;
 
 export interface ChildSpec {
@@ -32,14 +29,14 @@ export class SupervisedChild {
   readonly #signal: NodeJS.Signals | undefined;
   scope: SignalScope = 'program';
   log: Logger = silentLogger;
-  /** `isEarly`: within {@link RESTART_MAX_MS} of its start. */
+  /** `isEarly` is true if the child crashed within {@link RESTART_MAX_MS} of starting. */
   onCrash: (outcome: string, isEarly: boolean) => void = () => {};
-  /** Called when a child that has crashed has been running for {@link RESTART_MAX_MS} again. */
+  /** Called once a restarted child has stayed up for {@link RESTART_MAX_MS}. */
   onRecovery: () => void = () => {};
-  /** Resolves when the children that this one may be replacing are gone. */
+  /** Resolves once any children that this child replaces have exited. */
   predecessors: Promise<unknown> = Promise.resolve();
   #signaledMs = Number.NEGATIVE_INFINITY;
-  /** The latest run, which may have ended. */
+  /** The most recent process, which may have exited. */
   #program: Program | undefined;
   #isRunning = false;
   #wanted = false;
@@ -52,12 +49,12 @@ export class SupervisedChild {
     this.#signal = signal;
   }
 
-  /** Whether the child was started and is restarted when it exits. */
+  /** Whether the child has been started and will be restarted if it exits. */
   get started(): boolean {
     return this.#wanted;
   }
 
-  /** The leader of the child's process group, while it is running. */
+  /** PID of the child's process group leader, if it is running. */
   get pid(): number | undefined {
     return this.#isRunning ? this.#program?.pid : undefined;
   }
@@ -75,7 +72,7 @@ export class SupervisedChild {
     return { ok: this.#wanted, outcome: this.#wanted ? 'started' : exitText(await program.ended), output: '' };
   }
 
-  /** Resolves when the child's whole process group is gone. */
+  /** Resolves once the child's entire process group has exited. */
   async stop(): Promise<void> {
     this.#wanted = false;
     this.#restart.abort();

@@ -1,18 +1,18 @@
 /**
- * The child processes of `exec_cmd`. They outlive a renderer that is replaced because the settings were reloaded: the next
- * one takes over those that it has a resource for, without a restart.
+ * Registry of `exec_cmd` child processes. They survive a settings reload: the new renderer adopts every child that it
+ * still has a resource for, without restarting it.
  */
 import type { Logger } from '../../lib/host/log.ts';
 import { type ChildSpec, SupervisedChild } from './supervised-child.ts';
 
 export class SupervisedChildren {
-  /** By command and signal. */
+  /** Keyed by command and signal. */
   readonly #children = new Map<string, SupervisedChild>();
   /** Children that belong to a renderer. */
   readonly #taken = new Set<SupervisedChild>();
   readonly #new = new Set<SupervisedChild>();
 
-  /** Returns the child for a command. It may be running already. */
+  /** Returns the child for a command, which may already be running. */
   take({ command, signal, scope }: ChildSpec, log: Logger): SupervisedChild {
     const id = JSON.stringify([command, signal]);
     const child = this.#children.get(id) ?? new SupervisedChild(command, signal);
@@ -25,15 +25,15 @@ export class SupervisedChildren {
   }
 
   /**
-   * Delays the children created since the last call until `stopped` resolves. An edited command is a new child, which
-   * needs the ports and files of the old one.
+   * Delays the children created since the last call until `stopped` resolves. Editing a command creates a new child,
+   * which needs the old child's ports and files.
    */
   startNewAfter(stopped: Promise<unknown>): void {
     for (const child of this.#new) child.predecessors = stopped;
     this.#new.clear();
   }
 
-  /** Called when a renderer ends. Its child keeps running until another one takes it, or until it is stopped. */
+  /** Called when a renderer shuts down. The child keeps running until another renderer acquires it or it is stopped. */
   leave(child: SupervisedChild): void {
     this.#taken.delete(child);
   }
@@ -45,7 +45,7 @@ export class SupervisedChildren {
     await child.stop();
   }
 
-  /** Stops all children that belong to no renderer. */
+  /** Stops all children that no renderer owns. */
   async stopLeft(): Promise<void> {
     const left = [...this.#children.values()].filter((child) => !this.#taken.has(child));
     await Promise.all(left.map((child) => this.stop(child)));

@@ -1,18 +1,21 @@
 /**
- * Remembers for each target the version of its template whose output was last accepted, so that updates go on while the
- * newest version is broken. Outlives changes of the resource and of the settings, but not the process.
+ * Tracks the last template version that produced accepted output for each target, so that updates continue while the
+ * latest version is broken. Survives resource and settings changes, but not a process restart.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { TemplateResource } from '../resources/template-resource.ts';
 import type { CompiledTemplate } from '../templates/template-engine.ts';
 
-/** Returns what decides which keys a template sees. With other keys, an old version could render an empty list. */
+/**
+ * Returns the settings that determine which keys a template sees. With different keys, an old version could render an
+ * empty list.
+ */
 function view({ prefix, scopes, forEach }: TemplateResource): unknown {
   return { prefix, scopes, forEach };
 }
 
 export class AcceptedTemplates {
-  /** By target. */
+  /** Keyed by target path. */
   readonly #kept = new Map<string, { readonly resource: TemplateResource; readonly template: CompiledTemplate }>();
 
   keep(resource: TemplateResource, template: CompiledTemplate): void {
@@ -24,7 +27,7 @@ export class AcceptedTemplates {
     return kept !== undefined && isDeepStrictEqual(view(kept.resource), view(resource)) ? kept.template : undefined;
   }
 
-  /** Forgets all other targets. */
+  /** Drops every target that is not in `dests`. */
   retain(dests: ReadonlySet<string>): void {
     for (const dest of this.#kept.keys()) if (!dests.has(dest)) this.#kept.delete(dest);
   }

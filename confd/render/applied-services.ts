@@ -1,4 +1,4 @@
-/** Describes for `--publish` which services a file uses, and with which instances it was last written and reloaded. */
+/** Tracks, for `--publish`, which services a file uses and which instances it was last written and reloaded with. */
 import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import {
@@ -17,7 +17,7 @@ import type { TemplateResource } from '../resources/template-resource.ts';
 import type { ServiceCatalog } from '../services/service-catalog.ts';
 import type { ServiceReader } from '../services/service-reader.ts';
 
-/** By service. {@link ALL_SERVICES} stands for those without instances, if the template lists all. */
+/** Keyed by service. If the template lists all services, {@link ALL_SERVICES} represents those with no instances. */
 export type ServiceLists = ReadonlyMap<string, AppliedList>;
 
 /** Returns the layout and service of a path in the default layouts; {@link ALL_SERVICES} for the layout itself. */
@@ -26,7 +26,7 @@ function locate(path: string): [InstanceLayout, string] | undefined {
   return layout && [layout, path.split('/', 3)[2] ?? ALL_SERVICES];
 }
 
-/** A file that reads a service in two ways has applied a layout only if both agree. */
+/** If a file reads a service in two ways, a layout counts as applied only when both reads agree. */
 function combine(a: AppliedList | undefined, b: AppliedList): AppliedList {
   if (a === undefined) return b;
   const [address, json] = INSTANCE_LAYOUTS.map((layout) => {
@@ -42,9 +42,9 @@ const unapplied = ({ address, json }: AppliedList): AppliedList => ({ address: a
 export class AppliedServices {
   readonly #tree: KeyTree;
   readonly #catalog: ServiceCatalog | undefined;
-  /** By service, until it changes: what the catalog and each layout in the tree have. */
+  /** Instance lists from the catalog and from each layout in the tree, cached per service until it changes. */
   readonly #lists = new Map<string, Partial<Record<InstanceLayout | 'catalog', AppliedList>>>();
-  /** The services that changed last, latest last. */
+  /** Recently changed services, oldest first. */
   readonly #recent = new Set<string>();
 
   constructor(tree: KeyTree, catalog: ServiceCatalog | undefined) {
@@ -67,7 +67,9 @@ export class AppliedServices {
     if (this.#recent.size > PUBLISHED_SERVICES_MAX && oldest !== undefined) this.#recent.delete(oldest);
   }
 
-  /** The present instances of the services that a render has read, as keys or through `service` (`used`). */
+  /**
+   * Captures the current instances of the services that a render read, either as keys or through `service` (`used`).
+   */
   capture(
     resource: TemplateResource,
     reads: Reads,
@@ -78,7 +80,7 @@ export class AppliedServices {
     const add = (name: string, list: AppliedList): void =>
       void lists.set(name, combine(lists.get(name), resource.holds ? list : { ...list, held: undefined }));
     const catalog = this.#catalog;
-    // An empty service in the report means that the template asks for it by name.
+    // A service with no instances appears in the report only if the template requests it by name.
     const others = used.has(ALL_SERVICES) ? (catalog?.names() ?? []) : [];
     const hasInstances = (name: string): boolean => catalog!.recordsOf(name).length + catalog!.heldIds(name).length > 0;
     for (const name of new Set([...used, ...others.filter(hasInstances)])) {
@@ -93,7 +95,9 @@ export class AppliedServices {
     return lists;
   }
 
-  /** Updates the lists of a file that no change has affected, except those whose templates have yet to be told. */
+  /**
+   * Updates the lists of a file that no change affected, skipping services whose templates have not been notified yet.
+   */
   refresh(applied: ServiceLists | undefined, current: ServiceLists): ServiceLists {
     const lists = new Map(current);
     for (const name of new Set([...current.keys(), ...(applied?.keys() ?? [])])) {
@@ -105,7 +109,7 @@ export class AppliedServices {
     return lists;
   }
 
-  /** The fields of the report, for all files of a template. */
+  /** Returns the report fields for all of a template's files. */
   describe(
     files: readonly ServiceLists[],
   ): Pick<PublishedTemplate, 'services' | 'otherServices' | 'servicesTruncated'> {
@@ -113,7 +117,7 @@ export class AppliedServices {
     for (const lists of files) for (const [name, list] of lists) all.set(name, combine(all.get(name), list));
     const otherServices = all.get(ALL_SERVICES);
     all.delete(ALL_SERVICES);
-    // In a truncated report, a service that has lost its last instance must be named too.
+    // A truncated report must still name a service that has lost its last instance.
     const isTruncated = all.size > PUBLISHED_SERVICES_MAX;
     const latest = [...this.#recent].filter(
       (name) => name !== ALL_SERVICES && (all.has(name) || (isTruncated && otherServices)),
@@ -191,7 +195,7 @@ export class AppliedServices {
   }
 }
 
-/** The lists of a file that is not up to date: what it has applied, and the services that it has begun to use. */
+/** Returns the lists for an outdated file: the applied lists, plus any services that it has started using. */
 export function withUnapplied(applied: ServiceLists | undefined, current: ServiceLists): ServiceLists {
   return new Map([...[...current].map(([name, list]) => [name, unapplied(list)] as const), ...(applied ?? [])]);
 }

@@ -1,9 +1,9 @@
-/** Collects the changed keys that a target does not show yet. */
+/** Collects key changes that a target does not reflect yet. */
 import { CHANGED_KEYS_MAX } from '../events.ts';
 
 export interface KeyChanges {
   readonly keys: readonly string[];
-  /** Time of the first change, in milliseconds since 1970. */
+  /** Time of the first change, in Unix milliseconds. */
   readonly changedAtMs: number | undefined;
 }
 
@@ -17,7 +17,7 @@ export class ChangedKeys {
     this.#changedAtMs = earliest === Infinity ? undefined : earliest;
   }
 
-  /** Returns all changes, and begins anew. */
+  /** Returns and clears the collected changes. */
   take(): KeyChanges {
     const changes = { keys: [...this.#keys], changedAtMs: this.#changedAtMs };
     this.#keys.clear();

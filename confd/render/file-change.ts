@@ -1,26 +1,26 @@
 /**
- * Changes files that belong together: all of them or none. If a check refuses the output of new versions of templates, the
- * accepted versions are used at once.
+ * Updates a set of related files atomically. If a check rejects the output of new template versions, immediately falls
+ * back to the last accepted versions.
  */
 import type { FailureStage } from '../events.ts';
 import { CheckError } from '../targets/file-check.ts';
 import type { RenderUnit, Step } from './render-unit.ts';
 
 export interface ChangeRules {
-  /** Runs a task when the limit on concurrent tasks allows it. */
+  /** Runs a task within the concurrency limit. */
   run<T>(task: () => Promise<T>): Promise<T>;
-  /** Stops the checks. */
+  /** Aborts the checks. */
   readonly signal: AbortSignal;
-  /** Whether the files must stay as they are for a reason of their resource. */
+  /** Whether the resource currently blocks changes to its files. */
   readonly isBlocked: () => boolean;
-  /** Checks all files in their places. Resolves with the error if that fails. */
+  /** Checks all files in place. Resolves with the error on failure. */
   check(steps: readonly Step[]): Promise<CheckError | undefined>;
 }
 
 type Errors = Map<RenderUnit, unknown>;
 type Steps = readonly { readonly unit: RenderUnit; readonly step: Step }[];
 
-/** Writes the last output of each target to its file. Failures are in the status of the targets. */
+/** Writes each target's latest output to its file. Failures are reported in the target's status. */
 export async function changeFiles(units: readonly RenderUnit[], rules: ChangeRules): Promise<void> {
   const errors = await attempt(units, rules);
   if (errors === undefined) return;
@@ -30,7 +30,10 @@ export async function changeFiles(units: readonly RenderUnit[], rules: ChangeRul
   for (const unit of units) unit.giveUp(errors.get(unit));
 }
 
-/** Replaces outputs of new versions of templates by those of the accepted ones. Returns false if that is impossible. */
+/**
+ * Replaces the output of new template versions with that of the last accepted versions. Returns false if no fallback is
+ * available.
+ */
 export function wantAccepted(units: readonly RenderUnit[], stage: FailureStage, error: unknown): boolean {
   const outputs = units.map((unit) => (unit.isBlocked ? 'none' : unit.wanted.acceptedOutput));
   if (outputs.includes('none') || !outputs.includes('other')) return false;
@@ -38,7 +41,7 @@ export function wantAccepted(units: readonly RenderUnit[], stage: FailureStage, 
   return true;
 }
 
-/** Resolves with undefined if the files are changed, or else with the errors of those that have prevented it. */
+/** Resolves with undefined on success, or with the errors of the units that prevented the change. */
 async function attempt(units: readonly RenderUnit[], rules: ChangeRules): Promise<Errors | undefined> {
   const errors: Errors = new Map();
   const isRisky = units.some(({ wanted }) => wanted.acceptedOutput === 'other');
@@ -61,7 +64,7 @@ async function attempt(units: readonly RenderUnit[], rules: ChangeRules): Promis
   return errors;
 }
 
-/** Writes the files and checks them in their places. Adds to `errors` what fails. */
+/** Writes the files and checks them in place. Records failures in `errors`. */
 async function write(steps: Steps, rules: ChangeRules, errors: Errors): Promise<void> {
   for (const { unit, step } of steps) {
     try {

@@ -1,8 +1,9 @@
 /**
- * Runs templates on one state of the keys, and opens the sealed values that they read.
+ * Renders templates against one snapshot of the keys, decrypting any encrypted values that they read.
  *
- * A template can turn a secret into anything, so no search would find it in an output or an error. A template that has
- * read a secret therefore runs a second time, on the sealed texts. People get to see only what that run gives as well.
+ * A template can transform a secret arbitrarily, so searching the output or an error for it is unreliable. A template
+ * that reads a secret is therefore rendered a second time, against the ciphertext. Users see only what that second run
+ * also produces.
  */
 import type { SecretKeys } from '../../client/secrets/secret-keys.ts';
 import { messageOf } from '../../lib/host/log.ts';
@@ -31,13 +32,13 @@ export class OpeningRender {
   readonly #keys: SecretKeys | undefined;
   readonly #item: string | undefined;
   readonly #reader: Reader;
-  /** For the second run. Undefined until a secret has been opened. */
+  /** Reader for the second run. Undefined until a secret has been decrypted. */
   #sealedReader: Reader | undefined;
   #sealedKey: string | undefined;
-  /** Why the present run could not open a value. */
+  /** Why the current run could not decrypt a value. */
   #refusal: Error | undefined;
 
-  /** `item`: with `for_each`, the key of this file as the template sees it. */
+  /** With `for_each`, `item` is this file's key as the template sees it. */
   constructor(
     resource: TemplateResource,
     tree: KeyTree,
@@ -56,12 +57,12 @@ export class OpeningRender {
     this.services = new ServiceReader(catalog, this.#reader, resource.holds);
   }
 
-  /** Everything that the runs have read, even if they failed. */
+  /** Everything read so far, including by failed runs. */
   get reads(): Reads {
     return this.#reader.reads;
   }
 
-  /** Whether a path in {@link reads} may have been made of a secret. */
+  /** Whether a path in {@link reads} may be derived from a secret. */
   get hasSecretReads(): boolean {
     const sealed = this.#sealedReader?.reads;
     if (sealed === undefined) return false;
@@ -70,19 +71,19 @@ export class OpeningRender {
     );
   }
 
-  /** The first key with a sealed value that was read. */
+  /** The first key read that has an encrypted value. */
   get sealedKey(): string | undefined {
     return this.#sealedKey;
   }
 
-  /** What the runs have read in vain, because the resource does not request these keys. */
+  /** Warning about reads that returned nothing because the resource does not request those keys. */
   get outside(): string | undefined {
     const outside = outsideKeys(this.#resource, this.#reader);
     if (outside === undefined || this.#sealedReader === undefined) return outside;
     return outside === outsideKeys(this.#resource, this.#sealedReader) ? outside : SECRET_OUTSIDE;
   }
 
-  /** Throws if the template fails, or reads a value that cannot be opened. */
+  /** Throws if the template fails or reads a value that cannot be decrypted. */
   run(template: CompiledTemplate, names: NameCache, now: Date): FileContent {
     this.#refusal = undefined;
     const content = this.#attempt(template, this.#reader, { names, now, services: this.services });

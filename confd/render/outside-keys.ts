@@ -1,6 +1,6 @@
 /**
- * Finds reads outside the `keys` of a resource. As in confd, they find nothing, so that a forgotten path in `keys` gives
- * an empty list instead of an error.
+ * Detects reads outside a resource's `keys`. As in confd, such reads return nothing, so a path missing from `keys`
+ * yields an empty list instead of an error.
  */
 import { selectsVariable } from '../keys/backends/environment.ts';
 import { KeyTree } from '../keys/key-tree.ts';
@@ -8,14 +8,14 @@ import { Reader } from '../keys/reader.ts';
 import { inScope } from '../keys/scope.ts';
 import { readableScopes, type TemplateResource } from '../resources/template-resource.ts';
 
-/** Limit on the paths named in one message. */
+/** Maximum number of paths listed in one message. */
 const NAMED_MAX = 5;
 
 const COMMENT = /\{\{[-~]?\s*(?:\/\*[\s\S]*?\*\/|!--[\s\S]*?--|![\s\S]*?)\s*[-~]?\}\}/g;
 const ACTION = /\{\{[\s\S]*?\}\}/g;
 const CALL = /\b(gets?|getvs?|exists|ls|lsdir)\s+(?:"([^"\\\n]*)"|'([^'\\\n]*)'|`([^`]*)`)/g;
 
-/** Returns whether `keys` includes a variable at or below this path, which may not be set. */
+/** Returns whether `keys` includes an environment variable, possibly unset, at or under this path. */
 function mayBeVariable({ variables, prefix, scopes }: TemplateResource, path: string): boolean {
   const whole = prefix + path;
   return (
@@ -23,7 +23,7 @@ function mayBeVariable({ variables, prefix, scopes }: TemplateResource, path: st
   );
 }
 
-/** Returns one sentence about the paths that were read in vain and what to do, or undefined if there are none. */
+/** Returns a one-sentence warning about out-of-scope reads and how to fix them, or undefined if there are none. */
 export function outsideKeys(resource: TemplateResource, reader: Reader): string | undefined {
   if (reader.outside.size === 0) return undefined;
   const { prefix } = resource;
@@ -39,7 +39,7 @@ export function outsideKeys(resource: TemplateResource, reader: Reader): string 
   return `the template reads ${named}${more}, which "keys" does not cover, so the lookup returns nothing; ${remedy}`;
 }
 
-/** Does the same for the paths that are written literally in the text of a template, without a render. */
+/** Like {@link describeOutsideKeys}, but checks the literal paths in the template source without rendering it. */
 export function literalOutsideKeys(resource: TemplateResource, texts: readonly string[]): string | undefined {
   const reader = new Reader(new KeyTree(), resource.prefix, readableScopes(resource));
   for (const text of texts) {

@@ -1,4 +1,4 @@
-/** The files that a resource with `max_parallel` can run with besides those of its last render. */
+/** Alternatives to the latest render for a resource with `max_parallel`: the files on disk and the group's baseline. */
 import { createHash } from 'node:crypto';
 import type { BaselineValues } from '../../client/rollout/baseline.ts';
 import { byteStringToUtf8, fromByteString } from '../../core/util/bytes.ts';
@@ -16,7 +16,7 @@ export type Files = readonly Output[];
 export interface FilesOnDisk {
   readonly id: string;
   readonly files: Files;
-  /** Whether the service may not have loaded them. */
+  /** Whether the service may not have loaded the files yet. */
   readonly isReloadPending: boolean;
 }
 
@@ -44,12 +44,12 @@ export async function readFiles(
     if (content === undefined) return undefined;
     isInSync &&= current.inSync;
     isReloadPending ||= current.reloadPending;
-    // Without a mode, a file with secrets is never readable by others.
+    // Unless a mode is configured, a file with secrets is never world-readable.
     const mayHaveSecrets = hasSecrets && (mode !== undefined || ((current.mode ?? 0) & READABLE_BY_OTHERS) === 0);
     const sealed = mayHaveSecrets ? Buffer.alloc(0) : undefined;
     files.push({ ...output, content, sealed, outside: undefined, version: versionOf(content) });
   }
-  // A new mode or owner causes a reload, too, so it needs a turn.
+  // A mode or owner change also triggers a reload, so it needs a turn.
   return { id: (isInSync ? '' : 'disk:') + identifyFiles(files), files, isReloadPending };
 }
 

@@ -1,6 +1,6 @@
 /**
- * Connects a resource with `max_parallel` to its group's rollout. The files of each render are only offered; they are
- * written when the rollout makes them its target, which is also how the previous files come back.
+ * Connects a resource with `max_parallel` to its group's rollout. Each render only offers its files; they are written
+ * once the rollout selects them as its target. Rollbacks restore the previous files the same way.
  */
 import { createHash } from 'node:crypto';
 import type { EtcdClient } from '../../client/kv/api.ts';
@@ -22,7 +22,7 @@ import type { RenderUnit } from './render-unit.ts';
 import type { UnitSettings } from './unit-types.ts';
 
 const PROBE_INTERVAL_MS = 2_000;
-/** Failed probes in a row that make the service unhealthy. */
+/** Consecutive probe failures before the service is considered unhealthy. */
 const PROBE_FALL = 2;
 
 export interface RolloutStore {
@@ -32,17 +32,17 @@ export interface RolloutStore {
 
 export interface PacingSettings extends UnitSettings {
   mirror: KeySource;
-  /** Undefined if resources cannot take turns. */
+  /** Undefined if rollouts are unavailable. */
   rolloutStore: RolloutStore | undefined;
   /** Called when the status of a resource may have changed. */
   onSettled(): void;
 }
 
-/** What the resource's reload group provides. */
+/** Callbacks provided by the resource's reload group. */
 export interface PacingHost {
   /** Starts a pass. */
   rerun(): void;
-  /** False while the renderer has yet to start the service. */
+  /** False until the renderer has started the service. */
   isServiceStarted(): boolean;
 }
 
@@ -56,7 +56,7 @@ const STAGE_REASONS: Partial<Record<Failure['stage'], string>> = {
   reload: 'failed its reload or probe_cmd',
 };
 
-/** Returns why the resource must not take turns, if its loaded templates show a reason. */
+/** Returns the reason why the resource's loaded templates are incompatible with a rollout, if any. */
 export function findPacingConflict({ rollout, templates }: Resource, cache: TemplateCache): string | undefined {
   if (rollout === undefined || !templates.some(({ src }) => cache.textsOf(src).some(listsServices))) return undefined;
   return 'max_parallel cannot be used with a template that lists services, because removing a dead instance must not wait for a turn';
@@ -83,9 +83,9 @@ export class Pacing {
   readonly #closed = new AbortController();
   #newest: Offer<Content> | undefined;
   #isStarted = false;
-  /** The ID of the target that the last pass has written, until its reload has ended. */
+  /** ID of the target written by the last pass. Cleared when its reload finishes. */
   #writing: string | undefined;
-  /** Why the latest values have failed. It can quote them, so the rollout records get only the stage. */
+  /** Why the latest values failed. The message can quote them, so rollout records include only the stage. */
   #cause: Failure | undefined;
   #probing: Promise<void> | undefined;
 
@@ -115,27 +115,27 @@ export class Pacing {
     return this.#isStarted ? this.#rollout.status : undefined;
   }
 
-  /** Whether the files on disk are older than the last render on purpose. */
+  /** Whether the files on disk are deliberately held back from the last render. */
   get isHolding(): boolean {
     return this.#isStarted && this.#rollout.state.target.id !== this.#newest?.id;
   }
 
-  /** Whether the service has yet to prove that it works with the files on disk. */
+  /** Whether the service is still being verified against the files on disk. */
   get isVerifying(): boolean {
     const kind = this.#isStarted ? this.#rollout.state.phase.kind : undefined;
     return kind === 'restarting' || kind === 'curing';
   }
 
-  /** The releases of the files on disk, while the service runs with those instead of the last render. */
+  /** Releases of the files on disk, while the service is using those files instead of the last render. */
   get heldReleases(): Origin['releases'] | undefined {
     const isWaiting = this.isHolding && !this.isVerifying && this.#rollout.state.health.kind === 'healthy';
     if (!isWaiting && this.failure === undefined) return undefined;
-    // Files that were found on disk have no known release, but a host that reports nothing is not listed at all.
+    // Preexisting files have no known release. Report 0, because a host that reports nothing is not listed at all.
     const { releases } = this.#rollout.target;
     return Object.fromEntries(Object.keys(this.#newest!.payload.releases).map((key) => [key, releases[key] ?? 0]));
   }
 
-  /** Set while the last render is the one that this host has failed with. */
+  /** Set if the last render failed on this host. */
   get failure(): Failure | undefined {
     const failure = this.#isStarted ? this.#rollout.state.failure : undefined;
     if (failure === undefined || failure.values.id !== this.#newest?.id) return undefined;
@@ -143,7 +143,7 @@ export class Pacing {
     return { stage, message: `this host ${failure.reason}${message === undefined ? '' : `: ${message}`}` };
   }
 
-  /** Whether a change of `key` changes the stamps, even if no template reads it. */
+  /** Whether a change to `key` affects the stamps, even if no template reads it. */
   covers(key: string): boolean {
     return this.#prefixes.some((prefix) => inScope(prefix.slice(0, -1), key));
   }
@@ -160,7 +160,7 @@ export class Pacing {
       assignments.map((each) => [each.prefix, canaries.includes(each) ? each.canary! : each.stable]),
     );
     const local = createHash('sha256').update(JSON.stringify(templateTexts)).digest('hex').slice(0, 16);
-    // A canary changes no key, so the revision of the keys does not include its record.
+    // A canary changes no keys, so the key revision does not cover the canary record.
     const latest =
       canaries.length === 0 ? revision : Math.max(revision, this.#settings.mirror.releases!.canaryRevision);
     const origin = { revision: latest, releases, local, canaries: canaries.map(({ prefix }) => prefix) };
@@ -168,14 +168,14 @@ export class Pacing {
     if (this.#isStarted) this.#rollout.offer(this.#newest);
   }
 
-  /** Makes the rollout's target the wanted output of each file. Resolves with false if nothing must be written now. */
+  /** Pins each file's desired output to the rollout's target. Resolves with false if nothing should be written yet. */
   async admit(): Promise<boolean> {
     if (this.#newest === undefined || this.#closed.signal.aborted) return false;
     if (!this.#isStarted) await this.#start(this.#newest);
     const { target, startedMs } = this.#rollout.state;
     const isDue = startedMs === undefined;
     if (isDue) this.#writing = target.id;
-    // Without a turn, only files that were changed by hand are repaired.
+    // Outside a turn, only manually modified files are repaired.
     const isAdmitted = isDue || (!this.isHolding && this.#units.every(({ wanted }) => wanted.output !== undefined));
     for (const [index, unit] of this.#units.entries()) {
       if (isAdmitted) unit.wanted.pin(target.payload.files[index]!);
@@ -184,7 +184,7 @@ export class Pacing {
     return isAdmitted;
   }
 
-  /** Called after each pass. `isCrashing`: the child process keeps exiting. */
+  /** Called after each pass. `isCrashing` is true if the child process is crash-looping. */
   noteSettled(isCrashing: boolean): void {
     if (!this.#isStarted) return;
     const { target, startedMs } = this.#rollout.state;
@@ -226,7 +226,7 @@ export class Pacing {
           payload: { files, releases: baseline.change.releases },
           origin: undefined,
         };
-        // Only the files on disk can predate an edit of the templates.
+        // Only the files on disk can predate a template edit.
         const isBaseline = baseline?.change.local === newest.origin?.local;
         const candidates = isBaseline ? [rendered && { ...rendered, isBaseline }, existing] : [existing, rendered];
         return candidates.find((candidate) => candidate !== undefined && candidate.id !== newest.id);
@@ -240,7 +240,7 @@ export class Pacing {
       this.#log.info({ resource: this.#resource.file }, "the files will be updated in this host's turn");
   }
 
-  /** `isProbed`: the reload that has just ended has run the probe. */
+  /** `isProbed` is true if the reload that just finished already ran the probe. */
   #confirmHealth(isProbed: boolean): void {
     const hasProbe = this.#resource.reload.probeCommand !== undefined;
     if (isProbed || !hasProbe) this.#rollout.noteHealth(true);

@@ -1,4 +1,4 @@
-/** Describes the state of templates for `--publish`. publisher.ts writes the descriptions to the store. */
+/** Builds the template status for `--publish`. publisher.ts writes it to the store. */
 import { relative } from 'node:path';
 import { OUTPUT_BYTES_MAX, PUBLISHED_READS_MAX, type PublishedTemplate } from '../../model/renderer-report.ts';
 import { summaryOf } from '../keys/reads-summary.ts';
@@ -8,17 +8,17 @@ import { type KeptOutput, keptOutput, type OnDisk, type TargetHistory } from '..
 import type { Failure } from './failure-state.ts';
 import type { KeyIndex, KeyReader, UnitStatus } from './unit-types.ts';
 
-/** Limit on the length of a published error, which may quote the output of a command. */
+/** Maximum length of a published error, which may quote command output. */
 const ERROR_LENGTH_MAX = 4_096;
 
 interface DescribedUnit extends KeyReader {
   readonly resource: TemplateResource;
   readonly history: TargetHistory;
-  /** Whether a path that it has read may have been made of a secret. */
+  /** Whether any path that the unit read may be derived from a secret. */
   readonly hasSecretReads: boolean;
 }
 
-/** One template with its targets, as template-targets.ts has it. */
+/** A template and its targets, as implemented in template-targets.ts. */
 export interface DescribedTemplate {
   readonly resource: TemplateResource;
   readonly engine: PublishedTemplate['engine'];
@@ -32,11 +32,14 @@ export interface DescribedReloads {
   readonly isConfirmed: boolean;
   readonly count: number;
   readonly lastMs: number | undefined;
-  /** Time of the next attempt, if something has failed. */
+  /** Time of the next retry after a failure. */
   readonly retryAtMs: number | undefined;
 }
 
-/** `folder`: the one with the resource files. `readBy` knows what the targets have read. `rejection`: why the service does not run the files. */
+/**
+ * `directory` contains the resource files. `readBy` tracks the keys that each target read. `rejection` is the reason
+ * why the service is not using the files.
+ */
 export function describeTemplate(
   template: DescribedTemplate,
   folder: string,
@@ -83,7 +86,7 @@ export function describeTemplate(
   };
 }
 
-/** Adds the errors of invalid resource files, whose last valid version stays in use. */
+/** Adds errors for invalid resource files, whose last valid version remains in use. */
 export function withFileErrors(
   templates: readonly PublishedTemplate[],
   folder: string,
@@ -100,7 +103,7 @@ export function withFileErrors(
   return all;
 }
 
-/** Joins the texts of several files like `--stdout`: each one follows a line with its path. */
+/** Concatenates several files like `--stdout` does, each preceded by a header line with its path. */
 function joined(
   units: readonly DescribedUnit[],
   pick: (history: TargetHistory) => KeptOutput | undefined,

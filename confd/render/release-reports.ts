@@ -8,7 +8,7 @@ import type { CanaryOverlay, RendererAssignment } from '../keys/releases.ts';
 /** `pending`: a change is in progress. `failed`: the files do not match the current keys. */
 export type Progress = 'pending' | 'failed' | 'done';
 
-/** Limit on the configurations in one template's report. */
+/** Maximum number of configurations in one template's report. */
 const REPORTED_MAX = 100;
 
 export class ReleaseReports {
@@ -28,7 +28,10 @@ export class ReleaseReports {
     }
   }
 
-  /** Adds the release fields, which keep their values while a change is in progress. `running` corrects them. */
+  /**
+   * Adds the release fields, which keep their previous values while a change is in progress. `running` overrides the
+   * running releases.
+   */
   describe(template: PublishedTemplate, progress: Progress, running?: ReleaseReport['runs']): PublishedTemplate {
     const { resource } = template;
     const last = this.#reports.get(resource) ?? { runs: {}, refuses: {} };
@@ -59,7 +62,7 @@ export class ReleaseReports {
     return { runs, refuses };
   }
 
-  /** The configurations that the template has read, or can read if it has not been rendered yet. */
+  /** Returns the configurations that the template has read or, before its first render, could read. */
   #findAssignments({ reads, prefixes }: PublishedTemplate): RendererAssignment[] {
     const paths = reads ?? prefixes.map((prefix) => (prefix.endsWith('/') ? prefix : `${prefix}/`));
     return this.#overlay.assignments
@@ -70,7 +73,9 @@ export class ReleaseReports {
 
 const isAncestor = (path: string, prefix: string): boolean => path.endsWith('/') && prefix.startsWith(path);
 
-/** Everyone who subscribes to `prefix` can read the result. */
+/**
+ * Hides the error if the template reads unrelated prefixes, because every subscriber to `prefix` can read the result.
+ */
 function showError({ error, prefixes }: PublishedTemplate, prefix: string): string | undefined {
   const isForeign = (path: string): boolean =>
     ![prefix, ...DEFAULT_ROOTS].some((own) => `${path}/`.startsWith(own)) && !isSameApplication(`${path}/`, prefix);

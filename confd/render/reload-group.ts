@@ -1,7 +1,7 @@
 /**
- * Schedules the resources that share a reload command; a resource without one has a group of its own. Each pass renders
- * all changed members at one revision, and then lets reloader.ts reload once. Failures are retried. Groups do not wait for
- * each other.
+ * Schedules the resources that share a reload command; a resource without a reload command gets its own group. Each
+ * pass renders all changed members at a single revision, then has reloader.ts reload once. Failures are retried. Groups
+ * run independently.
  */
 
 import { Backoff, withTimeout } from '../../lib/host/wait.ts';
@@ -13,12 +13,12 @@ import type { Slots } from './slots.ts';
 import type { KeyIndex } from './unit-types.ts';
 
 export interface Timing {
-  /** A pass starts after `waitMinMs` without a change, and at the latest `waitMaxMs` after the first change. */
+  /** A pass starts after `waitMinMs` without a change, but no later than `waitMaxMs` after the first change. */
   waitMinMs: number;
   waitMaxMs: number;
   /** Whether a key change after `waitMinMs` of quiet skips the wait, unless its resource needs batching. */
   leadingEdge: boolean;
-  /** Delay before failures are retried; doubles from the minimum to the maximum, with jitter. */
+  /** Retry backoff, doubling from the minimum to the maximum, with jitter. */
   retryMinMs: number;
   retryMaxMs: number;
   /** How long a pass waits for a slow check before it reloads for the other members. */
@@ -37,11 +37,11 @@ export const DEFAULT_TIMING: Timing = {
 export interface GroupSettings extends PacingSettings, ReloaderSettings {
   index: KeyIndex;
   timing: Timing;
-  /** Limits concurrent updates of files across all groups. */
+  /** Limits concurrent file updates across all groups. */
   applySlots: Slots;
 }
 
-/** Limit on renders that are repeated because of new DNS names or services. */
+/** Maximum number of re-renders triggered by newly discovered DNS names or services. */
 const LOOKUP_ROUNDS_MAX = 10;
 
 export class ReloadGroup {
@@ -52,7 +52,7 @@ export class ReloadGroup {
   readonly #applying = new Map<ResourceSet, Promise<void>>();
   /** Changed members whose files were still being updated when a pass started. They need another pass. */
   readonly #postponed = new Set<ResourceSet>();
-  /** Whether the current pass still waits for its members. A member that finishes later needs another pass. */
+  /** Whether the current pass is still waiting for its members. A member that finishes later needs another pass. */
   #collecting = false;
   readonly #closed = new AbortController();
   #timer: NodeJS.Timeout | undefined;
@@ -74,13 +74,13 @@ export class ReloadGroup {
     return this.#members.size;
   }
 
-  /** Whether no change of this member is under way. After a failure, the next attempt may be due. */
+  /** Whether the member has no change in progress. A retry may still be pending after a failure. */
   isSettled(member: ResourceSet): boolean {
     const isDue = this.#dirty.has(member) || this.#postponed.has(member) || this.#applying.has(member);
     return this.#running === undefined && !isDue;
   }
 
-  /** Time of the next retry, in milliseconds since 1970. */
+  /** Time of the next retry, in Unix milliseconds. */
   get retryAtMs(): number | undefined {
     return this.#retryAtMs;
   }
@@ -90,7 +90,7 @@ export class ReloadGroup {
     member.join({ rerun: () => this.runNow([member]), isServiceStarted: () => this.#reloader.isServiceStarted });
   }
 
-  /** Resolves when the member no longer changes its files. A reload that is due stays marked on disk. */
+  /** Resolves once the member has stopped changing its files. A pending reload stays marked on disk. */
   async remove(member: ResourceSet): Promise<void> {
     this.#members.delete(member);
     this.#dirty.delete(member);
@@ -100,7 +100,7 @@ export class ReloadGroup {
     await Promise.all([member.pacing?.close(), this.#applying.get(member)]);
   }
 
-  /** Called when a key or service of a member has changed. Starts or schedules a pass. */
+  /** Called when one of a member's keys or services changes. Starts or schedules a pass. */
   keysChanged(member: ResourceSet): void {
     const { leadingEdge, waitMinMs } = this.#settings.timing;
     const now = performance.now();
@@ -112,7 +112,7 @@ export class ReloadGroup {
     } else this.schedule(member);
   }
 
-  /** Schedules a pass for a changed member, after the wait for more changes. */
+  /** Schedules a debounced pass for a changed member. */
   schedule(member: ResourceSet): void {
     this.#dirty.add(member);
     if (this.#closed.signal.aborted) return;
@@ -144,8 +144,8 @@ export class ReloadGroup {
   }
 
   /**
-   * Stops all checks and starts no new pass. Waits for a reload that is running or due. Then stops the child process,
-   * unless `leaveChild` is set.
+   * Aborts all checks and stops scheduling passes. Waits for any running or pending reload, then stops the child
+   * process unless `leaveChild` is set.
    */
   async close(leaveChild = false): Promise<void> {
     this.#closed.abort();
@@ -176,14 +176,14 @@ export class ReloadGroup {
     do {
       this.#again = false;
       await this.#pass(this.#settings.timing.patienceMs);
-      // The accepted versions of their templates go on at once, with the present keys.
+      // Members whose output was rejected immediately re-render their last accepted templates with the current keys.
       for (const member of this.#members) {
         if (!member.takeRefusal()) continue;
         this.#dirty.add(member);
         this.#again = true;
       }
     } while (this.#again && !this.#closed.signal.aborted);
-    // Set in the same turn as the last check of #again, so that no request for a pass is lost.
+    // Cleared in the same tick as the last check of #needsAnotherPass, so that no pass request is lost.
     this.#running = undefined;
     this.#planRetry();
   }
@@ -210,7 +210,7 @@ export class ReloadGroup {
   async #pass(patienceMs: number): Promise<void> {
     clearTimeout(this.#timer);
     this.#deadlineMs = undefined;
-    // Members that finished after the last pass; the next change of their files would otherwise come first.
+    // Apply live changes for members that finished after the last pass, before their files change again.
     await this.#reloader.changeLive();
     this.#collecting = true;
     const members: ResourceSet[] = [];
@@ -230,9 +230,9 @@ export class ReloadGroup {
       if (!this.#applying.has(member)) member.pacing?.noteSettled(member.crash !== undefined);
   }
 
-  /** Renders the members at one revision. Returns those that were rendered. */
+  /** Renders the members at a single revision. Returns the members that were rendered. */
   async #render(members: readonly ResourceSet[]): Promise<ResourceSet[]> {
-    // A value may arrive right after its key, and a release that is refused for the lack of it is not tried again.
+    // A value may arrive right after its decryption key, and a release rejected for a missing key is not retried.
     if (this.#settings.keyFile !== undefined) await this.#settings.keyFile.refresh();
     const loaded = await Promise.all(members.map((member) => member.load()));
     const ready = members.filter((_member, index) => loaded[index]);
@@ -250,7 +250,8 @@ export class ReloadGroup {
       });
     try {
       await renderAll();
-      // DNS results and services can lead to more names. All members are rendered again, so that they show one revision.
+      // DNS results and services can lead to more lookups. Re-render all members so that they reflect the same
+      // revision.
       for (let round = 0; rendered.some((member) => member.lacksNames); round++) {
         if (round === LOOKUP_ROUNDS_MAX)
           throw new Error(`too many chained DNS or service lookups in the template; the limit is ${LOOKUP_ROUNDS_MAX}`);

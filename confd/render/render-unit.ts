@@ -1,6 +1,6 @@
 /**
- * One target: takes its wanted output (wanted-output.ts) to the disk (target-file.ts) and through the phases of its state
- * (reload-state.ts). file-change.ts does that for files that change together.
+ * Manages one target: writes its desired output (wanted-output.ts) to disk (target-file.ts) and advances its reload
+ * state (reload-state.ts). file-change.ts coordinates files that change together.
  */
 import type { FailureStage } from '../events.ts';
 import type { KeyTree } from '../keys/key-tree.ts';
@@ -40,25 +40,25 @@ export class RenderUnit implements KeyReader {
   readonly #duties: UnitDuties;
   readonly #settings: UnitSettings;
   readonly #failures: FailureState;
-  /** Made the file on disk. */
+  /** The template that produced the file on disk. */
   #writtenBy: CompiledTemplate | undefined;
   #writtenVersion: string | undefined;
-  /** The instances in the file on disk, and in the one that the service has loaded. */
+  /** The instances in the file on disk and in the file that the service has loaded, respectively. */
   #writtenServices: ServiceLists | undefined;
   #appliedServices: ServiceLists | undefined;
-  /** Whether the service was confirmed to use the file that it loaded last. Undefined until the disk has been read. */
+  /** Whether the service's last reload of the file was confirmed. Undefined until the disk has been read. */
   #isConfirmed: boolean | undefined;
-  /** Whether the running reload confirms the file if it succeeds. */
+  /** Whether the in-flight reload will confirm the file if it succeeds. */
   #isConfirming = false;
-  /** The last output that was told to the history. */
+  /** Version of the last output recorded in the history. */
   #toldVersion: string | undefined;
-  /** Compare with the disk, even if the output is unchanged. */
+  /** Forces a comparison with the disk, even if the output is unchanged. */
   #compare = true;
   #revision = 0;
 
   /**
-   * `accepted`: the version of the template that was last accepted for this target, if any. `item`: with `for_each`, the
-   * key of this file as the template sees it.
+   * `accepted` is the last accepted template version for this target, if any. With `for_each`, `item` is this file's
+   * key as the template sees it.
    */
   constructor(
     resourceId: string,
@@ -100,13 +100,13 @@ export class RenderUnit implements KeyReader {
     return this.isRemoved && this.state.phase === 'loaded';
   }
 
-  /** Whether the service has yet to load a file that a new version of the template has made. */
+  /** Whether the service has yet to load a file produced by a new template version. */
   get isByNewTemplate(): boolean {
     const { accepted } = this.wanted.run;
     return this.state.isDue && accepted !== undefined && ![undefined, accepted].includes(this.#writtenBy);
   }
 
-  /** Identifies the file on disk. Undefined if it is a restored one. */
+  /** Identifies the file on disk. Undefined after a restore. */
   get writtenVersion(): string | undefined {
     return this.#writtenVersion;
   }
@@ -126,7 +126,7 @@ export class RenderUnit implements KeyReader {
     if (current === undefined) return undefined;
     const isUpToDate = !wanted.isStale && wanted.output === undefined && state.phase === 'loaded' && !this.isRemoved;
     if (!isUpToDate) return withUnapplied(this.#appliedServices, current);
-    // A change that does not affect what the template reads causes no render, and is applied by that fact.
+    // A change that does not affect the template's reads triggers no render, so it counts as applied.
     this.#appliedServices = this.#settings.appliedServices?.refresh(this.#appliedServices, current);
     return this.#appliedServices;
   }
@@ -152,7 +152,7 @@ export class RenderUnit implements KeyReader {
     this.wanted.noteChange(key);
   }
 
-  /** Renders with the accepted version. Without `possible`, the failure of the newest one is that of the target. */
+  /** Renders with the accepted version. If `possible` is false, fails the target with the latest version's error. */
   renderAccepted(possible: boolean, tree: KeyTree, revision: number): Reads | undefined {
     const { run } = this.wanted;
     try {
@@ -164,19 +164,19 @@ export class RenderUnit implements KeyReader {
     return run.reads;
   }
 
-  /** Called when the key of this file no longer exists. */
+  /** Called when this file's key no longer exists. */
   remove(revision: number): void {
     if (!this.isRemoved || this.wanted.isStale) this.wanted.remove(revision);
   }
 
-  /** Called when the key of this file exists. If the file was removed, it is written again. */
+  /** Called when this file's key exists. Rewrites the file if it was removed. */
   revive(): void {
     if (this.isRemoved) this.force();
   }
 
   /**
-   * Prepares the last output for the disk. Resolves with undefined if there is nothing to do. Rejects if the output must
-   * not be used. With `isRisky`, the previous file is kept in any case.
+   * Stages the latest output. Resolves with undefined if there is nothing to do, and rejects if the output must not be
+   * used. If `isRisky` is set, the previous file is always kept.
    */
   async stage(isRisky: boolean, signal: AbortSignal): Promise<Step | undefined> {
     const { output } = this.wanted;
@@ -209,7 +209,7 @@ export class RenderUnit implements KeyReader {
     if (this.wanted.output !== undefined && !this.state.isDue) this.#failures.clear();
   }
 
-  /** Replaces the target. If that fails, {@link drop} must follow. */
+  /** Replaces the target. On failure, the caller must call {@link drop}. */
   async write(step: Step): Promise<void> {
     await this.file.write(step.file);
     step.isWritten = true;
@@ -240,7 +240,10 @@ export class RenderUnit implements KeyReader {
     }
   }
 
-  /** Called when the last output cannot be used now, with the error if it is this file's. It is rendered again later. */
+  /**
+   * Discards the latest output, which cannot be used now and will be re-rendered later. Pass `error` if this file
+   * caused the failure.
+   */
   giveUp(error?: unknown): void {
     const { output } = this.wanted;
     if (output !== undefined) {
@@ -256,7 +259,7 @@ export class RenderUnit implements KeyReader {
     this.#failures.fail(stage, error);
   }
 
-  /** Restores the previous file after a failed reload. Returns false if none is kept. Never rejects. */
+  /** Restores the previous file after a failed reload. Returns false if there is no previous file. Never rejects. */
   async restore(): Promise<boolean> {
     this.force();
     try {
@@ -272,7 +275,7 @@ export class RenderUnit implements KeyReader {
     }
   }
 
-  /** Makes the written file due again, if its reload must be confirmed. */
+  /** Marks the written file as pending again if its reload must be confirmed. */
   resetConfirmation(): void {
     if (!this.#duties.confirms) return;
     this.#isConfirmed = false;
@@ -306,9 +309,9 @@ export class RenderUnit implements KeyReader {
     this.#tellHistory(output);
   }
 
-  /** Called when it is certain which output is used, because a render may be followed by one with an earlier template. */
+  /** Called only once the output is final, because a render may be superseded by a fallback to an earlier template. */
   #tellHistory({ version, content, sealed, revision }: Output): void {
-    // A value that is sealed with a new key changes what is shown, but not the file.
+    // Re-encrypting a value with a new key changes the displayed output but not the file.
     const told = sealed === undefined ? version : version + versionOf(sealed);
     if (told !== this.#toldVersion) this.history.rendered(sealed ?? content, revision);
     this.#toldVersion = told;

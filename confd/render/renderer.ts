@@ -1,6 +1,6 @@
 /**
- * The renderer: keeps the targets of all resources in one confd folder up to date with one source of keys. Reloads
- * changed definitions and compares the targets with the disk at every interval.
+ * The renderer keeps the targets of all resources in a confd directory in sync with a key source. It reloads changed
+ * definitions and reconciles the targets with the disk at every interval.
  */
 
 import { relative } from 'node:path';
@@ -46,17 +46,17 @@ import { ResourceSet } from './resource-set.ts';
 import { Slots } from './slots.ts';
 import type { KeyReader, UnitStatus } from './unit-types.ts';
 
-/** Limit on targets that are compared, checked and swapped concurrently. */
+/** Maximum number of targets that are compared, checked and swapped concurrently. */
 export const APPLY_CONCURRENCY_MAX = 16;
 /** Limit on concurrent reloads. */
 export const RELOAD_CONCURRENCY_MAX = 16;
-/** Delay after the last change in conf.d before it is read again, because several files often change together. */
+/** Debounce delay before conf.d is re-read, because several files often change together. */
 const DEFINITIONS_WAIT_MS = 50;
 /** Interval for checking whether the first renders are complete. */
 const READY_CHECK_MS = 50;
 
 export interface RendererOptions {
-  /** Folder with `conf.d/` and `templates/`. */
+  /** Directory that contains `conf.d/` and `templates/`. */
   confDir: string;
   log: Logger;
   prefix?: string;
@@ -66,45 +66,47 @@ export interface RendererOptions {
   noop?: boolean;
   syncOnly?: boolean;
   keepStageFile?: boolean;
-  /** Opens sealed values. Without it, templates get them as they are. */
+  /** Decrypts encrypted values. If unset, templates receive the ciphertext. */
   keyFile?: SecretKeyFile | undefined;
-  /** The store behind `service` and `services`. By default, the origin of the keys if that is a client. */
+  /** The store that backs `service` and `services`. Defaults to the key origin if that is a client. */
   services?: ServiceOrigin | undefined;
-  /** Where resources with `max_parallel` take turns. Without it, they reload at once. */
+  /** Coordinates rollouts for resources with `max_parallel`. If unset, they reload immediately. */
   rolloutStore?: RolloutStore | undefined;
   timing?: Partial<Timing>;
   hooks?: RendererHooks;
-  /** Called when `run` has rendered every resource once or failed to. */
+  /** Called once `run` has attempted to render every resource. */
   onReady?: () => void;
-  /** Child processes that outlive this renderer. The caller stops them. By default, they end with the renderer. */
+  /**
+   * Child processes that outlive this renderer; the caller must stop them. By default, children stop with the renderer.
+   */
   children?: SupervisedChildren;
-  /** Versions of templates that an earlier renderer of this process has used. */
+  /** Template versions accepted by an earlier renderer in this process. */
   accepted?: AcceptedTemplates;
-  /** Fires when the program was told to stop. A running reload then says that it is waited for. */
+  /** Fires when the process is asked to stop. An in-flight reload then logs that shutdown is waiting for it. */
   stopping?: AbortSignal;
   /** Receives the state of all templates whenever it may have changed. */
   publisher?: StatusPublisher;
-  /** Prints the diff of noop; discarded if absent. */
+  /** Prints the noop diff. If unset, the diff is discarded. */
   print?: (text: string) => void;
-  /** Receives the content of each target instead of the disk: nothing is compared, written or run. */
+  /** If set, receives each target's content, and nothing is compared, written or run. */
   show?: (dest: string, content: Buffer) => void;
 }
 
-/** Where the renderer publishes the state of its templates. publisher.ts implements it. */
+/** Receives the status of the renderer's templates. Implemented in publisher.ts. */
 export interface StatusPublisher {
-  /** Whether it needs the outputs of the templates. */
+  /** Whether the publisher needs the rendered output. */
   readonly withOutput: boolean;
   /** `read` returns the current state when it is called. */
   update(read: () => readonly PublishedTemplate[]): void;
 }
 
 export interface ResourceStatus extends UnitStatus {
-  /** Time of the next retry after a failure, in milliseconds since 1970. */
+  /** Time of the next retry after a failure, in Unix milliseconds. */
   nextRetryMs: number | undefined;
 }
 
 export interface RunOptions {
-  /** `watch` follows the store; `poll` lists it once per interval. */
+  /** `watch` watches the store; `poll` lists it once per interval. */
   mode: 'watch' | 'poll';
   /** Interval for comparing every target with the disk and, with `poll`, for listing the store. */
   intervalMs: number;
@@ -117,9 +119,9 @@ export class Renderer {
   readonly #templates: TemplateCache;
   readonly #accepted: AcceptedTemplates;
   readonly #index = new DependencyIndex<KeyReader>();
-  /** By the id of the resource. */
+  /** Keyed by resource ID. */
   readonly #sets = new Map<string, { set: ResourceSet; group: ReloadGroup }>();
-  /** Those of `#sets` that take turns. */
+  /** The subset of `#sets` that takes part in rollouts. */
   readonly #paced = new Map<string, { set: ResourceSet; group: ReloadGroup }>();
   readonly #groups = new Map<string, ReloadGroup>();
   readonly #applySlots = new Slots(APPLY_CONCURRENCY_MAX);
@@ -135,7 +137,7 @@ export class Renderer {
   #reports: ReleaseReports | undefined;
   #isDefined = false;
 
-  /** Nothing runs before {@link once} or {@link run} is called. Only one of them can be called, once. */
+  /** Nothing runs until {@link once} or {@link run} is called. A renderer can be started only once. */
   constructor(origin: KeyOrigin, options: RendererOptions) {
     this.#origin = origin;
     this.#options = options;
@@ -169,7 +171,7 @@ export class Renderer {
     }
   }
 
-  /** Keeps all targets up to date until `signal` fires. Resolves after the last running reload has ended. */
+  /** Keeps all targets up to date until `signal` fires. Resolves once all in-flight reloads have finished. */
   async run(options: RunOptions, signal: AbortSignal): Promise<void> {
     const polling = options.mode === 'poll';
     const stopCollecting = await collectOrphans(this.#log);
@@ -199,7 +201,7 @@ export class Renderer {
       void this.#firstRenders(signal);
       const backoff = new Backoff(RETRY_MIN_MS, RETRY_MAX_MS);
       while (!signal.aborted) {
-        // If the store did not answer, ask again soon instead of after the whole interval.
+        // If the store did not respond, retry with backoff instead of waiting for the full interval.
         await sleep(listed ? options.intervalMs : Math.min(backoff.next(), options.intervalMs), signal);
         this.#dropUnusedServices();
         listed = await cycle(true);
@@ -216,7 +218,9 @@ export class Renderer {
     }
   }
 
-  /** A render that has failed or is under way may not have reached all its services, whose held instances must stay. */
+  /**
+   * A failed or in-progress render may not have read all of its services yet, and their held instances must be kept.
+   */
   #dropUnusedServices(): void {
     if (this.status().some(({ state }) => state !== 'in sync')) return;
     this.#catalog?.retain(new Set([...this.#sets.values()].flatMap(({ set }) => set.usedServices)));
@@ -225,7 +229,7 @@ export class Renderer {
   async #firstRenders(signal: AbortSignal): Promise<void> {
     const isWaiting = ({ set }: { set: ResourceSet }) =>
       !set.pacing?.isHolding && set.status().some(({ state }) => state === 'waiting');
-    // The last resources finish last, so a search from the end stops at once.
+    // Later resources finish last, so searching from the end usually stops immediately.
     while (!signal.aborted && [...this.#sets.values()].findLast(isWaiting)) await sleep(READY_CHECK_MS, signal);
     if (!signal.aborted) this.#options.onReady?.();
   }
@@ -260,11 +264,11 @@ export class Renderer {
     });
   }
 
-  /** Called when a change has been completed or has failed. */
+  /** Called when a change completes or fails. */
   #settled(): void {
     const isCanary = this.#mirror?.releases?.assignments.some(({ canary }) => canary !== undefined);
     for (const entry of isCanary ? this.#sets.values() : []) {
-      // The reason must not depend on whether the child exited before or after the end of its reload.
+      // The reason must not depend on whether the child exited before or after its reload finished.
       const crash = entry.set.failed ? undefined : entry.set.crash;
       for (const [template, progress] of this.#eachTemplate([entry]))
         this.#reports?.judge({ ...template, error: crash?.message ?? template.error }, progress);
@@ -309,7 +313,7 @@ export class Renderer {
     return all.find(({ state }) => state === 'stale') ?? all[0];
   }
 
-  /** The number of keys that templates see although the store has lost them. */
+  /** Number of keys that templates still see even though the store has lost them. */
   get retainedKeys(): number {
     return this.#mirror?.retainedKeys ?? 0;
   }
@@ -319,13 +323,13 @@ export class Renderer {
     return this.#catalog === undefined ? keys : [...(keys ?? []), ...this.#catalogHolds];
   }
 
-  /** The holds that the keys do not already show. */
+  /** Catalog holds that the key mirror does not already report. */
   get #catalogHolds(): HoldStatus[] {
     const shown = new Set(this.#mirror?.holds?.map(({ service }) => service));
     return this.#catalog?.holds.filter(({ service }) => !shown.has(service)) ?? [];
   }
 
-  /** Why the files may be out of date although they are in sync; undefined if they are not. */
+  /** Why the files may be outdated despite being in sync, or undefined if they are current. */
   get trouble(): string | undefined {
     const stale =
       this.#mirror?.freshness?.state === 'stale' ? undefined : describeStale({ renderer: this.#catalog?.freshness });
@@ -386,7 +390,7 @@ export class Renderer {
 
   #templateChanged(path: string): void {
     const concerned = this.#templates.touch(path);
-    // A mounted ConfigMap replaces all of its files at once, by changing a link.
+    // A mounted ConfigMap replaces all of its files atomically by swapping a symlink.
     const mounted = isMountInternal(relative(templateFolder(this.#options.confDir), path));
     for (const { set, group } of this.#sets.values()) {
       if (mounted || set.resource.templates.some(({ src }) => concerned.has(src))) group.schedule(set);
@@ -463,7 +467,7 @@ export class Renderer {
       this.#groups.delete(key);
       this.#closeLater(group.close());
     }
-    // An invalid file may be the one that a child belongs to.
+    // A child may belong to one of the invalid files.
     if (errors.length === 0) this.#closeLater(this.#children.stopLeft());
     this.#children.startNewAfter(Promise.all(this.#closing));
     const sets = [...this.#sets.values()].map(({ set }) => set);
@@ -537,7 +541,7 @@ export class Renderer {
   }
 }
 
-/** The releases that the service runs instead of those of the last render. */
+/** Returns the releases that the service is running, if they differ from the last render's. */
 function findRunning({ crash, pacing }: ResourceSet): Readonly<Record<string, number>> | undefined {
   if (crash !== undefined) return {};
   return pacing?.heldReleases;

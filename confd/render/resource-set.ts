@@ -1,6 +1,7 @@
 /**
- * Applies one resource: changes its targets together or one by one. While the newest version of a template is refused, the
- * one that was last accepted stays in use. reload-group.ts decides when to render, and reloader.ts when to reload.
+ * Applies one resource, updating its targets together or individually. While the latest template version is rejected,
+ * the last accepted version stays in use. reload-group.ts decides when to render, and reloader.ts decides when to
+ * reload.
  */
 
 import { messageOf } from '../../lib/host/log.ts';
@@ -36,14 +37,14 @@ export class ResourceSet implements Reloadable {
   #reloads = 0;
   #reloadedAtMs: number | undefined;
   readonly #refusals = new Refusals();
-  /** Whether the files that were restored last came from new versions of templates. */
+  /** Whether the last restore reverted files produced by new template versions. */
   #restoredTemplates = false;
-  /** Whether the service has just refused new versions of templates. */
+  /** Whether the service has just rejected new template versions. */
   #isRefused = false;
   /** Undefined while HAProxy awaits a reload, because its state is then unknown. */
   #haproxy: HaproxyRuntime | undefined;
   #pacing: Pacing | undefined;
-  /** Set while the child process keeps exiting soon after its start. */
+  /** Set while the child process is crash-looping. */
   #crash: Failure | undefined;
 
   constructor(resource: Resource, templates: TemplateCache, accepted: AcceptedTemplates, settings: PacingSettings) {
@@ -69,7 +70,7 @@ export class ResourceSet implements Reloadable {
     this.#trackHaproxy();
   }
 
-  /** Undefined unless the resource takes turns. */
+  /** Undefined unless the resource takes part in a rollout. */
   get pacing(): Pacing | undefined {
     return this.#pacing;
   }
@@ -78,7 +79,7 @@ export class ResourceSet implements Reloadable {
     return this.#pacing !== undefined;
   }
 
-  /** Why the service does not run the last render, although nothing is left to retry. */
+  /** Why the service is not using the last render, even though nothing is left to retry. */
   get rejection(): Failure | undefined {
     return this.#pacing?.failure ?? this.#crash;
   }
@@ -96,14 +97,14 @@ export class ResourceSet implements Reloadable {
       log.warn({ file: this.resource.file }, 'max_parallel has no effect with --onetime or without the etcd backend');
   }
 
-  /** The child process has exited. `isEarly`: it failed to start. */
+  /** Called when the child process exits. `isEarly` means that it failed to start. */
   noteCrash(outcome: string, isEarly: boolean): void {
     const cause = { stage: 'reload', message: `exec_cmd exited: ${outcome}` } as const;
     if (isEarly) this.#crash = cause;
     this.#pacing?.noteFailure(`exited (${outcome})`, cause);
   }
 
-  /** The child process has kept running since its last crash. */
+  /** Called once the child process has stayed up after a crash. */
   noteRecovery(): void {
     this.#crash = undefined;
     this.#pacing?.noteSettled(false);
@@ -126,7 +127,7 @@ export class ResourceSet implements Reloadable {
     return this.status().some(({ error }) => error !== undefined && error.stage !== 'reload');
   }
 
-  /** Whether an earlier version of a template is in use, because the newest one is broken or was refused. */
+  /** Whether an earlier template version is in use because the latest is broken or was rejected. */
   get setBack(): boolean {
     return this.#targets.some((targets) => targets.setBack);
   }
@@ -167,8 +168,8 @@ export class ResourceSet implements Reloadable {
   }
 
   /**
-   * Whether rendering the first of several related changes would do harm. It would cost an extra check or reload, and
-   * services arrive on watches that share no revision, so the file could show half of a transaction.
+   * Whether related changes should be batched. Rendering after the first change would cost an extra check or reload,
+   * and services arrive on watches that share no revision, so the file could reflect half of a transaction.
    */
   get needsBatching(): boolean {
     const { reload, checkCommand, templates } = this.resource;
@@ -184,12 +185,12 @@ export class ResourceSet implements Reloadable {
     return this.#units.filter((unit) => unit.state.isDue);
   }
 
-  /** The newest versions. */
+  /** The latest template versions. */
   get #templates(): readonly unknown[] {
     return this.#targets.map(({ template }) => template);
   }
 
-  /** Identifies the wanted content of all files. */
+  /** Identifies the desired content of all files. */
   get #contents(): string {
     return this.#units.map((unit) => unit.state.version).join();
   }
@@ -201,7 +202,7 @@ export class ResourceSet implements Reloadable {
     return statuses.map((status) => ({ ...status, rollout, ...(failure && { state: 'failed', error: failure }) }));
   }
 
-  /** Describes each template for `--publish`. `folder`: the one with the resource files. */
+  /** Describes each template for `--publish`. `directory` contains the resource files. */
   describe(folder: string, retryAtMs: number | undefined, index: KeyIndex): PublishedTemplate[] {
     const { action } = this.resource.reload;
     const { isConfirmed } = this;
@@ -218,7 +219,7 @@ export class ResourceSet implements Reloadable {
     for (const unit of this.#units) unit.fail('render', error);
   }
 
-  /** Loads the templates. Returns false if one of them is unusable. Never rejects. */
+  /** Loads the templates. Returns false if any is unusable. Never rejects. */
   async load(): Promise<boolean> {
     const hasAccepted = this.#targets.every((targets) => targets.hasAccepted);
     return (await Promise.all(this.#targets.map((targets) => targets.load(hasAccepted)))).every(Boolean);
@@ -242,11 +243,11 @@ export class ResourceSet implements Reloadable {
     );
   }
 
-  /** Renders with the accepted versions of templates where the newest ones are broken. */
+  /** Falls back to the accepted template versions wherever the latest versions are broken. */
   #renderAccepted(tree: KeyTree, revision: number, index: KeyIndex): void {
     const broken = this.#units.filter((unit) => unit.wanted.run.isBroken);
     if (broken.length === 0) return;
-    // Files that belong together also go back together, because they may name each other.
+    // Files that change together also roll back together, because they may reference each other.
     const { together } = this.resource;
     const concerned = together ? this.#units.filter((unit) => !unit.isRemoved) : broken;
     const all = concerned.every((unit) => unit.wanted.run.canRenderAccepted);
@@ -256,7 +257,7 @@ export class ResourceSet implements Reloadable {
     }
   }
 
-  /** Writes the content of the last render to the files, without the reload. Never rejects. */
+  /** Writes the last render to the files without reloading. Never rejects. */
   async apply(slots: Slots): Promise<void> {
     this.#isChanging = true;
     try {
@@ -280,7 +281,7 @@ export class ResourceSet implements Reloadable {
     for (const targets of this.#targets) targets.finish();
   }
 
-  /** Uses the accepted versions of templates if the service has refused the newest ones. Returns whether to wait. */
+  /** Falls back to the accepted template versions if the service rejected the latest. Returns whether to wait. */
   #mustWait(): boolean {
     const now = Date.now();
     const { error } = this.#refusals;
@@ -291,7 +292,7 @@ export class ResourceSet implements Reloadable {
     return this.#refusals.mustWait(this.#contents, now);
   }
 
-  /** Runs the common check on the files in place. Returns the error if it fails. */
+  /** Runs the shared check on the files in place. Returns the error on failure. */
   async #check(steps: readonly Step[]): Promise<CheckError | undefined> {
     const { checkCommand, checkTimeoutMs } = this.resource;
     if (checkCommand === undefined || this.#settings.noop || this.#settings.syncOnly) return undefined;
@@ -362,9 +363,11 @@ export class ResourceSet implements Reloadable {
     for (const unit of this.#dueUnits) unit.fail('reload', error);
   }
 
-  /** Restores the previous files, if the resource asks for it or if new versions of templates have made the present ones. */
+  /**
+   * Restores the previous files if the resource enables rollback or new template versions produced the current files.
+   */
   async restore(): Promise<boolean> {
-    // The rollout brings back the previous files itself.
+    // The rollout restores the previous files itself.
     if (this.#pacing !== undefined) return false;
     const due = this.#dueUnits;
     this.#restoredTemplates = due.some((unit) => unit.isByNewTemplate);
@@ -383,7 +386,7 @@ export class ResourceSet implements Reloadable {
     this.#refusals.load(!this.setBack);
   }
 
-  /** Called when the service works with the previous files, so that the new ones are at fault. */
+  /** Called when the service works with the previous files, which means that the new files are at fault. */
   #refuse(units: readonly RenderUnit[], error: Error): void {
     const refused = units.filter((unit) => unit.state.phase === 'refused');
     if (refused.length === 0) return;
@@ -399,8 +402,8 @@ export class ResourceSet implements Reloadable {
   }
 
   /**
-   * Returns whether the service has refused new versions of templates since the last call. A render that follows uses the
-   * accepted ones.
+   * Returns whether the service has rejected new template versions since the last call. The next render uses the
+   * accepted versions.
    */
   takeRefusal(): boolean {
     const isRefused = this.#isRefused;
@@ -408,12 +411,12 @@ export class ResourceSet implements Reloadable {
     return isRefused;
   }
 
-  /** Stops running and future checks, because the resource was removed or redefined, or the renderer stops. */
+  /** Aborts current and future checks. Called when the resource is removed or redefined, or the renderer stops. */
   retire(): void {
     this.#retired.abort();
   }
 
-  /** Removes all recorded reads from the index, so that changed keys no longer concern the resource. */
+  /** Removes all recorded reads from the index, so that key changes no longer affect the resource. */
   leave(index: KeyIndex): void {
     for (const targets of this.#targets) targets.leave(index);
   }

@@ -1,4 +1,4 @@
-/** Limits how many tasks run concurrently. Others wait in the order of their arrival. */
+/** Limits how many tasks run concurrently. Additional tasks wait in FIFO order. */
 export class Slots {
   #free: number;
   readonly #waiting: (() => void)[] = [];
@@ -15,7 +15,7 @@ export class Slots {
     } finally {
       const next = this.#waiting.shift();
       if (next === undefined) this.#free++;
-      // Tasks may never wait for I/O, and a long queue of them must not block the event loop.
+      // Tasks might never yield for I/O, and a long queue must not block the event loop.
       else setImmediate(next);
     }
   }

@@ -1,6 +1,6 @@
 /**
- * Renders the content of one target: with the newest version of its template or, while that is broken, with the version
- * whose output was last accepted.
+ * Renders one target with the latest version of its template or, while that version is broken, with the last accepted
+ * version.
  */
 
 import { messageOf } from '../../lib/host/log.ts';
@@ -16,7 +16,7 @@ import { FailureState } from './failure-state.ts';
 import { OpeningRender } from './opening-render.ts';
 import type { UnitSettings } from './unit-types.ts';
 
-/** Returns the error of a broken template whose last accepted version goes on. */
+/** Wraps a broken template's error to note that the last accepted version is still in use. */
 export function earlierStays(error: unknown): Error {
   return new Error(`${messageOf(error)}; still using the last working version`);
 }
@@ -31,11 +31,12 @@ export class TemplateRun {
   readonly #settings: UnitSettings;
   readonly #item: string | undefined;
   readonly #names = new NameCache();
-  /** Why the newest version of the template is not used, although the file is kept up to date with an earlier one. */
+  /** Why the latest template version is not in use while an earlier version keeps the file up to date. */
   readonly #setback: FailureState;
   #accepted: CompiledTemplate | undefined;
   /**
-   * The result of `datetime`: the time of the last change, so that a comparison with the disk gives the same output.
+   * The value of `datetime`. Pinned to the time of the last change, so that re-rendering for a disk comparison yields
+   * the same output.
    */
   #now = new Date();
   #newest: CompiledTemplate | undefined;
@@ -43,7 +44,7 @@ export class TemplateRun {
   #broken: { readonly template: CompiledTemplate | undefined; readonly error: unknown } | undefined;
   #last: OpeningRender | undefined;
 
-  /** `item`: with `for_each`, the key of this file as the template sees it. */
+  /** With `for_each`, `item` is this file's key as the template sees it. */
   constructor(
     resource: TemplateResource,
     settings: UnitSettings,
@@ -57,7 +58,7 @@ export class TemplateRun {
     this.#setback = new FailureState(resource.file, resource.dest, settings);
   }
 
-  /** The version of the template whose output was last accepted. */
+  /** The last template version whose output was accepted. */
   get accepted(): CompiledTemplate | undefined {
     return this.#accepted;
   }
@@ -67,12 +68,12 @@ export class TemplateRun {
     if (template === this.#newest) this.#setback.clear();
   }
 
-  /** Reports why the output of the newest version is not used. */
+  /** Records why the latest version's output is not in use. */
   setBack(stage: FailureStage, error: unknown): void {
     this.#setback.fail(stage, earlierStays(error));
   }
 
-  /** The failure of the newest version, if an earlier one is in use. */
+  /** The latest version's failure, if an earlier version is in use. */
   get setback(): FailureState['failure'] {
     return this.#setback.failure;
   }
@@ -87,7 +88,7 @@ export class TemplateRun {
     return this.#broken?.error;
   }
 
-  /** Whether there is an accepted version, other than the one that has just failed. */
+  /** Whether there is an accepted version other than the version that just failed. */
   get canRenderAccepted(): boolean {
     return this.#accepted !== undefined && this.#accepted !== this.#broken?.template;
   }
@@ -101,17 +102,17 @@ export class TemplateRun {
     return this.#last?.services.isIncomplete ?? false;
   }
 
-  /** The services that the last render has asked for. */
+  /** The services that the last render requested. */
   get usedServices(): ReadonlySet<string> {
     return this.#last?.services.used ?? new Set();
   }
 
-  /** Services have watches of their own, so they can be ahead of the keys. */
+  /** Services have their own watches, so their revision can be ahead of the keys. */
   get servicesRevision(): number {
     return this.#settings.catalog?.revisionOf(this.usedServices) ?? 0;
   }
 
-  /** The present instances of the services that the last render has read, if they are published. */
+  /** Captures the current instances of the services that the last render read, if publishing is enabled. */
   captureServices(): ServiceLists | undefined {
     if (this.#last === undefined) return undefined;
     if (this.hasSecretReads) return new Map();
@@ -125,12 +126,12 @@ export class TemplateRun {
     );
   }
 
-  /** Everything that the last render has read, even if it failed. */
+  /** Everything that the last render read, even if it failed. */
   get reads(): Reads | undefined {
     return this.#last?.reads;
   }
 
-  /** What the last render has read in vain, because the resource does not request these keys. */
+  /** Warning about reads in the last render that returned nothing because the resource does not request those keys. */
   get outside(): string | undefined {
     return this.#last?.outside;
   }
@@ -140,14 +141,14 @@ export class TemplateRun {
     return this.#last?.hasSecretReads ?? false;
   }
 
-  /** A key with a sealed value that the last render has read. */
+  /** A key with an encrypted value that the last render read. */
   get sealedKey(): string | undefined {
     return this.#last?.sealedKey;
   }
 
   /**
-   * Resolves new names. With `all`, also resolves those of the last render again, because their addresses may have
-   * changed.
+   * Resolves new DNS names. With `all`, also re-resolves the names from the last render, because their addresses may
+   * have changed.
    */
   resolveNames(which: 'all' | 'unresolved'): Promise<void> {
     return this.#names.resolve(which);
@@ -159,8 +160,8 @@ export class TemplateRun {
   }
 
   /**
-   * Renders with the newest version of the template, or with the error that makes its file unusable. Returns undefined if
-   * that is not possible: see {@link isBroken} and {@link lacksNames}.
+   * Renders with the latest template version, or records the error that makes its file unusable. Returns undefined if
+   * there is no result; see {@link isBroken} and {@link lacksNames}.
    */
   render(template: CompiledTemplate | Error, tree: KeyTree): Rendered | undefined {
     this.#broken = undefined;
@@ -175,7 +176,7 @@ export class TemplateRun {
     }
     try {
       const rendered = this.#run(template, this.#last);
-      // Only the next check or reload can tell whether the output is accepted now.
+      // A check or reload failure is cleared only by the next check or reload.
       if (rendered !== undefined && this.setback?.stage === 'render') this.#setback.clear();
       return rendered;
     } catch (error) {
@@ -184,7 +185,7 @@ export class TemplateRun {
     }
   }
 
-  /** Renders with the accepted version if it is not the newest one. Returns undefined if that fails. */
+  /** Renders with the accepted version if it differs from the latest. Returns undefined on failure. */
   tryAccepted(tree: KeyTree): Rendered | undefined {
     if (this.#accepted === undefined || this.#accepted === this.#newest) return undefined;
     try {
@@ -195,11 +196,11 @@ export class TemplateRun {
   }
 
   /**
-   * Renders with the accepted version, and reports what was wrong with the newest one. An invalid file is not reported
-   * here, because it concerns other targets, too. Throws if the accepted version fails as well.
+   * Renders with the accepted version and reports the latest version's error. An invalid template file is not reported
+   * here, because it also affects other targets. Throws if the accepted version fails too.
    */
   renderAccepted(tree: KeyTree): Rendered | undefined {
-    // The reads of both versions count: a new key may mend the newest one.
+    // Track the reads of both versions, because a new key may fix the latest version.
     this.#last ??= this.#newRender(tree);
     const rendered = this.#run(this.#accepted!, this.#last);
     if (this.#broken?.template === undefined) this.#setback.clear();

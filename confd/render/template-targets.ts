@@ -1,6 +1,6 @@
 /**
- * The targets of one `[template]`: a single file or, with `for_each`, one file for each name below a path. Creates and
- * removes targets as names change, and checks the limits on keys.
+ * The targets of one `[template]`: a single file or, with `for_each`, one file per name under a path. Creates and
+ * removes targets as the names change, and enforces key limits.
  */
 
 import { ALL_SERVICES } from '../../model/holds/hold-records.ts';
@@ -29,17 +29,17 @@ export class TemplateTargets implements KeyReader {
   readonly #duties: UnitDuties;
   readonly #settings: UnitSettings;
   readonly #cache: TemplateCache;
-  /** By name; '' without `for_each`. */
+  /** Keyed by name, or by '' without `for_each`. */
   readonly #units = new Map<string, RenderUnit>();
-  /** The failure of `for_each` as a whole. */
+  /** A failure that affects the entire `for_each`. */
   readonly #failures: FailureState;
-  /** Why the template file cannot be used, although the targets are kept up to date with an earlier version. */
+  /** Why the template file is unusable while an earlier version keeps the targets up to date. */
   readonly #setback: FailureState;
   readonly #accepted: AcceptedTemplates;
   #template: CompiledTemplate | Error | undefined;
   /** Names in the list on disk; undefined until it is read. */
   #listed: ReadonlySet<string> | undefined;
-  /** What `for_each` has listed. */
+  /** The reads made to expand `for_each`. */
   #listing: Reads | undefined;
   #isListingStale = false;
   #expanded = false;
@@ -87,12 +87,12 @@ export class TemplateTargets implements KeyReader {
     return this.#accepted.find(this.resource);
   }
 
-  /** Whether a version of the template is known that has worked. */
+  /** Whether there is a known-good template version. */
   get hasAccepted(): boolean {
     return this.#acceptedVersion !== undefined;
   }
 
-  /** Whether a newer version of the template exists that cannot be used. */
+  /** Whether a newer template version exists but cannot be used. */
   get setBack(): boolean {
     return (
       this.#setback.failure !== undefined ||
@@ -119,15 +119,17 @@ export class TemplateTargets implements KeyReader {
 
   describeServices(): Partial<PublishedTemplate> {
     const applied = this.#settings.appliedServices;
-    // A dry run applies nothing, and nobody should wait for it.
+    // A dry run applies nothing, so clients must not wait for it.
     if (applied === undefined || this.#settings.noop) return { services: {} };
     const files = [...this.#units.values()].flatMap((unit) => unit.describeServices() ?? []);
-    // The file of an earlier run is still live, and a template that has never completed may use any service.
+    // The file from an earlier run is still live, and a template that has never rendered successfully may use any
+    // service.
     const isUnknown = [...this.#units.values()].some((unit) => unit.failed && unit.history.renderedAtMs === undefined);
     if (isUnknown && this.#cache.mayCallService(this.resource.src))
       files.push(new Map([[ALL_SERVICES, { address: '' }]]));
     if (this.#listing === undefined) return files.length === 0 ? {} : applied.describe(files);
-    // The files speak for the services that they use. Any other is applied once it has caused no new or removed file.
+    // Each file reports the services that it uses. Any other service counts as applied once no file additions or
+    // removals are pending.
     const listed = applied.capture(this.resource, this.#listing, new Set());
     const isUsed = new Set(files.flatMap((lists) => [...lists.keys()]));
     const others = new Map([...listed].filter(([name]) => name === ALL_SERVICES || !isUsed.has(name)));
@@ -151,8 +153,8 @@ export class TemplateTargets implements KeyReader {
   }
 
   /**
-   * Loads what a render needs but cannot wait for. Returns false if that fails; with `hasAccepted`, an invalid template is
-   * no failure, because the accepted version is used. Never rejects.
+   * Preloads everything that the synchronous render needs. Returns false on failure. If `hasAccepted` is set, an
+   * invalid template is not a failure, because the accepted version is used instead. Never rejects.
    */
   async load(hasAccepted: boolean): Promise<boolean> {
     const { src, engine, dest, forEach } = this.resource;
@@ -181,8 +183,8 @@ export class TemplateTargets implements KeyReader {
   }
 
   /**
-   * Renders all targets that may have changed, from the same tree and with the newest version of the template. It may be
-   * broken, see {@link TemplateRun.isBroken}.
+   * Renders all potentially changed targets from the same tree, using the latest template version. That version may be
+   * broken; see {@link TemplateRun.isBroken}.
    */
   render(tree: KeyTree, revision: number, index: KeyIndex): void {
     const template = this.#template!;
@@ -198,7 +200,7 @@ export class TemplateTargets implements KeyReader {
     }
   }
 
-  /** Called after the render, which has recorded the keys whose changes may help. */
+  /** Enforces key limits. Runs after the render, which records the keys whose changes could clear a violation. */
   guard(tree: KeyTree): void {
     try {
       guardKeys(this.resource, tree);
@@ -207,14 +209,14 @@ export class TemplateTargets implements KeyReader {
     }
   }
 
-  /** Warns once for each version of the template about reads that the resource has no keys for. */
+  /** Warns once per template version about reads outside the resource's keys. */
   #tellOutside(outside: string | undefined): void {
     if (outside === undefined || this.#toldOutside === this.#template) return;
     this.#toldOutside = this.#template;
     this.#settings.log.warn({ file: this.resource.file }, outside);
   }
 
-  /** Warns once that the target gets a sealed text, which is right only if its service has the key. */
+  /** Warns once that the target receives ciphertext, which is correct only if its service has the decryption key. */
   #tellSealed(key: string | undefined): void {
     if (key === undefined || this.#toldSealed || this.#settings.keyFile !== undefined) return;
     this.#toldSealed = true;
@@ -224,7 +226,9 @@ export class TemplateTargets implements KeyReader {
     );
   }
 
-  /** Warns when none of the requested keys exist, which is often a wrong prefix. `min_keys` has its own message. */
+  /**
+   * Warns when none of the requested keys exist, which often indicates a wrong prefix. `min_keys` has its own message.
+   */
   #tellEmpty(tree: KeyTree): void {
     const { file, scopes, minKeys } = this.resource;
     if (minKeys > 0 || scopes.length === 0) return;
@@ -235,7 +239,7 @@ export class TemplateTargets implements KeyReader {
     this.#settings.log.warn({ file }, `no keys found under ${scopes.map((scope) => scope || '/').join(', ')}`);
   }
 
-  /** Writes the names of all files to the list, before the first file is written. */
+  /** Saves all file names to the file list before the first file is written. */
   async saveNames(): Promise<boolean> {
     if (this.#listed === undefined || this.#settings.noop) return true;
     const names = [...this.#units.keys()];
@@ -263,7 +267,7 @@ export class TemplateTargets implements KeyReader {
     for (const [name, unit] of this.#units) if (unit.isGone) this.#units.delete(name);
   }
 
-  /** Adds and removes targets to match the names below the path. Returns false if that would exceed a limit. */
+  /** Adds and removes targets to match the names under the path. Returns false if that would exceed a limit. */
   #expand(tree: KeyTree, revision: number, index: KeyIndex): boolean {
     const { forEach = '', prefix, dest } = this.resource;
     const reader = new Reader(tree, prefix, readableScopes(this.resource)).withHeld(this.resource.holds);

@@ -1,4 +1,4 @@
-/** What a target (render-unit.ts) is told, and what it tells. */
+/** Settings and status types for a render unit (render-unit.ts). */
 
 import type { MemberState } from '../../model/rollouts/records.ts';
 import type { RendererHooks } from '../events.ts';
@@ -9,9 +9,9 @@ import type { FileDuties, FileSettings } from '../targets/target-file.ts';
 import type { AppliedServices } from './applied-services.ts';
 import type { Failure } from './failure-state.ts';
 
-/** Something whose content depends on keys. It is notified when one of them changes. */
+/** A consumer whose content depends on keys. Notified when any of those keys changes. */
 export interface KeyReader {
-  /** Id of the resource that must then be rendered again. */
+  /** ID of the resource to re-render. */
   readonly resourceId: string;
   noteChange(key: string): void;
 }
@@ -25,12 +25,14 @@ export interface UnitSettings extends FileSettings {
   /** Undefined unless the renderer publishes what it applies. */
   appliedServices: AppliedServices | undefined;
   hooks: RendererHooks;
-  /** Receives the content of each target instead of the disk: nothing is compared, written or run. */
+  /** If set, receives each target's content, and nothing is compared, written or run. */
   show?: (dest: string, content: Buffer) => void;
 }
 
 export interface UnitDuties extends FileDuties {
-  /** Something besides the target's own checks may refuse its content: a reload, or files that change together with it. */
+  /**
+   * Whether anything other than the target's own checks can reject its content: a reload, or files that change with it.
+   */
   readonly isJudged: boolean;
   /** Even an unchanged file needs a reload until one has been confirmed. */
   readonly confirms: boolean;
@@ -42,7 +44,9 @@ export interface UnitStatus {
   state: 'waiting' | 'in sync' | 'reload pending' | 'failed';
   revision: number;
   error: Failure | undefined;
-  /** Whether the service was confirmed to use the file. Set while the file is in sync, if it has a reload method. */
+  /**
+   * Whether the service is confirmed to be using the file. Set while the file is in sync, if it has a reload method.
+   */
   reloadConfirmed?: boolean;
   /** With `max_parallel`: this host's state in the rollout. */
   rollout?: MemberState | undefined;

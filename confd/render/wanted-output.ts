@@ -1,6 +1,6 @@
 /**
- * What the file of one target should contain: the output of its template's newest version or, while that one is broken or
- * refused, of the version that was last accepted.
+ * Tracks a target's desired content: the output of the latest template version or, while that version is broken or
+ * rejected, the output of the last accepted version.
  */
 import { createHash } from 'node:crypto';
 import type { FailureStage } from '../events.ts';
@@ -9,14 +9,14 @@ import type { CompiledTemplate } from '../templates/template-engine.ts';
 import { ChangedKeys, type KeyChanges } from './changed-keys.ts';
 import type { Rendered, TemplateRun } from './template-run.ts';
 
-/** The result of a render that is not on disk yet. Without content, the file must be removed. */
+/** A render result that is not on disk yet. If it has no content, the file must be removed. */
 export interface Output extends Partial<Rendered>, KeyChanges {
   /** Hash of the content. */
   readonly version: string;
   readonly revision: number;
-  /** The output of the accepted version of the template, in case that of the newest one is refused. */
+  /** The accepted template version's output, used as a fallback if the latest output is rejected. */
   readonly accepted: Rendered | undefined;
-  /** The refused output of the newest version, in whose place this one is used, and why. */
+  /** The rejected output that this output replaces, and the reason for the rejection. */
   readonly insteadOf?: { readonly output: Output; readonly stage: FailureStage; readonly error: unknown };
 }
 
@@ -28,9 +28,9 @@ export function versionOf(content: Buffer | undefined): string {
 
 export class WantedOutput {
   readonly run: TemplateRun;
-  /** Whether the output may be refused after the render. */
+  /** Whether the output can still be rejected after rendering. */
   readonly #mayBeRefused: boolean;
-  /** Called with the version of each output that is wanted from now on. */
+  /** Called with the version of each new desired output. */
   readonly #onVersion: (version: string) => void;
   readonly #changedKeys = new ChangedKeys();
   #output: Output | undefined;
@@ -43,7 +43,7 @@ export class WantedOutput {
     this.#onVersion = onVersion;
   }
 
-  /** The last output; undefined once it is in use, or if there is none. */
+  /** The pending output, if any. Undefined once it is in use. */
   get output(): Output | undefined {
     return this.#output;
   }
@@ -61,7 +61,7 @@ export class WantedOutput {
     this.isStale = true;
   }
 
-  /** Renders with the newest version of the template, or with the error that makes its file unusable. */
+  /** Renders with the latest template version, or records the error that makes its file unusable. */
   render(template: CompiledTemplate | Error, tree: KeyTree, revision: number): void {
     const rendered = this.run.render(template, tree);
     if (rendered === undefined) return;
@@ -69,11 +69,11 @@ export class WantedOutput {
     if (!this.run.lacksNames) this.#want(rendered, revision, accepted);
   }
 
-  /** Renders with the accepted version, because the newest one is broken. Throws if that fails, too. */
+  /** Renders with the accepted version because the latest is broken. Throws if that also fails. */
   renderAccepted(tree: KeyTree, revision: number): void {
     const rendered = this.run.renderAccepted(tree);
     if (rendered !== undefined) this.#want(rendered, revision);
-    // The newest version is tried again in the next pass.
+    // Retry the latest version in the next pass.
     this.isStale = true;
   }
 
@@ -84,8 +84,8 @@ export class WantedOutput {
   }
 
   /**
-   * Which output the accepted version of the template has. `same`: the one that is wanted anyway. `none`: there is no such
-   * version, or it cannot be rendered.
+   * How the accepted template version's output compares with the desired output. `same`: they are identical. `none`:
+   * there is no accepted version, or it cannot be rendered.
    */
   get acceptedOutput(): 'same' | 'other' | 'none' {
     const output = this.#output;
@@ -94,18 +94,18 @@ export class WantedOutput {
     return isSame ? 'same' : 'none';
   }
 
-  /** Uses the output of the accepted version of the template, because the newest one was refused. */
+  /** Switches to the accepted template version's output because the latest was rejected. */
   wantAccepted(stage: FailureStage, error: unknown): void {
     const output = this.#output;
     if (output?.accepted === undefined) return;
     const version = versionOf(output.accepted.content);
     this.#output = { ...output, ...output.accepted, version, accepted: undefined, insteadOf: { output, stage, error } };
     this.#onVersion(version);
-    // The newest version is tried again in the next pass.
+    // Retry the latest version in the next pass.
     this.isStale = true;
   }
 
-  /** Wants an output that a rollout has chosen. The rollout also decides what to do if it is refused. */
+  /** Pins the output chosen by a rollout. The rollout also handles any rejection. */
   pin(output: Output): void {
     this.#output = { ...output, accepted: undefined };
     this.#onVersion(output.version);
@@ -119,7 +119,7 @@ export class WantedOutput {
   }
 
   #want(rendered: Rendered | undefined, keysRevision: number, accepted?: Rendered): void {
-    // This output replaces one that was never in use, and takes over its changed keys.
+    // This output supersedes an unapplied output and inherits its changed keys.
     if (this.#output !== undefined) this.#changedKeys.add(this.#output);
     const version = versionOf(rendered?.content);
     const revision = Math.max(keysRevision, this.run.servicesRevision);

@@ -1,6 +1,6 @@
 /**
- * Loads and watches confd's folder: resources in `conf.d/` (`*.toml` at any depth) and templates in `templates/`. An
- * invalid file does not affect the others.
+ * Loads and watches the confd directory: resources in `conf.d/` (`*.toml` at any depth) and templates in `templates/`.
+ * An invalid file does not affect other files.
  */
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -17,7 +17,7 @@ export interface ConfFolderSettings {
   confDir: string;
   prefix: string;
   prefixMode: PrefixMode;
-  /** Set if the files have been read before, so that one that changes right now may be half-written. */
+  /** Set if the files have been loaded before, in which case a file being modified may be half-written. */
   isRunning?: boolean;
   /** Set if nothing will be written. */
   preview?: boolean;
@@ -36,7 +36,7 @@ export function templateFolder(confDir: string): string {
 export interface LoadedResources {
   resources: Resource[];
   errors: ResourceError[];
-  /** Files that are skipped because of their names, and a folder without any resource. */
+  /** Warnings about files skipped because of their names, or about a directory with no resources. */
   warnings: FolderWarning[];
 }
 
@@ -71,7 +71,7 @@ async function listFolder(folder: string): Promise<string[]> {
   }
 }
 
-/** Yields the files in order. Reading one at a time would mostly wait for the thread pool. */
+/** Yields the files in order, reading in batches because sequential reads would mostly wait on the thread pool. */
 async function* readAhead(
   files: readonly string[],
   mayBeChanging = false,
@@ -87,7 +87,7 @@ async function* readAhead(
   }
 }
 
-/** Reads all resource files in order of their names. Rejects only if `conf.d` itself cannot be read. */
+/** Reads all resource files in name order. Rejects only if `conf.d` itself cannot be read. */
 export async function loadResources(settings: ConfFolderSettings): Promise<LoadedResources> {
   const folder = resourceFolder(settings.confDir);
   const all = await listFolder(folder);
@@ -129,17 +129,17 @@ export async function loadResources(settings: ConfFolderSettings): Promise<Loade
 }
 
 export interface FolderEvents {
-  /** Called when anything below conf.d is added, changed or removed. */
+  /** Called when anything under conf.d is added, changed or removed. */
   onResources(): void;
   /** Called when a template is added, changed or removed. */
   onTemplate(path: string): void;
 }
 
-/** Codes for no inotify instance or watch left. Both are limited per user (fs.inotify.max_user_*). */
+/** Error codes for exhausted inotify instances or watches. Both are limited per user (fs.inotify.max_user_*). */
 const EXHAUSTED = new Set<unknown>(['EMFILE', 'ENFILE', 'ENOSPC']);
 const POLL_INTERVAL_MS = 1_000;
 
-/** Watches both folders until closed: through inotify, or by polling every second if no inotify instance is left. */
+/** Watches both directories until closed. Uses inotify, or polls every second if inotify instances are exhausted. */
 export async function watchFolders(
   confDir: string,
   events: FolderEvents,

@@ -1,4 +1,4 @@
-/** Looks up the numbers of users and groups in /etc/passwd and /etc/group. */
+/** Looks up user and group IDs in /etc/passwd and /etc/group. */
 import { readFileOrEmpty } from '../../lib/host/read-file.ts';
 
 function lookup(file: string, name: string): number | undefined {
@@ -9,12 +9,12 @@ function lookup(file: string, name: string): number | undefined {
   return undefined;
 }
 
-/** Returns the uid for the name or number of a user, or undefined if there is no such user. */
+/** Returns the uid for a user name or numeric ID, or undefined if there is no such user. */
 export function userId(name: string): number | undefined {
   return /^\d+$/.test(name) ? Number(name) : lookup('/etc/passwd', name);
 }
 
-/** Returns the gid for the name or number of a group, or undefined if there is no such group. */
+/** Returns the gid for a group name or numeric ID, or undefined if there is no such group. */
 export function groupId(name: string): number | undefined {
   return /^\d+$/.test(name) ? Number(name) : lookup('/etc/group', name);
 }

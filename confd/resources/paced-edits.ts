@@ -1,4 +1,4 @@
-/** Finds the edits of a resource with `max_parallel` that would restart its service without a turn. */
+/** Detects edits to a resource with `max_parallel` that would restart its service outside a rollout turn. */
 import { isDeepStrictEqual } from 'node:util';
 import { type Resource, ResourceError } from './template-resource.ts';
 
@@ -6,7 +6,9 @@ function describeProcess({ reload: { action }, templates }: Resource): unknown {
   return [action?.kind === 'child' ? [action.command, action.signal] : undefined, templates.map(({ dest }) => dest)];
 }
 
-/** Such an edit usually reaches all hosts at once, so the running definition stays until the renderer is restarted. */
+/**
+ * Such an edit usually reaches all hosts simultaneously, so the running definition is kept until the renderer restarts.
+ */
 export function findUnpacedEdit(running: Resource | undefined, edited: Resource): ResourceError | undefined {
   if (running === undefined || edited.rollout === undefined) return undefined;
   if (isDeepStrictEqual(describeProcess(running), describeProcess(edited))) return undefined;

@@ -1,4 +1,4 @@
-/** The fields of resource files with their types and defaults. Released names must not change. */
+/** Resource file schema: fields, types and defaults. Released field names must not change. */
 import { constants } from 'node:os';
 import { z } from 'zod';
 import { parseDuration } from '../../lib/flags/duration.ts';
@@ -7,7 +7,7 @@ import { SIGNAL_SCOPES } from '../../lib/process/signal-routing.ts';
 import { PARALLELISM_SYNTAX, parseParallelism } from '../../model/rollouts/policy.ts';
 import { groupId, userId } from './owner.ts';
 
-/** Limit on the number of backups. */
+/** Maximum number of backups. */
 const BACKUPS_MAX = 100;
 
 /** Returns whether a command contains one of the placeholders, such as `{{dest}}` or `{{.dest}}`. */
@@ -20,7 +20,7 @@ export function hasPlaceholder(command: Command | undefined, ...names: ('src' | 
 const command = z
   .union([z.string(), z.array(z.string()).min(1)])
   .transform((value) => (value === '' ? undefined : value));
-/** A command that runs after the file has been replaced. */
+/** Schema for a command that runs after the file has been replaced. */
 const laterCommand = command.refine((value) => !hasPlaceholder(value, 'src'), {
   message:
     '{{src}} is only valid in check_cmd; use {{dest}}, because the staged file is already in place when this ' +
@@ -37,7 +37,7 @@ const mode = z.union([
   z.int().min(0).max(0o7777),
 ]);
 const id = z.int().min(0);
-/** The number of a user or group, or the reason why this machine has none. */
+/** Schema that resolves a user or group to its ID, with an error message in case it does not exist on this host. */
 const account = (find: (name: string) => number | undefined, what: string) =>
   z.union([z.string(), id]).transform((name): { id: number | undefined; missing: string } => ({
     id: typeof name === 'number' ? name : find(name),
@@ -68,8 +68,8 @@ const signal = z.string().transform((text, context) => {
 });
 
 /**
- * Fields for reloads. In a `[template]` they apply to its files only, above the templates to all files of the resource
- * file.
+ * Reload fields. Inside a `[template]`, they apply only to that template's files; at the top level, they apply to every
+ * template in the resource file.
  */
 const reloadFields = {
   reload_cmd: laterCommand.optional(),
@@ -117,7 +117,7 @@ export const Template = z.object({
   ...reloadFields,
 });
 
-/** Fields that are allowed above the templates. */
+/** Fields allowed at the top level of a resource file. */
 export const Shared = z.object({
   check_cmd: command
     .refine((value) => !hasPlaceholder(value, 'src', 'dest'), {

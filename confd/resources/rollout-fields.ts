@@ -17,7 +17,7 @@ interface Template {
 
 const ACTIONS = ['reload_cmd', 'reload_url', 'reload_pid_file', 'reload_container', 'exec_cmd'] as const;
 
-/** Throws an error that starts with the field's name. Adds to `warnings`. */
+/** Throws an error prefixed with the field name. Appends to `warnings`. */
 export function readRollout(
   fields: SharedFields,
   templates: readonly Template[],

@@ -25,43 +25,41 @@ export class ResourceError extends Error {
   }
 }
 
-/** One `[template]` table with defaults and complete paths. */
+/** A `[template]` table with defaults applied and paths resolved. */
 export interface TemplateResource {
   readonly file: string;
-  /** Position among the templates of the file. */
+  /** Index of the template within its file. */
   readonly index: number;
-  /** Path of the template, including its folder. */
+  /** Template path, including its directory. */
   readonly src: string;
-  /** Language of the template. If undefined, the name or the text of the file decides. */
+  /** Template language. If undefined, it is detected from the file's name or content. */
   readonly engine: Engine | undefined;
   /** Absolute path of the target. With `forEach`, `{{name}}` is a placeholder for the name. */
   readonly dest: string;
-  /** With for_each, the path below which each name gets its own file, as the template sees it. */
+  /** With for_each, the path under which each name gets its own file, as the template sees it. */
   readonly forEach: string | undefined;
   /** '' or `/a/b`. Removed from the keys that the template sees. */
   readonly prefix: string;
   /** The requested keys, including the prefix. */
   readonly scopes: readonly string[];
   /**
-   * Keys of variables that `keys` includes by their names, see backends/environment.ts. Undefined if no key comes from the
-   * environment.
+   * Keys of the environment variables that `keys` selects by name; see backends/environment.ts. Undefined if no keys
+   * come from the environment.
    */
   readonly variables: readonly string[] | undefined;
-  /** Permission bits. If undefined, those of the existing file are kept; a new file has 0644. */
+  /** Permission bits. If undefined, an existing file keeps its mode and a new file gets 0644. */
   readonly mode: number | undefined;
-  /**
-   * If undefined, the owner of the existing file is kept where possible; otherwise the file belongs to our own user.
-   */
+  /** If undefined, an existing file keeps its owner where possible; otherwise the current user owns the file. */
   readonly uid: number | undefined;
   readonly gid: number | undefined;
   readonly createFolders: boolean;
-  /** Number of backups beside the target. */
+  /** Number of backups to keep next to the target. */
   readonly backups: number;
   /** Minimum number of keys in each scope. With fewer, nothing is written. */
   readonly minKeys: number;
   /** Whether the template sees held instances. */
   readonly holds: boolean;
-  /** Maximum share of its bytes that a file may lose at once. */
+  /** Maximum fraction by which a file may shrink in one update. */
   readonly maxShrink: number;
   /** The output must be valid in this format. */
   readonly outputFormat: Format | undefined;
@@ -69,21 +67,21 @@ export interface TemplateResource {
   readonly checkTimeoutMs: number;
 }
 
-/** Templates with common reload steps: one `[template]`, or all of a file that has fields above them. */
+/** Templates that share reload steps: a single `[template]`, or all templates in a file with top-level fields. */
 export interface Resource {
-  /** Identifies the place in the file, and stays the same when the file is read again. */
+  /** Identifies the position in the file. Stable across re-reads. */
   readonly id: string;
   readonly file: string;
   readonly templates: readonly TemplateResource[];
-  /** Whether either all files are changed or none. */
+  /** Whether the files are updated atomically. */
   readonly together: boolean;
   /** Runs before the reload, when all files are in place. If it fails, all of them are restored. */
   readonly checkCommand: Command | undefined;
   readonly checkTimeoutMs: number;
   readonly reload: ReloadSteps;
-  /** Set if hosts change the files in turn. */
+  /** Set if hosts update the files in a rollout. */
   readonly rollout: RolloutSettings | undefined;
-  /** Fields that have no effect, one sentence each. */
+  /** One-sentence warnings about fields that have no effect. */
   readonly warnings: readonly string[];
 }
 
@@ -108,7 +106,7 @@ function modeBits(text: string, value: string | number | undefined): number | un
 
 type Table = Readonly<Record<string, unknown>>;
 
-/** Converts all names to lower case, because confd ignores their case. */
+/** Lowercases all field names, because confd treats them as case-insensitive. */
 function lowerNames(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(lowerNames);
   if (typeof value !== 'object' || value === null) return value;
@@ -122,19 +120,19 @@ function unknownFields(table: Table, known: object, where = ''): string[] {
 }
 
 export interface ResourceSettings {
-  /** Folder with the templates. */
+  /** Template directory. */
   templateDir: string;
   /** The global prefix; '' for none. */
   prefix: string;
-  /** For resources without a prefix_mode. */
+  /** Default for resources without a prefix_mode. */
   prefixMode: PrefixMode;
-  /** Set if nothing will be written. A user or group that this machine lacks is then only a warning. */
+  /** Set if nothing will be written. An unknown user or group is then only a warning. */
   preview?: boolean;
   /** Set if keys come from the environment. */
   environment?: NodeJS.ProcessEnv | undefined;
 }
 
-/** Returns the way to reload that the fields specify. Throws if there are several. */
+/** Returns the reload method that the fields specify. Throws if they specify more than one. */
 function reloadAction(own: SharedFields): ReloadAction | undefined {
   const actions: Readonly<Record<string, ReloadAction | undefined>> = {
     reload_cmd: own.reload_cmd ? { kind: 'command', command: own.reload_cmd } : undefined,
@@ -203,7 +201,7 @@ function reloadSteps(own: SharedFields): ReloadSteps {
   };
 }
 
-/** The text of one file with the settings for it. */
+/** Parser for a single resource file. */
 class ResourceFile {
   readonly #file: string;
   readonly #text: string;
@@ -285,7 +283,7 @@ class ResourceFile {
     return new ResourceError(this.#file, message);
   }
 
-  /** Adds the file and the table to the message of an error. */
+  /** Prefixes any error thrown by `run` with the file and table. */
   #at<T>(place: string, run: () => T): T {
     try {
       return run();
@@ -302,7 +300,7 @@ class ResourceFile {
     throw this.#error(field === '' ? issue!.message : `${field}: ${issue!.message}`);
   }
 
-  /** `templates`: those whose files share the reload. */
+  /** `templates` are the templates whose files share the reload. */
   #reloadOf(own: SharedFields, templates: readonly TemplateResource[]): ReloadSteps {
     const steps = reloadSteps(own);
     const [{ dest, forEach }, ...others] = templates as [TemplateResource, ...TemplateResource[]];
@@ -368,7 +366,7 @@ class ResourceFile {
 
 const NAME_PLACE = /\{\{\s*\.?name\s*\}\}/;
 
-/** Returns the target for one name of `for_each`. */
+/** Returns the target path for one `for_each` name. */
 export function destOf(pattern: string, name: string): string {
   return pattern.replace(new RegExp(NAME_PLACE, 'g'), () => name);
 }
@@ -378,7 +376,7 @@ export function readableScopes({ scopes, variables = [] }: TemplateResource): st
   return [...scopes, ...variables.filter((key) => !scopes.some((scope) => inScope(scope, key)))];
 }
 
-/** Returns the folder that contains all targets of a pattern. */
+/** Returns the directory that contains all of a pattern's targets. */
 export function folderOf(pattern: string): string {
   const fixed = pattern.slice(0, pattern.search(NAME_PLACE));
   return fixed.slice(0, fixed.lastIndexOf('/')) || '/';

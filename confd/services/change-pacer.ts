@@ -1,6 +1,9 @@
-/** Paces the renders that services cause, so that a burst of additions shares a reload and a removal never waits. */
+/**
+ * Rate-limits renders triggered by service changes, so that a burst of additions shares one reload but a removal is
+ * never delayed.
+ */
 
-/** The minimum time between a notification and a later one that only adds instances. */
+/** Minimum interval before a notification that only adds instances. */
 export const ADDITION_INTERVAL_MS = 1_000;
 
 export class ChangePacer {
@@ -19,7 +22,10 @@ export class ChangePacer {
     return this.#pending.has(name);
   }
 
-  /** An urgent change takes the waiting ones along. An invisible one causes no reload, and so delays no later change. */
+  /**
+   * An urgent change also flushes pending changes. An invisible change triggers no reload, so it does not delay later
+   * changes.
+   */
   add(names: Iterable<string>, isUrgent: boolean, isVisible = true): void {
     for (const name of names) this.#pending.add(name);
     if (this.#pending.size === 0) return;

@@ -1,6 +1,6 @@
 /**
- * Finds the services whose names differ from a name only in letter case, which Consul ignores. Watching all services
- * for them would cost too much, so this reads single keys, and only while the exact name has no instances.
+ * Finds services whose names differ from a given name only in case, which Consul ignores. Watching all services would
+ * be too expensive, so this reads individual keys, and only while the exact name has no instances.
  */
 import { ignoreDenial } from '../../client/kv/denial.ts';
 import { prefixRange } from '../../client/kv/key.ts';
@@ -9,7 +9,7 @@ import { DEFAULT_PREFIXES } from '../../model/services/layout.ts';
 
 const VARIANTS_MAX = 16;
 
-/** Skips a layout unless the user may list its services. */
+/** Skips any layout that the user is not permitted to list. */
 export async function findNameVariants(client: MirrorClient, name: string, signal: AbortSignal): Promise<string[]> {
   const exists = async (prefix: string): Promise<boolean> => {
     const request = { ...prefixRange(prefix), limit: 1, keys_only: true };

@@ -1,4 +1,4 @@
-/** The instances behind `service` and `services`. Follows a service from the first time that a template asks for it. */
+/** Provides the instances for `service` and `services`. Starts watching a service when a template first requests it. */
 import { CatalogFeed, type FeedParts, formatDirectory, ROOTS } from '../../client/catalog/catalog-feed.ts';
 import { CatalogReader, type HoldOptions } from '../../client/catalog/catalog-reader.ts';
 import type { HoldStatus } from '../../client/catalog/report.ts';
@@ -20,10 +20,10 @@ import { ChangePacer } from './change-pacer.ts';
 import { findNameVariants, isVariant } from './name-variants.ts';
 import { UntaggedWarning } from './untagged-warning.ts';
 
-/** Limit on the services that have watches of their own. */
+/** Maximum number of individually watched services. */
 export const FOLLOWED_SERVICES_MAX = 10_000;
 
-/** The pause between searches for other spellings of the services that have no instances. */
+/** Interval between searches for case variants of services that have no instances. */
 const VARIANTS_INTERVAL_MS = 5_000;
 
 const LAYOUTS = [{ root: ROOTS.address }, { root: ROOTS.json, isOptional: true }];
@@ -34,9 +34,9 @@ export interface ServiceOrigin {
 }
 
 export interface CatalogListener {
-  /** Called at once for each change. */
+  /** Called immediately for each change. */
   onTouch(name: string): void;
-  /** Called when templates must run again. {@link ALL_SERVICES} stands for the names and tags of all services. */
+  /** Called when templates must be re-rendered. {@link ALL_SERVICES} represents the names and tags of all services. */
   onChange(names: readonly string[]): void;
 }
 
@@ -51,16 +51,18 @@ export class ServiceCatalog {
   readonly #activity = new Notifier();
   readonly #requested = new Set<string>();
   readonly #feeds = new Map<string, CatalogFeed>();
-  /** The feeds that templates can use, with the access that they were last told about. */
+  /** Feeds that templates can use, with the access level last reported to the templates. */
   readonly #ready = new Map<CatalogFeed, string>();
   readonly #verifying = new Set<CatalogFeed>();
-  /** The services that have had an `address` record, so that an empty list is not due to a denied `json` layout. */
+  /**
+   * Services that have had an `address` record, which shows that an empty list is not caused by a denied `json` layout.
+   */
   readonly #seen = new Set<string>();
   /** The sorted tags of each service, as JSON. */
   readonly #summaries = new Map<string, string>();
-  /** The records that a restore or rebuild has lost. */
+  /** Records lost in a restore or rebuild. */
   readonly #lost = new WeakSet<InstanceRecord>();
-  /** By requested name: the other spellings that the store has had. They stay, because their instances can be held. */
+  /** Case variants seen in the store, keyed by requested name. Retained because their instances can be held. */
   readonly #variants = new Map<string, ReadonlySet<string>>();
   readonly #stop = new AbortController();
   #variantsTimer: NodeJS.Timeout | undefined;
@@ -108,12 +110,12 @@ export class ServiceCatalog {
     return this.#reader.holds;
   }
 
-  /** After {@link stopRetrying}: why a service could not be loaded. */
+  /** Why a service could not be loaded. Set only after {@link stopRetrying}. */
   get failure(): RosterError | undefined {
     return this.#failure;
   }
 
-  /** For a single run: {@link load} ends at the first error. */
+  /** Makes {@link load} stop at the first error. Used for one-time runs. */
   stopRetrying(): void {
     this.#givesUp = true;
   }
@@ -141,7 +143,7 @@ export class ServiceCatalog {
     if (!this.#stop.signal.aborted) this.#untagged.check(name, this.#givesUp);
   }
 
-  /** The error for a template that reads the tags or attributes of the service, if any are unknown. */
+  /** Returns the error for a template that reads the service's tags or attributes, if any are unknown. */
   findDetailsError(name: string): GoCallError | undefined {
     if (!this.#hidesDetails(name)) return undefined;
     return denied(formatDirectory(ROOTS.json, name), 'cannot read the tags and attributes');
@@ -156,12 +158,12 @@ export class ServiceCatalog {
     return feed !== undefined && this.#ready.has(feed);
   }
 
-  /** The latest revision of the store that the lists of these services include; 0 without any. */
+  /** Returns the latest store revision reflected in these services' lists, or 0 if there is none. */
   revisionOf(names: Iterable<string>): number {
     return Math.max(0, ...[...names].map((name) => this.#feedOf(name)?.revision ?? 0));
   }
 
-  /** Whether the service has a change that templates have not been told about. */
+  /** Whether the service has a change that templates have not been notified of. */
   isPending(name: string): boolean {
     return this.#pacer.isPending(name);
   }
@@ -181,7 +183,7 @@ export class ServiceCatalog {
     while (!this.#isLoaded && this.#failure === undefined && !signal.aborted) await this.#activity.next({ signal });
   }
 
-  /** The registered instances in any state, followed by the held ones that fill the list of this filter. */
+  /** Returns the registered instances in any state, followed by the held instances that backfill the filtered list. */
   select(name: string, filter?: InstanceFilter): CatalogInstance[] {
     const list = this.#listOf(name);
     if (list === undefined) return [];
@@ -190,7 +192,7 @@ export class ServiceCatalog {
     return [...new Set([...list.select(filter), ...lost])];
   }
 
-  /** The IDs of the missing instances that any filter may select. */
+  /** Returns the IDs of the missing instances that any filter could select. */
   heldIds(name: string): string[] {
     const list = this.#listOf(name);
     if (list === undefined) return [];
@@ -200,7 +202,7 @@ export class ServiceCatalog {
     return [...list.instances].filter(([id, tracked]) => isKept(id, tracked)).map(([id]) => id);
   }
 
-  /** The records that the store has, before they are merged. */
+  /** Returns the raw store records, before merging. */
   recordsOf(name: string): InstanceRecord[] {
     return [...(this.#listOf(name)?.instances.values() ?? [])].flatMap(({ records }) => records);
   }
@@ -209,18 +211,18 @@ export class ServiceCatalog {
     return this.#reader.state.lists().map(({ name }) => name);
   }
 
-  /** The services whose names differ from `name` only in letter case. */
+  /** Returns the services whose names differ from `name` only in case. */
   variantsOf(name: string): string[] {
     return [
       ...new Set([...(this.#variants.get(name) ?? []), ...this.names().filter((other) => isVariant(name, other))]),
     ];
   }
 
-  /** Forgets the services that no template has read. */
+  /** Drops the services that no template has read. */
   retain(used: ReadonlySet<string>): void {
     if (!this.#isLoaded || this.#requested.size > 0) return;
     const all = this.#feeds.get(ALL_SERVICES);
-    // The feed of all services skips those that have their own, so they can only end together.
+    // The all-services feed skips services that have their own feed, so the feeds must be closed together.
     if (all !== undefined && [...used].some((name) => this.#feedOf(name) === all)) return;
     for (const [name, feed] of this.#feeds) {
       if (used.has(name)) continue;
@@ -300,7 +302,7 @@ export class ServiceCatalog {
     for (const name of feed.name === ALL_SERVICES ? this.names() : [feed.name]) this.#listener.onTouch(name);
   }
 
-  /** The first render must not show a service as empty while its other spellings are unknown. */
+  /** The first render must not show a service as empty until its case variants are known. */
   async #loadVariants(feed: CatalogFeed): Promise<void> {
     if (!this.#needsVariants(feed.name)) return;
     const options = { ...this.#parts.mirrorOptions, signal: this.#stop.signal, source: feed };
@@ -312,7 +314,7 @@ export class ServiceCatalog {
     return name !== ALL_SERVICES && this.#feeds.has(name) && this.select(name).length === 0;
   }
 
-  /** Returns whether there is a new one. */
+  /** Returns whether a new variant was found. */
   async #findVariants(name: string): Promise<boolean> {
     const found = await findNameVariants(this.#reader.client, name, this.#stop.signal);
     const known = this.#variants.get(name) ?? new Set();
@@ -321,7 +323,7 @@ export class ServiceCatalog {
     return true;
   }
 
-  /** Called when a template has found no instances under a name. Searches until there are some. */
+  /** Called when a template finds no instances under a name. Keeps searching until some appear. */
   watchVariants(): void {
     if (this.#stop.signal.aborted || this.#givesUp) return;
     this.#variantsTimer ??= setTimeout(() => void this.#searchVariants(), VARIANTS_INTERVAL_MS);
@@ -331,7 +333,7 @@ export class ServiceCatalog {
     const isEmpty = (name: string): boolean =>
       this.#needsVariants(name) && this.variantsOf(name).every((other) => this.select(other).length === 0);
     for (const name of [...this.#feeds.keys()].filter(isEmpty)) {
-      // The feeds report an unreachable store, and the next search repeats this one.
+      // Ignore errors: the feeds already report an unreachable store, and the next search retries.
       if (await this.#findVariants(name).catch(() => false)) this.#pacer.add([name], true);
     }
     this.#variantsTimer = undefined;
@@ -350,13 +352,13 @@ export class ServiceCatalog {
       if (this.#updateSummary(list) && this.isReady(ALL_SERVICES)) names.add(ALL_SERVICES);
       if (!this.isReady(name)) continue;
       names.add(name);
-      // The first instance ends an outage, and any instance can displace a held one.
+      // The first instance ends an outage, and any instance can displace a held instance.
       isUrgent ||= list.held.length > 0 || (serving === 1 && changes.some(([, after]) => after?.name === name));
     }
     this.#pacer.add(names, isUrgent, changes.length > 0);
   }
 
-  /** Returns whether `services` has a different entry for the list. */
+  /** Returns whether the list's entry in `services` has changed. */
   #updateSummary(list: InstanceList): boolean {
     const instances = this.select(list.name);
     const tags = [...new Set(instances.flatMap((instance) => instance.tags))].sort();
@@ -385,7 +387,10 @@ const hasAddressRecord = ({ lastRecords }: TrackedInstance): boolean =>
 const denied = (directory: string, problem: string): GoCallError =>
   new GoCallError(`${problem}: permission denied; grant read permission on ${directory}`);
 
-/** Whether a template may have to drop the instance. Its document can follow its address, which takes nothing away. */
+/**
+ * Whether a template may have to drop the instance. A JSON document that arrives after the address record is not a
+ * removal.
+ */
 function isRemoval([before, after]: InstanceChange): boolean {
   if (before === undefined) return false;
   // A template that fails open lists unhealthy instances.

@@ -1,4 +1,7 @@
-/** The services that one synchronous render can read. A service that is not loaded yet is empty, and the render is repeated. */
+/**
+ * Service access for one synchronous render. A service that is not loaded yet reads as empty, and the render is
+ * repeated.
+ */
 
 import { formatDirectory, ROOTS } from '../../client/catalog/catalog-feed.ts';
 import { GoCallError } from '../../lib/go-template/errors.ts';
@@ -11,17 +14,17 @@ import { formatEndpoint, type Instance, readWeightAttribute } from '../../model/
 import type { Reader } from '../keys/reader.ts';
 import type { ServiceCatalog } from './service-catalog.ts';
 
-/** What a render depends on when it uses a service. It ends with a slash, so no key in the tree equals it. */
+/** Returns the dependency key for a service. It ends with a slash, so it never collides with a key in the tree. */
 export const dependencyOf = (name: string): string => formatDirectory(ROOTS.address, name);
 
 export class ServiceReader implements ServiceSource {
-  /** The names that the render has asked for, and {@link ALL_SERVICES} for `services`. */
+  /** The names that the render requested, plus {@link ALL_SERVICES} for `services`. */
   readonly used = new Set<string>();
-  /** By service: the IDs of the instances that the render has received although they are not usable. */
+  /** IDs of the unusable instances returned to the render, keyed by service. */
   readonly unusable = new Map<string, Set<string>>();
-  /** By service: the IDs of the held instances that the render has received. Its filters can exclude others. */
+  /** IDs of the held instances returned to the render, keyed by service. Filters may exclude other held instances. */
   readonly held = new Map<string, Set<string>>();
-  /** The names in {@link used} whose instances were found under another spelling. */
+  /** The names in {@link used} whose instances were found under a case variant. */
   readonly respelled = new Set<string>();
   readonly #listed = new Set<string>();
   readonly #catalog: ServiceCatalog | undefined;
@@ -30,7 +33,7 @@ export class ServiceReader implements ServiceSource {
   readonly #mayLoad: boolean;
   #isIncomplete = false;
 
-  /** `keys` records the dependencies. Without `mayLoad`, the render sees only the services that others have loaded. */
+  /** `keys` records the dependencies. If `mayLoad` is false, the render sees only services that are already loaded. */
   constructor(catalog: ServiceCatalog | undefined, keys: Reader, seesHeld: boolean, mayLoad = true) {
     this.#catalog = catalog;
     this.#keys = keys;
@@ -42,7 +45,7 @@ export class ServiceReader implements ServiceSource {
     return this.#isIncomplete;
   }
 
-  /** Like Consul, ignores the letter case of a name or tag, but only if nothing matches exactly. */
+  /** Like Consul, matches names and tags case-insensitively, but only if there is no exact match. */
   instances(query: ServiceQuery): ServiceInstance[] {
     const { name } = query;
     if (name.includes('/')) throw new GoCallError('a service name cannot contain "/"');
@@ -50,7 +53,7 @@ export class ServiceReader implements ServiceSource {
     if (catalog === undefined) return [];
     const hasInstances = (each: string): boolean => catalog.select(each).length > 0;
     if (hasInstances(name)) return this.#select(catalog, query);
-    // While all services are watched, a new spelling arrives with them.
+    // If all services are being watched, a new case variant arrives on that watch.
     this.#keys.dependOn(dependencyOf(ALL_SERVICES));
     const variants = catalog.variantsOf(name).filter((other) => this.#open(other) !== undefined);
     const found = variants.filter(hasInstances);
@@ -72,7 +75,7 @@ export class ServiceReader implements ServiceSource {
       return (instance: Instance) => instance.tags.some((other) => other.toLowerCase() === tag.toLowerCase());
     });
     const matches = (instance: Instance): boolean =>
-      // It has no address yet, so even a template that fails open cannot use it.
+      // An unresolved instance has no address yet, so even a template that fails open cannot use it.
       !instance.consul?.isUnresolved &&
       tagTests.every((test) => test(instance)) &&
       attrs.every(([key, value]) => (Object.hasOwn(instance.attrs, key) ? instance.attrs[key] : '') === value);
@@ -124,7 +127,7 @@ function addId(ids: Map<string, Set<string>>, name: string, id: string): void {
 
 function toServiceInstance(instance: CatalogInstance): ServiceInstance {
   const { id, name, ip, port, protocol, state, tags, attrs, node = ip, held = false } = instance;
-  // The store has weight 0 while an instance is not up, which would defeat a template that fails open.
+  // The stored weight is 0 while an instance is not up, which would defeat a template that fails open.
   const weight = state === 'up' ? instance.weight : readWeightAttribute(attrs);
   const [endpoint, zone, status] = [formatEndpoint(instance), attrs.zone ?? '', toConsulStatus(instance)];
   const { consul } = instance;

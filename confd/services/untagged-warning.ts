@@ -1,9 +1,9 @@
-/** Warns once for each service if a filter cannot match instances that have only an address, as with agents of 0.2.0. */
+/** Warns once per service if a filter cannot match address-only instances, such as those registered by 0.2.0 agents. */
 import type { Logger } from '../../lib/host/log.ts';
 import { mergeRecords } from '../../model/services/catalog.ts';
 import type { InstanceRecord } from '../../model/services/layout.ts';
 
-/** The two layouts arrive on separate watches, so any instance can briefly lack its document. */
+/** The two layouts arrive on separate watches, so any instance can briefly lack its JSON document. */
 const CONFIRM_MS = 1_000;
 const NAMED_MAX = 5;
 
@@ -18,7 +18,7 @@ export class UntaggedWarning {
     this.#log = log;
   }
 
-  /** A single run cannot wait for the confirmation. */
+  /** A one-time run cannot wait for confirmation, so it warns immediately. */
   check(service: string, isSingleRun: boolean): void {
     if (this.#warned.has(service) || this.#timers.has(service)) return;
     const suspects = new Set(this.#findUntagged(service));

@@ -1,6 +1,6 @@
 /**
- * `.<dest>.roster-confirmed` identifies the version of a target whose reload was confirmed, so that a restarted renderer
- * need not reload to find out. Losing it costs one reload, so it is not synced.
+ * `.<dest>.roster-confirmed` records the target version whose reload was confirmed, so that a restarted renderer does
+ * not have to reload again. Losing the file costs only one reload, so it is not fsynced.
  */
 import { constants } from 'node:fs';
 import { lstat, readFile, rm, writeFile } from 'node:fs/promises';

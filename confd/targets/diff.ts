@@ -3,10 +3,10 @@ import { type StructuredPatchHunk, structuredPatch } from 'diff';
 
 /** Unchanged lines shown around a change. */
 const CONTEXT_LINES = 3;
-/** If the comparison takes longer, the whole text is shown as replaced. */
+/** If diffing takes longer than this, the entire file is shown as replaced. */
 const COMPARISON_MS_MAX = 1000;
 
-/** Returns `--- a`, `+++ b` and hunks like `diff -u`, or '' if the texts are equal. */
+/** Returns `--- a`, `+++ b` and hunks like `diff -u`, or '' if the strings are equal. */
 export function unifiedDiff(
   before: string,
   after: string,
@@ -44,7 +44,7 @@ function place(start: number, length: number): string {
   return length === 1 ? `${start}` : `${length === 0 ? start - 1 : start},${length}`;
 }
 
-/** Returns the output of --noop for a file; undefined stands for a missing file. */
+/** Returns the --noop output for a file. Undefined content means that the file does not exist. */
 export function previewOf(dest: string, before: Buffer | undefined, after: Buffer | undefined): string {
   const name = (content: Buffer | undefined) => (content === undefined ? '/dev/null' : dest);
   const diff = unifiedDiff(before?.toString('utf8') ?? '', after?.toString('utf8') ?? '', name(before), name(after));

@@ -1,4 +1,4 @@
-/** Checks the output of a template: its format, and with its `check_cmd` the staged file. */
+/** Validates template output: checks its format and runs `check_cmd` on the staged file. */
 import { FormatError } from '../../lib/formats/format-error.ts';
 import type { Format } from '../../lib/formats/format-of.ts';
 import { parseJson } from '../../lib/formats/json.ts';
@@ -18,7 +18,7 @@ const PARSERS: Readonly<Record<Format, (text: string) => unknown>> = {
   yaml: (text) => [...parseYaml(text)],
 };
 
-/** Throws a CheckError if the content is invalid in the format that the resource names. */
+/** Throws a CheckError if the content is not valid in the resource's output format. */
 export function checkFormat({ outputFormat }: TemplateResource, content: Buffer, hasSecret: boolean): void {
   if (outputFormat === undefined) return;
   try {

@@ -1,6 +1,6 @@
 /**
- * Stores the names of files created by `for_each` in `.roster-files-<hash of dest>` beside them. If keys were deleted
- * while the renderer was stopped, their files are removed at the next start. Other files are never removed.
+ * Stores the names of the files created by `for_each` in `.roster-files-<hash of dest>`, next to those files. If keys
+ * are deleted while the renderer is stopped, their files are removed at the next start. Other files are never removed.
  */
 import { createHash } from 'node:crypto';
 import { mkdir, readFile } from 'node:fs/promises';
@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { folderOf } from '../resources/template-resource.ts';
 import { codeOf, stageFile, swapTarget } from './target.ts';
 
-/** Limit on the files of one `for_each`. */
+/** Maximum number of files per `for_each`. */
 export const FILES_MAX = 10_000;
 
 function listPath(pattern: string): string {

@@ -1,4 +1,4 @@
-/** Lets concurrent callers share one sync of a path. Each waits for a sync that began after its call. */
+/** Coalesces concurrent syncs of a path. Each caller waits for a sync that started after its call. */
 export class GroupCommit {
   readonly #sync: (path: string) => Promise<void>;
   /** At most one running and one queued sync per path. */
@@ -14,7 +14,7 @@ export class GroupCommit {
     if (queued !== undefined) return queued;
     const running = this.#running.get(path);
     if (running === undefined) return this.#start(path);
-    // A failure of the running sync may concern this caller's change, and the kernel reports it only once.
+    // A failure of the running sync may affect this caller's change, and the kernel reports it only once.
     const next = running.finally(() => this.#queued.delete(path)).then(() => this.sync(path));
     this.#queued.set(path, next);
     return next;

@@ -1,20 +1,20 @@
-/** Limits on unexpected changes of files: `min_keys` and `max_shrink`. */
+/** Guards against unexpected file changes: `min_keys` and `max_shrink`. */
 import { selectsVariable } from '../keys/backends/environment.ts';
 import type { KeyTree } from '../keys/key-tree.ts';
 import { inScope } from '../keys/scope.ts';
 import type { TemplateResource } from '../resources/template-resource.ts';
 
-/** A change exceeds the limits of its resource. */
+/** Thrown when a change exceeds its resource's limits. */
 export class GuardError extends Error {}
 
 function percent(share: number): string {
   return `${Number((share * 100).toFixed(4))}%`;
 }
 
-/** Throws if the file would lose a larger share of its bytes than allowed. */
+/** Throws if the file would shrink by more than `max_shrink`. */
 export function guardSize(resource: TemplateResource, before: Buffer | undefined, after: Buffer | undefined): void {
   const { maxShrink, forEach } = resource;
-  // Files of a `for_each` are removed with their keys; guardCount limits how many.
+  // `for_each` files are removed along with their keys; guardCount limits how many.
   if (before === undefined || (after === undefined && forEach !== undefined)) return;
   const size = after?.length ?? 0;
   if (size >= before.length * (1 - maxShrink)) return;
@@ -28,15 +28,15 @@ const hasText = (content: Buffer | undefined): boolean =>
   content !== undefined && /\S/.test(content.toString('latin1'));
 
 /**
- * Throws if the file would lose all of its content because the template reads keys that the resource does not request.
- * `outside` says which, if there are any.
+ * Throws if the file would become empty because the template reads keys that the resource does not request. `outside`
+ * describes those keys, if any.
  */
 export function guardContent(before: Buffer | undefined, after: Buffer | undefined, outside: string | undefined): void {
   if (outside === undefined || after === undefined || hasText(after) || !hasText(before)) return;
   throw new GuardError(`the file would become empty: ${outside}`);
 }
 
-/** Throws if a larger share of the files of a `for_each` would be removed than allowed. */
+/** Throws if the fraction of `for_each` files to remove exceeds `max_shrink`. */
 export function guardCount({ maxShrink }: TemplateResource, present: number, leaving: number): void {
   if (leaving <= present * maxShrink) return;
   throw new GuardError(
@@ -54,7 +54,7 @@ export function guardKeys({ minKeys, scopes, variables, holds }: TemplateResourc
   for (const scope of scopes) {
     let found = 0;
     for (const key of tree.keysUnder(scope)) if ((holds || !tree.node(key)!.isHeld) && ++found === minKeys) break;
-    // Variables are also selected by their names.
+    // Environment variables can also be selected by name.
     found += variables?.filter((key) => !inScope(scope, key) && selectsVariable(scope, key)).length ?? 0;
     if (found < minKeys)
       throw new GuardError(`${scope || '/'} has ${countKeys(found)}, but min_keys requires ${minKeys}`);

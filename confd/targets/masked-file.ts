@@ -1,13 +1,13 @@
 /**
- * Shows a file on disk that may have secrets. Nobody knows which values an earlier render has put into it, so the result
- * has only lines of the present output with its values sealed, and a mark for each other line.
+ * Masks a file on disk that may contain secrets. The values written by an earlier render are unknown, so the result
+ * contains only lines from the current output, with its values encrypted, and a placeholder for every other line.
  */
 
 const HIDDEN_LINE = '(hidden)\n';
 
 const linesOf = (content: Buffer | undefined): string[] => content?.toString('latin1').match(/[^\n]*\n|[^\n]+/g) ?? [];
 
-/** Groups of adjacent lines that `others` does not have. */
+/** Returns the runs of adjacent lines that are not in `others`. */
 function runsOf(lines: readonly string[], others: readonly string[]): string[][] {
   const common = new Set(others);
   const runs: string[][] = [[]];
@@ -18,7 +18,7 @@ function runsOf(lines: readonly string[], others: readonly string[]): string[][]
   return runs.filter((run) => run.length > 0);
 }
 
-/** The sealed form of lines with secrets. A secret of several lines, such as a private key, is one entry. */
+/** Maps lines with secrets to their encrypted form. A multiline secret, such as a private key, is a single entry. */
 function sealedForms(opened: readonly string[], sealed: readonly string[]): Map<string, string> {
   const [from, to] = [runsOf(opened, sealed), runsOf(sealed, opened)];
   const forms = new Map<string, string>();
@@ -31,7 +31,10 @@ function sealedForms(opened: readonly string[], sealed: readonly string[]): Map<
   return forms;
 }
 
-/** `opened` and `sealed` are the present output. A secret that is the same on disk is shown as in `sealed`. */
+/**
+ * `decrypted` and `encrypted` are the two forms of the current output. A secret that is unchanged on disk is shown in
+ * its encrypted form.
+ */
 export function maskedFile(onDisk: Buffer, opened: Buffer | undefined, sealed: Buffer | undefined): Buffer {
   if (sealed !== undefined && opened?.equals(onDisk)) return sealed;
   const sealedLines = linesOf(sealed);

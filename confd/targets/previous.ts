@@ -1,7 +1,7 @@
 /**
- * Earlier versions of a target. `.<dest>.roster-previous` is the last accepted version, which has passed the common
- * check and the reload. It exists from before a swap until the new version is accepted too, so that a rollback is
- * possible even after a crash. `<dest>.bak` and older backups are for users and are never read.
+ * Earlier versions of a target. `.<dest>.roster-previous` is the last accepted version, which passed the shared check
+ * and the reload. It is created before a swap and kept until the new version is accepted, so that rollback is possible
+ * even after a crash. `<dest>.bak` and older backups are for users and are never read.
  */
 import { constants as fsConstants } from 'node:fs';
 import { link, open, rename, rm, symlink } from 'node:fs/promises';
@@ -9,7 +9,7 @@ import { basename, dirname, join } from 'node:path';
 import { unlessMissing } from '../../lib/host/file-calls.ts';
 import { codeOf, exists, removeTarget, stageFile, swapTarget, type TargetState } from './target.ts';
 
-/** Target of the symbolic link that means "there was no file". */
+/** Symlink target that indicates that there was no previous file. */
 const NO_FILE = 'no-file';
 
 function previousPath(dest: string): string {
@@ -27,23 +27,23 @@ export function hasPrevious(dest: string): Promise<boolean> {
 }
 
 /**
- * Keeps the current version, unless an older one is already kept because the current one was never accepted. It is durable
- * after `syncFolder`.
+ * Saves the current version, unless an older version is already saved because the current version was never accepted.
+ * Durable once the directory is synced.
  */
 export async function keepPrevious(dest: string, current: TargetState): Promise<void> {
   const path = previousPath(dest);
   if (await exists(path)) return;
   if (current.content === undefined) return symlink(NO_FILE, path);
   try {
-    // The target is replaced and not written to, so a second name keeps its content.
+    // The target is replaced rather than modified in place, so a hard link preserves its content.
     await link(dest, path);
   } catch {
-    // A bind-mounted target is overwritten in place, and cannot be linked. Some file systems have no links.
+    // A bind-mounted target is overwritten in place and cannot be linked. Some file systems do not support hard links.
     await rename(await stageCopy(dest, current, current.content), path);
   }
 }
 
-/** Returns the kept content, or undefined if there is none or there was no file. */
+/** Returns the saved content, or undefined if nothing is saved or there was no previous file. */
 export async function readPrevious(dest: string): Promise<Buffer | undefined> {
   try {
     const file = await open(previousPath(dest), fsConstants.O_RDONLY | fsConstants.O_NOFOLLOW);
@@ -58,7 +58,7 @@ export async function readPrevious(dest: string): Promise<Buffer | undefined> {
   }
 }
 
-/** Restores the kept version. Returns false if there is none. */
+/** Restores the saved version. Returns false if there is none. */
 export async function restorePrevious(dest: string): Promise<boolean> {
   try {
     const file = await open(previousPath(dest), fsConstants.O_RDONLY | fsConstants.O_NOFOLLOW);

@@ -1,21 +1,21 @@
-/** Removes the stage files (target.ts) that a killed process has left beside targets. */
+/** Removes staged files (target.ts) that a killed process left next to its targets. */
 import { lstat, readdir, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { unlessMissing } from '../../lib/host/file-calls.ts';
 
-/** A stage file older than this does not belong to a running check: the process that wrote it was killed. */
+/** A staged file older than this cannot belong to a running check, so the process that wrote it was killed. */
 export const STALE_STAGE_MS = 10 * 60_000;
 const STAGE_NAME = /^\.(.+)\.[0-9a-f]{16}$/s;
 
 interface Listing {
   readonly atMs: number;
-  /** The names of stage files by the name of their target. */
+  /** Staged file names, keyed by target name. */
   readonly stages: Promise<ReadonlyMap<string, readonly string[]>>;
 }
 
 /**
- * A folder may have thousands of targets, so they share one listing of it. The listing is reused for
- * {@link STALE_STAGE_MS}: a file that is created after it cannot become stale sooner.
+ * A directory may hold thousands of targets, so they share one listing. The listing is reused for {@link
+ * STALE_STAGE_MS}, because a file created after the listing cannot become stale any sooner.
  */
 export class StaleStages {
   readonly #listings = new Map<string, Listing>();

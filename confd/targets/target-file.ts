@@ -1,6 +1,6 @@
 /**
- * Gets the content of one target onto the disk: stages and checks it beside the target, swaps the two, and keeps the
- * previous version until the new one is accepted. render-unit.ts decides which content and when.
+ * Writes one target to disk: stages and checks the content next to the target, swaps it in, and keeps the previous
+ * version until the new version is accepted. render-unit.ts decides what to write and when.
  */
 import { readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
@@ -32,15 +32,15 @@ import {
 import type { TargetHistory } from './target-history.ts';
 
 const OWNER_ONLY = 0o600;
-/** Permissions of users who are neither the owner nor in the group. */
+/** Permission bits for "other" users. */
 const OTHERS = 0o007;
 
 /** The output of a template. */
 export interface FileContent {
   readonly content: Buffer;
-  /** Set if `content` may have secrets: the output with the sealed texts, which is shown in its place. */
+  /** Set if `content` may contain secrets: the output rendered with ciphertext, which is displayed instead. */
   readonly sealed: Buffer | undefined;
-  /** Whether the template has read a sealed value, opened or not. */
+  /** Whether the template read an encrypted value, decrypted or not. */
   readonly readsSealed: boolean;
   /** See outside-keys.ts. */
   readonly outside: string | undefined;
@@ -54,11 +54,11 @@ export interface FileSettings extends Secrecy {
   keepOutput: boolean;
   staleStages: StaleStages;
   log: Logger;
-  /** Prints the diff of --noop. */
+  /** Prints the --noop diff. */
   print(text: string): void;
 }
 
-/** What must happen after a change of the target. */
+/** Follow-up steps required after the target changes. */
 export interface FileDuties {
   /** The service needs a reload. */
   readonly reloads: boolean;
@@ -70,14 +70,16 @@ export interface FileDuties {
 export interface StagedFile {
   /** If undefined, the target must be removed. */
   readonly content: Buffer | undefined;
-  /** The current file and the new one, as people may see them. */
+  /** The current and new content, in a form that is safe to display. */
   readonly shown: { readonly before: Buffer | undefined; readonly after: Buffer | undefined };
   readonly place: TargetPlace;
   readonly current: TargetState;
   /** Undefined if there is nothing to write. */
   readonly path: string | undefined;
   readonly keepsPrevious: boolean;
-  /** The current file is not accepted yet, because an earlier run ended before its check or reload succeeded. */
+  /**
+   * Whether the current file is not yet accepted, because an earlier run exited before its check or reload succeeded.
+   */
   readonly unproven: boolean;
 }
 
@@ -86,12 +88,14 @@ export class TargetFile {
   readonly #duties: FileDuties;
   readonly #settings: FileSettings;
   readonly #history: TargetHistory;
-  /** The file behind the links. */
+  /** The target path with symlinks resolved. */
   #dest: string;
   #cleaned = false;
-  /** The mode and owner that the target kept when it was given others. Writing it again would not help. */
+  /** The mode and owner that the target kept despite an attempt to change them. Rewriting it would not help. */
   #stuck: FileAttributes | undefined;
-  /** Whether the last staged version found a file that the service may have loaded fully, partly or not at all. */
+  /**
+   * Whether the last staged version replaces a file that the service may have loaded fully, partially or not at all.
+   */
   #followsUnproven = false;
 
   constructor(resource: TemplateResource, duties: FileDuties, settings: FileSettings, history: TargetHistory) {
@@ -103,8 +107,8 @@ export class TargetFile {
   }
 
   /**
-   * Compares the target with the content, and stages and checks it if they differ. Throws a CheckError or GuardError if
-   * it must not be used. With `isRisky`, the previous version is kept in any case.
+   * Compares the target with the desired content, and stages and checks the content if they differ. Throws a CheckError
+   * or GuardError if it must not be used. If `isRisky` is set, the previous version is always kept.
    */
   async stage(wanted: Partial<FileContent>, isRisky: boolean, signal: AbortSignal): Promise<StagedFile> {
     const { content, sealed, outside } = wanted;
@@ -122,7 +126,8 @@ export class TargetFile {
     const keepsPrevious = this.#duties.restores || (isRisky && this.#duties.reloads);
     let unproven = hadPrevious;
     if (unproven && this.#duties.reloads && !current.reloadPending) {
-      // Left by release 0.1.0, which finishes a reload without removing it. It may be much older than the current file.
+      // Left behind by version 0.1.0, which does not remove it after a reload. It may be much older than the current
+      // file.
       await dropPrevious(place.dest);
       unproven = false;
     }
@@ -153,7 +158,7 @@ export class TargetFile {
     return { ...file, path };
   }
 
-  /** Replaces the target. If that fails, {@link drop} must follow. */
+  /** Replaces the target. On failure, the caller must call {@link drop}. */
   async write({ content, place, current, path, keepsPrevious }: StagedFile): Promise<void> {
     const { dest } = place;
     if (current.inSync || this.#settings.noop) return;
@@ -176,14 +181,14 @@ export class TargetFile {
       const { previewOf } = await import('./diff.ts');
       this.#settings.print(previewOf(dest, shown.before, shown.after));
     }
-    // The marker file shows that a reload is due, even from before a restart.
+    // The marker file indicates a pending reload, possibly from before a restart.
     if (this.#duties.reloads && (!current.inSync || current.reloadPending)) return true;
     const leaves = current.reloadPending || unproven || (keepsPrevious && !current.inSync);
     if (leaves && !this.#settings.noop) await this.accept();
     return false;
   }
 
-  /** Drops a version that is not accepted. `isWritten`: it has already replaced the target, which is restored. */
+  /** Discards a rejected version. If `isWritten` is set, it has already replaced the target, which is restored. */
   async drop({ place: { dest }, current, path }: StagedFile, isWritten: boolean): Promise<void> {
     if (!isWritten) {
       if (path !== undefined) await this.#dropStaged(path);
@@ -193,14 +198,14 @@ export class TargetFile {
     await this.#clean(dest, current.reloadPending);
   }
 
-  /** Restores the last accepted version. Returns false if none is kept. */
+  /** Restores the last accepted version. Returns false if none is saved. */
   async restore(): Promise<boolean> {
     if (!(await restorePrevious(this.#dest))) return false;
     this.#history.restored();
     return true;
   }
 
-  /** Called when the file on disk is accepted: the service uses it, or none has to. */
+  /** Called when the file on disk is accepted: the service has loaded it, or no reload is needed. */
   accept(): Promise<void> {
     return this.#clean(this.#dest, false);
   }
@@ -217,7 +222,7 @@ export class TargetFile {
     });
   }
 
-  /** Returns the content that the service uses, if that is known, and the current one. */
+  /** Returns the content that the service is using, if known, and the content on disk. */
   async versions(): Promise<{ before: string | undefined; after: string | undefined }> {
     const [before, after] = await Promise.all([readPrevious(this.#dest), readFile(this.#dest)]);
     return { before: this.#followsUnproven ? undefined : before?.toString('latin1'), after: after.toString('latin1') };
@@ -229,7 +234,10 @@ export class TargetFile {
     return { ...state, inSync: content !== undefined && state.content?.equals(content) === true };
   }
 
-  /** Another user's mounted file, or one on a file system without permissions, keeps its mode and owner. Never rejects. */
+  /**
+   * Detects a file whose mode and owner cannot be changed, such as another user's mounted file or a file on a file
+   * system without permissions. Never rejects.
+   */
   async #verifyAttributes(place: TargetPlace): Promise<void> {
     if ((place.mode ?? place.uid ?? place.gid) === undefined) return;
     const state = await inspectTarget(place, undefined).catch(() => undefined);
@@ -244,7 +252,7 @@ export class TargetFile {
     );
   }
 
-  /** A renderer without the key file masks, too: another one may have opened the same values into this file. */
+  /** Masks even without a key file, because another renderer may have written the decrypted values to this file. */
   #shownContent({ content, inSync }: TargetState, wanted: Partial<FileContent>): Buffer | undefined {
     const { hasSecrets, noop, keepOutput } = this.#settings;
     if (content === undefined || !(hasSecrets || wanted.readsSealed)) return content;
@@ -252,7 +260,7 @@ export class TargetFile {
     return isShown ? maskedFile(content, wanted.content, wanted.sealed ?? wanted.content) : Buffer.alloc(0);
   }
 
-  /** The mode of a file with secrets whose resource names none. */
+  /** Returns the mode for a file with secrets whose resource does not specify a mode. */
   #modeForSecrets({ mode }: TargetState): number {
     if (mode === undefined) return OWNER_ONLY;
     if ((mode & OTHERS) !== 0) {

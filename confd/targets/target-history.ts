@@ -1,4 +1,4 @@
-/** What `--publish` tells about one target besides its status: its last output, and how the file on disk compares. */
+/** Per-target history for `--publish`: the last output, and how the file on disk compares with it. */
 import { OUTPUT_BYTES_MAX, type PublishedTemplate } from '../../model/renderer-report.ts';
 import type { TargetState } from './target.ts';
 
@@ -9,16 +9,16 @@ export interface KeptOutput {
   readonly truncated: boolean;
 }
 
-/** Returns the text of `content`, or its beginning if it is longer than the limit. */
+/** Decodes `content`, truncating it if it exceeds the limit. */
 export function keptOutput(content: Buffer): KeptOutput {
   const truncated = content.length > OUTPUT_BYTES_MAX;
   let end = Math.min(content.length, OUTPUT_BYTES_MAX);
-  // Do not cut through a character: bytes of the form 10xxxxxx continue one.
+  // Avoid splitting a UTF-8 character: 10xxxxxx is a continuation byte.
   if (truncated) while (end > OUTPUT_BYTES_MAX - 4 && (content[end]! & 0xc0) === 0x80) end--;
   return { text: content.toString('utf8', 0, end), truncated };
 }
 
-/** The file on disk, as far as it is told. */
+/** The published state of the file on disk. */
 interface Disk {
   readonly onDisk: OnDisk;
   /** The content, if it differs from the output and outputs are kept. */
@@ -30,13 +30,13 @@ export class TargetHistory {
   readonly #keepsOutput: boolean;
   /** The output of the last render; undefined if it is not kept or the file is to be removed. */
   output: KeptOutput | undefined;
-  /** Revision of the store at which the output last changed. */
+  /** Store revision at which the output last changed. */
   revision: number | undefined;
   renderedAtMs: number | undefined;
   checkedAtMs: number | undefined;
   /** Undefined until the target has been compared. */
   #disk: Disk | undefined;
-  /** Before the last write. */
+  /** The disk state before the last write. */
   #before: Disk | undefined;
 
   constructor(keepsOutput: boolean) {
@@ -82,7 +82,7 @@ export class TargetHistory {
     this.#disk = { onDisk: 'same', content: undefined, writtenAtMs: Date.now() };
   }
 
-  /** Called when the previous file is back. */
+  /** Called when the previous file has been restored. */
   restored(): void {
     this.#disk = this.#before ?? { onDisk: 'differs', content: undefined, writtenAtMs: undefined };
   }

@@ -1,10 +1,10 @@
 /**
- * File operations on a target: compares it, stages its new content beside it and swaps the two. Readers see the
- * complete old file or the complete new one.
+ * File operations on a target: compare it, stage new content next to it, and swap the two. Readers see either the
+ * complete old file or the complete new file.
  *
- * Files beside `<dest>`: the stage file `.<dest>.<16 hex digits>`, and `.<dest>.roster-pending`, which exists from
- * before the swap until the reload has succeeded. If a crash prevents the reload, it runs at the next start.
- * previous.ts and confirmed.ts add one file each.
+ * Two files live next to `<dest>`: the staged file `.<dest>.<16 hex digits>`, and `.<dest>.roster-pending`, which is
+ * created before the swap and removed once the reload succeeds. If a crash prevents the reload, it runs at the next
+ * start. previous.ts and confirmed.ts each add one more file.
  */
 import { randomBytes } from 'node:crypto';
 import { constants as fsConstants, type Stats } from 'node:fs';
@@ -16,19 +16,19 @@ import { GroupCommit } from './group-commit.ts';
 
 const { O_CREAT, O_EXCL, O_NOFOLLOW, O_RDONLY, O_WRONLY } = fsConstants;
 
-/** Path, mode and owner of a target. If undefined, mode and owner of the existing file are kept. */
+/** A target's path, mode and owner. An undefined mode or owner keeps the existing file's value. */
 export type TargetPlace = Pick<TemplateResource, 'dest' | 'mode' | 'uid' | 'gid'>;
 
-/** The current file at the target, compared with the wanted one. */
+/** The current state of the target file, compared with the desired state. */
 export interface TargetState {
-  /** True for a regular file with the wanted content, mode and owner, or for no file if none is wanted. */
+  /** True for a regular file with the desired content, mode and owner, or for a missing file that should not exist. */
   inSync: boolean;
   /** The current content, if it is a regular file. */
   content: Buffer | undefined;
   mode: number | undefined;
   uid: number | undefined;
   gid: number | undefined;
-  /** When the content last changed, in milliseconds since 1970; undefined if there is no regular file. */
+  /** Modification time in Unix milliseconds, or undefined if there is no regular file. */
   modifiedMs: number | undefined;
   /** A reload is pending from an earlier swap. */
   reloadPending: boolean;
@@ -39,7 +39,7 @@ export type FileAttributes = Pick<TargetState, 'mode' | 'uid' | 'gid'>;
 export const hasAttributes = (file: FileAttributes, wanted: FileAttributes): boolean =>
   (['mode', 'uid', 'gid'] as const).every((name) => wanted[name] === undefined || wanted[name] === file[name]);
 
-/** Limit on the links followed from one target. */
+/** Maximum number of symlinks followed from one target. */
 const LINKS_MAX = 40;
 
 export function codeOf(error: unknown): string | undefined {
@@ -63,8 +63,8 @@ export async function exists(path: string): Promise<boolean> {
 }
 
 /**
- * Returns the file behind a target that is a symbolic link, so that the link is kept. Only links owned by root or our
- * own user are followed, because in a shared folder others could point them anywhere. Any other link is replaced.
+ * Resolves a symlinked target so that the link is preserved. Follows only links owned by root or the current user,
+ * because in a shared directory other users could point them anywhere. Any other link is replaced.
  */
 export async function realTarget(dest: string): Promise<string> {
   let path = dest;
@@ -84,8 +84,8 @@ export async function createFolder(dest: string): Promise<void> {
 }
 
 /**
- * Compares the target with the `wanted` content; undefined if there should be no file. A symbolic link is not followed
- * and counts as different.
+ * Compares the target with the `desired` content, which is undefined if the file should not exist. A symlink is not
+ * followed and counts as different.
  */
 export async function inspectTarget(resource: TargetPlace, wanted: Buffer | undefined): Promise<TargetState> {
   const [state, reloadPending] = await Promise.all([readTarget(resource, wanted), exists(markerPath(resource.dest))]);
@@ -127,8 +127,8 @@ async function readTarget(
 }
 
 /**
- * Writes the new content beside the target, durably and with its final owner and mode, and returns the path. Fails if
- * the name is already taken, also by a link. `random` returns the 16 hex digits in the name.
+ * Durably writes the new content next to the target, with its final owner and mode, and returns the path. Fails if the
+ * name already exists, even as a symlink. `random` generates the name's 16 hex digits.
  */
 export async function stageFile(
   resource: TargetPlace,
@@ -159,7 +159,7 @@ export async function stageFile(
 
 const folderSyncs = new GroupCommit(syncFolderNow);
 
-/** Makes created, renamed and removed files in a folder durable. */
+/** Makes file creations, renames and removals in a directory durable. */
 export function syncFolder(folder: string): Promise<void> {
   return folderSyncs.sync(folder);
 }
@@ -170,7 +170,7 @@ async function syncFolderNow(folder: string): Promise<void> {
   try {
     await fsync(fd);
   } catch (error) {
-    // Some file systems do not support this operation. Nothing more can be done for them.
+    // Some file systems do not support fsync on a directory, and there is no alternative.
     if (codeOf(error) !== 'EINVAL' && codeOf(error) !== 'ENOTSUP') throw error;
   } finally {
     await calls.close(fd);
@@ -184,7 +184,7 @@ async function syncFolderNow(folder: string): Promise<void> {
 async function overwrite({ dest, mode, uid, gid }: TargetPlace, content: Buffer): Promise<void> {
   const file = await open(dest, fsConstants.O_RDWR | O_NOFOLLOW);
   try {
-    // The content matters more, so a failure is left to the caller, which compares the result.
+    // The content matters more, so ignore failures here. The caller verifies the resulting attributes.
     if (uid !== undefined || gid !== undefined) await file.chown(uid ?? -1, gid ?? -1).catch(() => {});
     if (mode !== undefined) await file.chmod(mode).catch(() => {});
     await file.write(content, 0, content.length, 0);
@@ -199,8 +199,8 @@ async function overwrite({ dest, mode, uid, gid }: TargetPlace, content: Buffer)
 }
 
 /**
- * Replaces the target with the stage file, durably. The stage file no longer exists afterwards. A mounted file
- * keeps its mode and owner unless `target` specifies them.
+ * Durably replaces the target with the staged file, which is consumed. A mounted file keeps its mode and owner unless
+ * `target` specifies them.
  */
 export async function swapTarget(
   staged: string,
@@ -220,13 +220,13 @@ export async function swapTarget(
   await syncFolder(dirname(dest));
 }
 
-/** Removes the target, durably. */
+/** Durably removes the target. */
 export async function removeTarget(dest: string): Promise<void> {
   await rm(dest, { force: true });
   await syncFolder(dirname(dest));
 }
 
-/** Creates the marker for a pending reload. It is durable after {@link syncFolder}. */
+/** Creates the pending-reload marker. Durable after {@link syncDirectory}. */
 export async function markPending(dest: string): Promise<void> {
   let file: FileHandle;
   try {
@@ -242,7 +242,7 @@ export async function markPending(dest: string): Promise<void> {
   }
 }
 
-/** Removes the marker for a pending reload. */
+/** Removes the pending-reload marker. */
 export async function clearPending(dest: string): Promise<void> {
   await rm(markerPath(dest), { force: true });
 }

@@ -1,7 +1,7 @@
 /**
- * Chooses the language of a template if neither the resource nor the file name does (docs/templates.md).
- * A template that only one language can read is in that language. Plain calls such as `{{getv "/key"}}` mean the same
- * in both, and are read as Handlebars, which was supported first.
+ * Detects a template's language when neither the resource nor the file name specifies it (docs/templates.md). A
+ * template that parses in only one language uses that language. Plain calls such as `{{getv "/key"}}` mean the same in
+ * both and are treated as Handlebars, which was supported first.
  */
 import Handlebars from 'handlebars';
 import { expectFlat } from './handlebars-nesting.ts';
@@ -9,8 +9,8 @@ import { expectFlat } from './handlebars-nesting.ts';
 export type Engine = 'go' | 'handlebars';
 
 /**
- * Helpers from the time when Handlebars was the only language, with their minimum and maximum number of arguments.
- * Never add one: that could change the language of existing templates.
+ * Helpers that existed when Handlebars was the only language, with their minimum and maximum argument counts. Never add
+ * to this list: it could change the detected language of existing templates.
  */
 const SHARED_CALLS: Readonly<Record<string, readonly [number, number]>> = {
   ...Object.fromEntries(
@@ -43,7 +43,7 @@ const OBJECT_CALLS: typeof SHARED_CALLS = {
 const LIST_CALLS = new Set(['getvs', 'ls', 'lsdir', 'split', 'reverse', 'sortByLength', 'seq', 'jsonArray']);
 
 const FUNCTION_NAMES = Object.keys({ ...SHARED_CALLS, ...OBJECT_CALLS }).join('|');
-/** One backslash before a call of our helpers. Handlebars treats it as an escape and prints the call itself. */
+/** Matches a single backslash before a helper call. Handlebars treats it as an escape and prints the call literally. */
 const ESCAPED_CALL = new RegExp(`(?<!\\\\)\\\\(?=\\{\\{\\{?[~#&]?\\s*(?:${FUNCTION_NAMES})\\s+[^\\s}])`, 'g');
 
 /**
@@ -62,7 +62,7 @@ function isCall(expression: Expression): expression is hbs.AST.SubExpression {
   return expression.type === 'SubExpression' || expression.type === 'MustacheStatement';
 }
 
-/** Returns whether a call uses only verbs that the first printf for Handlebars supported, with one value for each. */
+/** Returns whether a call uses only verbs that the original Handlebars printf supported, with one value per verb. */
 function suitsPrintf([format, ...values]: readonly Expression[]): boolean {
   if (format?.type !== 'StringLiteral') return true;
   const verbs = [...(format as hbs.AST.StringLiteral).value.matchAll(/%(.?)/gs)].map(([, verb]) => verb);
@@ -83,8 +83,7 @@ function renders(expression: Expression, calls: typeof SHARED_CALLS): boolean {
 }
 
 /**
- * Returns the top-level calls of a template that has no blocks and that Handlebars can render; undefined for any other
- * text.
+ * Returns the top-level calls of a block-free template that Handlebars can render, or undefined for any other input.
  */
 function plainCalls(text: string): readonly hbs.AST.MustacheStatement[] | undefined {
   let body: readonly hbs.AST.Statement[];
@@ -108,19 +107,19 @@ function firstSign(text: string): Engine | undefined {
   return found[1] === undefined ? 'go' : 'handlebars';
 }
 
-/** `isGo`: whether the text is a valid Go template. */
+/** `isGo` indicates whether the text is a valid Go template. */
 export function chooseEngine(text: string, isGo: boolean): Engine {
-  // Saves parsing most Go templates a second time.
+  // Fast path that avoids parsing most Go templates twice.
   if (isGo && GO_ACTION.test(text.slice(text.indexOf('{{')))) return 'go';
   const plain = plainCalls(text) !== undefined;
   if (isGo) {
-    // After any other escape, Handlebars would print the source of the template.
+    // With any other escape, Handlebars would print the template source.
     return plain && !/(?<!\\)\\\{\{/.test(keepBackslashes(text)) ? 'handlebars' : 'go';
   }
   return firstSign(text) ?? (plain ? 'handlebars' : 'go');
 }
 
-/** Returns why both languages print the text differently, or undefined if they print the same. */
+/** Explains why the two languages render the text differently, or returns undefined if the output is the same. */
 export function difference(text: string): string | undefined {
   if (text.includes('\\\\{{')) return 'two backslashes before {{ render as one in Handlebars but as two in Go';
   const calls = plainCalls(text) ?? [];

@@ -1,4 +1,4 @@
-/** `printf` and `datetime` for Handlebars templates, based on the functions of the Go templates. */
+/** `printf` and `datetime` for Handlebars templates, built on the Go template implementations. */
 
 import { GoCallError } from '../../lib/go-template/errors.ts';
 import { printFormat } from '../../lib/go-template/printf.ts';
@@ -8,7 +8,7 @@ import { byteStringToText, textToByteString } from '../../lib/text/byte-text.ts'
 import { renderBudget } from './render-budget.ts';
 import { HelperError, textArgument } from './text-helpers.ts';
 
-/** Steps for the conversion of one value. */
+/** Budget cost of converting one value. */
 const CONVERSION_STEPS = 4;
 
 function toGo(value: unknown): GoValue {
@@ -23,8 +23,8 @@ function toGo(value: unknown): GoValue {
 }
 
 /**
- * Converts a value for a verb. Values of keys are strings, so numeric verbs accept numbers in strings, and string verbs
- * accept numbers.
+ * Coerces a value for a format verb. Stored values are strings, so numeric verbs accept numeric strings, and string
+ * verbs accept numbers.
  */
 function suited(value: unknown, verb: string): GoValue {
   if (/[dboOcxXU]/.test(verb) && typeof value === 'string' && /^[+-]?\d{1,15}$/.test(value)) return BigInt(value);
@@ -33,7 +33,7 @@ function suited(value: unknown, verb: string): GoValue {
   return toGo(value);
 }
 
-/** Go's fmt.Sprintf. Mistakes that Go reports in the output throw an error here. */
+/** Like Go's fmt.Sprintf, but throws on errors that Go reports inline in the output. */
 export function printf(format: unknown, ...values: unknown[]): string {
   const text = textArgument('printf', format);
   const verbs: string[] = [];

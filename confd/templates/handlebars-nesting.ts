@@ -1,18 +1,18 @@
 /**
- * Limits how deep the parts of a Handlebars template are nested, before its text is parsed. The package's parser and
- * compiler recurse, and need quadratic time for what is nested.
+ * Limits the nesting depth of a Handlebars template before it is parsed. The Handlebars parser and compiler are
+ * recursive and take quadratic time on nested input.
  */
 import { NESTING_MAX } from '../../lib/go-template/parser.ts';
 
 const TAG = /\{\{[{~&]?(?:!--[\s\S]*?--|[^}]*)/g;
 const OPENS = /^\{\{~?\s*(?:#|\^\s*[^\s}~])/;
 const CLOSES = /^\{\{~?\s*\//;
-/** Is read as a block inside the one before it. */
+/** A chained `else` is parsed as a block nested inside the preceding block. */
 const CONTINUES = /^\{\{~?\s*else\s+[^\s}~]/;
 
-/** Returns `text`, or throws if its blocks and parentheses are nested too deep. */
+/** Returns `text`, or throws if its blocks and parentheses are nested too deeply. */
 export function expectFlat(text: string): string {
-  /** For each open block, the levels that it has with its `else if` parts. */
+  /** Nesting levels added by each open block, including its `else if` branches. */
   const levels: number[] = [];
   let depth = 0;
   for (const { 0: tag, index } of text.matchAll(TAG)) {

@@ -29,11 +29,12 @@ import {
 import { utilityHelpers } from './utility-helpers.ts';
 
 /**
- * A template cannot be parsed or rendered. The message names the template, the position and the key, and never a value.
+ * Thrown when a template cannot be parsed or rendered. The message includes the template, position and key, but never a
+ * value.
  */
 export class TemplateError extends Error {
   override name = 'TemplateError';
-  /** Where a render failed. Unlike the message, it has no path or pattern that the template has made of a value. */
+  /** Where the render failed. Unlike the message, it contains no path or pattern derived from a value. */
   readonly place: string | undefined;
 
   constructor(message: string, options?: ErrorOptions & { place: string | undefined }) {
@@ -58,7 +59,7 @@ function current(name: string): Render {
   return active;
 }
 
-/** Reads keys, and counts what that costs. */
+/** Reads keys and charges the cost to the render budget. */
 function read<T>(name: string, run: (keys: Reader) => T): T {
   const { keys } = current(name);
   const before = keys.visited;
@@ -136,8 +137,8 @@ const renderHelpers: Readonly<Record<string, HelperFunction>> = {
 };
 
 /**
- * Internal names of functions that Handlebars would otherwise call for data: `{{@index}}`, or a field named `service`.
- * Only calls are renamed.
+ * Internal names for helpers that would otherwise shadow data, such as `{{@index}}` or a field named `service`. Only
+ * calls are renamed.
  */
 const INDEX = 'index of';
 const RENAMED: Readonly<Record<string, string>> = {
@@ -146,7 +147,9 @@ const RENAMED: Readonly<Record<string, string>> = {
   service: 'service instances',
   services: 'service names',
 };
-/** Internal name of the helper that begins each program. It counts the steps and fixed text of the program. */
+/**
+ * Internal name of the helper that starts each program. It charges the program's steps and literal text to the budget.
+ */
 const BEGIN = 'begin program';
 /** Internal name of the helper through which every value is printed. */
 const PRINT = 'print value';
@@ -196,8 +199,8 @@ function block(context: unknown, result: unknown, options: Options): string {
 }
 
 /**
- * Turns a function into a Handlebars helper. Without arguments, a field of the context with the same name wins:
- * `{{#json (getv "/service")}}{{name}}{{/json}}` prints the name of the service.
+ * Wraps a function as a Handlebars helper. With no arguments, a context field of the same name takes precedence:
+ * `{{#json (getv "/service")}}{{name}}{{/json}}` prints the service name.
  */
 function asHelper(name: string, run: (args: unknown[], hash: object) => unknown): Handlebars.HelperDelegate {
   const [least, most] = arity[name] ?? [1, 1];
@@ -221,7 +224,10 @@ function asHelper(name: string, run: (args: unknown[], hash: object) => unknown)
   };
 }
 
-/** `{{#services}}` on a field of that name is Handlebars' own block, which treats null and objects differently. */
+/**
+ * If the context has a `services` field, `{{#services}}` uses Handlebars' built-in block, which treats null and objects
+ * differently.
+ */
 function asServices(helper: Handlebars.HelperDelegate): Handlebars.HelperDelegate {
   return function (this: unknown, ...all: unknown[]): unknown {
     const [options] = all as [Options];
@@ -232,14 +238,14 @@ function asServices(helper: Handlebars.HelperDelegate): Handlebars.HelperDelegat
   };
 }
 
-/** Counts text before it becomes part of the output. */
+/** Charges text to the budget before it is added to the output. */
 function write(length: number): void {
   const render = current('template');
   render.written += length;
   renderBudget().make(render.written, length);
 }
 
-/** Counts one run of a program: an iteration of a loop, a branch or a partial. */
+/** Charges one program execution to the budget: a loop iteration, a branch or a partial. */
 function begin(textLength: number): string {
   renderBudget().spend(1);
   write(textLength);
@@ -333,7 +339,7 @@ export function partialNames(text: string): string[] {
   return [...names].filter((name) => !inline.has(name));
 }
 
-/** Texts of partials by name. */
+/** Partial sources, keyed by name. */
 export type Partials = Readonly<Record<string, string>>;
 
 export class Template {
@@ -350,7 +356,7 @@ export class Template {
     );
   }
 
-  /** Returns the output. Throws {@link TemplateError} for a missing key or name, or an invalid call of a function. */
+  /** Returns the output. Throws {@link TemplateError} for a missing key or name, or an invalid function call. */
   render(keys: Reader, moment: RenderMoment): string {
     active = { ...moment, keys, variables: new Map(), written: 0 };
     const context = moment.item === undefined ? bareRecord([]) : pair(moment.item);
@@ -392,9 +398,12 @@ function printing(name: string, value: hbs.AST.Expression, strip: hbs.AST.StripF
   return statement as unknown as hbs.AST.MustacheStatement;
 }
 
-/** Rewrites templates so that each program and each printed value is counted, and gives functions their internal names. */
+/**
+ * Rewrites the AST so that every program and printed value is charged to the budget, and renames helpers to their
+ * internal names.
+ */
 class Rewriter extends Handlebars.Visitor {
-  /** Names of the block parameters at the current place. */
+  /** Block parameter names currently in scope. */
   readonly #names: string[] = [];
 
   override Program(program: hbs.AST.Program): void {
@@ -406,7 +415,7 @@ class Rewriter extends Handlebars.Visitor {
     const texts = body.filter(({ type }) => type === 'ContentStatement') as hbs.AST.ContentStatement[];
     const length = texts.reduce((sum, { value }) => sum + value.length, 0);
     const size = { type: 'NumberLiteral', value: length, original: length, loc } as hbs.AST.NumberLiteral;
-    // Its empty text also prevents that Handlebars, which joins the output with `+`, adds up two numbers.
+    // Its empty string also stops Handlebars, which joins output with `+`, from adding two numbers.
     body.unshift(printing(BEGIN, size, { open: false, close: false }));
   }
   override MustacheStatement(statement: hbs.AST.MustacheStatement): void {
@@ -416,7 +425,7 @@ class Rewriter extends Handlebars.Visitor {
     if (path.type !== 'PathExpression') return;
     const isCall = params.length > 0 || hash !== undefined || this.#isHelper(path as Path);
     const call = { type: 'SubExpression', path, params, hash, loc } as hbs.AST.SubExpression;
-    // As in a statement of its own, a missing name is an error.
+    // A missing name is an error, as it is in a standalone statement.
     const value = isCall ? call : Object.assign(path, { strict: true });
     Object.assign(statement, printing(PRINT, value, statement.strip), { hash: undefined });
   }
@@ -428,7 +437,7 @@ class Rewriter extends Handlebars.Visitor {
     super.SubExpression(expression);
     this.#rename(expression);
   }
-  /** Handlebars calls a helper if it knows the name of a path with one part. */
+  /** Handlebars treats a single-segment path as a helper call if the name is a known helper. */
   #isHelper({ original, parts, data, depth }: Path): boolean {
     const isSimple = parts.length === 1 && !data && depth === 0 && !/^\.|this\b/.test(original);
     return isSimple && !this.#names.includes(original) && (knownHelpers as Record<string, boolean>)[original] === true;

@@ -1,12 +1,12 @@
 /**
- * DNS lookups for templates. A render cannot wait, so a new name has no result at first, and the render is repeated
- * after {@link NameCache.resolve}. A name that cannot be resolved has an empty result, as in confd.
+ * DNS lookups for templates. Renders are synchronous, so a new name has no result at first, and the render is repeated
+ * after {@link NameCache.resolve}. As in confd, an unresolvable name yields an empty result.
  */
 import { lookup, Resolver } from 'node:dns/promises';
 import type { NameLookups, ServiceRecord } from '../../lib/go-template/function.ts';
 import { withTimeout } from '../../lib/host/wait.ts';
 
-/** Time limit for one lookup. */
+/** Timeout for a single lookup. */
 export const LOOKUP_TIMEOUT_MS = 5_000;
 
 export interface NameResolver {
@@ -14,9 +14,9 @@ export interface NameResolver {
   services(name: string): Promise<readonly ServiceRecord[]>;
 }
 
-/** Uses the resolver of the system. Service records come from the DNS servers that it is configured with. */
+/** Uses the system resolver. SRV records come from the system's configured DNS servers. */
 export function systemResolver(): NameResolver {
-  // Made at the first lookup, because it reads the system's configuration, and few templates need it.
+  // Created lazily, because it reads the system configuration and few templates need it.
   let resolver: Resolver | undefined;
   const dns = () => (resolver ??= new Resolver({ timeout: LOOKUP_TIMEOUT_MS / 2, tries: 2 }));
   return {
@@ -39,7 +39,7 @@ interface Entry {
   ask(): Promise<readonly unknown[]>;
   /** undefined until the lookup has completed. */
   answer: readonly unknown[] | undefined;
-  /** Whether the name was used since the last lookup of all names. */
+  /** Whether the name has been used since the last full refresh. */
   wanted: boolean;
 }
 
@@ -52,7 +52,7 @@ export class NameCache implements NameLookups {
     this.#resolver = resolver;
   }
 
-  /** Whether a name without a result was used. */
+  /** Whether any name in use is still unresolved. */
   get unresolved(): boolean {
     return [...this.#entries.values()].some((entry) => entry.answer === undefined);
   }
@@ -65,7 +65,7 @@ export class NameCache implements NameLookups {
     return this.#answer(`service ${name}`, () => this.#resolver.services(name)) as readonly ServiceRecord[];
   }
 
-  /** The present results, for a render that must not cause lookups. */
+  /** The cached results, for a render that must not trigger lookups. */
   get known(): NameLookups {
     const answer = (id: string) => this.#entries.get(id)?.answer ?? [];
     return {
@@ -74,7 +74,7 @@ export class NameCache implements NameLookups {
     };
   }
 
-  /** Looks up the names without a result, or all names that are still used. Never rejects. */
+  /** Resolves either the unresolved names or all names still in use. Never rejects. */
   async resolve(which: 'all' | 'unresolved'): Promise<void> {
     const asked: Promise<void>[] = [];
     for (const [id, entry] of this.#entries) {

@@ -1,4 +1,4 @@
-/** The budget of the current Handlebars render, whose helpers receive nothing but their arguments. */
+/** The current Handlebars render's budget. Module-level because helpers receive only their arguments. */
 import { Budget } from '../../lib/go-template/budget.ts';
 
 let current = new Budget();
@@ -7,7 +7,7 @@ export function renderBudget(): Budget {
   return current;
 }
 
-/** Runs one render with a budget of its own. Renders are synchronous, so there is at most one. */
+/** Runs a render with a fresh budget. Renders are synchronous, so at most one is active. */
 export function withBudget<T>(render: () => T): T {
   current = new Budget();
   try {

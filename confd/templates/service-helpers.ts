@@ -10,7 +10,7 @@ import {
 import { renderBudget } from './render-budget.ts';
 import { bareRecord, HelperError, textArgument } from './text-helpers.ts';
 
-/** Steps for the conversion of one instance. */
+/** Budget cost of converting one instance. */
 const INSTANCE_STEPS = 8;
 const DETAIL_FIELDS: readonly string[] = ['tags', 'zone', 'attrs', 'protocol'];
 
@@ -23,7 +23,7 @@ function read<T>(name: string, source: ServiceSource | undefined, run: (source: 
   }
 }
 
-/** `hash` has the filters, each with a value or a list of values. */
+/** `hash` contains the filters, each with a value or a list of values. */
 export function listInstances(source: ServiceSource | undefined, name: unknown, hash: object): object[] {
   const filters = Object.entries(hash).flatMap(([filter, values]: [string, unknown]) =>
     [values].flat().map((value): ServiceFilter => [filter, textArgument('service', value)]),

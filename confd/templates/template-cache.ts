@@ -1,6 +1,6 @@
 /**
- * Caches compiled templates with the files that they include, by path and language. A file is read again if its time,
- * size or inode has changed, and compiled again if its content has.
+ * Caches compiled templates and their included files by path and language. A file is re-read when its mtime, size or
+ * inode changes, and recompiled when its content changes.
  */
 import { join, resolve } from 'node:path';
 import { includedNames } from '../../lib/go-template/include.ts';
@@ -11,13 +11,13 @@ import type { Engine } from './engine-choice.ts';
 import { partialNames, TemplateError } from './handlebars.ts';
 import { type CompiledTemplate, compileTemplate } from './template-engine.ts';
 
-/** Limit on the partials and included files of one template, including nested ones. */
+/** Maximum number of partials and included files per template, including nested files. */
 export const PARTIALS_MAX = 100;
 const BYTE_ORDER_MARK = Buffer.from('\ufeff');
 const MISSING = 'missing';
 const SERVICE_CALL = /\{\{[^{}]{0,200}\bservice\s/;
 
-/** The content of a template and of everything that it uses. */
+/** The content of a template and all of its dependencies. */
 class Contents {
   readonly main: Buffer;
   /** Partials of Handlebars templates, by name. */
@@ -35,7 +35,7 @@ class Contents {
     return this.main.equals(other.main) && same(this.partials, other.partials) && same(this.included, other.included);
   }
 
-  /** Returns the name of a file that had content in an earlier version and has none now; '' for the template itself. */
+  /** Returns the name of a file that has become empty since an earlier version, or '' for the template itself. */
   emptied(earlier: Contents): string | undefined {
     if (this.main.length === 0 && earlier.main.length > 0) return '';
     for (const [name, content] of [...this.partials, ...this.included]) {
@@ -48,7 +48,7 @@ class Contents {
 
 interface CachedTemplate {
   path: string;
-  /** Time, size and inode of all files that were read or looked for. */
+  /** The mtime, size and inode of every file that was read or probed. */
   stamps: ReadonlyMap<string, string>;
   contents: Contents;
   template: CompiledTemplate;
@@ -70,19 +70,19 @@ async function stampOf(path: string): Promise<string> {
 export class TemplateCache {
   readonly #folder: string;
   readonly #cached = new Map<string, CachedTemplate>();
-  /** Files that the last attempt to load a template has read or looked for, by the path of the template. */
+  /** Files read or probed by the last failed load, keyed by template path. */
   readonly #failed = new Map<string, ReadonlyMap<string, string>>();
-  /** The paths of the templates that seem to call `service`, including invalid ones. */
+  /** Paths of templates that appear to call `service`, including invalid templates. */
   readonly #callingService = new Set<string>();
 
-  /** `folder` contains the partials. */
+  /** `directory` contains the partials. */
   constructor(folder: string) {
     this.#folder = resolve(folder);
   }
 
   /**
-   * Rejects if the file cannot be read or is not a valid template. If `engine` is undefined, the name or the text of
-   * the file decides.
+   * Rejects if the file cannot be read or is not a valid template. If `engine` is undefined, it is detected from the
+   * file's name or content.
    */
   async load(path: string, engine?: Engine): Promise<CompiledTemplate> {
     const id = `${engine ?? ''}:${path}`;
@@ -114,7 +114,7 @@ export class TemplateCache {
     return template;
   }
 
-  /** Returns the texts of a loaded template and of all files that it uses. */
+  /** Returns the sources of a loaded template and all of its dependencies. */
   textsOf(path: string): string[] {
     const cached = [...this.#cached.values()].find((entry) => entry.path === path);
     if (cached === undefined) return [];
@@ -126,14 +126,14 @@ export class TemplateCache {
     return this.#callingService.has(path);
   }
 
-  /** Drops all other templates from the cache. */
+  /** Evicts every template that is not in `paths`. */
   retain(paths: ReadonlySet<string>): void {
     for (const [id, { path }] of this.#cached) if (!paths.has(path)) this.#cached.delete(id);
     for (const path of this.#failed.keys()) if (!paths.has(path)) this.#failed.delete(path);
     for (const path of this.#callingService) if (!paths.has(path)) this.#callingService.delete(path);
   }
 
-  /** Called when a file has changed, even if its time has not. Returns the paths of all affected templates. */
+  /** Invalidates a changed file, even if its mtime is unchanged. Returns the paths of all affected templates. */
   touch(path: string): Set<string> {
     const concerned = new Set([path]);
     for (const cached of this.#cached.values()) {
@@ -150,7 +150,7 @@ export class TemplateCache {
     return true;
   }
 
-  /** Reads the partials and included files of a template, and those that they use in turn. */
+  /** Recursively reads a template's partials and included files. */
   async #readOthers(
     path: string,
     { main, partials, included }: Contents,
@@ -187,7 +187,7 @@ export class TemplateCache {
     throw new TemplateError(`${path}: partial ${name} not found: neither ${file} nor ${file}.hbs exists`);
   }
 
-  /** Returns the content of the first file in the folder that exists, or undefined. */
+  /** Returns the content of the first matching file in the template directory, or undefined. */
   async #readFile(name: string, endings: readonly string[], stamps: Map<string, string>): Promise<Buffer | undefined> {
     const file = join(this.#folder, name);
     if (!file.startsWith(`${this.#folder}/`)) return undefined;

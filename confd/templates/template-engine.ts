@@ -1,6 +1,6 @@
 /**
- * Compiles template files in both languages and adds the language to their errors. The engines are template.ts
- * (Handlebars) and go-template/.
+ * Compiles template files in either language and adds the language to their errors. The engines are handlebars.ts and
+ * go-template/.
  */
 
 import { GoTemplateError } from '../../lib/go-template/errors.ts';
@@ -13,7 +13,7 @@ import type { RenderMoment } from './render-inputs.ts';
 
 export interface CompiledTemplate {
   readonly engine: Engine;
-  /** Set if both languages can read the file, but with different output. */
+  /** Set if the file is valid in both languages but renders differently. */
   readonly warning: string | undefined;
   /** Returns the content of the target. Throws {@link TemplateError}. */
   render(keys: Reader, moment: RenderMoment): Buffer;
@@ -58,8 +58,8 @@ function parseGo(path: string, bytes: Buffer, files: IncludedFiles): GoTemplate 
 }
 
 /**
- * Compiles a template file. If `engine` is undefined, the name or the text of the file decides. `partials` are for
- * Handlebars, `included` for Go templates. Throws {@link TemplateError}.
+ * Compiles a template file. If `engine` is undefined, it is detected from the file's name or content. `partials` is for
+ * Handlebars, and `included` is for Go templates. Throws {@link TemplateError}.
  */
 export function compileTemplate(
   path: string,

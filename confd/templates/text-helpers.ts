@@ -1,6 +1,6 @@
 /**
- * confd's template functions for text, lists and numbers, with the same results as in Go. Errors name the function and
- * never a value.
+ * confd's string, list and number template functions, with the same results as in Go. Errors include the function name
+ * but never a value.
  */
 import { randomUUID } from 'node:crypto';
 import { ITEMS_MAX } from '../../lib/go-template/budget.ts';
@@ -15,7 +15,7 @@ export class HelperError extends Error {
   override name = 'HelperError';
 }
 
-/** Limit on the length of a list from `seq`. */
+/** Maximum length of a `seq` list. */
 export const SEQ_MAX = 100_000;
 
 export type HelperFunction = (...args: unknown[]) => unknown;
@@ -38,8 +38,8 @@ function list(name: string, value: unknown): readonly unknown[] {
 }
 
 /**
- * The printed text of an object. It is random, so that no value can contain it and template.ts can find printed
- * objects.
+ * The string that an object prints as. It is random so that no value can contain it, which lets handlebars.ts detect
+ * printed objects.
  */
 export const PRINTED_OBJECT = `\0object ${randomUUID()}\0`;
 
@@ -73,7 +73,7 @@ function parseJson(name: string, value: unknown, kind: 'object' | 'array'): unkn
   try {
     parsed = JSON.parse(textArgument(name, value));
   } catch {
-    // The message of JSON.parse quotes the text, which may be a secret.
+    // JSON.parse's error message quotes the input, which may be a secret.
     throw new HelperError(`${name}: the value is not valid JSON`);
   }
   const found = Array.isArray(parsed) ? 'array' : typeof parsed;
@@ -95,7 +95,7 @@ export function joined(texts: readonly string[], separator: string): string {
   return texts.join(separator);
 }
 
-/** Returns a copy of a list, in another order. */
+/** Returns a reordered copy of a list. */
 function reordered(name: string, value: unknown, order: (items: unknown[]) => unknown[]): unknown[] {
   const items = list(name, value);
   renderBudget().items(items.length);
@@ -181,7 +181,7 @@ function compare(name: string, a: unknown, b: unknown): number {
   return compareText(textArgument(name, a), textArgument(name, b));
 }
 
-/** Whether a list has an item, or a string has a part. */
+/** Whether a list contains an item, or a string contains a substring. */
 export function contains(name: string, within: unknown, part: unknown): boolean {
   if (!Array.isArray(within)) return textArgument(name, within).includes(textArgument(name, part));
   renderBudget().spend(within.length);
@@ -193,8 +193,7 @@ export function truthy(value: unknown): boolean {
 }
 
 /**
- * Functions by name: confd's functions with its order of arguments, then the comparisons that are predefined in Go's
- * templates.
+ * Helpers by name: confd's functions, with confd's argument order, followed by the comparisons built into Go templates.
  */
 export const textHelpers: Readonly<Record<string, HelperFunction>> = {
   base: (path) => basePath(textArgument('base', path)),

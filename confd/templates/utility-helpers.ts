@@ -1,6 +1,6 @@
 /**
- * Additional functions for Handlebars templates, which confd does not have. Names and order of arguments are those of
- * Sprig, as in confd's fork and consul-template: the value comes last. Errors name the function and never a value.
+ * Additional Handlebars functions that confd does not have. Names and argument order follow Sprig, as in the confd fork
+ * and consul-template: the value comes last. Errors include the function name but never a value.
  */
 import { createHash } from 'node:crypto';
 import { statSync } from 'node:fs';
@@ -14,11 +14,11 @@ import { trimSpace } from '../../lib/text/runes.ts';
 import { renderBudget } from './render-budget.ts';
 import { HelperError, type HelperFunction, size, textArgument, truthy } from './text-helpers.ts';
 
-/** Limit on the spaces that `indent` adds to a line. */
+/** Maximum number of spaces that `indent` adds to a line. */
 const INDENT_MAX = 1_000;
 const MANY = Number.POSITIVE_INFINITY;
 
-/** Calls `run` with the arguments as text, and adds the name of the function to errors about the pattern. */
+/** Creates a helper that calls `run` with string arguments and prefixes pattern errors with the function name. */
 function matching<T>(name: string, run: (...texts: string[]) => T): (...args: unknown[]) => T {
   return (...args) => {
     try {

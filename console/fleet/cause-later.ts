@@ -1,4 +1,4 @@
-/** Loads the search for causes when the first problem appears, to keep the first screen small. */
+/** Lazy-loads root cause analysis when the first problem appears, to keep the initial bundle small. */
 import { createLookup } from '../parts/lookup.ts';
 import type { Cause } from './causes.ts';
 import type { Problem } from './problems.ts';

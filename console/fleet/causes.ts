@@ -1,4 +1,4 @@
-/** The change that a failure is due to. Without proof by revisions, there is none. */
+/** The change that caused a failure. A cause is reported only if the revision history proves it. */
 import { FAILURES_PREFIX } from '../../model/services/failure.ts';
 import { createLookup } from '../parts/lookup.ts';
 import { fromText, toLossyText } from '../store/bytes.ts';
@@ -18,13 +18,13 @@ import { roots, type Service, services } from './services.ts';
 
 export interface Cause {
   readonly change: Change;
-  /** Continues the problem's sentence. */
+  /** A clause appended to the problem's sentence. */
   readonly clause: Phrase;
-  /** The key has not changed since. */
+  /** Whether the key is unchanged since this change. */
   readonly canUndo: boolean;
 }
 
-/** A service that kept working this long after a change did not fail because of it. */
+/** A service that stays healthy this long after a change did not fail because of it. */
 const FAILURE_DELAY_MS_MAX = 15 * 60_000;
 
 export function findCause(problem: Problem): Cause | undefined {
@@ -46,7 +46,9 @@ function findChange({ kind, subject, link, since }: Problem): Change | undefined
   return service === undefined ? undefined : findServiceCause(service.name);
 }
 
-/** The service whose unhealthy instances are the only change to the keys of `file` since its last successful render. */
+/**
+ * Finds the service whose unhealthy instances are the only change to the file's keys since its last successful render.
+ */
 export function findFailedService(file: RenderedFile): Service | undefined {
   const inputs = findFailedRender(file)?.inputs;
   if (inputs === undefined) return undefined;
@@ -74,7 +76,7 @@ function findServiceCause(name: string): Change | undefined {
   return lookup(JSON.stringify([name, revision, keys]), () => readServiceCause(name, keys, revision, since));
 }
 
-/** The only recent change to the service's keys between its last healthy registration and its first failure. */
+/** Finds the only recent change to the service's keys between its last healthy registration and its first failure. */
 async function readServiceCause(
   name: string,
   keys: readonly string[],
@@ -106,7 +108,7 @@ function describeCause(change: Change, { kind, subject, since }: Problem): Phras
     return phrase(t(', {gap} after {who} changed {key}'), values);
   }
   const named = { ...values, what: difference.name };
-  // A setting in a directory that is named after the service belongs to it.
+  // A setting under a directory named after the service belongs to that service.
   return path.includes(subject)
     ? phrase(t(', {gap} after {who} changed its {what}'), named)
     : phrase(t(', {gap} after {who} changed {what} in {key}'), named);

@@ -1,11 +1,13 @@
-/** Reads more about past changes. The first screen does not need this, so it is kept out of changes.ts. */
+/** Reads details of past changes. Kept out of changes.ts because the initial bundle does not need it. */
 
 import { isReport } from '../../model/records/system-keys.ts';
 import type { Bytes } from '../store/bytes.ts';
 import { readKey } from '../store/keys.ts';
 import { type Change, PAGE, readChanges } from './changes.ts';
 
-/** All changes from revision `first` to `last`, without reports; undefined if there are too many to read. */
+/**
+ * Returns all changes from revision `first` to `last`, excluding reports, or undefined if there are too many to read.
+ */
 export async function readChangesBetween(
   prefix: Bytes,
   first: number,
@@ -21,7 +23,7 @@ export async function readChangesBetween(
   return next === '' ? found.filter(({ key }) => !isReport(key)) : undefined;
 }
 
-/** The value before a change, and after it; undefined: there was none. */
+/** Returns the values before and after a change. A value is undefined if the key did not exist. */
 export async function valuesOf({ key, revision: at, created, type }: Change): Promise<readonly (Bytes | undefined)[]> {
   const [before, after] = await Promise.all([
     created ? undefined : readKey(key, at - 1),

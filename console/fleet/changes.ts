@@ -1,6 +1,6 @@
 /**
- * The latest changes of the store with who made them, when and why. Those of people are kept apart, because programs write
- * far more.
+ * Recent store changes, with author, time and reason. User changes are tracked separately because automated changes far
+ * outnumber them.
  */
 import { computed, signal, untracked } from '@preact/signals';
 import { isUserChange } from '../../model/records/authors.ts';
@@ -17,14 +17,14 @@ export interface Change {
   readonly key: Bytes;
   readonly revision: number;
   readonly created: boolean;
-  /** In milliseconds since 1970; undefined if the store does not know. */
+  /** Unix milliseconds, or undefined if the store did not record it. */
   readonly time: number | undefined;
-  /** '': nobody gave a name. */
+  /** Empty if no name was given. */
   readonly author: string;
-  /** Whether the name is only what the client said. */
+  /** Whether the name is client-supplied and unverified. */
   readonly claimed: boolean;
   readonly reason: string;
-  /** A program: an agent, an expired lease, or a client that gives no name. */
+  /** Whether the change is automated: made by an agent, a lease expiry or an anonymous client. */
   readonly byProgram: boolean;
 }
 
@@ -44,27 +44,27 @@ interface WireChange {
   readonly author?: WireAuthor;
 }
 
-/** Changes of one kind that are kept. */
+/** Maximum number of changes retained per kind (user or automated). */
 const KEPT_MAX = 100;
-/** Changes that one request reads, and requests to find enough of people. */
+/** Changes per request, and the maximum number of pages read to find enough user changes. */
 export const PAGE = 500;
 const PAGES_MAX = 4;
-/** Of later changes, each message has at most this number, and as many by people. */
+/** Each watch message contains at most this many of the latest changes, plus as many user changes. */
 const NEWEST = 40;
-/** Changes whose authors one request asks for. */
+/** Maximum number of changes per author lookup. */
 const ASKED_MAX = 1000;
-/** Shortest interval between two questions for authors. */
+/** Minimum interval between author lookups. */
 const ASK_MS = 1000;
 
 const all = signal<readonly Change[]>([]);
 export const changesState = signal<'reading' | 'ready' | 'failed'>('reading');
-/** The newest first. */
+/** Newest first. */
 export const changes = computed(() => all.value.filter(({ key }) => !isReport(key)).slice(0, KEPT_MAX));
 export const changesByPeople = computed(() => all.value.filter(({ byProgram }) => !byProgram).slice(0, KEPT_MAX));
 
 export const isRelease = (key: Bytes): boolean => key.startsWith(RELEASES_PREFIX);
 
-/** Of what a publication writes beside the keys, people want to see the new release. */
+/** Publishing writes several records in addition to the keys. Only the new release is of interest to users. */
 const isBookkeeping = (key: Bytes, isNew: boolean): boolean =>
   key.startsWith(CONFIGURATIONS_PREFIX) || (isRelease(key) && !isNew);
 
@@ -93,7 +93,7 @@ export interface ChangesQuery {
   readonly cursor?: string;
 }
 
-/** Lists the changes of the keys that begin with `prefix`, or of one key if `isKey`; the newest first. */
+/** Lists changes to the keys under `prefix`, or to a single key if `isKey` is set, newest first. */
 export async function readChanges(
   prefix: Bytes,
   { limit, from = 0, cursor = '' }: ChangesQuery,
@@ -123,7 +123,7 @@ async function readEarlier(prefix: Bytes): Promise<void> {
   add(found);
 }
 
-/** Adds changes that were not known. */
+/** Merges changes into the list, ignoring duplicates. */
 export function add(found: readonly Change[]): void {
   const known = new Map([...all.peek(), ...found].map((each) => [`${each.revision} ${each.key}`, each]));
   const sorted = [...known.values()].sort((a, b) => b.revision - a.revision);
@@ -132,7 +132,7 @@ export function add(found: readonly Change[]): void {
   all.value = sorted.filter(({ byProgram }) => (byProgram ? ++others : ++people) <= KEPT_MAX);
 }
 
-/** Follows the changes that the user may read until the returned function is called. */
+/** Watches the changes that the user may read. Returns a function that stops watching. */
 export const followChanges = shared(() => {
   let over = false;
   let timer: ReturnType<typeof setTimeout> | undefined;

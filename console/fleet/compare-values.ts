@@ -3,16 +3,16 @@ import { isObject } from '../../model/json.ts';
 import { type Bytes, CONTROL, toText } from '../store/bytes.ts';
 
 export type ValueDifference =
-  /** `after`: the value, if it is short. */
+  /** `after` is the value if it is short enough to display. */
   | { readonly kind: 'new'; readonly after: string }
   | { readonly kind: 'deleted' | 'same' }
-  /** One setting of a JSON document, or a value of one line, for which `name` is ''. */
+  /** A single setting in a JSON document, or a one-line value, in which case `name` is ''. */
   | { readonly kind: 'setting'; readonly name: string; readonly before: string; readonly after: string }
-  /** Lines that are new or changed, or else those that are gone. */
+  /** The number of added or changed lines or, if there are none, of removed lines. */
   | { readonly kind: 'lines'; readonly lines: number }
   | { readonly kind: 'bytes' };
 
-/** Characters of a value that is shown in the list. */
+/** Maximum length of a value shown in the list. */
 const SHOWN_MAX = 40;
 
 export function compareValues(before: Bytes | undefined, after: Bytes | undefined): ValueDifference {
@@ -59,7 +59,7 @@ function linesOf(old: string, now: string): number {
   return missing(after, before) || missing(before, after);
 }
 
-/** How many of `lines` the others do not have. */
+/** Counts the entries of `lines` that are not in `others`. */
 function missing(lines: readonly string[], others: readonly string[]): number {
   const left = new Map<string, number>();
   for (const line of others) left.set(line, (left.get(line) ?? 0) + 1);

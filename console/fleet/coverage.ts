@@ -1,4 +1,4 @@
-/** Whether the console has read everything that a statement about health depends on. */
+/** Tracks whether the console has read all the data needed to report on health. */
 import { computed, signal } from '@preact/signals';
 import { NODES_PREFIX } from '../../model/fleet/node-record.ts';
 import { SUBSCRIBERS_PREFIX } from '../../model/releases/prefixes.ts';
@@ -27,12 +27,12 @@ export const isLoading = computed(
   () => !isDeferredKnown.value || isFleetLoading.value || filesMirror.state.value === 'reading',
 );
 
-/** The reports of renderers and subscribers say nothing about the health of services. */
+/** Renderer and subscriber reports have no bearing on service health. */
 export const isHealthUnknown = computed(() =>
   sources.value.some(([source]) => source !== filesMirror && source !== subscribers && source.state.value === 'failed'),
 );
 
-/** Says what could not be read; '' if everything could. */
+/** Describes what could not be read, or '' if everything was read. */
 export const blindSpots = computed(() => {
   const failed = sources.value.filter(([{ state }]) => state.value === 'failed');
   const isPartial = sources.value.some(([source]) => source.isPartial);

@@ -1,4 +1,4 @@
-/** Finds the problems whose code does not fit into the first screen: halted rollouts and agent problems. */
+/** Detects the problems whose code is excluded from the initial bundle: halted rollouts and agent problems. */
 import { effect } from '@preact/signals';
 import { findTeamProblems } from '../../model/fleet/node-problems.ts';
 import type { NodeStatus } from '../../model/fleet/node-status.ts';

@@ -1,4 +1,4 @@
-/** What a change did to its value, in as few words as possible. Values are read when somebody first asks. */
+/** A brief summary of how a change affected its value. Values are read lazily on first use. */
 import type { InvalidRecord } from '../../model/invalid-record.ts';
 import { OVERRIDES_PREFIX, type Override, readOverride } from '../../model/services/override.ts';
 import { createLookup } from '../parts/lookup.ts';

@@ -1,10 +1,10 @@
-/** What a change did to its value, in a few words: `port 8033 8034`, or how many lines. */
+/** Summarizes how a change affected its value: `port 8033 8034`, or the number of changed lines. */
 import type { JSX } from 'preact';
 import { count, t } from '../text/text.ts';
 import type { Change } from './changes.ts';
 import { differenceOf } from './differences.ts';
 
-/** Nothing until the values have been read. */
+/** Renders nothing until the values have been read. */
 export function Differs({ change }: { change: Change }): JSX.Element | null {
   const found = differenceOf(change);
   if (found === undefined) return null;

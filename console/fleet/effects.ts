@@ -12,7 +12,7 @@ import { roots } from './services.ts';
 
 export interface Effect {
   readonly file: RenderedFile;
-  /** As of the render that the change caused. */
+  /** The report from the render that the change triggered. */
   readonly report: PublishedTemplate;
 }
 
@@ -57,7 +57,7 @@ function findReaders(change: Change): RenderedFile[] {
   return files.value.filter((file) => readsBelow(file, key) || (service !== '' && readsService(file, service!)));
 }
 
-/** An override reaches files through the keys that the agent then writes for its instance. */
+/** An override affects files indirectly, through the keys that the agent then writes for the instance. */
 export function isSoleCause(change: Change, { inputs }: Render): boolean {
   const instance = findOverridden(change);
   const isApplied = ({ key, revision, time = 0 }: Change) =>
@@ -70,7 +70,7 @@ export function isSoleCause(change: Change, { inputs }: Render): boolean {
 
 const lookup = createLookup<boolean>();
 
-/** `<name>/<id>` if the change drained or resumed an instance. */
+/** Returns `<name>/<id>` if the change drained or resumed an instance. */
 function findOverridden(change: Change): string | undefined {
   if (!change.key.startsWith(OVERRIDES_PREFIX)) return undefined;
   const changesState = lookup(`${change.revision} ${change.key}`, async () => {

@@ -11,30 +11,30 @@ import { prefixes } from './services.ts';
 export { followTemplates as followFiles, mirror as filesMirror } from '../store/templates.ts';
 
 /**
- * - `failed`: the new content could not be made, was refused, or is not loaded;
- * - `waiting`: the first render, a check or the reload is not done yet;
- * - `differs`, `missing`: on disk is something else than the renderer has written, or nothing;
+ * - `failed`: the new content could not be rendered, was rejected, or is not loaded.
+ * - `waiting`: the first render, a check or the reload is still in progress.
+ * - `differs`, `missing`: the file on disk differs from the renderer's output, or does not exist.
  * - `unreadable`: the report itself cannot be read.
  */
 export type FileState = 'ok' | 'waiting' | 'failed' | 'differs' | 'missing' | 'unreadable';
 
 export interface RenderedFile extends Template {
   readonly host: string;
-  /** The name of the resource if the path is not known. */
+  /** Falls back to the resource name if the path is unknown. */
   readonly path: string;
   readonly state: FileState;
-  /** Since when it has failed, in milliseconds since 1970, as all times here. */
+  /** When the failure began. All times here are in Unix milliseconds. */
   readonly since: number | undefined;
-  /** When the file on disk last changed; undefined: it has never been written, or the renderer does not know. */
+  /** When the file on disk last changed. Undefined if it has never been written or the renderer does not know. */
   readonly writtenAt: number | undefined;
   readonly reloadedAt: number | undefined;
   /** Whether its last reload was sent without confirmation. */
   readonly isUnconfirmed: boolean;
   /** The step that failed, such as `check` or `reload`, and its message. */
   readonly refused: { readonly step: string; readonly message: string } | undefined;
-  /** The program that reads it, if its reload names one that is known. */
+  /** The application that reads the file, if its reload mentions a known application. */
   readonly program: string | undefined;
-  /** Keys that it reads; with a slash at the end, all keys below. */
+  /** The keys that the file reads. A trailing slash means all keys under that prefix. */
   readonly keys: readonly string[];
 }
 
@@ -76,14 +76,17 @@ function fileOf(template: Template): RenderedFile {
   return file;
 }
 
-/** `keys`, or else the report's prefixes, plus the keys behind the template functions `service` and `services`. */
+/**
+ * Returns `keys` (by default, the report's prefixes) plus the keys that back the `service` and `services` template
+ * functions.
+ */
 export function listKeys(report: PublishedTemplate, keys = report.prefixes): string[] {
   const { services = {}, otherServices, servicesTruncated } = report;
   const names = otherServices || servicesTruncated ? [''] : Object.keys(services).map((name) => `${name}/`);
   return [...new Set([...keys, ...DEFAULT_ROOTS.flatMap((root) => names.map((name) => root + name))])];
 }
 
-/** Whether the file reads `prefix` or any key below it. */
+/** Whether the file reads `prefix` or any key under it. */
 export function readsBelow({ keys }: RenderedFile, prefix: string): boolean {
   return keys.some((key) => isWithin(prefix, key) || isWithin(key, prefix));
 }
@@ -106,5 +109,5 @@ export function describeLastReload(all: readonly RenderedFile[]): string | undef
     : t('reloaded {time}', { time });
 }
 
-/** The last part of the path. */
+/** Returns the last path segment. */
 export const nameOf = ({ path }: RenderedFile): string => path.slice(path.lastIndexOf('/') + 1) || path;

@@ -1,4 +1,4 @@
-/** The first sentence of a screen: what is wrong, since when, why, and the buttons that help. */
+/** A screen's headline: the problem, when it began, its cause, and the relevant actions. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { address } from '../routing/route.ts';
@@ -27,17 +27,17 @@ export function Said({ phrase }: { phrase: Phrase }): JSX.Element {
 
 export interface LedeProps {
   readonly problem: Problem;
-  /** Shown below it, as links. */
+  /** Additional problems, shown as links below the headline. */
   readonly others?: readonly Problem[];
-  /** Says what the list of problems may lack. */
+  /** A warning that the problem list may be incomplete. */
   readonly note?: string;
-  /** The screen shows what the problem is about, so that no button has to lead there. */
+  /** Whether the screen already shows the problem's subject, so no link to it is needed. */
   readonly isOpen?: boolean;
-  /** More buttons. */
+  /** Additional buttons. */
   readonly children?: ComponentChildren;
 }
 
-/** Other problems that have a line of their own. */
+/** Maximum number of additional problems listed individually. */
 const OTHERS_MAX = 3;
 
 export function Lede({ problem, others = [], note = '', isOpen, children }: LedeProps): JSX.Element {

@@ -1,4 +1,4 @@
-/** The members of the store, and whether it accepts changes. */
+/** Cluster membership and quorum status. */
 import { computed, effect, signal, untracked } from '@preact/signals';
 import { type Cluster, readCluster } from '../store/cluster.ts';
 import { membersVersion } from '../store/live.ts';
@@ -9,7 +9,7 @@ export type { Member, Quorum } from '../store/cluster.ts';
 const REFRESH_MS = 5000;
 
 export const cluster = signal<Cluster | undefined>(undefined);
-/** Why the state of the cluster could not be read the last time. */
+/** The error from the last attempt to read the cluster state. */
 export const clusterError = signal<unknown>(undefined);
 
 export const quorum = computed(() => cluster.value?.quorum);
@@ -24,7 +24,7 @@ export async function refreshCluster(): Promise<void> {
 }
 
 export const followMembers = shared(() => {
-  // The server tells at once when a member comes or goes; the rest can wait.
+  // The server pushes an event as soon as a member comes or goes. Everything else is polled.
   const stop = effect(() => {
     void membersVersion.value;
     untracked(() => void refreshCluster());

@@ -6,7 +6,7 @@ import { fromText, toLossyText } from '../store/bytes.ts';
 import { type Pair, readKey, readPrefix } from '../store/keys.ts';
 import { roots } from './services.ts';
 
-/** The keys of the instances that received traffic at `revision`; with `id`, only of that instance. */
+/** Returns the keys of the instances that received traffic at `revision`, optionally limited to the instance `id`. */
 export async function readHealthyAt(name: string, revision: number, id?: string): Promise<Pair[]> {
   const pages = await Promise.all(
     roots.peek().map(async (root) => {

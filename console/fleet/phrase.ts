@@ -1,16 +1,16 @@
-/** Sentences in which a part is marked, and the times in them. */
+/** Sentences with highlighted segments, and the time formats used in them. */
 import { count, language, t, time } from '../text/text.ts';
 
 export interface Piece {
   readonly text: string;
-  /** Says what is wrong. */
+  /** Whether the segment is highlighted because it states the problem. */
   readonly marked: boolean;
 }
 
 export type Phrase = readonly Piece[];
 export type Values = Readonly<Record<string, string | number>>;
 
-/** `template` is a translated text with its values still to be filled in. What stands between two `*` is marked. */
+/** `template` is a translated string with unfilled placeholders. Text between two `*` is highlighted. */
 export function phrase(template: string, values: Values = {}): Phrase {
   return template
     .split('*')
@@ -21,7 +21,7 @@ export const plain = (pieces: Phrase): string => pieces.map(({ text }) => text).
 
 const DAY_MS = 86_400_000;
 
-/** A past moment in a sentence: the time, with the day unless that is today. */
+/** Formats a past time for use in a sentence, including the day unless it is today. */
 export function moment(ms: number, now: number = Date.now()): string {
   const date = new Date(ms);
   if (date.toDateString() === new Date(now).toDateString()) return time(ms);
@@ -30,12 +30,12 @@ export function moment(ms: number, now: number = Date.now()): string {
   return date.toLocaleString(language.value, { ...day, hour: '2-digit', minute: '2-digit', hourCycle: 'h23' });
 }
 
-/** The time without seconds. */
+/** Formats the time without seconds. */
 export function clock(ms: number): string {
   return new Date(ms).toLocaleTimeString(language.value, { hour: '2-digit', minute: '2-digit', hourCycle: 'h23' });
 }
 
-/** A distance between two events, in one unit. */
+/** Formats a duration using a single unit. */
 export function span(ms: number): string {
   const seconds = Math.round(ms / 1000);
   if (seconds < 100) return count(seconds, '{n} second', '{n} seconds');

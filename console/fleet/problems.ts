@@ -18,19 +18,19 @@ export type Kind = 'store' | 'node' | 'service' | 'rollout' | 'file';
 
 export interface Problem {
   readonly kind: Kind;
-  /** `bad`: something does not work. `warn`: it works, but not as wished. */
+  /** `bad` means that something is broken. `warn` means that it is degraded. */
   readonly level: 'bad' | 'warn';
-  /** The node, the service, the path of the file, the prefix of the rollout, or the member; '' for the whole store. */
+  /** The node, service, file path, rollout prefix or member. '' for the whole cluster. */
   readonly subject: string;
-  /** In milliseconds since 1970; undefined if nobody knows. */
+  /** Unix milliseconds, or undefined if unknown. */
   readonly since: number | undefined;
-  /** For the tab: `geo-lookup is down`. */
+  /** Short form for the tab title, such as `geo-lookup is down`. */
   readonly title: string;
-  /** With the time. The last piece is the period. */
+  /** The full sentence, including the time. The last segment is the period. */
   readonly sentence: Phrase;
-  /** What the check or the program says; '' if that is not known. */
+  /** The check or application output, or '' if unknown. */
   readonly why: string;
-  /** Arguments of `address`: the screen, and what it opens. */
+  /** Route arguments: the screen and the item to open. */
   readonly link: readonly [screen: string, chosen?: Bytes];
 }
 
@@ -55,7 +55,7 @@ export const problems = computed(() =>
   }),
 );
 
-/** Follows everything that the problems are made of. All screens share one copy. */
+/** Watches all the data that problems are derived from. All screens share one subscription. */
 export const followFleet = shared(() => {
   const stops = [followMembers(), followServices(), followFiles(), followChanges()];
   return () => {
@@ -77,7 +77,10 @@ export function problemsOf(facts: Facts): Problem[] {
   return found.sort((a, b) => rank(a) - rank(b) || (a.since ?? 0) - (b.since ?? 0));
 }
 
-/** A text without its time and with it: `*{name} is down*`, `*{name} is down* since {time}`. */
+/**
+ * Builds a title and sentence from two templates, without and with the time: `*{name} is down*`, `*{name} is down*
+ * since {time}`.
+ */
 function told(plainText: string, withTime: string, values: Values, since: number | undefined) {
   const title = plain(phrase(plainText, values));
   return {
@@ -136,7 +139,7 @@ function storeProblems({ cluster: found }: Facts): Problem[] {
   return [...alarms, ...silent];
 }
 
-/** `n`: how many of the silent members must answer. */
+/** `n` is the number of unreachable members that must come back to restore quorum. */
 function startText(silent: readonly Member[], n: number): string {
   if (n <= 0) return t('The reachable members have not elected a leader.');
   const names = silent.map(({ name, id }) => name || id);
@@ -162,7 +165,7 @@ function nodeProblem({ name, state, hadInstances, stale, processes }: NodeStatus
   return { ...common, level: 'warn', title: plain(sentence), sentence: ended(sentence), why };
 }
 
-/** Nodes that a sentence names. */
+/** Maximum number of nodes named in a sentence. */
 const NODES_MAX = 3;
 
 function listNodes(names: readonly string[]): string {
@@ -260,7 +263,7 @@ function serviceTexts(isDown: boolean, failing: number): [plain: string, withTim
       ];
 }
 
-/** What most of the failing instances say. */
+/** Returns the most common check output among the failing instances. */
 export function whyOf({ instances }: Service): string {
   const said = new Map<string, number>();
   for (const { checks } of instances) {
@@ -272,7 +275,7 @@ export function whyOf({ instances }: Service): string {
   return [...said].sort(([, a], [, b]) => b - a)[0]?.[0] ?? '';
 }
 
-/** The name without the machine that the person used. */
+/** Strips the `@host` suffix from an author name. */
 export const personOf = (author: string): string => author.replace(/(?<=.)@.*$/, '');
 
 function fileProblem(file: RenderedFile): Problem | undefined {

@@ -1,4 +1,7 @@
-/** What agents report beside the services (`model/`): node records, hold markers, failures, and the keys that services read. */
+/**
+ * Records that agents report in addition to services (`model/`): node records, hold markers, failures, and the keys
+ * that services read.
+ */
 
 import { NODES_PREFIX } from '../../model/fleet/node-record.ts';
 import { FAILURES_PREFIX } from '../../model/services/failure.ts';
@@ -8,7 +11,7 @@ import { fromText } from '../store/bytes.ts';
 import { Mirror } from '../store/mirror.ts';
 import { shared } from '../store/shared.ts';
 
-/** Pairs that one request reads. */
+/** Key-value pairs per request. */
 export const PAGE = 2000;
 const FAILURES = fromText(FAILURES_PREFIX);
 export const READS = fromText(READS_PREFIX);
@@ -17,7 +20,7 @@ export const failures = new Mirror(PAGE);
 export const markers = new Mirror(PAGE);
 export const nodeRecords = new Mirror(PAGE);
 export const reads = new Mirror(PAGE);
-/** Subscriber reports and rollout records; rollouts.ts follows them. */
+/** Subscriber reports and rollout records. Watched by rollouts.ts. */
 export const subscribers = new Mirror(PAGE);
 
 export const followRecords = shared(() => {

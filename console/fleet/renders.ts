@@ -1,6 +1,6 @@
 /**
- * Connects changes to renders by revision. A change caused a render only if it is the sole change to the file's keys between
- * two consecutive outputs, as the history of the renderer's report shows them. Time can only rule a change out.
+ * Correlates changes with renders by revision. A change caused a render only if it is the sole change to the file's
+ * keys between two consecutive outputs in the renderer's report history. Timestamps can only rule a change out.
  */
 import { DEFAULT_ROOTS } from '../../model/fleet/records.ts';
 import { type PublishedTemplate, readPublished } from '../../model/renderer-report.ts';
@@ -19,20 +19,20 @@ export interface Render {
   readonly inputs: readonly Change[];
 }
 
-/** Reports of one file that are listed, and those that are read to find the next result. */
+/** Maximum number of reports listed per file, and maximum number read to find the next result. */
 const REPORTS_MAX = 500;
 const READS_MAX = 8;
 /** With more keys than this, the file's prefixes are searched instead. */
 const KEYS_MAX = 10;
-/** A render that is reported later than this after its last input had another cause, such as an edited template. */
+/** A render reported more than this long after its last input had another cause, such as a template edit. */
 export const RENDER_DELAY_MS_MAX = 60_000;
 
-/** A number: there is no result yet, as of the report with that revision. */
+/** A number means that there is no result yet as of the report at that revision. */
 type Search = Render | number | undefined;
 
 const lookup = createLookup<Search>();
 
-/** The first render of `file` that included `revision`; undefined while loading, and if the history does not show one. */
+/** Finds the first render of `file` that included `revision`. Undefined while loading or if the history has none. */
 export function findRenderAfter(file: RenderedFile, revision: number): Render | undefined {
   const { key, modRevision, state, report } = file;
   if (modRevision <= revision || (state !== 'failed' && (report?.revision ?? 0) < revision)) return undefined;
@@ -44,7 +44,7 @@ export function findRenderAfter(file: RenderedFile, revision: number): Render | 
   return typeof found === 'number' ? undefined : found;
 }
 
-/** The render with which the current failure of `file` began. */
+/** Finds the render that started the file's current failure. */
 export function findFailedRender(file: RenderedFile): Render | undefined {
   if (file.state !== 'failed') return undefined;
   const found = lookup(`failed ${file.since} ${file.key}`, () => readFailedRender(file));
@@ -102,7 +102,7 @@ async function describeRender(
 ): Promise<Render | undefined> {
   if (before.revision === undefined) return undefined;
   const hasOutput = (report.revision ?? 0) > before.revision;
-  // Only these steps fail because of keys without producing an output.
+  // Only these steps can fail because of keys without producing output.
   if (!hasOutput && !/^(?:render|guard):/.test(report.error ?? '')) return undefined;
   const keys = [...new Set([...listKeys(before, before.reads), ...listKeys(report, report.reads)])];
   const [first, last] = [before.revision + 1, hasOutput ? report.revision! : update.revision];

@@ -1,4 +1,4 @@
-/** How the console describes a halted rollout. */
+/** Messages that describe a halted rollout. */
 import { countUpdated, type GroupProgress, type ReportedHalt } from '../../model/rollouts/progress.ts';
 import { visible } from '../store/bytes.ts';
 import { t } from '../text/text.ts';

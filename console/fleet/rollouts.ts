@@ -1,4 +1,4 @@
-/** The rollout groups that the user may read, kept current. Not part of the first screen. */
+/** Live view of the rollout groups that the user may read. Not part of the initial bundle. */
 import { computed, effect, signal, untracked } from '@preact/signals';
 import { SUBSCRIBERS_PREFIX } from '../../model/releases/report.ts';
 import type { Stamp } from '../../model/rollouts/change.ts';
@@ -11,7 +11,7 @@ import { StoreError } from '../store/session.ts';
 import { shared } from '../store/shared.ts';
 import { PAGE, subscribers } from './records.ts';
 
-/** A halt can end without a change of its record, if no instance is running to remove it. */
+/** A halt can end without its record changing, if no instance is running to remove the record. */
 const RECHECK_MS = 5000;
 const LATEST = { limit: '1', keys_only: true, sort_target: 'MOD', sort_order: 'DESCEND' };
 
@@ -19,7 +19,7 @@ const stored = computed(() => summarizeRollouts(subscribers.pairs.value.values()
 const listHaltIds = (groups: readonly GroupProgress[]): string[] =>
   groups.flatMap(({ halts }) => halts.flatMap(({ record }) => record?.id ?? []));
 const storedIds = computed(() => listHaltIds(stored.value).join());
-/** The stored halts that were checked last, and those of them that are in effect. */
+/** The stored halts that were last checked, and the subset that is still in effect. */
 const checked = signal<{ readonly ids: string; readonly open: readonly string[] }>({ ids: '', open: [] });
 
 export const rollouts = computed((): readonly GroupProgress[] =>

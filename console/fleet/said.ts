@@ -1,4 +1,4 @@
-/** What checks and programs say, in one line for people. Their full words are shown beside it. */
+/** One-line summaries of check and application output. The full output is shown alongside them. */
 import { readTime } from '../../model/fleet/instance-status.ts';
 import type { ReportedStaleness } from '../../model/fleet/node-record.ts';
 import type { FailedCheck } from '../../model/services/failure.ts';
@@ -8,16 +8,16 @@ import type { RenderedFile } from './files.ts';
 import { moment } from './phrase.ts';
 import type { Instance } from './services.ts';
 
-/** The port that refuses connections, if that is what the check found. */
+/** Returns the port from a connection-refused error, if the output contains one. */
 export const refusedPort = (output: string): string | undefined => /\bECONNREFUSED\b.*:(\d+)$/.exec(output)?.[1];
 
-/** As a sentence of its own. */
+/** Describes a failed check as a standalone sentence. */
 export function findingOf({ check, output }: FailedCheck): string {
   const port = refusedPort(output);
   return port === undefined ? `${check}: ${output}` : t('Connection refused on port {port}.', { port });
 }
 
-/** Why the new content of a file was refused, in one sentence. */
+/** Explains in one sentence why a file's new content was rejected. */
 export function refusalOf({ refused, program }: Pick<RenderedFile, 'refused' | 'program'>): string {
   if (refused === undefined) return '';
   const reason = gistOf(refused.message);
@@ -28,15 +28,15 @@ export function refusalOf({ refused, program }: Pick<RenderedFile, 'refused' | '
     : t('{program} rejected the file: {reason}.', { program, reason });
 }
 
-/** Marks of the lines that name the mistake, in the output of nginx, HAProxy and others. */
+/** Matches error lines in the output of nginx, HAProxy and similar tools. */
 const MISTAKE = /\b(?:alert|emerg|crit|fatal|error)\b/i;
-/** What such a line begins with: the program, the level, the number of the process. */
+/** Matches an error line's prefix: program name, log level and PID. */
 const PREAMBLE = /^(?:[\w-]+: )?\[\w+\]\s*(?:\(\d+\)\s*:\s*)?(?:config\s*:\s*)?/;
-/** The file has a temporary name while it is checked. */
+/** Matches the file location, which is stripped because the file has a temporary name during the check. */
 const PLACE = /^parsing \[[^\]]*:(\d+)\]\s*:\s*/;
 const GIST_MAX = 160;
 
-/** The line that says what is wrong, without the command and its exit status. */
+/** Extracts the error line, without the command and its exit status. */
 export function gistOf(message: string): string {
   const output = message.replace(/^[\s\S]*?\bexit status \d+(?:: |$)/, '') || message;
   const lines = output.split('\n').filter((line) => line.trim() !== '');

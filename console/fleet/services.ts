@@ -1,6 +1,6 @@
 /**
- * The live copy of the shared fleet model (model/fleet/). A change rebuilds only the services that it concerns. Remembers for
- * ten minutes what came and went.
+ * Live copy of the shared fleet model (model/fleet/). A change rebuilds only the affected services. Keeps a ten-minute
+ * history of instance transitions and removals.
  */
 import { computed, effect, signal, untracked } from '@preact/signals';
 import { buildFleet } from '../../model/fleet/fleet.ts';
@@ -23,24 +23,27 @@ import { templates } from '../store/templates.ts';
 import { failures, followRecords, markers, nodeRecords, PAGE } from './records.ts';
 
 export interface Instance extends InstanceStatus {
-  /** How often it came or went lately, as far as this page has seen it. */
+  /** Number of recent up/down transitions observed by this page. */
   readonly turns: number;
 }
 
 export interface Service extends ServiceStatus {
   readonly instances: readonly Instance[];
-  /** When the last instance went; undefined: there are some, or it was before the console was opened. */
+  /**
+   * When the last instance was removed. Undefined if instances remain, or if that happened before the console was
+   * opened.
+   */
   readonly goneAt?: number;
 }
 
-/** An instance flaps if it comes and goes this often within {@link WINDOW_MS}. */
+/** An instance is flapping if it has this many transitions within {@link WINDOW_MS}. */
 const FLAPS_MIN = 4;
 const WINDOW_MS = 10 * 60_000;
-/** Interval at which old changes are forgotten. */
+/** Interval for pruning old transitions. */
 const FORGET_MS = 30_000;
 
 const saved = setting('services');
-/** Below them, the registrator writes `<name>/<id>`. */
+/** The prefixes under which the agent writes `<name>/<id>`. */
 export const prefixes = signal<readonly string[]>(saved.read()?.split(' ') ?? Object.values(DEFAULT_PREFIXES));
 export const mirror = new Mirror(PAGE);
 
@@ -54,7 +57,7 @@ export function setPrefixes(text: string): void {
 const textRoots = computed(() => prefixes.value.map((prefix) => `${prefix.replace(/\/+$/, '')}/`));
 export const roots = computed(() => textRoots.value.map(fromText));
 
-/** Follows the services until the returned function is called. */
+/** Watches the services. Returns a function that stops watching. */
 export const followServices = shared(() => {
   let stop = () => {};
   const stopPrefixes = effect(() => {
@@ -72,7 +75,7 @@ export const followServices = shared(() => {
   };
 });
 
-/** Times at which an instance became usable, or stopped being so, by its key. It has one for each layout. */
+/** Times at which each instance became usable or unusable, by key. An instance has one key per layout. */
 const turns = signal<ReadonlyMap<string, readonly number[]>>(new Map());
 const gone = signal<ReadonlyMap<string, number>>(new Map());
 
@@ -112,7 +115,7 @@ function forget(): void {
   if (gone.peek().size > 0) gone.value = new Map([...gone.peek()].filter(([, at]) => at > from));
 }
 
-/** A change of one key parses only that one. */
+/** Parse cache, so that a change to one key re-parses only that key. */
 const parsed = new WeakMap<Pair, FleetRecord | undefined>();
 
 function read(pair: Pair): FleetRecord | undefined {
@@ -129,10 +132,12 @@ function read(pair: Pair): FleetRecord | undefined {
 
 const MIRRORS = [mirror, failures, overrides, markers, nodeRecords];
 
-/** A partial fleet would mislead: until its keys are read, every marked instance looks expired. */
+/** Partial data would be misleading: every instance with a marker looks expired until its keys are read. */
 export const isFleetLoading = computed(() => MIRRORS.some(({ state }) => state.value === 'reading'));
 
-/** How many of the layouts the user may read for a service. Node records and markers also name other teams' services. */
+/**
+ * Counts the layouts that the user may read for a service. Node records and markers also mention other teams' services.
+ */
 const countLayouts = (name: string): number =>
   roots.value.filter((root) => mirror.covers(root + fromText(`${name}/`))).length;
 
@@ -150,7 +155,7 @@ const reports = computed(() =>
 
 interface Built {
   readonly parts: readonly InstancePart[];
-  /** Its holds and turns. */
+  /** The service's holds and transition count, serialized for comparison. */
   readonly extras: string;
   readonly instances: Instance[];
 }
@@ -164,7 +169,7 @@ const fleet = computed(() => {
   const seen = turns.value;
   const countTurns = (key: string) => seen.get(key)?.length ?? 0;
   const records = reports.value.concat(...sources.map(({ value }) => value));
-  // Without the instances' keys, markers cannot tell which have expired.
+  // Without the instance keys, markers alone cannot show which instances have expired.
   const isWhole = mirror.state.value === 'ready' && !mirror.isPartial;
   const usable = isWhole ? records : records.filter((part) => part.kind !== 'marker' || isFullyRead(part.name));
   return buildFleet(usable, (name, parts, holds) => {
@@ -189,7 +194,7 @@ export const nodes = computed(() => fleet.value.nodes);
 
 let previous = new Map<string, Service>();
 
-/** A service is the same object until something in it changes. */
+/** Each service object keeps its identity until something in it changes. */
 export const services = computed((): readonly Service[] => {
   const next = new Map<string, Service>();
   // Renderers use the default layouts, so only those can confirm that a service is missing.
@@ -218,11 +223,11 @@ export const services = computed((): readonly Service[] => {
 export const countIn = ({ instances }: Service, ...states: readonly InstanceState[]): number =>
   instances.filter(({ state }) => states.includes(state)).length;
 
-/** Instances whose agent has stopped renewing them, whether or not a reader holds them. */
+/** Counts instances whose agent has stopped renewing them, whether or not a reader holds them. */
 export const countUnreachable = (service: Service): number =>
   countIn(service, 'expired', 'held') + service.total - service.instances.length;
 
-/** The marks that stand for a service's instances. */
+/** Counts the tick marks that represent a service's instances. */
 export function countTicks(service: Service): { passing: number; failing: number; off: number } {
   const failing = countIn(service, 'failing') + countUnreachable(service);
   return { passing: service.healthy, failing, off: service.total - service.healthy - failing };

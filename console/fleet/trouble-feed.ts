@@ -1,4 +1,4 @@
-/** Keeps the bar's summary of problems (trouble.ts) current. */
+/** Keeps the top bar's problem summary (problem-summary.ts) up to date. */
 import { effect } from '@preact/signals';
 import { groupBy } from '../../model/grouping.ts';
 import { followDeferredProblems } from './deferred-problems.ts';

@@ -4,11 +4,11 @@ import { signal } from '@preact/signals';
 import type { Kind } from './problems.ts';
 
 export interface Trouble {
-  /** Problems of each kind that need a person. */
+  /** Number of problems of each kind that need attention. */
   readonly counts: Readonly<Partial<Record<Kind, number>>>;
-  /** The worst of them in a few words; '' if there is none. */
+  /** Short description of the most severe problem, or '' if there is none. */
   readonly title: string;
-  /** Whether the store accepts changes, and the time since when it does not; '' if nobody knows. */
+  /** Whether the cluster accepts writes. If not, `since` is when it stopped, or '' if unknown. */
   readonly accepts: boolean;
   readonly since: string;
 }

@@ -1,4 +1,4 @@
-/** Loads the question before an undo when somebody wants one, because the first screen has to be small. */
+/** Lazy-loads the undo confirmation dialog to keep the initial bundle small. */
 import type { ComponentType, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { UndoProps } from './undo-props.ts';

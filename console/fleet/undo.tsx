@@ -1,4 +1,4 @@
-/** Takes back one change: shows both values, and writes the earlier one unless the key has changed since. */
+/** Reverts a single change: shows both values and writes the previous value, unless the key has changed since. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { Confirm } from '../parts/confirm.tsx';
@@ -15,10 +15,10 @@ import type { Change } from './changes.ts';
 import { personOf } from './problems.ts';
 import type { UndoProps } from './undo-props.ts';
 
-/** Undefined: the key did not exist. */
+/** An undefined entry means that the key did not exist. */
 type Values = readonly (Bytes | undefined)[];
 
-/** The revision at which the key must still be; a deleted one must not exist. */
+/** Returns the revision that the key must still have, or 0 if it was deleted and must not exist. */
 const expected = ({ type, revision }: Change) => (type === 'delete' ? 0 : revision);
 
 export function Undo({ change, onClose }: UndoProps): JSX.Element | null {

@@ -1,4 +1,4 @@
-/** An empty list means "none" only if its keys have been read. These texts take its place otherwise. */
+/** An empty list means "none" only if its keys have been read. Otherwise, these messages are shown instead. */
 import { PUBLISHED_PREFIX } from '../../model/renderer-report.ts';
 import { type Bytes, fromText, shown } from '../store/bytes.ts';
 import type { Mirror } from '../store/mirror.ts';

@@ -1,20 +1,20 @@
-/** Lets new changes wait while the pointer is over a list, so that no row moves away from under it. */
+/** Pauses updates while the pointer is over a list, so that rows do not shift under it. */
 import { useState } from 'preact/hooks';
 import type { Change } from './changes.ts';
 
 export interface Waiting {
   readonly shown: readonly Change[];
-  /** How many newer ones wait. */
+  /** Number of newer changes not yet shown. */
   readonly newer: number;
   readonly show: () => void;
-  /** For the element that has the list. */
+  /** Event handlers for the list element. */
   readonly hold: { readonly onMouseEnter: () => void; readonly onMouseLeave: () => void };
 }
 
-/** `all` has the newest change first. */
+/** `all` is sorted newest first. */
 export function useWaiting(all: readonly Change[]): Waiting {
   const latest = all[0]?.revision ?? 0;
-  /** The newest revision that is shown; undefined: any. */
+  /** The latest revision to show, or undefined if not paused. */
   const [held, setHeld] = useState<number>();
   const shown = held === undefined ? all : all.filter(({ revision }) => revision <= held);
   return {

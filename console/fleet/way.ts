@@ -1,16 +1,16 @@
-/** How far a change has come: from the store into files, and from there into the programs that read them. */
+/** How far a change has propagated: from the store to files, and from files to the applications that read them. */
 import { t } from '../text/text.ts';
 import type { Change } from './changes.ts';
 import { type Effect, findEffects, isConfirmed, isReloaded } from './effects.ts';
 import { nameOf, type RenderedFile } from './files.ts';
 
 export interface Way {
-  /** `go`: on its way. `bad`: a file was not written or not loaded. */
+  /** `go` means in progress. `bad` means that a file was not written or not loaded. */
   readonly state: 'go' | 'done' | 'bad';
   readonly text: string;
 }
 
-/** Hosts that a text names. */
+/** Maximum number of hosts named in a message. */
 const HOSTS_MAX = 3;
 
 /** Undefined if the change has no proven effect on any file. */

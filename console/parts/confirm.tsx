@@ -1,4 +1,4 @@
-/** Asks before something is changed that a wrong click must not change. */
+/** A confirmation dialog that guards against accidental changes. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Commands } from '../store/commands.ts';
@@ -8,11 +8,11 @@ import { CopyAs } from './copy-as.tsx';
 export interface ConfirmProps {
   readonly title: string;
   readonly button: string;
-  /** Whether the button takes nothing away. */
+  /** Whether the action is non-destructive. */
   readonly harmless?: boolean;
-  /** Text that has to be typed first. */
+  /** Text that the user must type to enable the button. */
   readonly typed?: string;
-  /** What the button does, to be copied. */
+  /** The equivalent commands for the "Copy as" menu. */
   readonly commands: () => Commands;
   readonly children?: ComponentChildren;
   readonly onConfirm: () => void;

@@ -5,17 +5,17 @@ import { t } from '../text/text.ts';
 import { Menu } from './menu.tsx';
 
 export interface CopyAsProps {
-  /** `form`: what is typed in the form around it. */
+  /** `form` contains the current values of the enclosing form. */
   readonly commands: (form: FormData) => Commands;
-  /** Only shown when the fields of the form are filled; until then there is nothing to copy. */
+  /** Shows the menu only once the form's fields are filled in, because there is nothing to copy before then. */
   readonly filled?: boolean;
-  /** Absent: all. */
+  /** Defaults to all languages. */
   readonly languages?: readonly (keyof Commands)[] | undefined;
 }
 
 const ALL = ['rosterctl', 'curl', 'TypeScript'] as const;
 
-/** Copies what a screen does as a command, for a shell or a program. */
+/** Copies a screen's action as a shell command or code snippet. */
 export function CopyAs({ commands, filled = false, languages }: CopyAsProps): JSX.Element {
   const [result, setResult] = useState<string>();
   return (
@@ -28,13 +28,13 @@ export function CopyAs({ commands, filled = false, languages }: CopyAsProps): JS
 }
 
 export interface CopyItemsProps extends Pick<CopyAsProps, 'commands' | 'languages'> {
-  /** Goes in front of the names of the languages. */
+  /** Prefix for the language names. */
   readonly verb?: string;
-  /** Takes what to say about the copy for two seconds, and then undefined. */
+  /** Called with a status message after copying, then with undefined two seconds later. */
   readonly onDone: (result: string | undefined) => void;
 }
 
-/** One entry of a menu for each language. */
+/** One menu item per language. */
 export function CopyItems({ commands, languages = ALL, verb = '', onDone }: CopyItemsProps): JSX.Element {
   const copy = async (name: keyof Commands, button: HTMLElement) => {
     const form = button.closest('form');
@@ -42,7 +42,7 @@ export function CopyItems({ commands, languages = ALL, verb = '', onDone }: Copy
       await write(commands(new FormData(form ?? undefined))[name], form ?? document.body);
       onDone(t('Copied'));
     } catch {
-      // What is typed is not a request yet, or the browser does not allow it.
+      // The form does not describe a valid request yet, or the browser denied clipboard access.
       onDone(t('Copy failed'));
     }
     setTimeout(() => onDone(undefined), 2000);
@@ -58,7 +58,7 @@ export function CopyItems({ commands, languages = ALL, verb = '', onDone }: Copy
   );
 }
 
-/** Browsers offer the clipboard only over TLS and on this machine; elsewhere a selected text can be copied. */
+/** The Clipboard API is available only over TLS and on localhost. Elsewhere, falls back to copying a text selection. */
 async function write(text: string, place: HTMLElement): Promise<void> {
   if (window.isSecureContext) return navigator.clipboard.writeText(text);
   const field = document.createElement('textarea');

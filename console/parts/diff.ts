@@ -1,4 +1,4 @@
-/** Differences between two texts, as lines to show; and the merge of two changes of one text. */
+/** Line-based diffs for display, and three-way merges. */
 import { diffArrays, diffLines, diffWordsWithSpace } from 'diff';
 
 export interface Part {
@@ -8,7 +8,7 @@ export interface Part {
 
 export interface Line {
   readonly kind: 'same' | 'add' | 'del' | 'gap';
-  /** Number in the text that has the line; of a gap: how many lines are left out. */
+  /** The line number in the text that contains the line or, for a gap, the number of omitted lines. */
   readonly n: number;
   readonly parts: readonly Part[];
 }
@@ -19,15 +19,15 @@ export interface Difference {
   readonly removed: number;
 }
 
-/** Equal lines shown around a change. */
+/** Unchanged lines shown around a change. */
 const CONTEXT = 3;
-/** Texts that are more different than this are not compared line by line. */
+/** Texts that take longer than this timeout to diff are not compared line by line. */
 const LIMITS = { timeout: 300 };
 
 /** Returns undefined if the comparison takes too long. */
 export function difference(before: string, after: string): Difference | undefined {
   if (before === after) return { lines: [], added: 0, removed: 0 };
-  // Most changes are small, and comparing a long text at each typed letter would delay the next one.
+  // Most changes are small, and diffing a long text on every keystroke would cause input lag.
   const { start, end } = changedPart(before, after);
   const changes = diffLines(before.slice(start, before.length - end), after.slice(start, after.length - end), LIMITS);
   if (changes === undefined) return undefined;
@@ -63,7 +63,7 @@ export function difference(before: string, after: string): Difference | undefine
 }
 
 /**
- * The characters at the start and at the end that can be left out: whole lines that are equal, without those that are shown
+ * Returns how many leading and trailing characters can be skipped: whole identical lines, excluding the context shown
  * around a change.
  */
 function changedPart(before: string, after: string): { start: number; end: number } {
@@ -84,7 +84,7 @@ function changedPart(before: string, after: string): { start: number; end: numbe
   return { start, end };
 }
 
-/** Counts the line ends between two places, and a last line without one. */
+/** Counts the lines between two offsets, including a final unterminated line. */
 function linesIn(text: string, from: number, to: number): number {
   let n = 0;
   for (let at = text.indexOf('\n', from); at >= 0 && at < to; at = text.indexOf('\n', at + 1)) n++;
@@ -94,13 +94,13 @@ function linesIn(text: string, from: number, to: number): number {
 const bare = (text: string) => text.replace(/\r?\n$/, '');
 const whole = (text: string): Part[] => [{ text: bare(text), changed: false }];
 
-/** Shows the line end if one of the `others`, without their line ends, would look the same. */
+/** Highlights the line ending if the line would otherwise look identical to one of `others`. */
 function ended(text: string, others: ReadonlySet<string>): Part[] {
   const end = text.slice(bare(text).length);
   return end !== '' && others.has(bare(text)) ? [...whole(text), { text: end, changed: true }] : whole(text);
 }
 
-/** With their line ends, which can differ, too. */
+/** Keeps the line endings, because they can differ too. */
 function linesOf(text: string): string[] {
   return text.match(/[^\n]*\n|[^\n]+$/g) ?? [];
 }
@@ -116,7 +116,7 @@ function words(before: string, after: string): { before: Part[]; after: Part[] }
   return { before: side('added'), after: side('removed') };
 }
 
-/** Replaces long runs of equal lines by gaps. `before` and `after` count the lines that were not compared. */
+/** Collapses long runs of unchanged lines into gaps. `before` and `after` count the lines that were not compared. */
 function folded(lines: readonly Line[], before: number, after: number): Line[] {
   const near = (at: number) => {
     for (let i = at - CONTEXT; i <= at + CONTEXT; i++)

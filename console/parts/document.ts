@@ -1,6 +1,6 @@
 /**
- * The settings of a JSON, YAML, TOML or properties document, each with its own text, so that `1.10` stays apart from `1.1`
- * and a large number keeps its digits.
+ * Extracts the settings from a JSON, YAML, TOML or properties document. Values keep their source text, so `1.10` stays
+ * distinct from `1.1` and large numbers keep their digits.
  */
 import { jsonLanguage } from '@codemirror/lang-json';
 import { yamlLanguage } from '@codemirror/lang-yaml';
@@ -8,7 +8,7 @@ import type { SyntaxNode } from '@lezer/common';
 import { parseToml, TomlDate } from '../../lib/formats/toml.ts';
 import type { Format } from './format.ts';
 
-/** By their names, with those of the maps around them: `paths /refund`. */
+/** Keyed by space-separated path, such as `paths /refund`. */
 export type Settings = ReadonlyMap<string, string>;
 
 /** Longer texts are compared line by line. */
@@ -22,7 +22,7 @@ const READERS: Partial<Record<Format, (text: string) => Map<string, string>>> = 
   properties: fromLines,
 };
 
-/** Returns undefined if the text is no such document. */
+/** Returns undefined if the text is not a valid document in this format. */
 export function settingsOf(text: string, format: Format): Settings | undefined {
   const read = text.length > TEXT_MAX ? undefined : READERS[format];
   try {
@@ -39,7 +39,7 @@ const PAIRS: ReadonlySet<string> = new Set(['Property', 'Pair']);
 const MAPS: ReadonlySet<string> = new Set(['Object', 'BlockMapping', 'FlowMapping']);
 const LISTS: ReadonlySet<string> = new Set(['Array', 'BlockSequence', 'FlowSequence']);
 const SIGNS: ReadonlySet<string> = new Set(['{', '}', '[', ']', ',', ':', '-', 'Comment']);
-/** What stands around a value of YAML. */
+/** YAML nodes that wrap a value. */
 const AROUND: ReadonlySet<string> = new Set(['Item', 'Anchored', 'Tagged']);
 
 function fromTree(text: string, top: SyntaxNode): Map<string, string> {
@@ -85,7 +85,7 @@ function childrenOf(node: SyntaxNode): SyntaxNode[] {
   return children;
 }
 
-/** Whether an entry of a list has settings of its own. */
+/** Whether a list item has nested settings. */
 function isNested(node: SyntaxNode): boolean {
   if (MAPS.has(node.name) || LISTS.has(node.name)) return true;
   return AROUND.has(node.name) && node.lastChild !== null && isNested(node.lastChild);
@@ -114,7 +114,7 @@ function tomlText(value: unknown): string {
   return typeof value === 'string' ? JSON.stringify(value) : String(value);
 }
 
-/** `name = value` or `name: value`; a line like `[section]` begins a section. */
+/** Parses `name = value` and `name: value` lines. A `[section]` line starts a section. */
 function fromLines(text: string): Map<string, string> {
   const found = new Map<string, string>();
   let section = '';

@@ -1,6 +1,6 @@
 /**
- * The text editor. Lives in a shadow root, where CodeMirror adds its styles without style elements, which the page's
- * security policy forbids.
+ * The text editor. It lives in a shadow root, where CodeMirror can add its styles without `<style>` elements, which the
+ * page's Content Security Policy forbids.
  */
 import { defaultKeymap, history, historyKeymap } from '@codemirror/commands';
 import { json } from '@codemirror/lang-json';
@@ -20,8 +20,8 @@ import { lineNotes, type Notes, setNotes } from './line-notes.ts';
 import './editor.css';
 
 /**
- * Characters from which on the text is told after a pause in typing. The page compares all of it with what is stored, which
- * takes longer than a key press may.
+ * Length at which change notifications are debounced. The page diffs the entire text against the stored value, which is
+ * too slow to do on every keystroke.
  */
 const LONG = 50_000;
 const PAUSE_MS = 250;
@@ -137,7 +137,7 @@ export function Editor(props: EditorProps): JSX.Element {
       }),
     });
     view.current = editor;
-    // Before the drafts are stored.
+    // Use the capture phase so that pending edits are flushed before drafts are saved.
     for (const leaving of ['beforeunload', 'pagehide']) addEventListener(leaving, tell, true);
     return () => {
       for (const leaving of ['beforeunload', 'pagehide']) removeEventListener(leaving, tell, true);
@@ -150,7 +150,7 @@ export function Editor(props: EditorProps): JSX.Element {
     view.current!.dispatch({ effects: settings.current.reconfigure(extensions()) });
   }, [format, label, readOnly]);
 
-  // Before the next key is typed: later, this would undo it.
+  // Must run before the next keystroke, which a later update would overwrite.
   useLayoutEffect(() => {
     const editor = view.current!;
     const before = editor.state.doc.toString();

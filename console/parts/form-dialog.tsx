@@ -1,4 +1,4 @@
-/** A form in a dialog, which stays open with the reason if the store refuses what it says. */
+/** A form in a dialog. If the store rejects the submission, the dialog stays open and shows the error. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Commands } from '../store/commands.ts';
@@ -9,15 +9,15 @@ import { Wrong } from './wrong.tsx';
 export interface FormDialogProps {
   readonly title: string;
   readonly button: string;
-  /** Whether the button takes something away. */
+  /** Whether the action is destructive. */
   readonly harmful?: boolean;
-  /** What the button does, to be copied. */
+  /** The equivalent commands for the "Copy as" menu. */
   readonly commands: (form: FormData) => Commands;
   readonly languages?: readonly (keyof Commands)[];
-  /** Whether the button has to wait. */
+  /** Disables the submit button. */
   readonly waits?: boolean;
   readonly children: ComponentChildren;
-  /** Closes the dialog when it resolves. */
+  /** The dialog closes when the returned promise resolves. */
   readonly onSubmit: (form: FormData) => Promise<void>;
   readonly onClose: () => void;
 }

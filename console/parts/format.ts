@@ -1,4 +1,4 @@
-/** What a value is written in, and how it is edited as text. */
+/** Detects a value's format and converts the value to and from editable text. */
 import { type Bytes, CONTROL, fromText, hex, toText } from '../store/bytes.ts';
 
 export const FORMATS = ['text', 'json', 'yaml', 'toml', 'properties', 'xml', 'nginx', 'hex'] as const;
@@ -27,10 +27,10 @@ const ENDINGS: Readonly<Record<string, Format>> = {
   conf: 'nginx',
 };
 
-/** Bytes in a line of hexadecimal text. */
+/** Bytes per line in the hex view. */
 const LINE_BYTES = 16;
 
-/** Guesses the format from the name of the key, then from the value, and then from the one `before` it. */
+/** Guesses the format from the key name, then from the value, then from the previous value (`before`). */
 export function formatOf(key: Bytes, value: Bytes, before: Bytes = ''): Format {
   const text = toText(value);
   if (text === undefined || CONTROL.test(text)) return 'hex';
@@ -40,7 +40,7 @@ export function formatOf(key: Bytes, value: Bytes, before: Bytes = ''): Format {
   return /^\s*<[?!a-z]/i.test(text) ? 'xml' : 'text';
 }
 
-/** A number or a word alone is text. */
+/** A bare number or word counts as text, not JSON. */
 const isJson = (value: Bytes) => /^\s*[[{]/.test(value) && jsonError(value) === undefined;
 
 export function jsonError(text: string): string | undefined {
@@ -52,12 +52,12 @@ export function jsonError(text: string): string | undefined {
   }
 }
 
-/** The format in which all of `values` can be compared: `format`, unless one of them is not text. */
+/** Returns a format in which all `values` can be compared: `format`, or hex if any value is not text. */
 export function commonFormat(format: Format, ...values: readonly Bytes[]): Format {
   return values.every((value) => toText(value) !== undefined) ? format : 'hex';
 }
 
-/** Any other format than hexadecimal needs a value that is UTF-8; see {@link commonFormat}. */
+/** Every format except hex requires valid UTF-8; see {@link findCommonFormat}. */
 export function toEditor(value: Bytes, format: Format): string {
   if (format !== 'hex') {
     const text = toText(value);

@@ -1,13 +1,13 @@
-/** Draws a long list piece by piece, while somebody scrolls towards its end. What is drawn stays where it is. */
+/** Renders a long list in batches as the user scrolls toward the end. Rendered items stay in place. */
 import type { ComponentChildren, JSX, RefObject } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 
 export interface GrowingProps<T> {
   readonly all: readonly T[];
-  /** Entries in a piece. */
+  /** Items per batch. */
   readonly size: number;
   readonly piece: (entries: readonly T[], at: number) => ComponentChildren;
-  /** What the end of the list is made of; in a table, it has to be a part of one. */
+  /** Tag of the end-of-list sentinel. Inside a table, it must be a table section. */
   readonly end?: 'div' | 'tbody';
 }
 
@@ -17,7 +17,7 @@ export function Growing<T>({ all, size, piece, end: End = 'div' }: GrowingProps<
   const isWhole = pieces * size >= all.length;
   useEffect(() => {
     if (isWhole) return;
-    // A new observer reports at once whether the end is still in sight.
+    // A new observer immediately reports whether the sentinel is still visible.
     const observer = new IntersectionObserver((entries) => {
       if (entries.some(({ isIntersecting }) => isIntersecting)) setPieces(pieces + 1);
     });

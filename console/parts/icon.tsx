@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 
-/** Shapes on a grid of 12 by 12. */
+/** Icon paths on a 12x12 grid. */
 const SHAPES = {
   open: 'M2.5 4.5L6 8l3.5-3.5',
   shut: 'M4.5 2.5L8 6l-3.5 3.5',

@@ -1,11 +1,11 @@
-/** Draws a part that is rarely needed, and whose code is loaded with it. */
+/** Renders a rarely used component, loading its code on demand. */
 import type { ComponentType, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 
 export function Later({ load }: { load: () => Promise<ComponentType> }): JSX.Element | null {
   const [Part, set] = useState<ComponentType>();
   useEffect(() => {
-    // A function would be called by `set`.
+    // Wrap the component, because the state setter would call a bare function as an updater.
     void load().then((part) => set(() => part));
   }, []);
   return Part === undefined ? null : <Part />;

@@ -1,7 +1,7 @@
 /**
- * Keeps the line ends of a text in the editor, which by itself turns all of them into `\n`. Here only `\n` ends a line. The
- * `\r` before it is a part of the text that is neither shown nor separated from its `\n`: the cursor skips it, and what
- * is typed or pasted gets the line ends of the place where it lands.
+ * Preserves line endings in the editor, which normalizes them all to LF by default. Here, only LF ends a line. A
+ * preceding CR is part of the text but is hidden and never separated from its LF: the cursor skips it, and typed or
+ * pasted text adopts the line ending at the insertion point.
  */
 import {
   type ChangeSpec,
@@ -14,7 +14,7 @@ import {
 } from '@codemirror/state';
 import { Decoration, type DecorationSet, EditorView, ViewPlugin, type ViewUpdate } from '@codemirror/view';
 
-/** What cannot be seen is shown as a sign, except a tab, the parts of joined emoji, and the `\r` of a line end. */
+/** Invisible characters shown as placeholders. Excludes tabs, emoji joiners and the `\r` of a CRLF. */
 export const SPECIAL = /(?![\t\r\u200c\u200d])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]|\r(?!$)/gu;
 
 export const lineEnds: Extension = [
@@ -30,17 +30,17 @@ export const lineEnds: Extension = [
 
 export type LineEnd = 'lf' | 'crlf' | 'mixed';
 
-/** What the lines of a text end with; undefined: it has one line. */
+/** Returns the line ending style, or undefined for single-line text. */
 export function lineEndOf(text: string): LineEnd | undefined {
   const [all, crlf] = [text.split('\n').length - 1, text.split('\r\n').length - 1];
   if (all === 0) return undefined;
   return crlf === 0 ? 'lf' : crlf === all ? 'crlf' : 'mixed';
 }
 
-/** Undoing, and what the server sends, bring their own line ends. */
+/** Only user input is adjusted. Undo and server updates carry their own line endings. */
 const isInput = (one: Transaction) => one.isUserEvent('input');
 
-/** Adds or removes a `\r` at each line end that was typed or pasted. */
+/** Adds or removes a `\r` at each typed or pasted line ending. */
 function fitted(one: Transaction): ChangeSpec[] {
   const { newDoc, startState } = one;
   const more: ChangeSpec[] = [];
@@ -51,7 +51,7 @@ function fitted(one: Transaction): ChangeSpec[] {
       if (isCrlf && !hasCr) more.push({ from: line.to, insert: '\r' });
       else if (!isCrlf && hasCr) more.push({ from: line.to - 1, to: line.to });
     }
-    // A new line begins after the white space at the cursor, of which the `\r` seems to be a part.
+    // Inserting a newline replaces the whitespace at the cursor, including the `\r`, so restore it.
     if (to > from && isBreak(startState.doc, to) && !isBreak(newDoc, end)) more.push({ from: end, insert: '\r' });
   });
   return more;
@@ -62,14 +62,14 @@ function isBreak(doc: Text, at: number): boolean {
   return at > 0 && at < doc.length && doc.sliceString(at - 1, at + 1) === '\r\n';
 }
 
-/** Whether the line at `at` ends with `\r\n`, or the one before it if it is the last. */
+/** Whether the line at `at` ends with CRLF. For the last line, checks the previous line instead. */
 function endsWithCr(doc: Text, at: number): boolean {
   const { number } = doc.lineAt(at);
   const ended = number < doc.lines ? number : number - 1;
   return ended > 0 && doc.line(ended).text.endsWith('\r');
 }
 
-/** Returns undefined if no end of the selection is between `\r` and `\n`. */
+/** Moves selection endpoints out of the middle of a CRLF. Returns undefined if none had to move. */
 function besideBreaks(selection: EditorSelection, doc: Text): EditorSelection | undefined {
   let moved = false;
   const beside = (at: number) => {
@@ -81,7 +81,7 @@ function besideBreaks(selection: EditorSelection, doc: Text): EditorSelection | 
   return moved ? EditorSelection.create(ranges, selection.mainIndex) : undefined;
 }
 
-/** Hides each `\r` that belongs to a line end, and lets the cursor pass both characters at once. */
+/** Hides the `\r` of each CRLF and makes the cursor step over both characters together. */
 function hidden(): Extension {
   const hide = Decoration.replace({});
   const find = (view: EditorView) => {
@@ -101,7 +101,7 @@ function hidden(): Extension {
   return ViewPlugin.fromClass(
     class {
       found: { signs: DecorationSet; pairs: DecorationSet };
-      /** A click behind a line is between both characters, and would be moved to the next line. */
+      /** A click past the end of a line lands between the two characters, and would otherwise move to the next line. */
       isPointed = false;
       constructor(view: EditorView) {
         this.found = find(view);

@@ -1,11 +1,11 @@
-/** Notes at the right edge of the editor, one for each line. They move with their lines until new ones are set. */
+/** Per-line annotations at the right edge of the editor. They move with their lines until they are replaced. */
 import { type Extension, RangeSet, StateEffect, StateField, type Text } from '@codemirror/state';
 import { EditorView, GutterMarker, gutter, gutterLineClass } from '@codemirror/view';
 
 export interface Note {
-  /** '': the line is only marked. */
+  /** If empty, the line is marked but has no label. */
   readonly text: string;
-  /** `new`: the last change has written the line. `mine`: it is not saved. */
+  /** `new`: written by the latest change. `mine`: not saved yet. */
   readonly kind: 'new' | 'mine' | 'old';
 }
 

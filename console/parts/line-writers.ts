@@ -1,18 +1,18 @@
 import { diffArrays } from 'diff';
 
-/** Longer texts are not traced back, and neither are versions that are too different. */
+/** Blame is skipped for longer texts, and for versions that take too long to diff. */
 const CHARACTERS_MAX = 200_000;
 const LIMITS = { timeout: 50 };
 
 /**
- * Tells for each line of the first text which version has written it, as an index of `texts`, the latest first. Undefined: it
- * is older than all of them, or not known.
+ * For each line of the latest text, returns the index in `texts` (newest first) of the version that wrote it. An entry
+ * is undefined if the line predates all versions or its origin is unknown.
  */
 export function lineWriters(texts: readonly string[], hasFirst: boolean): (number | undefined)[] {
   const [latest = ''] = texts;
   let newer = latest.split('\n');
   const writers = newer.map((): number | undefined => undefined);
-  /** For each line of `newer` its place in the latest text; undefined: it is not there any more. */
+  /** Maps each line of `newer` to its index in the latest text, or to undefined if the line no longer exists. */
   let places: (number | undefined)[] = newer.map((_, i) => i);
   for (const [i, text] of texts.entries()) {
     const isLast = i === texts.length - 1;

@@ -1,4 +1,4 @@
-/** Results of asynchronous reads, for code that cannot wait: a component or a computed signal. */
+/** Caches asynchronous reads for synchronous callers, such as components and computed signals. */
 import { type Signal, signal, untracked } from '@preact/signals';
 
 const KEPT_MAX = 2000;
@@ -16,7 +16,7 @@ export function createLookup<T>(): (name: string, read: () => Promise<T>) => T |
       (value) => {
         result.value = value;
       },
-      // Compacted, denied or without quorum: the next call tries again.
+      // On failure (compaction, permission denied or no quorum), the next call retries.
       () => results.delete(name),
     );
     return result.value;

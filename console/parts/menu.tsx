@@ -1,25 +1,25 @@
 /**
- * A button that opens a list of links and buttons. It is a popover, so the browser closes it with Escape and with a click
- * elsewhere, and returns the focus.
+ * A button that opens a list of links and buttons. It is a native popover, so the browser closes it on Escape or an
+ * outside click and restores focus.
  */
 import type { ComponentChildren, JSX } from 'preact';
 import { useId, useLayoutEffect, useRef } from 'preact/hooks';
 import { Icon } from './icon.tsx';
 
 export interface MenuProps {
-  /** What the button shows. */
+  /** The button's content. */
   readonly title: ComponentChildren;
-  /** What the button is called, if its text does not say it. */
+  /** Accessible name, if the button's text is not descriptive. */
   readonly label?: string;
-  /** Classes of the button. */
+  /** CSS classes for the button. */
   readonly look: string;
-  /** Classes beside `menu`. */
+  /** CSS classes in addition to `menu`. */
   readonly kind?: string;
   readonly current?: boolean;
   readonly children: ComponentChildren;
 }
 
-/** Distance from the button, and at least from the edges of the window. */
+/** Gap from the button, and minimum margin from the window edges. */
 const GAP = 4;
 const EDGE = 8;
 
@@ -72,11 +72,11 @@ export function Menu({ title, label, look, kind, current = false, children }: Me
   );
 }
 
-/** Below the button if there is room, otherwise above, and within the window. */
+/** Positions the menu below the button if there is room, otherwise above it, and always within the window. */
 function place(menu: HTMLElement, button: HTMLElement): void {
   const at = button.getBoundingClientRect();
   const { offsetWidth: width, offsetHeight: height } = menu;
-  // In the right half, the right edges are in line.
+  // In the right half of the window, align the right edges.
   const left = at.left + at.width / 2 > innerWidth / 2 ? at.right - width : at.left;
   const below = at.bottom + GAP;
   const top = below + height + EDGE <= innerHeight ? below : at.top - GAP - height;

@@ -1,11 +1,11 @@
-/** Names of any length and content, as text. */
+/** Components that display names of any length and content. */
 import { Fragment, type JSX } from 'preact';
 import { type Bytes, shown } from '../store/bytes.ts';
 
 /** Characters that stay visible at the end of a long name. */
 const TAIL = 9;
 
-/** A name that gives way in the middle. */
+/** A name that is truncated in the middle. */
 export function Cut({ name }: { name: string }): JSX.Element {
   const at = name.length > 2 * TAIL ? name.length - TAIL : name.length;
   return (
@@ -16,7 +16,7 @@ export function Cut({ name }: { name: string }): JSX.Element {
   );
 }
 
-/** A path that wraps breaks after its slashes. */
+/** A path that wraps only after slashes. */
 export function Path({ name }: { name: string }): JSX.Element {
   return (
     <>
@@ -30,7 +30,7 @@ export function Path({ name }: { name: string }): JSX.Element {
   );
 }
 
-/** A key that gives way at its start. */
+/** A key that is truncated at the start. */
 export function KeyName({ name }: { name: Bytes }): JSX.Element {
   const text = shown(name);
   return (

@@ -1,12 +1,12 @@
 /**
- * A list and what is opened in it, for the keyboard and for small windows. Where only one of them fits, opening one hides
- * the other, and with it what had the focus: then the visible one takes it, and the list is found again as it was left.
+ * Keyboard and focus handling for a list pane and its detail pane. When only one pane fits, opening one hides the other
+ * along with its focused element, so focus moves to the visible pane. The list keeps its scroll position.
  */
 import type { Ref } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import type { Bytes } from '../store/bytes.ts';
 
-/** Returns the reference for `<main>`. `chosen`: what is opened; undefined: the list is shown. */
+/** Returns the ref for `<main>`. `selected` is the open item, or undefined if the list is shown. */
 export function usePanes(chosen: Bytes | undefined): Ref<HTMLElement> {
   const main = useRef<HTMLElement>(null);
   const before = useRef(chosen);
@@ -36,7 +36,10 @@ function focusOn(pane: Element | null | undefined): void {
   pane.focus({ preventScroll: true });
 }
 
-/** Up and down move in the list, also from its search field; right leads to what is opened, and Escape back. */
+/**
+ * Up and Down move through the list, including from its search field. Right moves to the detail pane, and Escape moves
+ * back.
+ */
 function onKey(event: KeyboardEvent, main: HTMLElement): void {
   const target = event.target as Element;
   const links = [...main.querySelectorAll<HTMLElement>('.list li a')];

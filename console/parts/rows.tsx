@@ -1,13 +1,13 @@
-/** Draws only the rows that can be seen. All rows have the same height. */
+/** A virtualized list that renders only the visible rows. All rows have the same height. */
 import type { ComponentChildren, JSX, RefObject } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
 
-/** Rows drawn above and below the visible ones. */
+/** Extra rows rendered above and below the viewport. */
 const EXTRA = 6;
 
 const narrow = matchMedia('(max-width: 820px)');
 
-/** The height of a row in pixels, which depends on whether a finger has to hit it. */
+/** Returns the row height in pixels. Rows are taller on narrow screens, for touch input. */
 export function useRowHeight(wide: number, touch = 44): number {
   const [isNarrow, set] = useState(narrow.matches);
   useLayoutEffect(() => {
@@ -51,7 +51,7 @@ export function Rows({ scroller, count, height, row }: RowsProps): JSX.Element {
   );
 }
 
-/** Scrolls as little as possible so that row `index` can be seen. */
+/** Scrolls the minimum distance needed to bring row `index` into view. */
 export function reveal(element: HTMLElement, index: number, height: number): void {
   const top = index * height;
   if (top < element.scrollTop) element.scrollTop = top;

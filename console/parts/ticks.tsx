@@ -1,4 +1,4 @@
-/** One mark for each instance: filled for passing, hollow for out of use, red for failing. */
+/** One mark per instance: filled for healthy, hollow for out of service, red for unhealthy. */
 import type { JSX } from 'preact';
 
 export interface TicksProps {
@@ -9,13 +9,13 @@ export interface TicksProps {
 }
 
 const PITCH = 8;
-/** More than these are drawn in proportion. */
+/** Larger counts are scaled down proportionally. */
 const MARKS_MAX = 40;
 
 export function Ticks({ passing, off = 0, failing = 0 }: TicksProps): JSX.Element {
   const all = passing + off + failing;
   const scale = Math.min(1, MARKS_MAX / all);
-  // Of what needs a look, at least one mark stays.
+  // Round up, so that any state that needs attention keeps at least one mark.
   const [hollow, red] = [Math.ceil(off * scale), Math.ceil(failing * scale)];
   const filled = passing === 0 ? 0 : Math.max(1, Math.round(all * scale) - hollow - red);
   const line = (from: number, n: number) =>

@@ -5,11 +5,11 @@ import { duration, number, t } from '../text/text.ts';
 export interface TimeLeft {
   readonly seconds: number;
   readonly granted: number;
-  /** When it was read, by `Date.now()`. */
+  /** When the TTL was read, from `Date.now()`. */
   readonly at: number;
 }
 
-/** Below this part of the granted time, a lease is not being renewed as it should. */
+/** A lease below this fraction of its granted TTL is not being renewed properly. */
 const LOW = 1 / 3;
 
 export const isLow = (time: TimeLeft, now = Date.now()): boolean => secondsLeft(time, now) < time.granted * LOW;
@@ -17,7 +17,7 @@ export const isLow = (time: TimeLeft, now = Date.now()): boolean => secondsLeft(
 export const leftText = (seconds: number): string =>
   seconds < 120 ? `${number(seconds)} ${t('s')}` : duration(seconds);
 
-/** Counts down to the first of `times`. */
+/** Counts down to the earliest of `times`. */
 export function Countdown({ times }: { times: readonly TimeLeft[] }): JSX.Element {
   const now = useClock();
   const [first] = [...times].sort((a, b) => secondsLeft(a, now) - secondsLeft(b, now));

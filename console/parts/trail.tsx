@@ -1,11 +1,11 @@
-/** What one change set off, step by step: saved, written, reloaded, passing. */
+/** A timeline of a change's effects: saved, written, reloaded, healthy. */
 import type { JSX } from 'preact';
 
 export interface Step {
   readonly title: string;
   /** Where and when. */
   readonly detail: string;
-  /** `go`: on its way. `bad`: here it stopped. */
+  /** `go` means in progress. `bad` means that the change failed at this step. */
   readonly state?: 'go' | 'bad';
 }
 

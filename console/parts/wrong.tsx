@@ -2,10 +2,10 @@ import type { JSX } from 'preact';
 import { StoreError } from '../store/session.ts';
 import { t } from '../text/text.ts';
 
-/** Says what failed, quotes the store, and repeats its advice. */
+/** Shows what failed, along with the store's error message and hint. */
 export function Wrong({ what, error }: { what: string; error: unknown }): JSX.Element {
   const hint = error instanceof StoreError ? error.hint : undefined;
-  // What `fetch` throws if there is no answer.
+  // `fetch` throws a TypeError if the server does not respond.
   const unreachable = error instanceof TypeError;
   return (
     <div class="wrong" role="alert">

@@ -1,11 +1,11 @@
-/** Choices that this browser remembers. */
+/** Preferences persisted in this browser. */
 
 export interface Setting {
   read(): string | undefined;
   write(value: string): void;
 }
 
-/** Does without storage where the browser forbids it. */
+/** Degrades gracefully if the browser blocks local storage. */
 export function setting(name: string): Setting {
   const key = `roster-${name}`;
   return {
@@ -20,7 +20,7 @@ export function setting(name: string): Setting {
       try {
         localStorage.setItem(key, value);
       } catch {
-        // The choice lasts as long as the page.
+        // The preference then lasts only until the page is reloaded.
       }
     },
   };

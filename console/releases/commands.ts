@@ -1,8 +1,8 @@
-/** What the console does with releases, as `rosterctl` does it. */
+/** The `rosterctl` equivalents of the console's release actions. */
 import { type Bytes, fromText } from '../store/bytes.ts';
 import { type Commands, quoted, rosterctl } from '../store/commands.ts';
 
-/** The other languages have no command for it. */
+/** The other languages have no release commands. */
 export const ONLY_ROSTERCTL = ['rosterctl'] as const;
 
 export const publishCommands = (prefix: Bytes, message: string): Commands =>
@@ -18,7 +18,7 @@ export const resumeCommands = (prefix: Bytes): Commands => configCommands('resum
 export const rollbackCommands = (prefix: Bytes, release: number, message: string, force: boolean): Commands =>
   configCommands('rollback', prefix, '--to', String(release), ...messageFlag(message), ...forceFlag(force));
 
-/** For an aborted canary, which `config rollback` rejects. */
+/** Republishes an aborted canary, which `config rollback` rejects. */
 export const copyCommands = (prefix: Bytes, release: number, message: string, force: boolean): Commands =>
   configCommands('publish', `${prefix}@${release}`, ...messageFlag(message), ...forceFlag(force));
 

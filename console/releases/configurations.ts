@@ -22,16 +22,16 @@ import { listReadable } from '../store/permissions.ts';
 import { shared } from '../store/shared.ts';
 import { followTemplates, mirror as templatesMirror } from '../store/templates.ts';
 
-/** Pairs per request. */
+/** Key-value pairs per request. */
 const PAGE = 1000;
 
 export const configurationsMirror = new Mirror(PAGE);
-/** The reports of 0.2.0's applications. Other screens share those of subscribers and templates. */
+/** Reports from 0.2.0 applications. The subscriber and template mirrors are shared with other screens. */
 export const reportsMirror = new Mirror(PAGE);
 
 export const followConfigurations = shared(() => configurationsMirror.follow(listReadable(CONFIGURATIONS_PREFIX)));
 
-/** Reports that the user may not read are left out. */
+/** Omits reports that the user may not read. */
 export const followReports = shared(() => {
   const stopReports = reportsMirror.follow(listReadable(PROGRAMS_PREFIX));
   const stopRollouts = followRollouts();
@@ -43,7 +43,7 @@ export const followReports = shared(() => {
   };
 });
 
-/** Prefixes that have releases and no configuration record. The Releases screen looks for them. */
+/** Prefixes that have releases but no configuration record. Populated by the Releases screen. */
 export const orphans = signal<readonly Bytes[]>([]);
 
 /** Sorted by prefix. A configuration with an invalid or missing record is listed as unreleased; see {@link resolveState}. */
@@ -70,7 +70,7 @@ export function findConfiguration(key: Bytes): ReleasedState | undefined {
     .find(({ prefix }) => key.startsWith(prefix));
 }
 
-/** A renderer's report can include its output, so a change parses only that report again. */
+/** Parse cache. A renderer's report can include its output, so only changed reports are re-parsed. */
 const parsed = new WeakMap<Pair, InstanceReport | undefined>();
 
 const reportsByPrefix = computed(() =>

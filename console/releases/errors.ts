@@ -1,4 +1,4 @@
-/** The console's wording of the model's release errors. */
+/** User-facing messages for the model's release errors. */
 import { ReleaseError } from '../../model/releases/errors.ts';
 import { shown } from '../store/bytes.ts';
 import { StoreError } from '../store/session.ts';

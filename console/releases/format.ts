@@ -1,4 +1,4 @@
-/** Key lists and authors as the Releases screen shows them. */
+/** Formats key lists and authors for the Releases screen. */
 import type { Editors, Writer } from '../../model/releases/editors.ts';
 import { type Bytes, shown } from '../store/bytes.ts';
 import { list, t } from '../text/text.ts';
@@ -11,7 +11,7 @@ export function formatKeys(keys: readonly Bytes[], prefix: Bytes): string {
   return [...names, ...(keys.length > KEYS_MAX ? [t('{n} more', { n: keys.length - KEYS_MAX })] : [])].join(', ');
 }
 
-/** The whole name, because `ann@a` and `ann@b` are different users. */
+/** Uses the full name, because `ann@a` and `ann@b` are different users. */
 export function formatAuthor({ name, claimed }: Writer): string {
   if (name === '') return t('Unknown');
   return claimed ? t('{name} (unverified)', { name }) : name;

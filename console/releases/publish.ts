@@ -66,7 +66,7 @@ export function rollBack(
     const changes = requireNoConflicts(configuration, planRollback(configuration, source.record, { force }));
     const publication = prepareRelease(configuration, { changes, message, by: getAuthor(), source });
     if (publication.batches !== undefined) onProgress?.({ written: 0, total: changes.length });
-    // A rollback must not wait for a newer schema, but a copy of an aborted canary is no rollback.
+    // A rollback must not be blocked by a newer schema, but republishing an aborted canary is not a rollback.
     return wasEverStable(source.record) ? publication : validate(configuration, changes, publication);
   };
   return submit(message, prepare, (written, total) => onProgress?.({ written, total })).catch(rethrowWithSchemaHint);

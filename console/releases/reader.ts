@@ -1,4 +1,4 @@
-/** Reads releases on demand. configurations.ts has what is kept current. */
+/** Reads releases on demand. Watched state lives in configurations.ts. */
 
 import { type Editors, listEditors, type Writer } from '../../model/releases/editors.ts';
 import { type Configuration, ReleaseReader, type StoredRelease } from '../../model/releases/reader.ts';
@@ -26,14 +26,17 @@ export const loadConfiguration = (prefix: Bytes): Promise<Configuration> =>
   reader.readConfiguration(prefix).catch(rethrowForUser);
 
 export interface PastRelease extends StoredRelease {
-  /** In the unit of `Date.now()`. */
+  /** Unix milliseconds. */
   readonly time: number;
   /** The name is '' if anonymous. */
   readonly author: Writer;
   readonly editors: Editors<Writer>;
 }
 
-/** Newest first. Prefers the store's record of author and time to what the publisher claimed. */
+/**
+ * Yields pages of releases, newest first. Prefers the author and time recorded by the store over those claimed by the
+ * publisher.
+ */
 export async function* pagePastReleases(prefix: Bytes): AsyncGenerator<PastRelease[], void> {
   for await (const releases of reader.pageHistory(prefix)) {
     const creators = await authorsOf(releases.map(({ creation }) => creation));

@@ -1,15 +1,15 @@
-/** The address after `#`: a screen, what is chosen in it, and how it is shown. */
+/** The URL fragment: a screen, the selected item and view options. */
 import { signal } from '@preact/signals';
 import { type Bytes, fromPath, toPath } from '../store/bytes.ts';
 
 export interface Route {
   readonly screen: string;
-  /** What is chosen, such as a key; undefined: nothing. */
+  /** The selected item, such as a key, or undefined if nothing is selected. */
   readonly chosen: Bytes | undefined;
   readonly query: URLSearchParams;
 }
 
-/** Screens that had another name; links to them go on working. */
+/** Former screen names, kept so that old links still work. */
 const RENAMED: Readonly<Record<string, string>> = { templates: 'files' };
 
 export const route = signal(parse());

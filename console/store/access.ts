@@ -1,4 +1,4 @@
-/** Users, roles and what they may do. */
+/** Users, roles, and permissions. */
 import { type Bytes, fromText, prefixEnd } from './bytes.ts';
 import { rpc } from './session.ts';
 
@@ -7,7 +7,7 @@ export type Right = 'READ' | 'WRITE' | 'READWRITE';
 export interface Permission {
   readonly right: Right;
   readonly key: Bytes;
-  /** End of the range; '': only `key`; '\0': all keys from `key` on. */
+  /** End of the range. An empty string matches only `key`; '\0' matches all keys from `key` onward. */
   readonly end: Bytes;
 }
 
@@ -39,10 +39,10 @@ export async function readAccess(): Promise<Access> {
   };
 }
 
-/** Requests that wait for an answer at the same time. A store can have thousands of users. */
+/** Maximum number of concurrent requests. A cluster can have thousands of users. */
 const AT_ONCE = 6;
 
-/** Returns the answers in the order of the names. */
+/** Returns the results in the same order as `names`. */
 async function readEach<T>(names: readonly string[], read: (name: string) => Promise<T>): Promise<T[]> {
   const found: T[] = [];
   let next = 0;
@@ -64,13 +64,13 @@ interface PermittedKeys {
 
 export const keyRange = (text: string): PermittedKeys => ({ key: fromText(text), end: '' });
 
-/** All keys that begin with `text`. */
+/** Returns the range of all keys with the prefix `text`. */
 export function prefixRange(text: string): PermittedKeys {
   const prefix = fromText(text);
   return prefix === '' ? { key: '\0', end: '\0' } : { key: prefix, end: prefixEnd(prefix) };
 }
 
-/** The role that allows `right` on `key`, or undefined. The role `root` allows everything. */
+/** Returns the role that grants `right` on `key`, or undefined if none does. The `root` role grants everything. */
 export function allowedBy(
   { users, roles }: Access,
   user: string,

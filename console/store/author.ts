@@ -1,11 +1,11 @@
-/** Who changed a key. */
+/** Looks up the authors of key changes. */
 import type { Pair } from './keys.ts';
 import { rpc } from './session.ts';
 
 export interface Author {
   readonly time: Date;
   readonly name: string;
-  /** Whether the name is only what the client said. */
+  /** Whether the name was supplied by the client and is unverified. */
   readonly claimed: boolean;
   readonly reason: string;
 }
@@ -17,7 +17,10 @@ interface WireAuthor {
   readonly reason?: string;
 }
 
-/** The authors of at most 1,000 pairs, in their order; undefined where the store does not know. */
+/**
+ * Returns the authors of up to 1,000 key-value pairs, in order. An entry is undefined if the store has no record of the
+ * author.
+ */
 export async function authorsOf(pairs: readonly Pick<Pair, 'key' | 'modRevision'>[]): Promise<(Author | undefined)[]> {
   const changes = pairs.map(({ key, modRevision }) => ({ key: btoa(key), revision: String(modRevision) }));
   const { authors = [] } = await rpc<{ authors?: readonly WireAuthor[] }>('history/authors', { changes });

@@ -1,4 +1,4 @@
-/** Keys and values. Both are bytes; inside the console they are strings with one character per byte. */
+/** Keys and values are bytes. The console represents them as strings with one character per byte. */
 import { encodeUtf8 as fromText, decodeUtf8 as toText } from '../../model/byte-text.ts';
 
 export { fromText, toText };
@@ -14,13 +14,13 @@ export function toUint8(bytes: Bytes): Uint8Array {
 /** Replaces invalid bytes, as agents and clients do when they read a record. */
 export const toLossyText = (bytes: Bytes): string => toText(bytes) ?? lenient.decode(toUint8(bytes));
 
-/** Characters that are invisible, or that change the order of the text around them. */
+/** Characters that are invisible or that reorder the surrounding text. */
 const HIDDEN = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
 
-/** Control characters that no text has. */
+/** Control characters that do not occur in text. */
 export const CONTROL = /[^\P{Cc}\t\n\r]/u;
 
-/** Returns one line for people: what cannot be seen, and bytes that are not text, are written out. */
+/** Formats bytes as a single line for display, escaping invisible characters and non-text bytes. */
 export function shown(bytes: Bytes): string {
   const text = toText(bytes);
   if (text === undefined) return bytes.replace(/[^\x21-\x7e]/g, (byte) => `\\x${hex(byte)}`);
@@ -29,7 +29,7 @@ export function shown(bytes: Bytes): string {
   );
 }
 
-/** Writes out what cannot be seen, except spaces and tabs. */
+/** Escapes invisible characters other than spaces and tabs. */
 export function visible(text: string): string {
   return text.replace(HIDDEN, (character) =>
     character === '\t' ? character : (SIGNS[character] ?? `\\u{${character.codePointAt(0)!.toString(16)}}`),
@@ -42,7 +42,7 @@ export function hex(byte: string): string {
   return byte.charCodeAt(0).toString(16).padStart(2, '0');
 }
 
-/** The end of the range of all keys that begin with `prefix`. */
+/** Returns the range end for all keys that start with `prefix`. */
 export function prefixEnd(prefix: Bytes): Bytes {
   for (let i = prefix.length - 1; i >= 0; i--) {
     const unit = prefix.charCodeAt(i);
@@ -51,7 +51,7 @@ export function prefixEnd(prefix: Bytes): Bytes {
   return '\0';
 }
 
-/** Percent-encodes a key for an address; slashes stay. */
+/** Percent-encodes a key for use in a URL, preserving slashes. */
 export function toPath(key: Bytes): string {
   return key.replace(/[^A-Za-z0-9_.~/-]/g, (byte) => `%${hex(byte).toUpperCase()}`);
 }

@@ -1,16 +1,16 @@
-/** Calls of the JSON gateway as they are written for a shell and for the TypeScript client. */
+/** Formats JSON gateway calls as shell commands and TypeScript client code. */
 import { fromText, prefixEnd, toText } from './bytes.ts';
 import { type Commands, quoted, rosterctl } from './commands.ts';
 import { leaseName } from './leases.ts';
 import { session } from './session.ts';
 
-/** `path` without `/v3/`. The request must not have a password: people would paste it somewhere. */
+/** `path` omits `/v3/`. The request must not contain a password, because users paste these commands elsewhere. */
 export interface Call {
   readonly path: string;
   readonly request: object;
 }
 
-/** Stands for the password in a copied call. */
+/** Placeholder for the password in a copied call. */
 export const PASSWORD = 'PASSWORD';
 
 export function callCommands({ path, request }: Call): Commands {
@@ -27,7 +27,7 @@ export function callCommands({ path, request }: Call): Commands {
   };
 }
 
-/** Several calls, one after the other. */
+/** Joins several calls into one sequential script. */
 export function allCommands(calls: readonly Call[]): Commands {
   const each = calls.map(callCommands);
   const joined = (name: keyof Commands) => each.map((commands) => commands[name]).join('\n');
@@ -50,7 +50,7 @@ interface Fields {
   readonly failure?: readonly Operation[];
 }
 
-/** By the path of the RPC. */
+/** rosterctl arguments, keyed by RPC path. */
 const WORDS: Readonly<Record<string, (fields: Fields) => string>> = {
   'kv/txn': transaction,
   'kv/compaction': ({ revision }) => `compaction ${revision}`,
@@ -74,7 +74,7 @@ const WORDS: Readonly<Record<string, (fields: Fields) => string>> = {
   'auth/role/revoke': ({ role, key, range_end }) => `role revoke-permission ${word(role)} ${range(key!, range_end!)}`,
 };
 
-/** The client's own methods; it has none for members and users. */
+/** Calls that have a dedicated client method. The client has none for members or users. */
 const CLIENT: Readonly<Record<string, (fields: Fields) => string>> = {
   'kv/compaction': ({ revision }) => `await client.compact(${revision});`,
   'lease/revoke': ({ ID }) => `await client.leaseRevoke(0x${leaseName(ID!)}n);`,
@@ -107,7 +107,7 @@ interface Operation {
 
 const SIGNS = { EQUAL: '=', NOT_EQUAL: '!=', LESS: '<', GREATER: '>' } as const;
 
-/** rosterctl reads a transaction from standard input: three lists, each ended by an empty line. */
+/** rosterctl reads a transaction from stdin as three lists, each terminated by an empty line. */
 function transaction({ compare = [], success = [], failure = [] }: Fields): string {
   const conditions = compare.map(({ key, target, result, value, version, mod_revision, create_revision }) => {
     const operand = value === undefined ? `"${version ?? mod_revision ?? create_revision}"` : goText(value);
@@ -122,7 +122,7 @@ function operation({ request_put: put, request_range: get, request_delete_range:
   return get === undefined ? `del ${goText(del!.key)}` : `get ${goText(get.key)}`;
 }
 
-/** Go's quotes; JSON's escapes are among them. */
+/** Formats a Go string literal. JSON escapes are also valid in Go. */
 function goText(base64: string): string {
   const bytes = atob(base64);
   const text = toText(bytes);

@@ -2,18 +2,18 @@
 import { type Bytes, fromText, toPath } from './bytes.ts';
 import { send } from './session.ts';
 
-/** One entry of a level: a key, or a group of keys with a common prefix. */
+/** An entry in a level: either a key or a group of keys with a common prefix. */
 export interface Child {
   readonly name: Bytes;
-  /** The full name of the key, or the common prefix. */
+  /** The full key, or the group's common prefix. */
   readonly at: Bytes;
-  /** Number of keys in a group; undefined for a key. -1: not counted. */
+  /** Number of keys in a group, or -1 if they were not counted. Undefined for a key. */
   readonly keys: number | undefined;
 }
 
 export interface Children {
   readonly children: readonly Child[];
-  /** Cursor of the next page. */
+  /** Cursor for the next page. */
   readonly next: string | undefined;
 }
 
@@ -21,11 +21,11 @@ export interface ChildrenOptions {
   readonly separator: string;
   readonly cursor: string | undefined;
   readonly revision?: number;
-  /** Entries to read at least, if there are as many. */
+  /** Minimum number of entries to read, if that many exist. */
   readonly atLeast?: number;
 }
 
-/** Entries in a page. */
+/** Entries per page. */
 const PAGE = 200;
 
 export async function readChildren(prefix: Bytes, options: ChildrenOptions): Promise<Children> {

@@ -1,20 +1,20 @@
 import { send } from './session.ts';
 
-/** null: not known, because the member does not answer or had nothing to measure. */
+/** A null field is unknown, because the member is unreachable or had nothing to measure. */
 export interface Member {
   readonly id: string;
   readonly name: string;
   readonly address: string;
   readonly role: 'leader' | 'follower' | 'learner';
   readonly reachable: boolean;
-  /** In milliseconds since 1970; null: it answers, or nobody knows. */
+  /** Unix time in milliseconds. Null if the member is reachable or the time is unknown. */
   readonly silentSince: number | null;
-  /** Log entries that it has not applied yet. */
+  /** Number of log entries that the member has not applied yet. */
   readonly behind: number | null;
   readonly bytes: number | null;
   readonly diskMs: number | null;
   readonly upSeconds: number | null;
-  /** '' if unknown, as `commit`. */
+  /** Empty if unknown. The same applies to `commit`. */
   readonly release: string;
   readonly commit: string;
 }
@@ -27,13 +27,13 @@ export interface Sample {
 }
 
 export interface Quorum {
-  /** Whether changes can be made through the member that answers. */
+  /** Whether the responding member can accept writes. */
   readonly accepts: boolean;
-  /** Members that vote, and how many of them answer, and must answer. */
+  /** Number of voting members, how many of them are reachable, and how many are needed for quorum. */
   readonly voters: number;
   readonly answering: number;
   readonly needed: number;
-  /** Since when no changes can be made, in milliseconds since 1970. */
+  /** When writes became unavailable, as Unix time in milliseconds. */
   readonly since: number | null;
 }
 
@@ -44,11 +44,11 @@ export interface Cluster {
   readonly store: {
     readonly keys: number;
     readonly bytes: number;
-    /** 0: unlimited. */
+    /** 0 means unlimited. */
     readonly quota: number;
     readonly firstRevision: number;
   };
-  /** Of the member that answers, one for every five seconds; the latest last. */
+  /** Samples from the responding member, one every five seconds, oldest first. */
   readonly samples: readonly Sample[];
 }
 

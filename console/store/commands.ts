@@ -1,4 +1,4 @@
-/** What the console does with keys, as it is written for a shell and for the TypeScript client. */
+/** Formats the console's key operations as shell commands and TypeScript client code. */
 import { shellWord } from '../../core/util/shell-words.ts';
 import { type Bytes, fromText, toPath, toText } from './bytes.ts';
 import { session } from './session.ts';
@@ -16,13 +16,13 @@ export function quoted(bytes: Bytes): string {
   );
 }
 
-/** A key or a value in TypeScript. */
+/** Formats a key or value as a TypeScript expression. */
 export function literal(bytes: Bytes): string {
   const text = toText(bytes);
   return text === undefined ? `Buffer.from('${btoa(bytes)}', 'base64')` : JSON.stringify(text);
 }
 
-/** `parts` are flags and quoted arguments. Both programs ask for the password of the user. */
+/** `parts` are flags and quoted arguments. Both rosterctl and curl prompt for the user's password. */
 export function rosterctl(...parts: readonly string[]): string {
   const endpoint = location.protocol === 'https:' ? location.origin : location.host;
   const user = session.value?.user ?? undefined;
@@ -37,12 +37,12 @@ function curl(key: Bytes, query: string, ...flags: readonly string[]): string {
   return ['curl', ...(user === undefined ? [] : ['-u', quoted(user)]), ...flags, url].join(' ');
 }
 
-/** Keys and values can begin with a hyphen, as flags do. */
+/** Inserts `--` if a key or value starts with a hyphen and could be mistaken for a flag. */
 function words(...all: readonly Bytes[]): string {
   return [...(all.some((bytes) => bytes.startsWith('-')) ? ['--'] : []), ...all.map(quoted)].join(' ');
 }
 
-/** `revision`: reads the key as it was then. */
+/** A nonzero `revision` reads the key as of that revision. */
 export function readCommands(key: Bytes, revision = 0): Commands {
   const at = revision > 0;
   return {
@@ -62,7 +62,7 @@ export function rangeCommands(prefix: Bytes): Commands {
   };
 }
 
-/** Writes a file with the keys. */
+/** Commands that export the keys to a file. */
 export function exportCommands(prefix: Bytes): Commands {
   return {
     ...rangeCommands(prefix),
@@ -70,7 +70,7 @@ export function exportCommands(prefix: Bytes): Commands {
   };
 }
 
-/** `from`: the first revision; 0: from now on. */
+/** `from` is the start revision; 0 starts at the current revision. */
 export function watchCommands(prefix: Bytes, from: number): Commands {
   const at = from > 0;
   return {
@@ -82,7 +82,9 @@ export function watchCommands(prefix: Bytes, from: number): Commands {
   };
 }
 
-/** `modRevision`: the condition of the change; 0: the key must not exist. `reason` is for the history. */
+/**
+ * The write is conditional on `modRevision`; 0 means that the key must not exist. `reason` is recorded in the history.
+ */
 export function saveCommands(key: Bytes, value: Bytes, modRevision: number, reason = ''): Commands {
   const { flags, header, options } = reasonIn(reason);
   return {
@@ -110,7 +112,7 @@ function reasonIn(reason: string): { flags: string[]; header: string[]; options:
   };
 }
 
-/** All keys with the prefix. */
+/** Commands that delete all keys under the prefix. */
 export function deleteRangeCommands(prefix: Bytes): Commands {
   return {
     rosterctl: rosterctl('del', '--prefix', words(prefix)),

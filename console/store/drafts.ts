@@ -1,6 +1,6 @@
 /**
- * Values that are typed but not saved. They outlive their screen, a reload and an expired login, but not this tab, and
- * nobody but their author gets them back.
+ * Unsaved edits. Drafts survive navigation, reloads, and session expiry, but not closing the tab. They are restored
+ * only for their author.
  */
 import { signal } from '@preact/signals';
 import type { Bytes } from './bytes.ts';
@@ -11,22 +11,22 @@ import { isLeaving, lastUser } from './user.ts';
 export interface Draft {
   readonly text: string;
   readonly format: string;
-  /** The pair that the draft started from; undefined: there was none. */
+  /** The key-value pair that the draft is based on. Undefined if the key did not exist. */
   readonly base: Pair | undefined;
   /** The reason for the change. */
   readonly why: string;
 }
 
 const PREFIX = 'roster-draft:';
-/** Pause in typing after which a draft is stored. */
+/** Debounce delay between the last keystroke and persisting a draft. */
 const PAUSE_MS = 300;
 
-/** Also of what was typed just before a login has ended. */
+/** Uses the last signed-in user, so that edits made just before the session expired keep their owner. */
 const owner = () => (session.value?.auth === true ? lastUser() : '');
 
 export const drafts = signal<ReadonlyMap<Bytes, Draft>>(stored());
 const waiting = new Set<Bytes>();
-/** Drafts that the browser has not taken, such as very long ones. */
+/** Drafts that the browser failed to store, for example because they are too large. */
 const refused = new Set<Bytes>();
 let timer: ReturnType<typeof setTimeout> | undefined;
 
@@ -71,7 +71,7 @@ function stored(): ReadonlyMap<Bytes, Draft> {
       else sessionStorage.removeItem(name);
     }
   } catch {
-    // The browser stores nothing, or something else has written there.
+    // Session storage is unavailable or contains foreign data.
   }
   return found;
 }

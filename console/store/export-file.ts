@@ -1,6 +1,6 @@
 /**
- * Files with keys and values: written as `rosterctl export` writes them (docs/rosterctl.md, "Export and import"), and
- * read in that form, as an answer of `/kv/PREFIX?prefix`, and as a plain object of names and values.
+ * Key-value export files. Writes the `rosterctl export` format (docs/rosterctl.md, "Export and import"). Reads that
+ * format, a `/kv/PREFIX?prefix` response, or a plain object that maps keys to values.
  */
 import { type Bytes, CONTROL, fromText, toText } from './bytes.ts';
 import type { Pair } from './keys.ts';
@@ -10,7 +10,7 @@ export interface Entry {
   readonly value: Bytes;
 }
 
-/** Begins a key that is not UTF-8, or that begins with this text itself. */
+/** Marks a key that is not valid UTF-8 or that itself starts with this marker. */
 const BASE64_KEY = 'base64:';
 
 export function exportFile(prefix: Bytes, pairs: readonly Pair[]): string {
@@ -33,7 +33,7 @@ function valueText(value: Bytes): string {
 
 const indented = (value: object) => JSON.stringify(value, null, 2).replaceAll('\n', '\n    ');
 
-/** Throws an Error that says what is wrong with the file. */
+/** Throws a descriptive Error if the file is invalid. */
 export function readFile(text: string): Entry[] {
   let file: unknown;
   try {

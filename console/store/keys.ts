@@ -1,4 +1,4 @@
-/** Reads keys. */
+/** Key and range reads. */
 import { type Bytes, prefixEnd } from './bytes.ts';
 import { rpc } from './session.ts';
 
@@ -8,7 +8,7 @@ export interface Pair {
   readonly createRevision: number;
   readonly modRevision: number;
   readonly version: number;
-  /** Decimal; '0': none. */
+  /** Lease ID in decimal, or '0' for no lease. */
   readonly lease: string;
 }
 
@@ -39,7 +39,7 @@ export interface WireRange {
   readonly more?: boolean;
 }
 
-/** Reads one key, at an earlier revision if given. Also returns the revision of the store. */
+/** Reads one key, optionally at an earlier revision. Also returns the store's current revision. */
 export async function readKey(key: Bytes, at = 0): Promise<{ pair: Pair | undefined; revision: number }> {
   const { kvs, header } = await rpc<WireRange>('kv/range', { key: btoa(key), revision: String(at) });
   return { pair: kvs?.[0] === undefined ? undefined : pairOf(kvs[0]), revision: Number(header.revision) };
@@ -59,14 +59,17 @@ export async function readPrefix(prefix: Bytes, more: object = {}): Promise<Rang
 
 export interface ReadAllOptions {
   readonly onRead?: (keys: number) => void;
-  /** Reads what this member has, even without a majority. A watch from there tells what it has not received yet. */
+  /**
+   * Uses serializable reads, which work without quorum. A watch from the returned revision delivers the changes that
+   * this member has not received yet.
+   */
   readonly local?: boolean;
-  /** The revision to read at; absent: the present one. */
+  /** The revision to read at. Defaults to the current revision. */
   readonly at?: number;
   readonly keysOnly?: boolean;
 }
 
-/** Reads all pairs below a prefix at one revision, in pages of `limit`. */
+/** Reads all keys under a prefix at a single revision, in pages of `limit` keys. */
 export async function readAll(
   prefix: Bytes,
   limit: number,

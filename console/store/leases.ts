@@ -3,9 +3,9 @@ import { type Pair, readPrefix } from './keys.ts';
 import { rpc } from './session.ts';
 
 export interface Lease {
-  /** Decimal, as the API takes it. */
+  /** In decimal, as the API expects. */
   readonly id: string;
-  /** Seconds, at the time `at`; negative: it has expired. */
+  /** Remaining TTL in seconds as of `at`. Negative if the lease has expired. */
   readonly left: number;
   readonly granted: number;
   readonly keys: readonly Bytes[];
@@ -35,18 +35,21 @@ export async function revokeLease(id: string): Promise<void> {
   await rpc('lease/revoke', { ID: id });
 }
 
-/** The ID as `rosterctl` writes it. */
+/** Formats the ID in hexadecimal, as `rosterctl` does. */
 export function leaseName(id: string): string {
   return BigInt(id).toString(16);
 }
 
-/** Locks and elections: each participant has a key `<name>/<its lease>`, and the oldest key holds. */
+/**
+ * Returns the lock or election prefix that `key` belongs to, if any. Each participant has a key `<name>/<its lease>`,
+ * and the oldest key is the holder.
+ */
 export function queueOf(key: Bytes, id: string): Bytes | undefined {
   const slash = key.lastIndexOf('/');
   return key.slice(slash + 1) === leaseName(id) ? key.slice(0, slash + 1) : undefined;
 }
 
-/** The participants, the holder first. */
+/** Returns the participants in order, starting with the holder. */
 export async function readQueue(prefix: Bytes): Promise<readonly Pair[]> {
   const { pairs } = await readPrefix(prefix, { limit: '100', sort_order: 'ASCEND', sort_target: 'CREATE' });
   return pairs.filter(({ key, lease }) => key < prefixEnd(prefix) && queueOf(key, lease) === prefix);

@@ -1,4 +1,4 @@
-/** The WebSocket of this tab: watches, the revision of the store, and whether both are current. */
+/** This tab's WebSocket connection: watches, the store revision, and whether both are up to date. */
 import { effect, signal } from '@preact/signals';
 import type { Bytes } from './bytes.ts';
 import { type Pair, pairOf, type WirePair } from './keys.ts';
@@ -7,12 +7,12 @@ import { loadSession, session } from './session.ts';
 export type LiveState = 'connecting' | 'live' | 'reconnecting' | 'resumed';
 
 export const state = signal<LiveState>('connecting');
-/** Of the store; 0 until it is known. */
+/** The store revision, or 0 until it is known. */
 export const revision = signal(0);
-/** Another number whenever a member of the store comes or goes. */
+/** Changes whenever a cluster member joins or leaves. */
 export const membersVersion = signal(0);
 
-/** While the connection is broken: the time that the page shows, by `Date.now()`. */
+/** While disconnected, the `Date.now()` time at which the page's data was last current. */
 export const current = signal(Date.now());
 
 export interface Change {
@@ -23,43 +23,46 @@ export interface Change {
 
 export interface WatchOptions {
   readonly key: Bytes;
-  /** End of the range; absent: only `key`. */
+  /** End of the range. Omit it to watch only `key`. */
   readonly end?: Bytes;
-  /** First revision; absent: the next change. */
+  /** Start revision. Defaults to the next change. */
   readonly from?: number;
   readonly previous?: boolean;
   readonly filter?: 'puts' | 'deletes';
-  /** Limit on the changes in a message, of which there are at most ten a second. Older ones are left out. */
+  /** Maximum number of changes per message; older changes are dropped. Messages arrive at most ten times per second. */
   readonly newest?: number;
-  /** As many of the older ones come, too, if people have made them. */
+  /** Also delivers up to the same number of older changes if users made them. */
   readonly people?: boolean;
-  /** `skipped` counts the changes that were left out because of `newest`. */
+  /** `skipped` is the number of changes dropped because of `newest`. */
   readonly onChanges: (changes: readonly Change[], revision: number, skipped: number) => void;
-  /** Called once, when all changes up to the present have been handed over. */
+  /** Called once, when the watch has caught up. */
   readonly onCurrent?: () => void;
-  /** Changes before this revision are gone. The watch continues from there. */
+  /** Called when the changes before `revision` have been compacted. The watch resumes from there. */
   readonly onCompacted?: (revision: number) => void;
-  /** The store has refused the watch. */
+  /** Called when the server rejects the watch. */
   readonly onRefused?: (reason: string) => void;
 }
 
-/** Shortest interval between two messages that a person uses this page. */
+/** Minimum interval between user activity messages. */
 const PRESENT_MS = 1000;
 const RETRY_MS = [250, 500, 1000, 2000, 4000];
-/** Time for which the state says that nothing was missed. */
+/** How long the state stays `resumed`, which indicates that no changes were missed. */
 const RESUMED_MS = 4000;
 
-/** The server says something every five seconds. A connection without that is broken, though nobody has closed it. */
+/**
+ * The server sends a message every five seconds. A connection that stays idle this long is dead, even if it was never
+ * closed.
+ */
 const SILENCE_MAX_MS = 15_000;
 
-/** Interval at which the store is asked whether a watch has caught up. */
+/** Interval between progress requests while a watch is catching up. */
 const ASK_MS = 30;
 
 interface Watch {
   readonly id: number;
   readonly options: WatchOptions;
   next: number | undefined;
-  /** Whether `onCurrent` has still to be called, and whether the watch exists on the present connection. */
+  /** `behind`: `onCurrent` has not been called yet. `created`: the watch exists on the current connection. */
   behind: boolean;
   created: boolean;
 }
@@ -79,15 +82,15 @@ const watches = new Map<number, Watch>();
 let lastId = 0;
 let socket: WebSocket | undefined;
 let failures = 0;
-/** Of the session that may use the store. */
+/** The session token, or undefined if the session cannot access the store. */
 let token: string | undefined;
 let presentMs = 0;
-/** When the server last said something, by `Date.now()`. */
+/** When the last server message arrived, from `Date.now()`. */
 let heardMs = Date.now();
 let asking: ReturnType<typeof setInterval> | undefined;
 let resumed: ReturnType<typeof setTimeout> | undefined;
 
-/** Watches until the returned function is called, also across broken connections. */
+/** Watches until the returned function is called, resuming after reconnects. */
 export function watch(options: WatchOptions): () => void {
   const one: Watch = {
     id: ++lastId,
@@ -104,7 +107,7 @@ export function watch(options: WatchOptions): () => void {
   };
 }
 
-/** Connects whenever the session may use the store. */
+/** Connects whenever the session has access to the store. */
 export function startLive(): void {
   effect(() => {
     const { value } = session;
@@ -124,7 +127,7 @@ export function startLive(): void {
 
 const USED = { capture: true, passive: true };
 
-/** Reading and writing also use the login, which would otherwise expire in the middle of a long text. */
+/** Reading and typing count as activity. Otherwise the session could expire in the middle of a long edit. */
 function isUsed(): void {
   const now = performance.now();
   if (now - presentMs < PRESENT_MS) return;
@@ -151,7 +154,7 @@ function connect(): void {
   own.onclose = () => lose(own);
 }
 
-/** Called when a connection is closed or silent. */
+/** Called when a connection closes or times out. */
 function lose(own: WebSocket): void {
   if (socket !== own) return;
   socket = undefined;
@@ -165,7 +168,7 @@ function lose(own: WebSocket): void {
   setTimeout(() => void loadSession().then(connect), delayMs);
 }
 
-/** The store answers only when no watch of the connection is behind, and ignores earlier requests. */
+/** The server responds only once every watch on the connection has caught up, and ignores requests until then. */
 function askProgress(): void {
   if (asking !== undefined) return;
   asking = setInterval(() => {
@@ -187,7 +190,7 @@ function create(one: Watch): void {
       watch_id: String(id),
       key: btoa(key === '' ? '\0' : key),
       ...(end === undefined ? {} : { range_end: btoa(end) }),
-      // The store reports no progress while a watch begins in the future, so this begins one revision earlier.
+      // The server reports no progress for a watch that starts at a future revision, so start one revision earlier.
       ...(next === undefined ? {} : { start_revision: String(Math.max(1, next - 1)) }),
       prev_kv: previous === true,
       filters: filter === undefined ? [] : [filter === 'puts' ? 'NOPUT' : 'NODELETE'],
@@ -205,7 +208,7 @@ function receive(message: {
   responses?: readonly WireResponse[];
   error?: string;
 }): void {
-  // The login has ended, or the server stops.
+  // The session has expired, or the server is shutting down.
   if (message.error !== undefined) void loadSession();
   membersVersion.value = message.members ?? membersVersion.value;
   if (message.revision !== undefined) {
@@ -219,7 +222,7 @@ function receive(message: {
     } else if (state.value === 'connecting') state.value = 'live';
   }
   let current = false;
-  // All changes of one message are handed over together, so that a busy watch is painted once.
+  // Deliver all changes in a message together, so that a busy watch causes only one render.
   const changes = new Map<Watch, Changes>();
   for (const response of message.responses ?? []) {
     const one = watches.get(Number(response.watch_id ?? 0));
@@ -268,7 +271,7 @@ function take(one: Watch, response: WireResponse, changes: Map<Watch, Changes>):
     const previous = prev_kv === undefined ? undefined : pairOf(prev_kv);
     seen.list.push({ type: type === 'DELETE' ? 'delete' : 'put', pair: pairOf(kv), previous });
   }
-  // While a watch catches up, the revision in the header is ahead of its changes.
+  // While a watch is catching up, the header revision is ahead of its events.
   const last = seen.list.at(-1);
   if (last === undefined) return;
   one.next = last.pair.modRevision + 1;

@@ -1,4 +1,4 @@
-/** A copy of all pairs below some prefixes, read once and then kept current by watches. */
+/** A local copy of all keys under a set of prefixes, read once and then kept up to date by watches. */
 import { batch, signal, untracked } from '@preact/signals';
 import { type Bytes, prefixEnd } from './bytes.ts';
 import { type Pair, readAll } from './keys.ts';
@@ -8,7 +8,10 @@ import { StoreError } from './session.ts';
 
 const RETRY_MS = 4000;
 
-/** A large fleet takes long to rebuild, so changes wait until the page has been idle for this multiple of that time. */
+/**
+ * Rebuilding the model is slow for a large fleet, so changes wait until the page has been idle for this multiple of the
+ * rebuild time.
+ */
 const IDLE_FACTOR = 4;
 /** An update that takes less than this does not delay the next one. */
 const SLOW_MS = 20;
@@ -16,7 +19,7 @@ const SLOW_MS = 20;
 let queue: (() => void)[] = [];
 let idleUntil = 0;
 
-/** All mirrors share one queue, which keeps their changes in the order of arrival. */
+/** All mirrors share one queue, which preserves the arrival order of their changes. */
 function schedule(update: () => void): void {
   if (queue.push(update) > 1) return;
   const delayMs = idleUntil - performance.now();
@@ -38,9 +41,9 @@ export class Mirror {
   readonly pairs = signal<ReadonlyMap<Bytes, Pair>>(new Map());
   readonly state = signal<'reading' | 'ready' | 'failed'>('reading');
   readonly error = signal<unknown>(undefined);
-  /** The readable prefixes, if they are only a part of the requested ones. */
+  /** The readable prefixes, if they cover only part of the requested prefixes. */
   readonly #parts = signal<readonly Bytes[] | undefined>(undefined);
-  /** Pairs that one request reads. */
+  /** Keys per request. */
   readonly #page: number;
 
   constructor(page: number) {
@@ -56,12 +59,18 @@ export class Mirror {
     return this.#parts.value !== undefined;
   }
 
-  /** Whether the user's permissions let the mirror have every key under `prefix`, which is within the requested ones. */
+  /**
+   * Whether the user's permissions allow mirroring every key under `prefix`, which must be within the requested
+   * prefixes.
+   */
   covers(prefix: Bytes): boolean {
     return !this.isDenied && (this.#parts.value?.some((part) => prefix.startsWith(part)) ?? true);
   }
 
-  /** Like {@link follow}, for the readable part of the prefixes. It is denied only if there is none. */
+  /**
+   * Like {@link watchPrefixes}, but limited to the readable part of the prefixes. Access is denied only if nothing is
+   * readable.
+   */
   followReadable(prefixes: readonly Bytes[], onChanges?: (changes: readonly Change[]) => void): () => void {
     const parts = untracked(() => prefixes.flatMap(listReadable));
     const isPartial = parts.length > 0 && prefixes.some((prefix) => !parts.includes(prefix));
@@ -69,7 +78,10 @@ export class Mirror {
     return this.follow(isPartial ? parts : prefixes, onChanges);
   }
 
-  /** Follows the prefixes until the returned function is called. `onChanges` is called before `pairs` has the changes. */
+  /**
+   * Watches the prefixes until the returned function is called. `onChanges` runs before the changes are applied to
+   * `pairs`.
+   */
   follow(prefixes: readonly Bytes[], onChanges?: (changes: readonly Change[]) => void): () => void {
     let over = false;
     let stops: (() => void)[] = [];
@@ -112,7 +124,7 @@ export class Mirror {
               waiting = waiting.concat(changes);
               schedule(apply);
             },
-            // Changes were missed.
+            // Changes were missed, so reload everything.
             onCompacted: () => void begin(),
             onRefused: (reason) => fail(new StoreError(403, { error: reason })),
           }),

@@ -1,4 +1,4 @@
-/** The model's store interface over the console's API. */
+/** Implements the model's `Store` interface on top of the console API. */
 import { nestWrites } from '../../model/nested-writes.ts';
 import type { Condition, ListOptions, Lookup, Store, Transaction, Write } from '../../model/store.ts';
 import { t } from '../text/text.ts';
@@ -8,7 +8,7 @@ import { mayRead, mayReadKey, mayWriteKey } from './permissions.ts';
 import { loadSession, mayChange, rpc, StoreError } from './session.ts';
 import { deletion } from './txn-parts.ts';
 
-/** Pairs per request. */
+/** Keys per request. */
 const PAGE = 500;
 
 interface WireTxn {
@@ -51,7 +51,7 @@ export class ConsoleStore implements Store {
   }
 
   async validate(writes: readonly Write[]): Promise<void> {
-    // The store checks both branches, and without conditions this one never runs.
+    // The server validates both branches, and with no conditions the failure branch never runs.
     await this.#nameDenial(rpc('kv/txn', { failure: toOperations(writes, 0) }), () => describeUnwritable(writes));
   }
 
@@ -59,7 +59,7 @@ export class ConsoleStore implements Store {
     return error instanceof StoreError && error.status === 403;
   }
 
-  /** The store's "permission denied" names no key, so `describe` looks it up in the user's permissions. */
+  /** The server's "permission denied" error does not name a key, so `describe` finds it from the user's permissions. */
   async #nameDenial<T>(request: Promise<T>, describe: () => string | undefined): Promise<T> {
     try {
       return await request;
@@ -82,7 +82,7 @@ function describeUnreadable(ranges: readonly Pick<Condition, 'key' | 'isPrefix'>
 }
 
 function describeUnwritable(writes: readonly Write[]): string | undefined {
-  // A read-only console gives its own reason.
+  // A read-only console reports its own reason.
   const denied = mayChange() ? writes.find(({ key }) => !mayWriteKey(key)) : undefined;
   return denied && t('Permission denied: cannot write the key {key}', { key: shown(denied.key) });
 }

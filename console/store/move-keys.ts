@@ -1,4 +1,4 @@
-/** Copies, renames and deletes many keys. Each step changes something only if its keys are still as they were read. */
+/** Bulk copy, rename, and delete. Each step applies only if its keys have not changed since they were read. */
 import { t } from '../text/text.ts';
 import type { Bytes } from './bytes.ts';
 import type { Call } from './call-commands.ts';
@@ -6,19 +6,19 @@ import { type Pair, readAll, readKey, readPrefix } from './keys.ts';
 import { rpc, StoreError } from './session.ts';
 import { deletion, mustBeOf } from './txn-parts.ts';
 
-/** Limit on the keys that a page reads for this; a whole store is the business of rosterctl. */
+/** Maximum number of keys that the console reads for a bulk operation. Use rosterctl for an entire store. */
 export const KEYS_MAX = 10_000;
-/** Pairs that one request reads, and keys that one transaction changes: it may have 128 operations. */
+/** Keys per read request, and keys per transaction. A transaction is limited to 128 operations. */
 const PAGE = 500;
 const BATCH = 60;
 
-/** What somebody has chosen: a key, or all keys of a folder. */
+/** A selected item: a single key, or all keys under a prefix. */
 export interface Choice {
   readonly at: Bytes;
   readonly isFolder: boolean;
 }
 
-/** Reads all pairs of the choice, each once. */
+/** Reads all selected keys, without duplicates. */
 export async function readChosen(choice: readonly Choice[]): Promise<readonly Pair[]> {
   const found = new Map<Bytes, Pair>();
   for (const { at, isFolder } of choice) {
@@ -35,11 +35,11 @@ export async function readChosen(choice: readonly Choice[]): Promise<readonly Pa
 export interface Move {
   readonly from: Pair;
   readonly to: Bytes;
-  /** Revision of the key that is there already; 0: none. */
+  /** Revision of the existing key at the destination, or 0 if there is none. */
   readonly replaces: number;
 }
 
-/** `from` and `to` are what the names begin with, before and after. Leaves out what is there already with its value. */
+/** `from` and `to` are the old and new key prefixes. */
 export async function planMoves(pairs: readonly Pair[], from: Bytes, to: Bytes): Promise<readonly Move[]> {
   const targets = pairs.map(({ key }) => to + key.slice(from.length));
   const sources = new Set(pairs.map(({ key }) => key));
@@ -61,7 +61,7 @@ export async function planMoves(pairs: readonly Pair[], from: Bytes, to: Bytes):
   return moves;
 }
 
-/** `isRename`: the old keys go, and their leases come along. */
+/** If `isRename` is set, the source keys are deleted and the new keys inherit their leases. */
 export function moveCalls(moves: readonly Move[], isRename: boolean): readonly Call[] {
   return batches(moves).map((part) => ({
     path: 'kv/txn',
@@ -89,7 +89,7 @@ function batches<T>(all: readonly T[]): readonly (readonly T[])[] {
   return Array.from({ length: Math.ceil(all.length / BATCH) }, (_, i) => all.slice(i * BATCH, (i + 1) * BATCH));
 }
 
-/** Stops at the first step whose keys have changed. `reason` is for the history. */
+/** Stops at the first step whose keys have changed. `reason` is recorded in the history. */
 export async function runSteps(calls: readonly Call[], reason: string): Promise<void> {
   for (const [i, { path, request }] of calls.entries()) {
     const { succeeded } = await rpc<{ succeeded?: boolean }>(path, request, reason);

@@ -1,4 +1,4 @@
-/** Who set the state of each override, or else its weight. Only the Services screen shows it. */
+/** Tracks who set each override's state or, if it has none, its weight. Only the Services screen shows this. */
 import { effect, signal } from '@preact/signals';
 import { findStateRevision } from '../../model/fleet/state-change.ts';
 import { OVERRIDES_PREFIX } from '../../model/services/override.ts';
@@ -7,10 +7,10 @@ import { type Bytes, toText } from './bytes.ts';
 import { type Pair, readKey } from './keys.ts';
 import { mirror } from './overrides.ts';
 
-/** Limit on the authors that one request returns. */
+/** Maximum number of authors per request. */
 const AUTHORS_MAX = 1000;
 
-/** By `<name>/<id>`, as far as the store knows. */
+/** Authors known to the store, keyed by `<name>/<id>`. */
 export const overrideAuthors = signal<ReadonlyMap<string, Author>>(new Map());
 
 /** Keeps {@link overrideAuthors} current until the returned function is called. */
@@ -36,7 +36,7 @@ async function readAuthors(stored: ReadonlyMap<Bytes, Pair>): Promise<void> {
     if (modRevision !== undefined) pairs.push({ key: pair.key, modRevision });
   }
   const authors = pairs.length === 0 ? [] : await authorsOf(pairs).catch(() => []);
-  // The answer to an earlier question can come later.
+  // Responses can arrive out of order, so ignore stale ones.
   if (mirror.pairs.peek() !== stored) return;
   const known = pairs.flatMap((pair, i): [string, Author][] => {
     const [name, author] = [toText(pair.key.slice(OVERRIDES_PREFIX.length)), authors[i]];

@@ -1,4 +1,4 @@
-/** Changes what operators have decided for single instances. */
+/** Plans and applies changes to per-instance operator overrides. */
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { OVERRIDES_PREFIX, type Override, readOverride, writeOverride } from '../../model/services/override.ts';
 import { type Bytes, fromText } from './bytes.ts';
@@ -7,15 +7,15 @@ import { mirror, readEffectiveOverride } from './overrides.ts';
 import { deleteKey, saveKey } from './save-key.ts';
 import { StoreError } from './session.ts';
 
-/** A change of an override. Without a value, its key is deleted. */
+/** A change to an override. If `value` is undefined, the key is deleted. */
 export interface Step {
   readonly key: Bytes;
   readonly value: Bytes | undefined;
-  /** The condition of the change; 0: there is no override. */
+  /** The revision that the write is conditional on, or 0 if no override exists. */
   readonly modRevision: number;
 }
 
-/** `instance` is `<name>/<id>`. Keeps the fields that `change` does not name, unless the stored override is invalid. */
+/** `instance` is `<name>/<id>`. Preserves the fields that `change` omits, unless the stored override is invalid. */
 export function planOverride(instance: string, change: Override): Step {
   const key = fromText(OVERRIDES_PREFIX + instance);
   const pair = mirror.pairs.value.get(key);
@@ -28,7 +28,7 @@ export function stepCommands({ key, value, modRevision }: Step, reason = ''): Co
 }
 
 export async function take({ key, value, modRevision }: Step, reason = ''): Promise<void> {
-  // There is nothing to take back.
+  // There is no override to delete.
   if (value === undefined && modRevision === 0) return;
   const override = readOverride(value ?? '{}');
   if (override instanceof InvalidRecord) throw new StoreError(400, { error: override.reason });

@@ -5,11 +5,11 @@ import { signWith } from './session.ts';
 
 const stored = setting('name');
 
-/** '': the person wants to give none; undefined: nobody has been asked yet. */
+/** Empty if the user declined to give a name; undefined if the user has not been prompted yet. */
 export const ownName = signal(stored.read());
 signWith(() => ownName.value ?? '');
 
-/** Characters, so that the name has no more bytes than the store takes. */
+/** Maximum name length in characters, chosen to stay within the store's byte limit. */
 export const NAME_MAX = 40;
 
 export function chooseName(name: string): void {

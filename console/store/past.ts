@@ -1,11 +1,14 @@
-/** The store as it was at a time. */
+/** Point-in-time reads. */
 import { t } from '../text/text.ts';
 import { when } from '../text/when.ts';
 import type { Bytes } from './bytes.ts';
 import { type Pair, readKey } from './keys.ts';
 import { rpc } from './session.ts';
 
-/** The revision that the store had at a time. Rejects with a sentence if the store does not know. */
+/**
+ * Returns the store's revision at the given time. Rejects with a user-facing message if no history exists for that
+ * time.
+ */
 export async function revisionAt(time: Date): Promise<number> {
   const { revision = '0', first_time_ms: first = '0' } = await rpc<{ revision?: string; first_time_ms?: string }>(
     'history/revisionat',

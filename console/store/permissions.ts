@@ -1,13 +1,13 @@
-/** What the store allows the user, so that the page offers nothing that would be refused. */
+/** The user's permissions, used to hide actions that the server would reject. */
 import { computed } from '@preact/signals';
 import { type Bytes, prefixEnd } from './bytes.ts';
 import { mayChange, session, type WireKeyRange } from './session.ts';
 
-/** Keys from `from` on, up to `to`; undefined: there is no end. */
+/** The keys from `from` up to, but not including, `to`. An undefined `to` means unbounded. */
 export interface KeyRange {
   readonly from: Bytes;
   readonly to: Bytes | undefined;
-  /** What all keys of the range begin with, and no others; undefined if there is no such text. `''`: all keys. */
+  /** The prefix that matches exactly this range, or undefined if there is none. `''` matches all keys. */
   readonly prefix: Bytes | undefined;
 }
 
@@ -17,30 +17,30 @@ const endOf = (prefix: Bytes): Bytes | undefined => {
 };
 
 function rangeOf([first, last]: WireKeyRange): KeyRange {
-  // No key is empty, so the two lowest ones both stand for the beginning.
+  // Keys are never empty, so both '' and '\0' mean the start of the keyspace.
   const from = atob(first) === '\0' ? '' : atob(first);
   const to = last === null ? undefined : atob(last);
   return { from, to, prefix: endOf(from) === to ? from : undefined };
 }
 
-/** What the user may read, in ascending order. Ranges neither touch nor overlap. */
+/** The ranges that the user can read, in ascending order. They are neither adjacent nor overlapping. */
 export const readable = computed(() => (session.value?.reads ?? []).map(rangeOf));
-/** What the user may change here. */
+/** The ranges that the user can write from this console. */
 export const writable = computed(() => (mayChange() ? (session.value?.writes ?? []).map(rangeOf) : []));
 
 const covers = (ranges: readonly KeyRange[], from: Bytes, to: Bytes | undefined): boolean =>
   ranges.some((range) => range.from <= from && (range.to === undefined || (to !== undefined && to <= range.to)));
 
-/** Whether the user may read all keys that begin with `prefix`. */
+/** Whether the user can read all keys under `prefix`. */
 export const mayRead = (prefix: Bytes): boolean => covers(readable.value, prefix, endOf(prefix));
 export const mayReadKey = (key: Bytes): boolean => covers(readable.value, key, `${key}\0`);
-/** The prefixes at or under `prefix` that the user may read. */
+/** Returns the prefixes at or under `prefix` that the user can read. */
 export const listReadable = (prefix: Bytes): Bytes[] =>
   mayRead(prefix)
     ? [prefix]
     : readable.value.flatMap((range) => (range.prefix?.startsWith(prefix) ? range.prefix : []));
-/** Whether the user may change all keys that begin with `prefix`. */
+/** Whether the user can write all keys under `prefix`. */
 export const mayWrite = (prefix: Bytes): boolean => covers(writable.value, prefix, endOf(prefix));
 export const mayWriteKey = (key: Bytes): boolean => covers(writable.value, key, `${key}\0`);
-/** Users, members, snapshots and compaction. */
+/** Root access is required to manage users, members, snapshots, and compaction. */
 export const isRoot = (): boolean => session.value?.root === true;

@@ -3,14 +3,14 @@ import type { Bytes } from './bytes.ts';
 import { type Pair, pairOf, type WireRange } from './keys.ts';
 import { rpc } from './session.ts';
 
-/** `current`: the key has changed in the meantime; undefined if it was deleted. */
+/** On a conflict, `current` holds the key's latest state, or undefined if the key was deleted. */
 export type Saved =
   | { readonly ok: true; readonly revision: number }
   | { readonly ok: false; readonly current: Pair | undefined };
 
 /**
- * Writes `value` only if the key is still at `modRevision`; 0: only if it does not exist. Its lease stays. `reason` is
- * for the history.
+ * Writes `value` only if the key is still at `modRevision` (0 means that the key must not exist). Preserves the key's
+ * lease. `reason` is recorded in the history.
  */
 export async function saveKey(key: Bytes, value: Bytes, modRevision: number, reason = ''): Promise<Saved> {
   const put = { key: btoa(key), value: btoa(value), ignore_lease: modRevision > 0 };

@@ -3,7 +3,7 @@ import { StoreError, send } from './session.ts';
 
 export interface Found {
   readonly key: Bytes;
-  /** The part of the value around the match; undefined: only the key matches. */
+  /** Excerpt of the value around the match. Undefined if only the key matches. */
   readonly value: { readonly before: string; readonly match: string; readonly after: string } | undefined;
 }
 
@@ -11,17 +11,17 @@ export interface SearchOptions {
   readonly text: string;
   readonly where: string;
   readonly isExpression: boolean;
-  /** Searches only keys that begin with this. */
+  /** Limits the search to keys with this prefix. */
   readonly prefix: Bytes;
 }
 
 export interface SearchEnd {
   readonly searched: number;
-  /** There are more matches than the server sends. */
+  /** Whether the server truncated the results. */
   readonly more: boolean;
 }
 
-/** Hands over the matches as the server finds them. Rejects with a StoreError. */
+/** Streams matches to `onFound` as the server finds them. Rejects with a StoreError on failure. */
 export async function search(
   { text, where, isExpression, prefix }: SearchOptions,
   signal: AbortSignal,

@@ -1,25 +1,25 @@
-/** Who uses the console, and requests to its API. */
+/** The current session, and helpers for calling the console API. */
 import { signal } from '@preact/signals';
 
-/** First key and exclusive end in base64; null: there is no end. */
+/** Start key and exclusive end, in base64. A null end means unbounded. */
 export type WireKeyRange = readonly [from: string, to: string | null];
 
 export interface Session {
   /** Proves that a request comes from this page. */
   readonly token: string;
-  /** Whether the store has users. */
+  /** Whether authentication is enabled. */
   readonly auth: boolean;
   readonly user: string | null;
-  /** The login was not used for too long. Absent or false: nobody has logged in since the last logout. */
+  /** True if the session expired from inactivity. Absent or false if no user has logged in since the last logout. */
   readonly expired?: boolean;
-  /** Whether the user may do everything: there are no users, or it has the role root. */
+  /** Whether the user has full access, because authentication is disabled or the user has the root role. */
   readonly root: boolean;
-  /** What the user may read and change; see permissions.ts. */
+  /** The user's readable and writable key ranges; see permissions.ts. */
   readonly reads: readonly WireKeyRange[];
   readonly writes: readonly WireKeyRange[];
-  /** Why nothing can be changed here: a flag, or a browser on another machine while the store has no users. */
+  /** Why the console is read-only: a command-line flag, or a remote browser while authentication is disabled. */
   readonly readOnly: 'flag' | 'remote' | null;
-  /** What people call the store; '' if they have not said. */
+  /** The store's display name, or an empty string if none is configured. */
   readonly name: string;
   readonly member: string;
   readonly memberId: string;
@@ -28,12 +28,12 @@ export interface Session {
 }
 
 export const session = signal<Session | undefined>(undefined);
-/** The server does not answer. */
+/** True while the server is unreachable. */
 export const offline = signal(false);
 
 export const mayChange = (): boolean => session.value?.readOnly === null;
 
-/** An answer that reports an error. */
+/** An error response from the server. */
 export class StoreError extends Error {
   readonly status: number;
   readonly code: unknown;
@@ -47,7 +47,7 @@ export class StoreError extends Error {
   }
 }
 
-/** Decides whether this page may go on with a session; see user.ts. */
+/** Decides whether this page can continue with a given session; see user.ts. */
 let accepts: (next: Session) => boolean = () => true;
 
 export function acceptIf(check: (next: Session) => boolean): void {
@@ -63,11 +63,11 @@ export async function loadSession(): Promise<void> {
     return;
   }
   offline.value = false;
-  // Whoever depends on the session begins anew when it changes.
+  // Everything that depends on the session restarts when it changes, so skip no-op updates.
   if (accepts(next) && JSON.stringify(next) !== JSON.stringify(session.value)) session.value = next;
 }
 
-/** The name given with changes; see own-name.ts. */
+/** Returns the author name to send with changes; see display-name.ts. */
 let nameOf = (): string => '';
 
 export function signWith(name: () => string): void {
@@ -80,7 +80,7 @@ function headers(): Record<string, string> {
   return { 'x-roster-token': token, ...(name !== '' && { 'x-roster-author': encodeURIComponent(name) }) };
 }
 
-/** Sends a request to `path` below the API. Rejects with a StoreError if the answer is one. */
+/** Sends a request to `path`, relative to the API root. Rejects with a StoreError on an error response. */
 export async function send(path: string, init: RequestInit = {}): Promise<Response> {
   const attempt = () => fetch(`api${path}`, { ...init, headers: { ...init.headers, ...headers() } });
   let response = await attempt();
@@ -93,7 +93,7 @@ export async function send(path: string, init: RequestInit = {}): Promise<Respon
     if (response.ok) return response;
     error = await errorOf(response);
   }
-  // The login has ended, or the user has other permissions now.
+  // The session has expired, or the user's permissions have changed.
   if (error.status === 401 || error.code === 'PermissionDenied') await loadSession();
   throw error;
 }
@@ -107,7 +107,7 @@ async function errorOf(response: Response): Promise<StoreError> {
   }
 }
 
-/** Calls an RPC of the JSON gateway, such as `kv/range`. `reason`: why something is changed, for the history. */
+/** Calls a JSON gateway RPC, such as `kv/range`. `reason` is recorded in the history of any change. */
 export async function rpc<T>(path: string, request: object = {}, reason = ''): Promise<T> {
   const headers: Record<string, string> = reason === '' ? {} : { 'x-roster-reason': encodeURIComponent(reason) };
   return (await send(`/v3/${path}`, { method: 'POST', body: JSON.stringify(request), headers })).json() as Promise<T>;

@@ -1,4 +1,7 @@
-/** Lets several screens use one copy of something: `start` runs once, until the last of them has stopped. */
+/**
+ * Shares a subscription between screens. `start` runs for the first subscriber, and its cleanup runs when the last one
+ * unsubscribes.
+ */
 export function shared(start: () => () => void): () => () => void {
   let users = 0;
   let stop = () => {};

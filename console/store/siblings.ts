@@ -1,22 +1,24 @@
-/** Where else a key stands at the same place: `/config/staging/app/port` beside `/config/prod/app/port`. */
+/**
+ * Finds a key's counterparts under sibling prefixes, such as `/config/staging/app/port` for `/config/prod/app/port`.
+ */
 import { type Bytes, prefixEnd, toText } from './bytes.ts';
 import { readChildren } from './children.ts';
 import { readPrefix } from './keys.ts';
 
 export interface Sibling {
   readonly key: Bytes;
-  /** The folder that differs, and the one of the key itself: `staging` and `prod`. */
+  /** The path segment that differs, in the sibling and in the original key: `staging` and `prod`. */
   readonly folder: string;
   readonly own: string;
-  /** Otherwise only the folder exists that it would be in. */
+  /** If false, only the prefix that would contain the key exists. */
   readonly exists: boolean;
 }
 
-/** Folders above the key whose neighbours are looked at, and neighbours altogether. */
+/** Maximum number of ancestor prefixes to search for neighbors, and of neighbors in total. */
 const LEVELS_MAX = 6;
 const NEIGHBOURS_MAX = 24;
 
-/** Those whose difference is nearest to the root come first. */
+/** Siblings that diverge closest to the root come first. */
 export async function siblingsOf(key: Bytes): Promise<Sibling[]> {
   const levels: Bytes[] = [];
   for (let at = key.indexOf('/', 1); at >= 0 && levels.length < LEVELS_MAX; at = key.indexOf('/', at + 1))
@@ -33,10 +35,11 @@ export async function siblingsOf(key: Bytes): Promise<Sibling[]> {
     )
     .slice(0, NEIGHBOURS_MAX);
   const found = await Promise.all(candidates.map(async (each) => ({ ...each, exists: await hasKeys(each.key, '') })));
-  // Where one folder has the key, its neighbours could.
+  // If the key exists under one prefix, that prefix's neighbors are candidates too.
   const places = new Set(found.filter(({ exists }) => exists).map(({ level }) => level));
   if (places.size > 0) return found.filter(({ level }) => places.has(level));
-  // Any folder could have a key directly, so only deeper ones show that they are alike.
+  // Any prefix could contain the key as a direct child, so only a shared deeper path shows that two prefixes are
+  // similar.
   const alike = await Promise.all(
     found.map(async ({ key: other, level }) => {
       const folder = other.slice(0, other.lastIndexOf('/') + 1);
@@ -51,7 +54,7 @@ async function hasKeys(key: Bytes, end: Bytes): Promise<boolean> {
   return count > 0;
 }
 
-/** The other folders in the parent of `folder`; none if they may not be read. */
+/** Returns the other prefixes under the parent of `prefix`, or none if the user cannot read them. */
 async function neighboursOf(folder: Bytes): Promise<Bytes[]> {
   const parent = folder.slice(0, folder.lastIndexOf('/', folder.length - 2) + 1);
   try {

@@ -1,4 +1,4 @@
-/** The templates of all renderers, as `roster confd --publish` reports them. */
+/** The templates of all renderers, as reported by `roster confd --publish`. */
 import { computed } from '@preact/signals';
 import { decodeName, PUBLISHED_PREFIX, type PublishedTemplate, readPublished } from '../../model/renderer-report.ts';
 import { type Bytes, fromText, toText } from './bytes.ts';
@@ -7,19 +7,19 @@ import { Mirror } from './mirror.ts';
 import { shared } from './shared.ts';
 
 export interface Template {
-  /** Its key, without the common prefix. */
+  /** The template's key without the common prefix. */
   readonly id: Bytes;
   readonly key: Bytes;
-  /** The host of the renderer. */
+  /** The renderer's host. */
   readonly node: string;
   readonly resource: string;
   readonly value: Bytes;
   readonly modRevision: number;
-  /** Undefined: the value is not the report of a renderer. */
+  /** Undefined if the value is not a valid renderer report. */
   readonly report: PublishedTemplate | undefined;
 }
 
-/** Templates that one request reads; each can have 64 KiB of output. */
+/** Templates per request. Each can include up to 64 KiB of output. */
 const PAGE = 50;
 const ROOT = fromText(PUBLISHED_PREFIX);
 
@@ -32,17 +32,17 @@ export const templates = computed(() =>
 
 export const followTemplates = shared(() => mirror.followReadable([ROOT]));
 
-/** The path of the target, or the name of the resource if that is not known. */
+/** Returns the destination path, or the resource name if the path is unknown. */
 export function pathOf({ report, resource }: Template): string {
   return report?.dest ?? resource;
 }
 
-/** Whether the template reads any of the keys that begin with `prefix`. */
+/** Whether the template reads any key under `prefix`. */
 export function reads({ report }: Template, prefix: string): boolean {
   return (report?.prefixes ?? []).some((each) => prefix.startsWith(each) || each.startsWith(prefix));
 }
 
-/** A change of one template parses only that one. */
+/** Caches parsed templates, so that a change reparses only the affected template. */
 const parsed = new WeakMap<Pair, Template>();
 
 function templateOf(pair: Pair): Template {

@@ -1,36 +1,36 @@
-/** Snapshots; import and export of a prefix. */
+/** Snapshot download, and prefix import and export. */
 import { type Bytes, toUint8 } from './bytes.ts';
 import type { Call } from './call-commands.ts';
 import { exportFile, readFile } from './export-file.ts';
 import { type Pair, readAll, readPrefix } from './keys.ts';
 import { rpc, StoreError, send } from './session.ts';
 
-/** Keys that one request reads or writes. The store accepts 128 operations in a transaction by default. */
+/** Keys per import batch. By default, the server limits a transaction to 128 operations. */
 const PAGE = 100;
 const READ_PAGE = 500;
 
-/** Reads all keys with the prefix at one revision. */
+/** Exports all keys under the prefix at a single revision. */
 export async function exportPrefix(prefix: Bytes, onRead: (keys: number) => void): Promise<string> {
   const { pairs } = await readAll(prefix, READ_PAGE, { onRead });
   return exportFile(prefix, pairs);
 }
 
-/** What an import would do. */
+/** The changes that an import would make. */
 export interface Plan {
   readonly create: readonly Change[];
   readonly replace: readonly Change[];
-  /** Keys that already have the value. */
+  /** Number of keys that already have the imported value. */
   readonly same: number;
 }
 
 export interface Change {
   readonly key: Bytes;
   readonly value: Bytes;
-  /** 0: the key does not exist. */
+  /** 0 if the key does not exist. */
   readonly modRevision: number;
 }
 
-/** Compares a file with the store. Throws an Error that says what is wrong with the file. */
+/** Compares a file with the store. Throws a descriptive Error if the file is invalid. */
 export async function planImport(file: ArrayBuffer): Promise<Plan> {
   const wanted = readFile(textOf(file));
   const changes: Change[] = [];
@@ -61,7 +61,9 @@ async function readKeys(keys: readonly Bytes[]): Promise<ReadonlyMap<Bytes, Pair
   return new Map(found.flatMap(({ pairs }) => pairs.map((pair) => [pair.key, pair])));
 }
 
-/** One transaction for each {@link PAGE} changes. It changes something only if its keys are still as planned. */
+/**
+ * Builds one transaction per {@link BATCH_SIZE} changes. Each applies only if its keys have not changed since planning.
+ */
 export function importCalls({ create, replace }: Plan): Call[] {
   const changes = [...create, ...replace];
   const calls: Call[] = [];
@@ -83,7 +85,7 @@ export function importCalls({ create, replace }: Plan): Call[] {
   return calls;
 }
 
-/** Rejects at the first transaction whose keys have changed. `reason` is for the history. */
+/** Rejects at the first transaction whose keys have changed. `reason` is recorded in the history. */
 export async function runImport(plan: Plan, reason: string, onWritten: (keys: number) => void): Promise<void> {
   const all = plan.create.length + plan.replace.length;
   for (const [i, { path, request }] of importCalls(plan).entries()) {
@@ -94,7 +96,7 @@ export async function runImport(plan: Plan, reason: string, onWritten: (keys: nu
   }
 }
 
-/** The snapshot file of the member that answers. */
+/** Downloads a snapshot from the responding member. */
 export async function readSnapshot(onReceived: (bytes: number) => void): Promise<Blob> {
   const response = await send('/v3/maintenance/snapshot', { method: 'POST', body: '{}' });
   const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();

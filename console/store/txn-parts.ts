@@ -1,7 +1,7 @@
-/** Parts of a transaction, as the JSON gateway takes them. */
+/** Builders for transaction parts in the JSON gateway format. */
 import type { Bytes } from './bytes.ts';
 
-/** The key was last changed at `revision`; with 0, it does not exist. */
+/** Builds a compare that requires the key's mod revision to equal `revision`. With 0, the key must not exist. */
 export const mustBeOf = (key: Bytes, revision: number) => ({
   key: btoa(key),
   target: 'MOD',

@@ -1,19 +1,19 @@
 /**
- * Logs in and out in all tabs of this browser. When the user changes, the page is loaded anew, so that no module can keep
- * anything of the last one. After an expired login, the same user continues with everything that was there.
+ * Synchronizes login and logout across this browser's tabs. When the user changes, the page reloads so that no module
+ * retains the previous user's data. If the same user logs back in after a session expires, the page keeps its state.
  */
 import { signal } from '@preact/signals';
 import type { Bytes } from './bytes.ts';
 import { acceptIf, loadSession, type Session, send, session } from './session.ts';
 
-/** Whose data this page may hold; '' while the store has no users. */
+/** The user whose data this page can hold. Empty while authentication is disabled. */
 let reader: string | undefined;
 const tabs = new BroadcastChannel('roster-login');
 
-/** When the login ended, by `Date.now()`; undefined: before the page was loaded. */
+/** When the session ended, from `Date.now()`. Undefined if it ended before the page loaded. */
 export const endedAt = signal<number | undefined>(undefined);
 
-/** '': nobody has logged in since the page was loaded. */
+/** Empty if no user has logged in since the page loaded. */
 export const lastUser = (): string => reader ?? '';
 
 /** Called once, before the first session is loaded. */
@@ -29,7 +29,7 @@ export function followUser(): void {
     return true;
   });
   tabs.onmessage = () => void loadSession();
-  // The browser can show a page again as it was left.
+  // The browser can restore the page from its back/forward cache.
   addEventListener('pageshow', ({ persisted }) => persisted && void loadSession());
 }
 
@@ -43,7 +43,7 @@ export async function logout(): Promise<void> {
   await changed();
 }
 
-/** Also reads the answer, because the browser keeps the connection for it until then. */
+/** Consumes the response body, because the browser holds the connection until it is read. */
 async function post(path: string, body: object): Promise<void> {
   await (await send(path, { method: 'POST', body: JSON.stringify(body) })).text();
 }
@@ -53,10 +53,10 @@ async function changed(): Promise<void> {
   await loadSession();
 }
 
-/** How the names of unsaved texts begin in the storage of this tab; see drafts.ts. */
+/** Prefix of draft entries in this tab's session storage; see drafts.ts. */
 const DRAFT = 'roster-draft:';
 
-/** The keys whose unsaved texts wait for the last user. */
+/** Returns the keys that have unsaved drafts from the last user. */
 export function keptTexts(): readonly Bytes[] {
   try {
     return Object.keys(sessionStorage).flatMap((name) => (name.startsWith(DRAFT) ? name.slice(DRAFT.length) : []));
@@ -66,7 +66,7 @@ export function keptTexts(): readonly Bytes[] {
 }
 
 export interface Answering {
-  /** Members that vote. */
+  /** Number of voting members. */
   readonly all: number;
   readonly answering: number;
 }
@@ -75,14 +75,14 @@ export async function readAnswering(): Promise<Answering> {
   return (await send('/answering')).json() as Promise<Answering>;
 }
 
-/** While the store has no users, everybody may see everything. */
+/** While authentication is disabled, all data is visible to everyone, so any session is accepted. */
 function isForAnother({ auth, user, expired }: Session): boolean {
   if (reader === undefined || !auth) return false;
   return user === null ? expired !== true : user !== reader;
 }
 
 let isLeft = false;
-/** Whether the page is being loaded anew for somebody else, who must find nothing of the last user. */
+/** Whether the page is reloading for a different user, who must not see any of the previous user's data. */
 export const isLeaving = (): boolean => isLeft;
 
 function beginAgain(): void {
@@ -91,9 +91,9 @@ function beginAgain(): void {
   try {
     sessionStorage.clear();
   } catch {
-    // The browser stores nothing.
+    // Session storage is unavailable.
   }
-  // The address can name what the last user had open.
+  // The URL can reveal what the previous user had open.
   history.replaceState(null, '', location.pathname);
   location.reload();
 }

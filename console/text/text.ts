@@ -1,4 +1,7 @@
-/** The console's own words. They are written in English in the code; other languages translate them by that text. */
+/**
+ * UI strings and locale-aware formatting. Strings are written in English in the code, and the English text is the
+ * translation key.
+ */
 import { computed, signal } from '@preact/signals';
 import { setting } from '../preferences/settings.ts';
 
@@ -19,7 +22,7 @@ export async function loadLanguage(chosen?: Language): Promise<void> {
   document.documentElement.lang = next;
 }
 
-/** Returns `text` in the chosen language, with `{name}` replaced by the value of that name. */
+/** Translates `text` into the selected language and fills in its `{name}` placeholders from `values`. */
 export function t(text: string, values: Readonly<Record<string, string | number>> = {}): string {
   return (words.value[text] ?? text).replace(/\{(\w+)\}/g, (all, name: string) => {
     const value = values[name];
@@ -27,12 +30,15 @@ export function t(text: string, values: Readonly<Record<string, string | number>
   });
 }
 
-/** Like {@link t} for a text with `{n}`. Only English has a form for one; translations use that for many. */
+/**
+ * Like {@link t}, for a string with an `{n}` count. Only English has a singular form; translations always use the
+ * plural.
+ */
 export function count(n: number, one: string, many: string): string {
   return n === 1 && language.value === 'en' ? one.replace('{n}', '1') : t(many, { n });
 }
 
-/** Formats by language and options: making one takes longer than drawing a row. */
+/** Formatters cached by language and options, because creating one is slower than rendering a row. */
 const formats = new Map<string, Intl.NumberFormat>();
 
 export function number(value: number, options: Intl.NumberFormatOptions = {}): string {
@@ -45,7 +51,7 @@ export function number(value: number, options: Intl.NumberFormatOptions = {}): s
   return format.format(value);
 }
 
-/** `a, b and c`. */
+/** Formats names as `a, b and c`. */
 export function list(names: readonly string[]): string {
   return new Intl.ListFormat(language.value, { type: 'conjunction' }).format(names);
 }
@@ -64,7 +70,7 @@ export function time(ms: number): string {
   return clock.value.format(ms);
 }
 
-/** The time if it was today, otherwise the day. */
+/** Formats the time for today's timestamps, and the date otherwise. */
 export function moment(iso: string): string {
   const date = new Date(iso);
   if (date.toDateString() === new Date().toDateString()) return time(date.getTime());
@@ -86,7 +92,7 @@ const PERIODS = [
   [1, 's'],
 ] as const;
 
-/** One unit is enough: `18 d`, `6 min`. */
+/** Uses only the largest unit: `18 d`, `6 min`. */
 export function duration(seconds: number): string {
   const [length, unit] = PERIODS.find(([each]) => seconds >= each) ?? [1, 's'];
   return `${number(Math.floor(seconds / length))} ${t(unit)}`;

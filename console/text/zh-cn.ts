@@ -1,4 +1,4 @@
-/** Simplified Chinese. The names are the English texts; test/console/text.test.ts finds what is missing. */
+/** Simplified Chinese translations, keyed by English text. test/console/text.test.ts checks for missing entries. */
 import { files } from './zh-cn/files.ts';
 import { fleet } from './zh-cn/fleet.ts';
 import { frame } from './zh-cn/frame.ts';

@@ -1,7 +1,7 @@
 /**
- * The raised alarms: a member is out of space, or its state differs from the others'. Stores them in the backend
- * (bucket `alarm`) and rejects the requests that they forbid, the same way on every replica. Raising and clearing
- * alarms is up to the members that propose it.
+ * Active alarms: a member is out of space, or its state has diverged from the other members'. Persists alarms in the
+ * `alarm` bucket and rejects the requests that they block, identically on every replica. Members raise and clear alarms
+ * through proposals.
  */
 import { GrpcStatus, otherError, RosterError, rosterError } from '../errors.ts';
 import type { Backend } from '../mvcc/backend.ts';
@@ -17,19 +17,19 @@ const { NONE, NOSPACE, CORRUPT } = AlarmType.values;
 
 export class Alarms {
   #backend: Backend;
-  /** By row key, so sorted by member and type. */
+  /** Keyed by row key, and therefore sorted by member and type. */
   #raised = new Map<ByteString, StoredAlarm>();
   #noSpace = false;
   #corrupt = false;
 
-  /** Starts empty, whatever the backend holds: see {@link restore}. */
+  /** Starts empty regardless of the backend's contents; see {@link restore}. */
   constructor(backend: Backend) {
     this.#backend = backend;
   }
 
   /**
-   * Reads the alarms from `backend`, which stores them from now on. Throws a RosterError DATA_LOSS when a row is not an
-   * alarm.
+   * Loads the alarms from `backend` and uses that backend from then on. Throws a DATA_LOSS RosterError if a row is not
+   * a valid alarm.
    */
   restore(backend: Backend = this.#backend): void {
     const raised = new Map<ByteString, StoredAlarm>();
@@ -46,34 +46,38 @@ export class Alarms {
     this.#summarize();
   }
 
-  /** The alarms of a type, or all with NONE, sorted by member. */
+  /** Returns the alarms of the given type (all alarms for NONE), sorted by member. */
   list(type: number = NONE): AlarmMember[] {
     return [...this.#raised.values()]
       .filter(({ alarm }) => type === NONE || alarm === type)
       .map(({ memberID, alarm }) => ({ memberID, alarm }));
   }
 
-  /** The alarm of a member, and whether the member raised it automatically: then it may also clear it. */
+  /**
+   * Looks up a member's alarm. `automatic` means that the member raised the alarm itself and can therefore clear it.
+   */
   of(memberID: bigint, alarm: number): { readonly automatic: boolean } | undefined {
     return this.#raised.get(rowKey({ memberID, alarm }));
   }
 
-  /** Returns why `request` must not be applied while alarms are raised (etcd: applierV3Corrupt, applierV3Capped). */
+  /**
+   * Returns the error to reject `request` with if an active alarm blocks it (etcd: applierV3Corrupt, applierV3Capped).
+   */
   refusal(request: InternalRequest): RosterError | undefined {
     if (this.#corrupt && touchesKeys(request)) return rosterError('Corrupt');
     if (this.#noSpace && entryCost(request) > 0) return rosterError('NoSpace');
     return undefined;
   }
 
-  // ---- changes, in the order of the log
+  // ---- mutations, applied in log order
 
-  /** Raises or clears one alarm. The response contains it, or nothing if nothing changed. */
+  /** Raises or clears one alarm. The response contains that alarm, or is empty if nothing changed. */
   apply({ action, memberID, alarm, automatic }: AlarmChange, revision: number): AlarmResponse {
     const answer = (alarms: AlarmMember[]) => ({ header: headerAt(revision), alarms });
     if (action === ACTIVATE && alarm !== NONE) {
       const known = this.#raised.get(rowKey({ memberID, alarm }));
       if (known === undefined) this.#put({ memberID, alarm, automatic });
-      // An alarm raised by hand stays until it is cleared by hand.
+      // A manually raised alarm stays active until it is cleared manually.
       else if (known.automatic && !automatic) this.#put({ memberID, alarm, automatic: false });
       return answer([{ memberID, alarm }]);
     }
@@ -115,7 +119,7 @@ export class Alarms {
   }
 }
 
-/** Rejected while CORRUPT is raised, so that the damage does not spread. */
+/** These requests are rejected during a CORRUPT alarm so that the corruption does not spread. */
 function touchesKeys(request: InternalRequest): boolean {
   return (
     request.put !== undefined ||
@@ -128,7 +132,7 @@ function touchesKeys(request: InternalRequest): boolean {
   );
 }
 
-/** 8 bytes of member id, big endian, then the type. */
+/** The 8-byte big-endian member ID, followed by the alarm type. */
 function rowKey({ memberID, alarm }: AlarmMember): ByteString {
   let key = '';
   for (let shift = 56n; shift >= 0n; shift -= 8n) key += String.fromCharCode(Number((memberID >> shift) & 0xffn));

@@ -1,6 +1,7 @@
 /**
- * The record of the last applied entry and what was agreed by then, in the `meta` bucket: index and term under etcd's
- * names as 8 bytes, big endian, and the configuration as a ConfState, followed by the agreed release.
+ * Persists the last applied entry, and the cluster state agreed as of that entry, in the `meta` bucket. The index and
+ * term use etcd's key names and are 8-byte big-endian integers. The configuration is a ConfState, followed by the
+ * agreed version.
  */
 import { GrpcStatus, otherError, RosterError } from '../errors.ts';
 import type { Backend, BackendView } from '../mvcc/backend.ts';
@@ -14,8 +15,8 @@ const CONF = 'confState';
 const TWO_32 = 2 ** 32;
 
 /**
- * Encoded behind the ConfState. A member before 0.2.0 ignores it and drops it when it records its own progress. That is
- * intended: such a member does not notice when the agreement changes, and must not keep an old one.
+ * Encoded after the ConfState. A member older than 0.2.0 ignores it and drops it when recording its own progress. This
+ * is intentional: such a member does not notice when the agreed version changes, so it must not retain a stale one.
  */
 const Agreement = message('roster.Agreement', { release: string(15) });
 
@@ -24,19 +25,20 @@ export interface Applied {
   index: number;
   /** Term of that entry. */
   term: number;
-  /** The configuration after that entry; without voters on a member that does not know any yet. */
+  /** The configuration after that entry. Has no voters if the member does not know of any yet. */
   conf: ConfState;
-  /** The release that every member has at least, as agreed in the log; '' if none is known. */
+  /** The minimum version across all members, as agreed in the log. Empty if unknown. */
   release: string;
 }
 
-/** The record of a state to which nothing has been applied. */
+/** Returns the record for a state with no applied entries. */
 export function nothingApplied(): Applied {
   return { index: 0, term: 0, conf: defaults(ConfState), release: '' };
 }
 
 /**
- * Must be called right before the commit that makes the entries' effects durable, so that both are durable together.
+ * Must be called immediately before the commit that persists the entries' effects, so that both become durable
+ * atomically.
  */
 export function writeApplied(backend: Backend, { index, term, conf, release }: Applied): void {
   backend.put('meta', INDEX, uint64(index));
@@ -48,7 +50,7 @@ export function writeApplied(backend: Backend, { index, term, conf, release }: A
   backend.put('meta', CONF, record);
 }
 
-/** Returns zeros and no voters on a fresh backend. Throws a RosterError DATA_LOSS when the record is damaged. */
+/** Returns zeros and no voters for a fresh backend. Throws a DATA_LOSS RosterError if the record is corrupt. */
 export function readApplied(backend: Pick<BackendView, 'get'>): Applied {
   return { index: readNumber(backend, INDEX), term: readNumber(backend, TERM), ...readAgreed(backend) };
 }

@@ -1,4 +1,4 @@
-/** Applies the log entries for users, roles and tokens to the auth store. Each returns the response of its RPC. */
+/** Applies user, role, and token log entries to the auth store. Each entry yields its RPC response. */
 import type { AuthStore, Refusal } from '../auth/auth-store.ts';
 import { type RosterError, rosterError } from '../errors.ts';
 import type { Done, ResultOf } from '../machine/machine.ts';
@@ -6,8 +6,8 @@ import type { InternalRequest, Login } from '../wire/stored.ts';
 import { headerAt } from './header.ts';
 
 /**
- * Applies entry `index`. `revision` is the store's, for the header. Returns `undefined` if the request is not about
- * auth.
+ * Applies entry `index`. `revision` is the store revision for the response header. Returns `undefined` if the request
+ * is not an auth request.
  */
 export function applyAuthRequest(
   auth: AuthStore,

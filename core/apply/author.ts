@@ -1,4 +1,4 @@
-/** The author of a change, from its log entry. */
+/** Derives the author of a change from its log entry. */
 import { type Author, AuthorKind } from '../wire/history.ts';
 import type { InternalRequest } from '../wire/stored.ts';
 
@@ -9,7 +9,7 @@ export function authorOf({ time_ms = 0, requester, signature }: InternalRequest)
   const automated = signature?.automated ?? false;
   if (requester !== undefined && requester.user !== '' && !signature?.verified)
     return { time_ms, name: requester.user, kind: USER, reason, automated };
-  // Members change keys by themselves only when a lease expires.
+  // The only key changes that members initiate themselves are lease expirations.
   if (requester?.internal === true) return { time_ms, name: '', kind: LEASE, reason, automated };
   const name = signature?.name ?? '';
   const kind = name === '' ? UNKNOWN : signature?.verified ? USER : CLAIMED;

@@ -1,4 +1,4 @@
-/** Put and DeleteRange within an open write transaction, alone or as part of a Txn. */
+/** Put and DeleteRange within an open write transaction, either standalone or as part of a Txn. */
 import { type RosterError, rosterError } from '../errors.ts';
 import type { KvReader, KvWriter } from '../mvcc/kv-store.ts';
 import { assert } from '../util/assert.ts';
@@ -7,8 +7,8 @@ import type { DeleteRangeRequest, DeleteRangeResponse, KeyValue, PutRequest, Put
 import { headerAt } from './header.ts';
 
 /**
- * `request` has passed checkPut, and its lease exists. Returns KeyNotFound, without a change, when the key whose value
- * or lease it keeps does not exist.
+ * `request` must have passed checkPut, and its lease must exist. Returns KeyNotFound without making a change if the
+ * request keeps the value or lease of a key that does not exist.
  */
 export function putOp(writer: KvWriter, request: PutRequest): PutResponse | RosterError {
   const { key, ignore_value, ignore_lease } = request;

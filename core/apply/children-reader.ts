@@ -1,5 +1,5 @@
 /**
- * Reads the children one level below a prefix in small steps, all at one revision. Compaction removes nothing that an
+ * Incrementally reads the direct children of a prefix at a single revision. Compaction does not remove data that an
  * open reader needs. The search itself is in core/mvcc/children.ts.
  */
 import { RosterError } from '../errors.ts';
@@ -7,24 +7,24 @@ import { HeldStore, type StoreSource } from '../mvcc/held-store.ts';
 import type { Child } from '../mvcc/kv-store.ts';
 import { type ByteString, prefixEnd } from '../util/bytes.ts';
 
-/** Limit on the keys examined in one step: well under a millisecond, including a search per group. */
+/** Maximum number of keys examined per step. This takes well under a millisecond, including one seek per group. */
 export const CHILDREN_LOOKS_MAX = 1000;
 
 export interface ChildrenRequest {
   /** '' for all keys. */
   readonly prefix: ByteString;
-  /** Not empty. */
+  /** Must not be empty. */
   readonly delimiter: ByteString;
-  /** The first key or group to return, which begins with the prefix; '' for the first one. */
+  /** The first key or group to return. Must start with the prefix, or be '' to start from the beginning. */
   readonly from: ByteString;
   /** 0 for the current revision. */
   readonly revision: number;
-  /** Limit on the number of children; 0 for none. */
+  /** Maximum number of children; 0 for no limit. */
   readonly limit: number;
 }
 
 export class ChildrenReader {
-  /** Must be released in the end. */
+  /** The caller must release this when done. */
   readonly held: HeldStore;
   readonly #request: ChildrenRequest;
   readonly #to: ByteString | undefined;
@@ -46,19 +46,21 @@ export class ChildrenReader {
     return held instanceof RosterError ? held : new ChildrenReader(held, request);
   }
 
-  /** Whether the reader has returned everything that was asked for. */
+  /** Whether the reader has returned all requested children. */
   get done(): boolean {
     return this.#from === undefined || this.#left === 0;
   }
 
-  /** Where the next reader would continue; undefined if nothing is left. There may be no live key from there on. */
+  /**
+   * The key at which a subsequent reader would resume, or undefined if nothing is left. The remaining range might
+   * contain no live keys.
+   */
   get next(): ByteString | undefined {
     return this.#from;
   }
 
   /**
-   * Returns the next children, at most `most`, perhaps none yet. Fails when a snapshot has replaced the state being
-   * read.
+   * Returns up to `maxChildren` more children, possibly none. Fails if a snapshot has replaced the state being read.
    */
   step(most: number): Child[] | RosterError {
     const replaced = this.held.replaced();

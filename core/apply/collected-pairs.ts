@@ -1,7 +1,7 @@
 /**
- * The pairs of a range that cannot be sent before the last one is known, because they are sorted, filtered or sent
- * without values. Keeps their encodings in blocks, which takes a fraction of the memory of objects, and for a small
- * limit only the best of them. All steps are short, whatever the size of the range.
+ * Buffers the key-value pairs of a range that cannot be streamed because it is sorted, filtered, or keys-only. Stores
+ * the encoded pairs in blocks, which uses a fraction of the memory that objects would. For a small limit, it keeps only
+ * the top-ranked pairs. Every step is short regardless of the size of the range.
  */
 import { compareBytes } from '../util/bytes.ts';
 import { Heap, type HeapItem, NOT_IN_HEAP } from '../util/heap.ts';
@@ -9,30 +9,33 @@ import { type RangeRequest, SortOrder, SortTarget } from '../wire/messages.ts';
 import { PairFields } from './pair-fields.ts';
 import { passes } from './range.ts';
 
-/** Up to this limit, only the pairs of the response are kept. Above, dropping the others would take too long at once. */
+/**
+ * Up to this limit, only the pairs that can appear in the response are kept. Above it, pruning the rest would take too
+ * long for one step.
+ */
 export const KEPT_LIMIT_MAX = 5000;
-/** Memory of a pair besides its encoding: its end and its rank. */
+/** Per-pair memory beyond the encoding: the end offset and the rank. */
 const PAIR_OVERHEAD_BYTES = 16;
-/** Memory of a value kept for comparison, besides its bytes. */
+/** Memory overhead of a value that is kept for comparison. */
 const VALUE_OVERHEAD_BYTES = 200;
 const STAGE_BYTES = 64 * 1024;
 
-/** What pairs are compared by: a number, or the value. */
+/** The sort key of a pair: a number or the pair's value. */
 type Rank = number | Uint8Array;
 
-/** Sorted pairs, one encoding after the other. */
+/** A sorted run of encoded pairs, stored contiguously. */
 interface Run extends HeapItem {
-  /** Of pairs with the same rank, those of earlier runs come first. */
+  /** Breaks ties: for equal ranks, pairs from earlier runs come first. */
   readonly number: number;
   readonly bytes: Uint8Array;
-  /** Where each pair ends. */
+  /** End offset of each pair. */
   readonly ends: Uint32Array;
   readonly ranks: readonly Rank[];
-  /** The next pair of the merge. */
+  /** Index of the next pair to merge. */
   at: number;
 }
 
-/** Where the bytes of one pair are. */
+/** The location of one encoded pair. */
 interface Place {
   readonly bytes: Uint8Array;
   readonly from: number;
@@ -41,7 +44,7 @@ interface Place {
 }
 
 export class CollectedPairs {
-  /** Memory that the pairs take. */
+  /** Memory used by the buffered pairs. */
   bytes = 0;
   readonly #request: RangeRequest;
   readonly #limit: number;
@@ -51,9 +54,9 @@ export class CollectedPairs {
   #runNumber = 0;
   #held = 0;
   #seen = 0;
-  /** The rank that a further pair must beat, once the limit is reached. */
+  /** The rank that any additional pair must beat once the limit is reached. */
   #worst: Rank | undefined;
-  // The pairs since the last `endSlice`.
+  // Pairs added since the last `endSlice`.
   #stage = new Uint8Array(STAGE_BYTES);
   #ends: number[] = [];
   #ranks: Rank[] = [];
@@ -61,7 +64,7 @@ export class CollectedPairs {
   #merge: Heap<Run> | undefined;
   #given = 0;
 
-  /** `request` has passed checkRange. */
+  /** `request` must have passed checkRange. */
   constructor(request: RangeRequest) {
     this.#request = request;
     this.#limit = request.limit > 0 ? request.limit : Number.POSITIVE_INFINITY;
@@ -82,7 +85,7 @@ export class CollectedPairs {
     return Math.min(this.#held, this.#limit);
   }
 
-  /** Takes the encoding of the next pair in key order, and copies what it needs of it. */
+  /** Adds the next encoded pair in key order, copying the parts that it needs. */
   add(pair: Uint8Array): void {
     const fields = this.#fields.read(pair);
     if (!passes(fields, this.#request)) return;
@@ -100,12 +103,12 @@ export class CollectedPairs {
     this.#ranks.push(rank);
   }
 
-  /** Called after each part of the range, which should not have more than about a thousand pairs. */
+  /** Call after each slice of the range. A slice should contain no more than about a thousand pairs. */
   endSlice(): void {
     const [stage, ends, ranks] = [this.#stage, this.#ends, this.#ranks];
     if (ends.length === 0) return;
     const order = ranks.map((_, i) => i).sort((i, j) => this.#compare(ranks[i]!, ranks[j]!) || i - j);
-    // One more than the limit shows whether there are more.
+    // Keep one pair beyond the limit to detect whether there are more.
     if (order.length > this.#limit + 1) order.length = this.#limit + 1;
     const places = order.map((i) => ({ bytes: stage, from: ends[i - 1] ?? 0, to: ends[i]!, rank: ranks[i]! }));
     this.#keep(places);
@@ -116,8 +119,8 @@ export class CollectedPairs {
   }
 
   /**
-   * Calls `each` with the size of every pair that {@link take} will return. At most `most` pairs at once; returns true
-   * after the last one.
+   * Calls `onSize` with the size of every pair that {@link take} will return, for up to `maxPairs` pairs per call.
+   * Returns true after the last pair.
    */
   measure(most: number, each: (bytes: number) => void): boolean {
     const over = this.#step(most, ({ from, to }) => {
@@ -129,8 +132,8 @@ export class CollectedPairs {
   }
 
   /**
-   * Passes on the encodings of the next pairs in the order of the response, until `pairs` or `bytes` is reached. Returns
-   * true after the last one.
+   * Passes the next encoded pairs to `onPair` in response order, until the `pairs` or `bytes` limit is reached. Returns
+   * true after the last pair.
    */
   take({ pairs, bytes }: { pairs: number; bytes: number }, each: (pair: Uint8Array) => void): boolean {
     let left = bytes;
@@ -162,7 +165,7 @@ export class CollectedPairs {
     this.#stage = larger;
   }
 
-  /** Copies sorted pairs to a run of their own. */
+  /** Copies sorted pairs into a new run. */
   #keep(places: readonly Place[]): void {
     const length = places.reduce((sum, { from, to }) => sum + to - from, 0);
     const bytes = new Uint8Array(length);
@@ -180,7 +183,7 @@ export class CollectedPairs {
     this.bytes += sizeOf(run);
   }
 
-  /** Replaces all runs by one with the best pairs. */
+  /** Replaces all runs with a single run of the top-ranked pairs. */
   #keepBest(): void {
     const best: Place[] = [];
     this.#step(this.#limit + 1, (place) => best.push(place) > 0, this.#limit + 1);
@@ -202,7 +205,10 @@ export class CollectedPairs {
     this.#given = 0;
   }
 
-  /** Merges the runs. Stops after `most` pairs, or when `each` returns false. Returns whether all `size` were passed on. */
+  /**
+   * Merges the runs. Stops after `maxPairs` pairs, or when `visit` returns false. Returns whether all `size` pairs have
+   * been emitted.
+   */
   #step(most: number, each: (place: Place) => boolean, size = this.size): boolean {
     this.#merge ??= this.#begin();
     const merge = this.#merge;

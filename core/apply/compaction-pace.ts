@@ -1,18 +1,18 @@
 /**
- * The pace of compaction: old revisions are removed in small slices, a limited number per commit of the backend, and
- * none while a reader needs them. Notifies callers that wait for the end. Which rows to remove is decided in core/mvcc.
+ * Paces compaction. Old revisions are removed in small slices, with a limit per backend commit, and never while a
+ * reader needs them. Notifies callers that are waiting for completion. core/mvcc decides which rows to remove.
  */
 import type { CommitWish } from '../machine/machine.ts';
 import type { State } from './state.ts';
 
-/** Revisions removed per slice: well under a millisecond, so that requests are hardly delayed. */
+/** Revisions removed per slice. A slice takes well under a millisecond, so it barely delays requests. */
 export const COMPACTION_SLICE_REVISIONS = 200;
 /**
- * After this many removals, compaction waits for the next commit, because it is much faster than any disk. Passing them
- * to the backend takes about a millisecond.
+ * After this many removals, compaction waits for the next commit, because it would otherwise outpace any disk. Handing
+ * this many removals to the backend takes about a millisecond.
  */
 export const COMPACTION_REMOVALS_PER_COMMIT = 1000;
-/** The limit while a caller waits for the compaction, which then commits without pauses. */
+/** The limit that applies while a caller is waiting for the compaction, which then commits without pausing. */
 export const AWAITED_REMOVALS_PER_COMMIT = 20_000;
 /** Removals per write, so that compaction keeps up with a high write rate. */
 const REMOVALS_PER_WRITE = 2;
@@ -24,16 +24,16 @@ export interface CompactionPaceOptions {
   readonly state: () => Pick<State, 'backend' | 'store'>;
   /** Commits the backend. */
   readonly commit: (done: Done) => void;
-  /** Called when {@link CompactionPace.work} has work again. */
+  /** Called when {@link CompactionPacer.work} has more work to do. */
   readonly onWork: () => void;
-  /** Called when a compaction starts to remove revisions, and when it has finished. */
+  /** Called when a compaction starts removing revisions and when it finishes. */
   readonly onUnderWay: (underWay: boolean) => void;
 }
 
 export class CompactionPace {
   readonly #options: CompactionPaceOptions;
   #underWay = false;
-  /** Removals that wait for the next commit. */
+  /** Number of removals waiting for the next commit. */
   #pendingRemovals = 0;
   #holds = 0;
   #whenDone: Done[] = [];
@@ -63,7 +63,7 @@ export class CompactionPace {
     return this.#whenDone.length > 0 ? 'now' : 'due';
   }
 
-  /** A compaction has been applied. */
+  /** Called after a compaction entry is applied. */
   begin(): void {
     const idle = !this.#underWay;
     this.#underWay = true;
@@ -71,19 +71,22 @@ export class CompactionPace {
     if (idle) this.#options.onWork();
   }
 
-  /** Another state is in force. Continues an interrupted compaction; a finished one costs one lookup. */
+  /**
+   * Called after the state is replaced. Resumes an interrupted compaction; if it had already finished, this costs one
+   * lookup.
+   */
   resume(): void {
     this.#underWay = true;
     this.#pendingRemovals = 0;
   }
 
-  /** The removals so far are being committed. */
+  /** Called when the pending removals are being committed. */
   committing(): void {
     this.#pendingRemovals = 0;
     if (this.waiting) this.#options.onWork();
   }
 
-  /** Pauses removal until the returned function is called, once. */
+  /** Pauses removal until the returned function is called. Call that function only once. */
   hold(): () => void {
     this.#holds++;
     return () => {
@@ -92,7 +95,7 @@ export class CompactionPace {
     };
   }
 
-  /** Speeds up the compaction, and calls `done` when everything that it removes is gone from the disk. */
+  /** Speeds up the compaction and calls `done` once all of its removals are durable. */
   whenDone(done: Done): void {
     if (this.#underWay) {
       this.#whenDone.push(done);

@@ -1,4 +1,4 @@
-/** Evaluates the conditions of a transaction against the state before it. */
+/** Evaluates a transaction's compares against the state before the transaction. */
 import type { KvReader } from '../mvcc/kv-store.ts';
 import { compareBytes, EMPTY_BYTES } from '../util/bytes.ts';
 import { type Compare, CompareResult, CompareTarget, type KeyValue } from '../wire/messages.ts';
@@ -6,13 +6,13 @@ import { type Compare, CompareResult, CompareTarget, type KeyValue } from '../wi
 const { VERSION, CREATE, MOD, VALUE, LEASE } = CompareTarget.values;
 const { EQUAL, GREATER, LESS, NOT_EQUAL } = CompareResult.values;
 
-/** Whether all `compares` are true; an empty list is. */
+/** Whether all `compares` are true. An empty list is true. */
 export function allHold(reader: KvReader, compares: readonly Compare[]): boolean {
   for (const compare of compares) if (!holds(reader, compare)) return false;
   return true;
 }
 
-/** The fields of a pair that a compare can use; all zero for a missing key. */
+/** The key-value fields that a compare can target. All are zero for a missing key. */
 type Compared = Pick<KeyValue, 'version' | 'create_revision' | 'mod_revision' | 'value' | 'lease'>;
 
 const MISSING: Compared = { version: 0, create_revision: 0, mod_revision: 0, value: EMPTY_BYTES, lease: 0n };
@@ -20,7 +20,7 @@ const MISSING: Compared = { version: 0, create_revision: 0, mod_revision: 0, val
 function holds(reader: KvReader, compare: Compare): boolean {
   const { target } = compare;
   if (compare.range_end === '' && (target === VERSION || target === CREATE || target === MOD)) {
-    // Fast path for nearly every transaction: the index has the answer.
+    // Fast path for nearly every transaction: the index alone is enough.
     const meta = reader.meta(compare.key);
     const number = meta === undefined ? 0 : numberOf(meta, target);
     return accepts(compare.result, number - wantedNumber(compare));
@@ -45,8 +45,8 @@ function wantedNumber(compare: Compare): number {
 }
 
 /**
- * Negative, 0 or positive, as the pair is less than, equal to or greater than the compare's value. Equal for an unknown
- * target.
+ * Returns a negative number, 0, or a positive number if the target field is less than, equal to, or greater than the
+ * compare's operand. Returns 0 for an unknown target.
  */
 function order(compare: Compare, kv: Compared): number {
   switch (compare.target) {
@@ -66,7 +66,7 @@ function order(compare: Compare, kv: Compared): number {
   }
 }
 
-/** An unknown relation is true, as in etcd. */
+/** An unknown operator evaluates to true, as in etcd. */
 function accepts(result: number, order: number): boolean {
   switch (result) {
     case EQUAL:

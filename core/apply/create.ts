@@ -1,4 +1,4 @@
-/** Creates a state machine, for servers and for the simulator alike. */
+/** Creates a state machine. Used by both the server and the simulator. */
 import { CHECKPOINT_INTERVAL_MS } from '../lease/checkpoints.ts';
 import { Lessor } from '../lease/lessor.ts';
 import { MEMBERSHIP_LIMITS, type MembershipLimits } from '../membership/rules.ts';
@@ -13,25 +13,25 @@ import { STAGED_COMMIT_BYTES } from './state-writer.ts';
 
 export interface StateMachineLimits extends MembershipLimits {
   /**
-   * Minimum TTL; shorter leases are raised to it. One and a half election timeouts, rounded up, and the same on every
-   * replica.
+   * Minimum lease TTL; shorter TTLs are raised to it. Equals 1.5 election timeouts, rounded up, and must be the same on
+   * every replica.
    */
   minTtlSeconds: number;
   /** Added to every lease when the leader changes: one election timeout. */
   leaseExtensionMs: number;
-  /** How often the remaining time of longer leases is replicated, so that a new leader does not restart their TTL. */
+  /** How often the remaining TTL of long leases is replicated, so that a new leader does not reset it. */
   leaseCheckpointIntervalMs: number;
   /** See --watch-progress-notify-interval. */
   progressIntervalMs: number;
   /** Overrides of WATCH_LIMITS. */
   watch: Partial<WatchLimits>;
-  /** See PAIR_CACHE_BYTES_MAX; default if absent. */
+  /** Defaults to PAIR_CACHE_BYTES_MAX. */
   pairCacheBytesMax?: number;
   /** See STAGED_COMMIT_BYTES. */
   stagedCommitBytes: number;
 }
 
-/** The values that follow from etcd's defaults. */
+/** Derived from etcd's defaults. */
 export const STATE_MACHINE_LIMITS: Readonly<StateMachineLimits> = {
   minTtlSeconds: 2,
   leaseExtensionMs: 1_000,
@@ -44,7 +44,10 @@ export const STATE_MACHINE_LIMITS: Readonly<StateMachineLimits> = {
 
 export interface CreateStateMachineOptions {
   backend: Backend;
-  /** Where received snapshots are stored. Without it none can be received: a cluster of one. */
+  /**
+   * Storage for received snapshots. Without it, the member cannot receive snapshots, which suits only a single-member
+   * cluster.
+   */
   staging?: Staging;
   /** A monotonic clock, for leases and progress notifications only. */
   clock: { nowMs(): number };
@@ -53,8 +56,8 @@ export interface CreateStateMachineOptions {
 }
 
 /**
- * Creates a state machine on `backend`. If the backend is not empty, run {@link StateMachine.restore} to its end before
- * use.
+ * Creates a state machine on `backend`. If the backend is not empty, run {@link StateMachine.restore} to completion
+ * before use.
  */
 export function createStateMachine({ backend, staging, clock, limits = {} }: CreateStateMachineOptions): StateMachine {
   const all = { ...STATE_MACHINE_LIMITS, ...limits };

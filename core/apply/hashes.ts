@@ -1,6 +1,6 @@
 /**
- * Computes hashes of the stored data, one at a time and in slices. When a snapshot replaces the state, the current hash
- * starts again on the new one.
+ * Computes hashes of the stored data incrementally, one hash at a time. If a snapshot replaces the state, the current
+ * hash restarts on the new state.
  */
 import { type RosterError, rosterError } from '../errors.ts';
 import type { Backend } from '../mvcc/backend.ts';
@@ -8,10 +8,10 @@ import { BackendHash } from '../mvcc/backend-hash.ts';
 import type { HashRule, KvHash, KvHashResult } from '../mvcc/kv-hash.ts';
 import type { MvccStore } from '../mvcc/store.ts';
 
-/** Limit on pending hashes; each reads all stored data. */
+/** Maximum number of pending hashes. Each one reads all stored data. */
 export const HASHES_PENDING_MAX = 16;
 
-/** The current state, as far as hashes read it. */
+/** The parts of the current state that hashing reads. */
 export interface HashedState {
   readonly backend: Backend;
   readonly store: MvccStore;
@@ -50,7 +50,7 @@ export class Hashes {
     else if (job?.kind === 'backend') this.#hashBackend(job, state.backend);
   }
 
-  /** Another state is in force. */
+  /** Called when a snapshot replaces the state. */
   restart(): void {
     this.#backend?.close();
     this.#keys = undefined;

@@ -1,4 +1,4 @@
-/** Applies the log entries about members. Each returns the response of its RPC, without a revision. */
+/** Applies membership log entries. Each entry yields its RPC response, without a revision. */
 
 import { type RosterError, rosterError } from '../errors.ts';
 import type { Done } from '../machine/machine.ts';
@@ -39,7 +39,7 @@ export function applyMemberUpdate(
   return refusal ?? { header: headerAt(0), members: membership.members };
 }
 
-/** Returns MemberNotFound for a removed member, which thereby learns of its removal. */
+/** Returns MemberNotFound for a removed member, which is how that member learns of its removal. */
 export function applyMemberAttributes(membership: Membership, attributes: MemberAttributes): Done | RosterError {
   return membership.setAttributes(attributes) ? { header: headerAt(0) } : rosterError('MemberNotFound');
 }

@@ -1,19 +1,19 @@
-/** Reads the numbers of an encoded pair, and where its value is, without decoding the rest. */
+/** Reads the numeric fields and the value offsets of an encoded key-value pair without decoding the rest. */
 import { Reader } from '../wire/reader.ts';
 
-/** Number and wire type of mvccpb.KeyValue's fields. */
+/** Protobuf tags (field number and wire type) of the mvccpb.KeyValue fields. */
 const TAGS = { created: 0x10, modified: 0x18, version: 0x20, value: 0x2a } as const;
 
 export class PairFields {
   create_revision = 0;
   mod_revision = 0;
   version = 0;
-  /** Where the field of the value begins, its bytes, and where both end. All equal if there is no value. */
+  /** Offsets of the value field's tag, its first byte, and its end. All three are equal if there is no value. */
   valueField = 0;
   valueStart = 0;
   valueEnd = 0;
 
-  /** Replaces all fields by those of `pair`, and returns this object. */
+  /** Overwrites all fields with the values from `pair` and returns this object. */
   read(pair: Uint8Array): this {
     this.create_revision = 0;
     this.mod_revision = 0;

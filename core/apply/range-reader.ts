@@ -1,6 +1,6 @@
 /**
- * Reads a range in small steps, all at one revision, whatever is written meanwhile. Compaction removes nothing that an
- * open reader needs. Does not sort or filter.
+ * Reads a range incrementally at a single revision, regardless of concurrent writes. Compaction does not remove data
+ * that an open reader needs. Does not sort or filter.
  */
 import { RosterError } from '../errors.ts';
 import { HeldStore, type StoreSource } from '../mvcc/held-store.ts';
@@ -8,11 +8,14 @@ import type { EncodedSlice, KvStore, SliceLimits } from '../mvcc/kv-store.ts';
 import { type ByteString, exclusiveEnd } from '../util/bytes.ts';
 import type { KeyValue, RangeRequest } from '../wire/messages.ts';
 
-/** Limit on the keys examined in one step, whether or not they exist at the revision: well under a millisecond. */
+/**
+ * Maximum number of keys examined per step, whether or not they exist at the revision. This takes well under a
+ * millisecond.
+ */
 export const STEP_LOOKS_MAX = 2000;
 
 export interface StepLimits {
-  /** Limits on the pairs returned by one step, in number and bytes (at least one pair). */
+  /** Maximum number and total size of the pairs returned per step. The size limit always allows at least one pair. */
   readonly pairs: number;
   readonly bytes: number;
 }
@@ -20,22 +23,22 @@ export interface StepLimits {
 type SliceArguments = [from: ByteString, to: ByteString | undefined, revision: number, limits: SliceLimits];
 
 export class RangeReader {
-  /** Must be released in the end. */
+  /** The caller must release this when done. */
   readonly held: HeldStore;
   readonly #to: ByteString | undefined;
   readonly #limit: number;
   readonly #countOnly: boolean;
-  /** Where to continue; undefined at the end of the range. */
+  /** The key to resume from, or undefined at the end of the range. */
   #from: ByteString | undefined;
   #given = 0;
   #seen = 0;
-  /** Where measuring continues: it runs over the same keys before they are read. */
+  /** The key at which measuring resumes. Measuring scans the same keys before they are read. */
   #measureFrom: ByteString | undefined;
   #measured = 0;
   #measuredSeen = 0;
-  /** Bytes of the keys that {@link measure} has counted. */
+  /** Total size of the keys that {@link measure} has counted. */
   measuredKeyBytes = 0;
-  /** Known from the start, except at old revisions. */
+  /** Known up front, except when reading at an old revision. */
   #count: number | undefined;
 
   private constructor(held: HeldStore, request: RangeRequest) {
@@ -51,8 +54,8 @@ export class RangeReader {
   }
 
   /**
-   * `request` has passed checkRange; its order and filters are ignored. Returns Compacted or FutureRev when the
-   * revision cannot be read.
+   * `request` must have passed checkRange; its sort order and filters are ignored. Returns Compacted or FutureRev if
+   * the revision cannot be read.
    */
   static open(source: StoreSource, request: RangeRequest): RangeReader | RosterError {
     const held = HeldStore.at(source, request.revision);
@@ -64,12 +67,12 @@ export class RangeReader {
     return this.#count ?? this.#seen;
   }
 
-  /** Whether the limit has cut the result. Valid only when {@link done}. */
+  /** Whether the limit truncated the result. Valid only when {@link done}. */
   get more(): boolean {
     return !this.#countOnly && this.count > this.#given;
   }
 
-  /** Whether everything that was asked for has been read and counted. */
+  /** Whether all requested keys have been read and counted. */
   get done(): boolean {
     return this.#from === undefined || (this.#count !== undefined && !this.#wantsPairs);
   }
@@ -79,9 +82,9 @@ export class RangeReader {
   }
 
   /**
-   * Examines some keys of a range before any is read, and calls `each` with the encoded size of each pair that will be
-   * read. Returns true at the end of the range; {@link count} and {@link leavesOut} are then valid. Fails as `step`
-   * does.
+   * Scans the next part of the range before any keys are read, and calls `onSize` with the encoded size of each pair
+   * that will be returned. Returns true at the end of the range, after which {@link count} and {@link willTruncate} are
+   * valid. Fails in the same cases as `step`.
    */
   measure(each: (bytes: number) => void): boolean | RosterError {
     const replaced = this.held.replaced();
@@ -105,12 +108,12 @@ export class RangeReader {
     return true;
   }
 
-  /** Whether the limit will cut the result. Valid only after {@link measure}. */
+  /** Whether the limit will truncate the result. Valid only after {@link measure}. */
   get leavesOut(): boolean {
     return !this.#countOnly && this.count > this.#measured;
   }
 
-  /** Returns the next pairs, perhaps none yet. Fails when a snapshot has replaced the state being read. */
+  /** Returns the next pairs, possibly none. Fails if a snapshot has replaced the state being read. */
   step(limits: StepLimits): KeyValue[] | RosterError {
     const kvs: KeyValue[] = [];
     const refused = this.#step(limits, (store, ...args) => {
@@ -121,7 +124,10 @@ export class RangeReader {
     return refused ?? kvs;
   }
 
-  /** Like `step`, for callers that only forward the pairs: `take` gets the encoding of each, valid until it returns. */
+  /**
+   * Like `step`, for callers that only forward the pairs. `onPair` receives each encoded pair, which is valid only
+   * during the call.
+   */
   stepEncoded(limits: StepLimits, take: (pair: Uint8Array) => void): RosterError | undefined {
     return this.#step(limits, (store, ...args) => store.encodedSlice(...args, take));
   }

@@ -1,4 +1,6 @@
-/** The response to a Range request: the pairs read from the store, filtered, sorted and limited as in etcd. */
+/**
+ * Builds the response to a Range request: reads the key-value pairs, then filters, sorts, and limits them as etcd does.
+ */
 import { type RosterError, rosterError } from '../errors.ts';
 import type { KvReader, RangeResult } from '../mvcc/kv-store.ts';
 import { compareBytes, EMPTY_BYTES } from '../util/bytes.ts';
@@ -8,14 +10,14 @@ import { headerAt } from './header.ts';
 const { NONE, DESCEND } = SortOrder.values;
 const { KEY, VERSION, CREATE, MOD, VALUE } = SortTarget.values;
 
-/** `request` has passed checkRange. Returns Compacted or FutureRev when the revision cannot be read. */
+/** `request` must have passed checkRange. Returns Compacted or FutureRev if the revision cannot be read. */
 export function rangeResponse(reader: KvReader, request: RangeRequest): RangeResponse | RosterError {
   return rangeWithin(reader, request, Number.POSITIVE_INFINITY, false)!;
 }
 
 /**
- * Like {@link rangeResponse}, but returns undefined if the pairs have more than about `bytesMax` bytes. `opaque`: see
- * RangeOptions; only for a request that {@link isPlain} and wants values.
+ * Like {@link executeRange}, but returns undefined if the pairs exceed roughly `bytesMax` bytes. For `opaque`, see
+ * RangeOptions; it is valid only for a request that satisfies {@link isStreamable} and includes values.
  */
 export function rangeWithin(
   reader: KvReader,
@@ -35,15 +37,15 @@ export function rangeWithin(
 }
 
 /**
- * How many pairs must be read for `request`; 0 for all. One more than the limit shows whether there are more. Sorting
- * and filtering need the whole range.
+ * Returns the number of pairs to read for `request`, or 0 for all. Reading one beyond the limit detects whether there
+ * are more. Sorting and filtering need the whole range.
  */
 export function readLimit(request: RangeRequest): number {
   const { limit } = request;
   return limit > 0 && request.sort_order === NONE && !filters(request) ? limit + 1 : 0;
 }
 
-/** The response to `request`, given {@link readLimit} pairs. */
+/** Builds the response to `request` from pairs that were read with {@link computeReadLimit}. */
 export function arranged(request: RangeRequest, read: RangeResult): RangeResponse {
   const { limit } = request;
   let { kvs } = read;
@@ -63,7 +65,7 @@ export function isPlain(request: RangeRequest): boolean {
   return !filters(request) && target === KEY && order !== DESCEND;
 }
 
-/** The pair with the fields that the request asks for. */
+/** Returns the pair with only the requested fields. */
 export function asWanted(kv: KeyValue, { keys_only }: RangeRequest): KeyValue {
   return keys_only ? withoutValue(kv) : kv;
 }
@@ -77,7 +79,7 @@ export function filters(request: RangeRequest): boolean {
   );
 }
 
-/** Bounds are inclusive, and 0 means none. A negative bound counts like any other. */
+/** Bounds are inclusive, and 0 means unbounded. A negative bound gets no special treatment. */
 export function passes(kv: Pick<KeyValue, 'mod_revision' | 'create_revision'>, request: RangeRequest): boolean {
   const { max_mod_revision, min_mod_revision, max_create_revision, min_create_revision } = request;
   if (max_mod_revision !== 0 && kv.mod_revision > max_mod_revision) return false;
@@ -86,7 +88,7 @@ export function passes(kv: Pick<KeyValue, 'mod_revision' | 'create_revision'>, r
   return min_create_revision === 0 || kv.create_revision >= min_create_revision;
 }
 
-/** `kvs` are in key order, which breaks ties. Without an order, the result is ascending. */
+/** `kvs` must be in key order, which breaks ties. The default sort order is ascending. */
 function sorted(kvs: KeyValue[], { sort_order: order, sort_target: target }: RangeRequest): KeyValue[] {
   if (target === KEY) return order === DESCEND ? kvs.toReversed() : kvs;
   const compare = COMPARE[target]!;

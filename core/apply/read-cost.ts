@@ -1,6 +1,6 @@
 /**
- * Estimates how much memory the pairs take that a request returns besides its result: the ranges of a transaction, and
- * previous pairs. The index knows the sizes, so nothing is read.
+ * Estimates the memory used by the key-value pairs that a request returns along with its result: a transaction's ranges
+ * and previous values. Sizes come from the index, so no data is read.
  */
 
 import type { KvStore } from '../mvcc/kv-store.ts';
@@ -8,16 +8,16 @@ import { exclusiveEnd } from '../util/bytes.ts';
 import type { DeleteRangeRequest, RangeRequest, RequestOp, TxnRequest } from '../wire/messages.ts';
 import { readLimit } from './range.ts';
 
-/** Memory of a pair as an object, besides its bytes. */
+/** Memory overhead of a key-value object, excluding its bytes. */
 const PAIR_OBJECT_BYTES = 600;
-/** Up to this number of keys, the size of each pair is looked up; above, the mean size of all pairs counts. */
+/** Up to this many keys, each pair's size is looked up. Above it, the store's mean pair size is used. */
 const MEASURED_MAX = 1000;
-/** Single keys read by a transaction with so few operations are not looked up: most transactions are small. */
+/** Single-key reads are not measured in transactions with at most this many operations. Most transactions are small. */
 const FEW_OPS = 8;
 
 type Sizes = Pick<KvStore, 'revision' | 'bytes' | 'keyCount' | 'measure' | 'knownCount'>;
 
-/** The more expensive branch counts, nested transactions included. */
+/** Uses the more expensive branch, including nested transactions. */
 export function txnReadBytes(store: Sizes, { success, failure }: TxnRequest): number {
   return Math.max(branchBytes(store, success), branchBytes(store, failure));
 }
@@ -41,7 +41,7 @@ function rangeBytes(store: Sizes, request: RangeRequest): number {
   return request.count_only ? 0 : spanBytes(store, request.key, request.range_end, readLimit(request));
 }
 
-/** `limit` 0: none. */
+/** A `limit` of 0 means no limit. */
 function spanBytes(store: Sizes, key: string, end: string, limit: number): number {
   const to = exclusiveEnd(key, end);
   if (to !== undefined && to <= key) return 0;

@@ -1,7 +1,7 @@
 /**
- * The mark in a state that was installed from a snapshot while the log still has to be reset to it
- * (core/log/after-snapshot.ts). Stored in the `meta` bucket, durable together with the state, and never sent to other
- * members.
+ * Marks a state that was installed from a snapshot but whose log has not been reset to match yet
+ * (core/log/after-snapshot.ts). The mark is stored in the `meta` bucket, committed atomically with the state, and never
+ * sent to other members.
  */
 import { GrpcStatus, otherError, RosterError } from '../errors.ts';
 import type { Backend, BackendView } from '../mvcc/backend.ts';
@@ -9,7 +9,7 @@ import { Snapshot } from '../raft/messages.ts';
 import type { ByteString } from '../util/bytes.ts';
 import { decode, encode } from '../wire/binary.ts';
 
-/** Key of the mark in bucket `meta`. */
+/** The mark's key in the `meta` bucket. */
 export const SNAPSHOT_MARK: ByteString = 'snapshotPending';
 
 /** The last entry included in the snapshot. */
@@ -26,7 +26,7 @@ export function clearSnapshotMark(backend: Backend): void {
   backend.delete('meta', SNAPSHOT_MARK);
 }
 
-/** Throws a RosterError DATA_LOSS when the mark is damaged. */
+/** Throws a DATA_LOSS RosterError if the mark is corrupt. */
 export function readSnapshotMark(backend: Pick<BackendView, 'get'>): SnapshotMark | undefined {
   const bytes = backend.get('meta', SNAPSHOT_MARK);
   if (bytes === undefined) return undefined;

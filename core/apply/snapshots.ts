@@ -1,7 +1,7 @@
 /**
- * Sends and receives whole states: open readers of the current state, the state being received, and the switch to it. A
- * received state passes through: complete, durable, restored, adopted, in force. The current state is not touched
- * before the new one is adopted, and the old backend is released when its last reader is closed.
+ * Sends and receives full state snapshots. Manages open readers of the current state, the incoming state, and the
+ * switchover. An incoming state goes through these stages: complete, durable, restored, adopted, active. The current
+ * state is untouched until the new one is adopted, and the old backend is released when its last reader closes.
  */
 import { RosterError } from '../errors.ts';
 import type { StatePoint, StateWriter } from '../machine/machine.ts';
@@ -13,14 +13,14 @@ import { ViewReader } from './state-reader.ts';
 import { StagedWriter } from './state-writer.ts';
 
 export interface SnapshotsOptions {
-  /** Without it, no state can be received. */
+  /** Required for receiving snapshots. */
   staging: Staging | undefined;
   open: OpenState;
   /** Received bytes per commit. */
   commitBytes: number;
-  /** `state` is adopted and in force from now on. */
+  /** Called once `state` has been adopted and is the active state. */
   onInstalled: (state: State, restored: RestoredState) => void;
-  /** Called when {@link Snapshots.work} has work again. */
+  /** Called when {@link Snapshots.work} has more work to do. */
   onWork: () => void;
 }
 
@@ -84,7 +84,7 @@ export class Snapshots {
     return this.#installation !== undefined;
   }
 
-  /** Loads the next part of a state that is being installed, for a few milliseconds. */
+  /** Spends a few milliseconds loading the next part of the state that is being installed. */
   work(): void {
     const installation = this.#installation;
     if (installation === undefined) return;
@@ -120,7 +120,7 @@ export class Snapshots {
     this.#options.onWork();
   }
 
-  /** Gives up on a received state that cannot be used. */
+  /** Discards a received state that cannot be used. */
   #abandon(backend: Backend, error: Error, done: (error?: Error) => void): void {
     this.#installation = undefined;
     this.#installing = false;
@@ -146,7 +146,7 @@ export class Snapshots {
   }
 }
 
-/** Returned when a state cannot be received, because there is no staging area. */
+/** Returned when a snapshot cannot be received because staging is unavailable. */
 class RefusingWriter implements StateWriter {
   readonly congested = false;
   readonly #error: RosterError;

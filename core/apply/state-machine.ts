@@ -1,6 +1,6 @@
 /**
- * The replicated state machine: applies log entries and returns their results, the same on every replica. Holds a
- * node's keys, leases, members, users and watches, and records the last applied entry in the same commit as its
+ * The replicated state machine. Applies log entries and returns their results, identically on every replica. Holds a
+ * node's keys, leases, members, users, and watches, and records the last applied entry in the same commit as its
  * effects. The result of an entry never depends on a clock.
  */
 
@@ -99,25 +99,25 @@ export interface StateMachineOptions {
   membershipLimits: MembershipLimits;
 }
 
-/** The release whose members keep the authors of changes. */
+/** The first version that records the authors of changes. */
 const AUTHORS_SINCE = '0.2.0';
 
-/** The state written by {@link StateMachine.bootstrap} is not recorded yet. */
+/** Indicates that the state written by {@link StateMachine.bootstrap} has not been recorded yet. */
 const NEVER_RECORDED = -1;
 
 export class StateMachine implements Machine {
   readonly hub: WatchHub;
-  /** Stays the same object when a snapshot replaces the state. */
+  /** This object keeps its identity when a snapshot replaces the state. */
   readonly membership: Membership;
-  /** Stays the same object, like {@link membership}. */
+  /** Keeps its identity across snapshots, like {@link membership}. */
   readonly auth: AuthStore;
-  /** Stays the same object, like {@link membership}. */
+  /** Keeps its identity across snapshots, like {@link membership}. */
   readonly alarms: Alarms;
-  /** Called when {@link work} has work again. */
+  /** Called when {@link work} has more work to do. */
   onWork: (() => void) | undefined;
-  /** Called when a compaction starts to remove revisions, and when it has finished. */
+  /** Called when a compaction starts removing revisions and when it finishes. */
   onCompaction: ((underWay: boolean) => void) | undefined;
-  /** Called with the changes of each revision. A snapshot replaces {@link store} without a call. */
+  /** Called with the changes of each revision. Not called when a snapshot replaces {@link store}. */
   onRevision: ((batch: RevisionEvents) => void) | undefined;
   /** Called with the TTL of each lease that is granted. */
   onLeaseGranted: ((ttlSeconds: number) => void) | undefined;
@@ -142,12 +142,12 @@ export class StateMachine implements Machine {
   #snapshotMark: SnapshotMark | undefined;
   /** The index recorded by the last commit. */
   #recordedIndex = 0;
-  /** Background tasks, which {@link work} runs in turn so that none delays the others. */
+  /** Background tasks. {@link work} runs them round-robin so that no task starves the others. */
   readonly #background: readonly { waiting(): boolean; work(): void }[];
   #workTurn = 0;
   readonly #source: StoreSource = { store: () => this.store, hold: () => this.#compaction.hold() };
 
-  /** See createStateMachine. If the backend is not empty, run {@link restore} to its end before use. */
+  /** See createStateMachine. If the backend is not empty, run {@link restore} to completion before use. */
   constructor(options: StateMachineOptions) {
     this.#state = options.state;
     this.hub = options.hub;
@@ -172,7 +172,7 @@ export class StateMachine implements Machine {
     ];
   }
 
-  /** The current backend. A snapshot replaces it, as it does the store and the lessor: do not keep a reference. */
+  /** The current backend. A snapshot replaces it along with the store and the lessor, so do not keep a reference. */
   get backend(): Backend {
     return this.#state.backend;
   }
@@ -197,8 +197,8 @@ export class StateMachine implements Machine {
   }
 
   /**
-   * Writes the initial state of a member that has no log yet: the initial members and voters (none if a snapshot will
-   * bring them). Must be committed before the log is created.
+   * Writes the initial members and voters for a member that has no log yet. Both are empty if a snapshot will supply
+   * them. Must be committed before the log is created.
    */
   bootstrap(members: readonly Member[], conf: ConfState): void {
     assert(this.#applied.conf.voters.length === 0, 'a member is bootstrapped once');
@@ -220,20 +220,20 @@ export class StateMachine implements Machine {
     return this.#applied.conf;
   }
 
-  /** The release that every member has at least, as agreed in the log; '' while one of them is older than 0.2.0. */
+  /** The minimum version across all members, as agreed in the log. Empty while any member is older than 0.2.0. */
   get agreedRelease(): string {
     return this.#applied.release;
   }
 
   /**
-   * Whether all members understand what `release` has brought. Until then, it must not be written to the log or the
-   * store: older members would stop.
+   * Whether all members support the features introduced in version `release`. Until they do, those features must not be
+   * written to the log or the store, because older members would halt.
    */
   everyMemberHas(release: string): boolean {
     return compareReleases(this.#applied.release, release) >= 0;
   }
 
-  /** Set while a state installed from a snapshot waits for the log to be reset: see core/log/after-snapshot.ts. */
+  /** Set between installing a snapshot and resetting the log; see core/log/after-snapshot.ts. */
   get snapshotMark(): SnapshotMark | undefined {
     return this.#snapshotMark;
   }
@@ -352,51 +352,54 @@ export class StateMachine implements Machine {
     return this.#compaction.underWay;
   }
 
-  /** Bytes of all rows that grow with use, history included. The quota applies to them. */
+  /** Total size of all rows that grow with use, including history. The quota applies to this value. */
   get usedBytes(): number {
     const { live, history } = this.store.bytes;
     return live + history + this.store.authors.bytes + this.lessor.size * LEASE_BYTES;
   }
 
-  // ---- reads, for the RPCs
+  // ---- reads for the RPC handlers
 
-  /** See {@link rangeResponse}. */
+  /** See {@link executeRange}. */
   range(request: RangeRequest): RangeResponse | RosterError {
     return rangeResponse(this.store, request);
   }
 
-  /** See {@link rangeWithin}. */
+  /** See {@link executeBoundedRange}. */
   rangeWithin(request: RangeRequest, bytesMax: number, opaque: boolean): RangeResponse | RosterError | undefined {
     return rangeWithin(this.store, request, bytesMax, opaque);
   }
 
-  /** Like {@link range}, in small steps: see {@link RangeReader}. */
+  /** Incremental version of {@link range}; see {@link RangeReader}. */
   rangeReader(request: RangeRequest): RangeReader | RosterError {
     return RangeReader.open(this.#source, request);
   }
 
-  /** The children one level below a prefix, in small steps: see {@link ChildrenReader}. */
+  /** Opens an incremental reader for the direct children of a prefix; see {@link ChildrenReader}. */
   childrenReader(request: ChildrenRequest): ChildrenReader | RosterError {
     return ChildrenReader.open(this.#source, request);
   }
 
-  /** `request` has passed checkTxn and isReadOnly. */
+  /** `request` must have passed checkTxn and isReadOnly. */
   readTxn(request: TxnRequest): TxnResponse | RosterError {
     return readTxn(this.store, request);
   }
 
-  /** A file or directory of the v2 API, in small steps: see {@link V2Reader}. Must be closed. */
+  /** Opens an incremental reader for a v2 API file or directory; see {@link V2Reader}. The caller must close it. */
   v2Reader(query: V2Query): V2Reader {
     return new V2Reader(this.#source, query);
   }
 
-  /** Calls `done` when everything removed by the applied compaction at `revision` is gone from the disk. */
+  /** Calls `done` once all removals from the applied compaction at `revision` are durable. */
   whenCompacted(revision: number, done: (error?: Error) => void): void {
     assert(revision <= this.store.compactRevision, 'the compaction has been applied');
     this.#compaction.whenDone(done);
   }
 
-  /** See KvHash; `revision` 0 is the current one. May fail with Compacted, FutureRev or RequestTooManyRequests. */
+  /**
+   * See KvHash. A `revision` of 0 means the current revision. May fail with Compacted, FutureRev, or
+   * RequestTooManyRequests.
+   */
   hashKeys(revision: number, done: (result: KvHashResult | RosterError) => void, rule: HashRule = 'etcd'): void {
     if (this.#hashes.isFull) done(rosterError('RequestTooManyRequests'));
     else this.#addHash(() => this.#hashes.add({ kind: 'keys', revision, rule, done }));
@@ -423,12 +426,12 @@ export class StateMachine implements Machine {
     assert(term >= this.#applied.term, 'terms never go back');
   }
 
-  /** The new state is in force, and continues after the entry recorded in its backend. */
+  /** Activates a restored state, resuming after the entry recorded in its backend. */
   #take({ applied, pending }: RestoredState): void {
     this.#applied = applied;
     this.#recordedIndex = applied.index;
     this.#agree(applied.release);
-    // A member of an older release may have worked on this state.
+    // An older version may have modified this state.
     if (applied.release === '') this.store.authors.sweep();
     this.#snapshotMark = pending;
     this.membership.restore(this.backend);
@@ -454,7 +457,7 @@ export class StateMachine implements Machine {
     }
   }
 
-  /** Whether a request is permitted is decided at its place in the log, so that all replicas agree. */
+  /** Permissions are checked at apply time, in log order, so that all replicas agree. */
   #run(request: InternalRequest, index: number): ApplyResult {
     const refusal = this.auth.enabled ? entryRefusal(this.auth, request, this.lessor) : undefined;
     return refusal ?? this.alarms.refusal(request) ?? this.#dispatch(request, index);
@@ -483,14 +486,14 @@ export class StateMachine implements Machine {
     return result;
   }
 
-  /** From this entry on, nothing is written that members of the target release would not understand. */
+  /** From this entry on, nothing is written that the target version cannot read. */
   #downgrade(target: DowngradeTarget): Done {
     const release = parseRelease(target.version);
     if (release !== undefined) this.#agree(lowerRelease(this.#applied.release, release));
     return applyDowngrade(this.membership, target);
   }
 
-  /** Every member has `release` at least. */
+  /** Records that every member runs at least version `release`. */
   #agree(release: string): void {
     this.#applied.release = release;
     this.keepsAuthors = this.everyMemberHas(AUTHORS_SINCE);

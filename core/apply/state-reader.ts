@@ -1,4 +1,4 @@
-/** Reads a state in pieces from a view of its backend, which it holds until it is closed. */
+/** Reads a state in chunks from a backend view, which it holds until closed. */
 
 import type { StatePoint, StateReader } from '../machine/machine.ts';
 import type { BackendView } from '../mvcc/backend.ts';
@@ -14,7 +14,7 @@ export class ViewReader implements StateReader {
   readonly #onClose: () => void;
   #closed = false;
 
-  /** Throws a RosterError DATA_LOSS, and closes the view, when the record of the last applied entry is missing. */
+  /** Closes the view and throws a DATA_LOSS RosterError if the last-applied record is missing. */
   constructor(view: BackendView, onClose: () => void) {
     this.#view = view;
     this.#onClose = onClose;

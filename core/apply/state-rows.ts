@@ -1,6 +1,6 @@
 /**
- * The format in which members send a state to each other: rows in a fixed order, buckets in the order of BUCKETS, keys
- * ascending.
+ * Wire format for transferring a state between members. Rows are in a fixed order: by bucket as listed in BUCKETS, then
+ * by ascending key.
  */
 import { GrpcStatus, otherError, RosterError } from '../errors.ts';
 import { BACKEND_KEY_BYTES_MAX, BUCKETS, type Bucket } from '../mvcc/backend.ts';
@@ -10,7 +10,7 @@ import { bytes, counter, type Decoded, key, message, repeated, sub } from '../wi
 import { SNAPSHOT_MARK } from './snapshot-mark.ts';
 
 export const StateRow = message('roster.StateRow', {
-  /** Index in BUCKETS. */
+  /** Index into BUCKETS. */
   bucket: counter(1),
   key: key(2),
   value: bytes(3),
@@ -19,10 +19,10 @@ export type StateRow = Decoded<typeof StateRow>;
 
 const StateRows = message('roster.StateRows', { rows: repeated(sub(1, () => StateRow)) });
 
-/** Overhead of a row in a piece, beyond its key and value. */
+/** Per-row overhead in a chunk, beyond the key and value. */
 export const ROW_OVERHEAD_BYTES = 10;
 
-/** Whether the row belongs to this member alone and is not sent to others. */
+/** Whether the row is local to this member and must not be sent to other members. */
 export function isOwnRow(bucket: Bucket, rowKey: ByteString): boolean {
   return bucket === 'meta' && rowKey === SNAPSHOT_MARK;
 }
@@ -31,7 +31,7 @@ export function encodeRows(rows: StateRow[]): Uint8Array {
   return encode(StateRows, { rows });
 }
 
-/** Decodes the rows of a piece, in order. Returns DATA_LOSS when it is damaged. Values are views into `piece`. */
+/** Decodes the rows of a chunk, in order. Returns DATA_LOSS if the chunk is corrupt. Values are views into `chunk`. */
 export function decodeRows(piece: Uint8Array): StateRow[] | RosterError {
   let rows: StateRow[];
   try {
@@ -50,15 +50,12 @@ export function decodeRows(piece: Uint8Array): StateRow[] | RosterError {
   return rows;
 }
 
-/** A position in the order of rows, whether or not there is a row `rowKey`. '' is the start. */
+/** Encodes a position in the row order, whether or not row `rowKey` exists. '' is the start. */
 export function placeOf(bucket: number, rowKey: ByteString): ByteString {
   return String.fromCharCode(bucket) + rowKey;
 }
 
-/**
- * Splits a position into bucket number and key. Positions come from other members, so a key longer than any valid one
- * is cut.
- */
+/** Splits a position into bucket number and key. Positions come from other members, so overlong keys are truncated. */
 export function parsePlace(place: ByteString): { bucket: number; rowKey: ByteString } {
   if (place === '') return { bucket: 0, rowKey: '' };
   return { bucket: place.charCodeAt(0), rowKey: place.slice(1, 2 + BACKEND_KEY_BYTES_MAX) };

@@ -1,6 +1,6 @@
 /**
- * Writes a received state into a staged backend, and commits it in slices to limit memory. Checks the order of the
- * rows; their content is checked when the state is restored from them.
+ * Writes a received state into a staged backend, committing in slices to limit memory use. Validates the row order; row
+ * contents are validated when the state is restored.
  */
 import { GrpcStatus, otherError, RosterError } from '../errors.ts';
 import type { StatePoint, StateWriter } from '../machine/machine.ts';
@@ -15,7 +15,7 @@ import { decodeRows, placeOf, ROW_OVERHEAD_BYTES } from './state-rows.ts';
 
 /** Received bytes per commit of the staged backend. */
 export const STAGED_COMMIT_BYTES = 4 * 1024 * 1024;
-/** The writer is congested when more than this many commits' worth of bytes wait for the disk. */
+/** The writer is congested once this many commits' worth of bytes are waiting to be written to disk. */
 const COMMITS_AHEAD_MAX = 4;
 
 export class StagedWriter implements StateWriter {
@@ -24,7 +24,7 @@ export class StagedWriter implements StateWriter {
   readonly #onDiscard: () => void;
   /** Position of the last row. */
   #last: ByteString = '';
-  /** Bytes since the last commit, and all bytes that are not durable yet. */
+  /** Bytes written since the last commit, and total bytes that are not durable yet. */
   #openBytes = 0;
   #waitingBytes = 0;
   #failure: RosterError | undefined;
@@ -55,8 +55,8 @@ export class StagedWriter implements StateWriter {
   }
 
   /**
-   * Ends the state. Calls `done` when its rows and the snapshot mark are durable, with an error if they are not the
-   * state at `point`.
+   * Finalizes the state. Calls `done` once the rows and the snapshot mark are durable, passing an error if the rows do
+   * not match the state at `point`.
    */
   finish(point: StatePoint, done: (error?: Error) => void): void {
     assert(!this.#over, 'the state writer has been closed');
@@ -91,7 +91,7 @@ export class StagedWriter implements StateWriter {
     });
   }
 
-  /** Compares the rows with the announced state, and adds the snapshot mark. */
+  /** Verifies the rows against the announced state and adds the snapshot mark. */
   #complete(point: StatePoint): RosterError | undefined {
     let release: string;
     try {

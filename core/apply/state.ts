@@ -1,7 +1,6 @@
 /**
- * The contents of one backend and the structures built from them in memory: all of the state but the watches. A
- * received state is built beside the current one and then replaces it as a whole. This file defines the order of
- * loading.
+ * One backend and the in-memory structures built from it: the entire state except for watches. A received state is
+ * built alongside the current one and then replaces it as a whole. This file defines the load order.
  */
 import { AuthStore } from '../auth/auth-store.ts';
 import { GrpcStatus, otherError, RosterError } from '../errors.ts';
@@ -19,19 +18,22 @@ export interface State {
   readonly lessor: Lessor;
 }
 
-/** Creates the structures for `backend`. If it is not empty, run {@link restoreState} to its end before use. */
+/**
+ * Creates the in-memory structures for `backend`. If the backend is not empty, run {@link restoreState} to completion
+ * before use.
+ */
 export type OpenState = (backend: Backend) => State;
 
 /** The position of a restored state in the log. */
 export interface RestoredState {
   readonly applied: Applied;
-  /** Set if the state came as a snapshot and the log may not have been reset to it yet. */
+  /** Set if the state came from a snapshot and the log might not have been reset to it yet. */
   readonly pending: SnapshotMark | undefined;
 }
 
 /**
- * Loads the state from its backend, for a few milliseconds per step, and yields the number of rows read in the current
- * bucket. Throws a RosterError DATA_LOSS when the data is inconsistent.
+ * Loads the state from its backend, a few milliseconds per step, and yields the number of rows read in the current
+ * bucket. Throws a DATA_LOSS RosterError if the data is inconsistent.
  */
 export function* restoreState(state: State): Generator<number, RestoredState> {
   try {
@@ -43,10 +45,10 @@ export function* restoreState(state: State): Generator<number, RestoredState> {
 }
 
 function* restoreAll({ backend, lessor, store }: State): Generator<number, RestoredState> {
-  // Keys are attached to their leases, which must exist by then.
+  // Restore leases first, because keys are attached to them.
   yield* lessor.restore();
   yield* store.restore();
-  // Only checks for damage: the membership is read again when the state is in force.
+  // This only checks for corruption. The membership is read again when the state becomes active.
   new Membership(backend).restore();
   new AuthStore(backend).restore();
   new Alarms(backend).restore();

@@ -1,7 +1,7 @@
 /**
- * Transactions: all compares are evaluated against the state before the transaction, then the chosen operations are
- * validated, then they run. Rejection therefore comes before the first change. The result depends on the state alone,
- * so all replicas agree.
+ * Executes transactions in three phases: evaluate all compares against the state before the transaction, validate the
+ * selected operations, and run them. A transaction is therefore rejected before it makes any change. The result depends
+ * only on the state, so all replicas agree.
  */
 import { RosterError, rosterError } from '../errors.ts';
 import type { KvReader, KvStore, KvWriter } from '../mvcc/kv-store.ts';
@@ -13,12 +13,12 @@ import { allHold } from './compare.ts';
 import { headerAt } from './header.ts';
 import { rangeResponse } from './range.ts';
 
-/** Whether both branches contain only ranges, or nothing: such a transaction is a read. */
+/** Whether both branches are empty or contain only ranges, which makes the transaction read-only. */
 export function isReadOnly(txn: TxnRequest): boolean {
   return txn.success.every(isRange) && txn.failure.every(isRange);
 }
 
-/** Whether every operation is a range that may be answered from the local state. */
+/** Whether every operation is a range that can be served from local state. */
 export function isSerializable(txn: TxnRequest): boolean {
   return txn.success.every(isSerializableRange) && txn.failure.every(isSerializableRange);
 }
@@ -33,7 +33,7 @@ function isSerializableRange(op: RequestOp): boolean {
 
 type CheckedStore = Pick<KvStore, 'revision' | 'compactRevision' | 'range' | 'meta'>;
 
-/** Runs a transaction that is a read ({@link isReadOnly}). */
+/** Runs a read-only transaction (see {@link isReadOnly}). */
 export function readTxn(store: CheckedStore, txn: TxnRequest): TxnResponse | RosterError {
   assert(isReadOnly(txn), 'a transaction that may write goes through the log');
   const branch = choose(store, txn);
@@ -43,7 +43,7 @@ export function readTxn(store: CheckedStore, txn: TxnRequest): TxnResponse | Ros
   return { header: headerAt(store.revision), succeeded: branch.succeeded, responses };
 }
 
-/** Runs a transaction that may write, as one revision. `txn` has passed checkTxn. */
+/** Runs a transaction that may write, as a single revision. `txn` must have passed checkTxn. */
 export function applyTxn(store: KvStore, leases: Leases, txn: TxnRequest): TxnResponse | RosterError {
   const branch = choose(store, txn);
   const refusal = new Check(store, leases).branch(branch);
@@ -91,7 +91,7 @@ const NO_LEASES: Leases = { has: () => false };
 class Check {
   readonly #store: CheckedStore;
   readonly #leases: Leases;
-  /** Keys from this one on will have been deleted by an earlier operation. */
+  /** Keys at or after this key will have been deleted by an earlier operation. */
   #deletedFrom: ByteString | undefined;
 
   constructor(store: CheckedStore, leases: Leases) {
@@ -114,15 +114,15 @@ class Check {
 
   #range({ revision }: RangeRequest): RosterError | undefined {
     if (revision > this.#store.revision) return rosterError('FutureRev');
-    // Before the first compaction the compact revision is -1; that revision still passes as "the latest".
+    // Before the first compaction, the compact revision is -1, so a revision of -1 is still accepted as "latest".
     if (revision !== 0 && revision < this.#store.compactRevision) return rosterError('Compacted');
     return undefined;
   }
 
   #put({ key, lease, ignore_value, ignore_lease }: PutRequest): RosterError | undefined {
     if (ignore_value || ignore_lease) {
-      // Deletes with an end never reach a key that is also put (overlap.ts). An open-ended one may; etcd panics there,
-      // in the middle of the transaction.
+      // A bounded delete never overlaps a put (overlap.ts), but an open-ended delete can. etcd panics mid-transaction
+      // in that case.
       const deleted = this.#deletedFrom !== undefined && key >= this.#deletedFrom;
       if (deleted || this.#store.meta(key) === undefined) return rosterError('KeyNotFound');
     }
@@ -166,7 +166,7 @@ function runOp(op: RequestOp, { reader, writer, begin }: Run): ResponseOp {
   return { response_delete_range: deleteRangeOp(writer, op.request_delete_range, begin) };
 }
 
-/** Validated operations cannot fail: a transaction is never applied in part. */
+/** Validated operations cannot fail, so a transaction is never partially applied. */
 function certain<T extends object>(result: T | RosterError): T {
   assert(!(result instanceof RosterError), 'an operation of a checked transaction failed');
   return result;

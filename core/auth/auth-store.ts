@@ -1,7 +1,7 @@
 /**
- * Users, roles and the auth switch, by etcd's rules (server/auth/store.go) and the same on every replica, stored in the
- * backend with the auth revision, which counts changes. Handles passwords only as hashes. Which requests a user may
- * make is in needs.ts.
+ * Users, roles, and the auth enabled flag. Follows etcd's rules (server/auth/store.go) and is identical on every
+ * replica. Persisted in the backend along with the auth revision, which counts changes. Passwords are handled only as
+ * hashes. Per-request authorization is in authorization.ts.
  */
 import { GrpcStatus, otherError, type RosterError, rosterError } from '../errors.ts';
 import { BACKEND_KEY_BYTES_MAX, type Backend } from '../mvcc/backend.ts';
@@ -22,17 +22,18 @@ import {
   writeUser,
 } from './records.ts';
 
-/** This user, with the role of the same name, must exist before auth can be enabled. */
+/** This user must exist, and have the role of the same name, before auth can be enabled. */
 export const ROOT_USER = 'root';
-/** Limit on the names of users and roles, in bytes of UTF-8: they are keys of the backend. */
+/** Maximum length of user and role names in UTF-8 bytes. The names are used as backend keys. */
 export const AUTH_NAME_BYTES_MAX = BACKEND_KEY_BYTES_MAX;
 
-/** The result of a change: undefined on success, else the reason why nothing has changed. */
+/** The result of a change: undefined on success, or the error that prevented the change. */
 export type Refusal = RosterError | undefined;
 
 export class AuthStore {
   /**
-   * Called after every change of users, roles or the switch, and after {@link restore}. Must not write to the store.
+   * Called after every change to users, roles, or the enabled flag, and after {@link restore}. Must not write to the
+   * store.
    */
   onChange: (() => void) | undefined;
   readonly tokens: LoginTokens;
@@ -42,18 +43,18 @@ export class AuthStore {
   /** The records are immutable and replaced on change. */
   #users = new Map<string, User>();
   #roles = new Map<string, Role>();
-  /** Permits of the current revision, created on first use. */
+  /** Lazily built permits for the current revision. */
   readonly #permits = new Map<string, Permit>();
 
-  /** Starts empty, whatever the backend holds: see {@link restore}. */
+  /** Starts empty regardless of the backend's contents; see {@link restore}. */
   constructor(backend: Backend) {
     this.#backend = backend;
     this.tokens = new LoginTokens(backend);
   }
 
   /**
-   * Loads everything from `backend`, which is used from now on: at start, and when a snapshot has replaced the state
-   * (etcd #14571). Throws a RosterError DATA_LOSS when a row is damaged.
+   * Loads all auth state from `backend` and uses that backend from then on. Called at startup and after a snapshot
+   * replaces the state (etcd #14571). Throws a DATA_LOSS RosterError if a row is corrupt.
    */
   restore(backend: Backend = this.#backend): void {
     const { enabled, revision, users, roles } = readRecords(backend);
@@ -71,7 +72,7 @@ export class AuthStore {
     return this.#enabled;
   }
 
-  /** Starts at 1 and is incremented by every change of users or roles, and when auth is disabled. */
+  /** Starts at 1. Incremented on every change to users or roles, and when auth is disabled. */
   get revision(): number {
     return this.#revision;
   }
@@ -84,7 +85,7 @@ export class AuthStore {
     return this.#roles.get(name);
   }
 
-  /** In byte order. */
+  /** Sorted in byte order. */
   userNames(): string[] {
     return [...this.#users.keys()].sort(byName);
   }
@@ -153,7 +154,7 @@ export class AuthStore {
     return undefined;
   }
 
-  /** A user without a password cannot get one. */
+  /** A user created without a password cannot be given one. */
   changePassword({ name, password_hash }: UserCredentials): Refusal {
     const user = this.#users.get(name);
     if (user === undefined) return rosterError('UserNotFound');
@@ -164,7 +165,7 @@ export class AuthStore {
     return undefined;
   }
 
-  /** Granting a role twice changes nothing. The root role need not exist. */
+  /** Granting a role twice is a no-op. The root role does not have to exist. */
   grantRole(name: string, role: string): Refusal {
     const user = this.#users.get(name);
     if (user === undefined) return rosterError('UserNotFound');
@@ -196,7 +197,7 @@ export class AuthStore {
     return undefined;
   }
 
-  /** The role is revoked from all users, too. */
+  /** Also revokes the role from all users. */
   deleteRole(name: string): Refusal {
     if (this.#enabled && name === ROOT_ROLE) return rosterError('InvalidAuthMgmt');
     if (!this.#roles.delete(name)) return rosterError('RoleNotFound');
@@ -208,7 +209,7 @@ export class AuthStore {
     return undefined;
   }
 
-  /** A permission with the same key and end as an existing one changes its type. */
+  /** Granting a permission with the same key and range end as an existing one changes that permission's type. */
   grantPermission(name: string, permission: Permission | undefined): Refusal {
     if (permission === undefined) return rosterError('PermissionNotGiven');
     const { key, range_end } = permission;
@@ -225,7 +226,7 @@ export class AuthStore {
     return undefined;
   }
 
-  /** Revokes the permission with exactly this key and end. */
+  /** Revokes the permission with exactly this key and range end. */
   revokePermission(name: string, key: ByteString, rangeEnd: ByteString): Refusal {
     const role = this.#roles.get(name);
     if (role === undefined) return rosterError('RoleNotFound');

@@ -1,7 +1,7 @@
 /**
- * The tokens issued for passwords, replicated to every member, stored in the bucket `auth` and included in snapshots.
- * Only their SHA-256 is kept. There is no clock here: a token ends by a log entry, a change of its user, or the limit
- * on their number.
+ * Tokens issued for password logins. They are replicated to every member, stored in the `auth` bucket, and included in
+ * snapshots. Only their SHA-256 hashes are kept. This module has no clock: a token is invalidated by a log entry, a
+ * change to its user, or the limit on the number of tokens.
  */
 import { GrpcStatus, otherError, RosterError } from '../errors.ts';
 import type { Backend } from '../mvcc/backend.ts';
@@ -19,23 +19,23 @@ export interface LoginToken extends Readonly<StoredToken> {
   readonly hash: ByteString;
 }
 
-/** One more token ends the one that was renewed longest ago. */
+/** At the limit, a new token evicts the least recently renewed token. */
 export interface LoginTokensLimits {
   readonly total: number;
-  /** So that no user can displace the tokens of others. */
+  /** Prevents one user from evicting other users' tokens. */
   readonly perUser: number;
 }
 
-/** A fleet that shares one user needs a token for each agent and renderer, and twice as many while it restarts. */
+/** A fleet that shares one user needs a token for each agent and renderer, and twice as many during a restart. */
 export const TOKEN_LIMITS: LoginTokensLimits = { total: 50_000, perUser: 20_000 };
 export const TOKEN_LIMITS_SINCE = '0.3.0';
 export const FORMER_TOKEN_LIMITS: LoginTokensLimits = { total: 20_000, perUser: 2_000 };
 
 export class LoginTokens {
-  /** All members must change them at the same log entry. */
+  /** All members must change the limits at the same log entry. */
   limits: LoginTokensLimits;
   #backend: Backend;
-  /** Both in the order of renewal, longest ago first. */
+  /** Both maps are ordered by renewal, least recent first. */
   readonly #byHash = new Map<ByteString, LoginToken>();
   readonly #byUser = new Map<string, Map<ByteString, LoginToken>>();
 
@@ -45,7 +45,8 @@ export class LoginTokens {
   }
 
   /**
-   * Loads all tokens from `backend`, which is used from now on. Throws a RosterError DATA_LOSS when a row is damaged.
+   * Loads all tokens from `backend` and uses that backend from then on. Throws a DATA_LOSS RosterError if a row is
+   * corrupt.
    */
   restore(backend: Backend): void {
     const tokens: LoginToken[] = [];
@@ -64,7 +65,7 @@ export class LoginTokens {
     return this.#byHash.size;
   }
 
-  /** Whether another token for this user would end an earlier one. */
+  /** Whether issuing another token to this user would evict an existing token. */
   isFull(user: string): boolean {
     return this.size >= this.limits.total || (this.#byUser.get(user)?.size ?? 0) >= this.limits.perUser;
   }
@@ -73,12 +74,12 @@ export class LoginTokens {
     return this.#byHash.get(hash);
   }
 
-  /** In the order of renewal, longest ago first. The tokens must not change during the iteration. */
+  /** Returns the tokens ordered by renewal, least recent first. Do not modify the tokens while iterating. */
   all(): Iterable<LoginToken> {
     return this.#byHash.values();
   }
 
-  // ---- changes, in the order of the log; `index` is that of the entry
+  // ---- mutations, applied in log order; `index` is the entry's index
 
   add(hash: ByteString, user: string, index: number): void {
     this.#remove(hash);
@@ -88,7 +89,7 @@ export class LoginTokens {
     if (this.#byHash.size > this.limits.total) this.#removeFirst(this.#byHash);
   }
 
-  /** Renews used tokens. Tokens that no longer exist are ignored. */
+  /** Renews the tokens that have been used. Ignores tokens that no longer exist. */
   renew(hashes: readonly ByteString[], index: number): void {
     let place = 0;
     for (const hash of hashes) {

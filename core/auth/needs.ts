@@ -1,7 +1,7 @@
 /**
- * The permissions that each kind of request needs while auth is enabled. Checked when an entry is applied and, for the
- * same requests and for reads, when they are served. Access is denied by default: a kind that is missing from the table
- * does not compile, and a request without a requester is rejected.
+ * The permissions that each request type requires while auth is enabled. They are checked when an entry is applied, and
+ * also when the same requests and reads are served. Access is denied by default: a type that is missing from the table
+ * is a compile error, and a request without a requester is rejected.
  */
 import { rosterError } from '../errors.ts';
 import { assert } from '../util/assert.ts';
@@ -40,7 +40,7 @@ export function snapshotNeeds(permit: Permit): Refusal {
   return deniedUnless(permit.isRoot || (permit.hasRole(BACKUP_ROLE) && permit.mayRead('\0', '\0')));
 }
 
-/** Any user may make this request; that there is a user has been checked before. */
+/** Allows any user. The caller has already checked that the request is authenticated. */
 export function needsUser(): Refusal {
   return undefined;
 }
@@ -49,14 +49,14 @@ export function rangeNeeds(permit: Permit, { key, range_end }: Pick<RangeRequest
   return deniedUnless(permit.mayRead(key, range_end));
 }
 
-/** Uses the range as given: "everything from the key on" is more than the key alone (GHSA-xg4h-6gfc-h4m8). */
+/** Checks the full requested range: an open-ended watch covers more than its start key (GHSA-xg4h-6gfc-h4m8). */
 export function watchNeeds(permit: Permit, { key, range_end }: WatchCreateRequest): Refusal {
   return deniedUnless(permit.mayRead(key === '' ? '\0' : key, range_end));
 }
 
 /**
- * Whoever attaches a key to a lease influences when the lease's other keys are deleted, so the user must be allowed to
- * write all of them.
+ * Attaching a key to a lease affects when the lease's other keys are deleted, so the user needs write access to all of
+ * them.
  */
 export function putNeeds(permit: Permit, request: PutRequest, leases: LeaseKeys): Refusal {
   const { key, prev_kv, lease } = request;
@@ -70,7 +70,7 @@ export function deleteRangeNeeds(permit: Permit, { key, range_end, prev_kv }: De
   return deniedUnless(!prev_kv || permit.mayRead(key, range_end));
 }
 
-/** Checks all compares and both branches at any depth, because even the choice of a branch reveals something. */
+/** Checks all compares and both branches at any depth, because even the branch taken leaks information. */
 export function txnNeeds(permit: Permit, { compare, success, failure }: TxnRequest, leases: LeaseKeys): Refusal {
   if (permit.isRoot) return undefined;
   for (const { key, range_end } of compare) {
@@ -95,14 +95,14 @@ function opNeeds(permit: Permit, op: RequestOp, leases: LeaseKeys): Refusal {
   return rosterError('PermissionDenied');
 }
 
-/** Revoking or renewing a lease needs write access to all its keys. */
+/** Revoking or renewing a lease requires write access to all of its keys. */
 export function leaseWriteNeeds(permit: Permit, lease: bigint, leases: LeaseKeys): Refusal {
   if (permit.isRoot) return undefined;
   for (const key of leases.keysOf(lease)) if (!permit.mayWrite(key, '')) return rosterError('PermissionDenied');
   return undefined;
 }
 
-/** Being notified about keys needs read access to them. */
+/** Returning keys to a user requires read access to them. */
 export function keysReadNeeds(permit: Permit, keys: Iterable<ByteString>): Refusal {
   if (permit.isRoot) return undefined;
   for (const key of keys) if (!permit.mayRead(key, '')) return rosterError('PermissionDenied');
@@ -112,13 +112,13 @@ export function keysReadNeeds(permit: Permit, keys: Iterable<ByteString>): Refus
 /** A v2 node that is read or watched. */
 export interface V2Reads {
   readonly path: ByteString;
-  /** Including everything below it. */
+  /** Whether the request includes the node's descendants. */
   readonly subtree: boolean;
-  /** False if the request names a directory, by a slash at its end, and the node is known to be one. */
+  /** False if the request addresses a directory with a trailing slash and the node is known to be a directory. */
   readonly itself?: boolean;
 }
 
-/** All keys below `path` are between `path/` and `path0`; the root is `/` alone. */
+/** All keys under `path` sort between `path/` and `path0`. The root path is just `/`. */
 function subtreeOf(path: ByteString): readonly [ByteString, ByteString] {
   return path === '/' ? ['/', '0'] : [`${path}/`, `${path}0`];
 }
@@ -128,12 +128,12 @@ export function v2ReadNeeds(permit: Permit, { path, subtree, itself = true }: V2
 }
 
 /**
- * A request that deletes a directory with its content, now or when its TTL ends, needs write access to all of that. A
- * comparison reveals something about the value, as in a transaction.
+ * A request that deletes a directory and its contents, immediately or when its TTL expires, requires write access to
+ * the whole subtree. A comparison leaks information about the value, as in a transaction, so it requires read access.
  */
 export function v2WriteNeeds(permit: Permit, request: V2Request): Refusal {
   const { path, dir, recursive, has_ttl, prev_value, prev_index, op } = request;
-  // The store will choose the name.
+  // The store chooses the key name, so it can be anywhere in the subtree.
   if (op === V2_POST) return deniedUnless(permit.mayWrite(...subtreeOf(path)));
   const subtree = recursive || (has_ttl && (dir || op === V2_UPDATE));
   const wholly = permit.mayWrite(path, '') && (!subtree || permit.mayWrite(...subtreeOf(path)));
@@ -146,7 +146,7 @@ export function v2WriteNeeds(permit: Permit, request: V2Request): Refusal {
 /** The kinds of log entries. */
 export type EntryKind = Exclude<keyof InternalRequest, 'id' | 'requester' | 'time_ms' | 'signature'>;
 
-/** Entries that members create by themselves, not on a client's request. */
+/** Marks entries that members propose internally rather than on behalf of a client. */
 const CLUSTER = 'cluster';
 
 type EntryNeed<K extends EntryKind> =
@@ -176,11 +176,11 @@ const ENTRY_NEEDS: { readonly [K in EntryKind]-?: EntryNeed<K> } = {
   auth_role_delete: needsRoot,
   auth_role_grant_permission: needsRoot,
   auth_role_revoke_permission: needsRoot,
-  // The member that proposes it has checked the password.
+  // The proposing member has already verified the password.
   auth_login: CLUSTER,
   auth_tokens_renew: CLUSTER,
   auth_tokens_end: CLUSTER,
-  // Members also raise and clear alarms by themselves. Requests of clients are checked before they are proposed
+  // Members also raise and clear alarms internally. Client requests are authorized before they are proposed
   // (core/rpc/table.ts).
   alarm: CLUSTER,
   downgrade: CLUSTER,
@@ -188,7 +188,7 @@ const ENTRY_NEEDS: { readonly [K in EntryKind]-?: EntryNeed<K> } = {
 
 const KINDS = Object.keys(ENTRY_NEEDS) as EntryKind[];
 
-/** The kind of a request: the one field that is set. */
+/** Returns the request's kind, which is the name of the one field that is set. */
 export function entryKind(request: Omit<InternalRequest, 'id'>): EntryKind {
   const kind = KINDS.find((each) => request[each] !== undefined);
   assert(kind !== undefined, 'an entry holds a request this version knows');
@@ -196,8 +196,8 @@ export function entryKind(request: Omit<InternalRequest, 'id'>): EntryKind {
 }
 
 /**
- * Returns why an entry must not be applied, or undefined if it may. In etcd's order: no requester (UserEmpty), an
- * outdated auth revision (AuthOldRevision), a missing permission (PermissionDenied).
+ * Returns the error to reject an entry with, or undefined if the entry is authorized. Checks in etcd's order: missing
+ * requester (UserEmpty), outdated auth revision (AuthOldRevision), and missing permission (PermissionDenied).
  */
 export function entryRefusal(auth: AuthStore, request: Omit<InternalRequest, 'id'>, leases: LeaseKeys): Refusal {
   if (!auth.enabled) return undefined;

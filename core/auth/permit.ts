@@ -1,14 +1,14 @@
 /**
- * The permissions of one user at one auth revision: those of all its roles, merged. Access is denied by default.
- * Immutable.
+ * An immutable view of one user's permissions at one auth revision, merged across all of the user's roles. Access is
+ * denied by default.
  */
 import type { ByteString } from '../util/bytes.ts';
 import { type Permission, PermissionType, type Role } from '../wire/messages.ts';
 import { type KeyRange, keyRange, RangeSet } from './ranges.ts';
 
-/** Users with this role may do everything. It can be granted without being defined. */
+/** Users with this role have full access. It can be granted without being defined. */
 export const ROOT_ROLE = 'root';
-/** Users with this role may save snapshots, if they may also read all keys. */
+/** Users with this role can save snapshots, provided that they can also read all keys. */
 export const BACKUP_ROLE = 'roster:backup';
 
 const { READ, WRITE, READWRITE } = PermissionType.values;
@@ -22,7 +22,7 @@ export class Permit {
   readonly #reads: RangeSet;
   readonly #writes: RangeSet;
 
-  /** `roles`: the ones of `roleNames` that exist. */
+  /** `roles` holds the roles in `roleNames` that exist. */
   constructor(user: string, roleNames: readonly string[], roles: readonly Role[]) {
     this.user = user;
     this.#roleNames = roleNames;
@@ -32,12 +32,12 @@ export class Permit {
     this.#writes = rangesOf(permissions, WRITE);
   }
 
-  /** All keys that the user may read. */
+  /** The key ranges that the user can read. */
   get readable(): readonly KeyRange[] {
     return this.isRoot ? EVERYTHING : this.#reads.ranges;
   }
 
-  /** All keys that the user may change. */
+  /** The key ranges that the user can write. */
   get writable(): readonly KeyRange[] {
     return this.isRoot ? EVERYTHING : this.#writes.ranges;
   }
@@ -47,8 +47,8 @@ export class Permit {
   }
 
   /**
-   * Whether the user may read all keys of `key` and `rangeEnd`: '' for one key, "\0" for all keys from it on, else an
-   * exclusive end.
+   * Whether the user can read every key in the range. `rangeEnd` is '' for a single key, "\0" for all keys from `key`
+   * onward, or an exclusive end.
    */
   mayRead(key: ByteString, rangeEnd: ByteString): boolean {
     return this.isRoot || this.#reads.contains(key, rangeEnd);

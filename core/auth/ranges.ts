@@ -1,21 +1,21 @@
 /**
- * A set of keys as sorted intervals that neither touch nor overlap: the merged permissions of a user's roles. Defines
- * the meaning of `range_end`.
+ * A set of keys, stored as sorted intervals that are neither adjacent nor overlapping. Holds the merged permissions of
+ * a user's roles and defines the semantics of `range_end`.
  */
 import type { ByteString } from '../util/bytes.ts';
 
-/** A `range_end` that stands for everything from the key on. */
+/** The `range_end` value that means all keys from the start key onward. */
 export const OPEN_END: ByteString = '\0';
 
-/** The keys from `from` (inclusive) to `to` (exclusive, or undefined for no end). */
+/** The keys from `from` (inclusive) to `to` (exclusive, or undefined if unbounded). */
 export interface KeyRange {
   readonly from: ByteString;
   readonly to: ByteString | undefined;
 }
 
 /**
- * The range of a permission's `key` and `range_end`: '' for one key, "\0" for no end. Returns undefined for an empty
- * range, whose end is not above its key.
+ * Converts a permission's `key` and `range_end` ('' for a single key, "\0" for unbounded) to a range. Returns undefined
+ * for an empty range, where the end is not greater than the key.
  */
 export function keyRange(key: ByteString, rangeEnd: ByteString): KeyRange | undefined {
   if (rangeEnd === OPEN_END) return { from: key, to: undefined };
@@ -24,7 +24,10 @@ export function keyRange(key: ByteString, rangeEnd: ByteString): KeyRange | unde
 }
 
 export class RangeSet {
-  /** Ascending; `#to[i]` is below `#from[i + 1]`, and only the last one may be undefined (no end). */
+  /**
+   * Sorted in ascending order. `#to[i]` is less than `#from[i + 1]`, and only the last end can be undefined
+   * (unbounded).
+   */
   readonly #from: ByteString[] = [];
   readonly #to: (ByteString | undefined)[] = [];
 
@@ -50,15 +53,15 @@ export class RangeSet {
   }
 
   /**
-   * Whether the set contains all keys of `key` and `rangeEnd`. An empty range, whose end is not above its key, is
-   * contained if `key` is (as in etcd).
+   * Whether the set contains every key in the range. As in etcd, an empty range (the end is not greater than the key)
+   * is contained if `key` is.
    */
   contains(key: ByteString, rangeEnd: ByteString): boolean {
     const at = this.#lastFrom(key);
     if (at < 0) return false;
     const to = this.#to[at];
     if (rangeEnd === OPEN_END) return to === undefined;
-    // Also true for an end of ''.
+    // This also covers an empty `rangeEnd`, which means a single key.
     if (rangeEnd <= key) return to === undefined || key < to;
     return to === undefined || rangeEnd <= to;
   }

@@ -1,4 +1,4 @@
-/** The stored form of users, roles, switch and auth revision: etcd's buckets and names. */
+/** Storage format for users, roles, the enabled flag, and the auth revision. Uses etcd's bucket and key names. */
 import { GrpcStatus, otherError, RosterError } from '../errors.ts';
 import type { Backend } from '../mvcc/backend.ts';
 import { type ByteString, utf8ToByteString } from '../util/bytes.ts';
@@ -8,7 +8,7 @@ import type { MessageType } from '../wire/schema.ts';
 
 const ENABLED = 'authEnabled';
 const REVISION = 'authRevision';
-/** The first revision in etcd. */
+/** The initial auth revision, as in etcd. */
 const FIRST_REVISION = 1;
 
 export interface AuthRecords {
@@ -18,7 +18,7 @@ export interface AuthRecords {
   roles: Role[];
 }
 
-/** Throws a RosterError DATA_LOSS when a row is damaged. */
+/** Throws a DATA_LOSS RosterError if a row is corrupt. */
 export function readRecords(backend: Backend): AuthRecords {
   const enabled = backend.get('auth', ENABLED);
   if (enabled !== undefined && enabled.length !== 1) throw damaged('the auth enabled flag');
@@ -39,7 +39,7 @@ export function writeEnabled(backend: Backend, enabled: boolean): void {
   backend.put('auth', ENABLED, Uint8Array.of(enabled ? 1 : 0));
 }
 
-/** 8 bytes, big endian. */
+/** Stores the revision as an 8-byte big-endian integer. */
 export function writeRevision(backend: Backend, revision: number): void {
   const bytes = new Uint8Array(8);
   new DataView(bytes.buffer).setBigUint64(0, BigInt(revision));
@@ -66,7 +66,7 @@ export function rowKey(name: string): ByteString {
   return utf8ToByteString(name);
 }
 
-/** The order of names in etcd's responses: by their bytes in UTF-8. */
+/** Orders names by their UTF-8 bytes, as in etcd's responses. */
 export function byName(a: string, b: string): number {
   const [x, y] = [rowKey(a), rowKey(b)];
   if (x === y) return 0;

@@ -1,27 +1,27 @@
 /**
- * Checkpoints replicate the remaining time of long leases now and then, so that a new leader does not restart their
- * full TTL. This file decides what the leader proposes, and tracks which proposals may be in the log. After a renewal,
- * the leader promises only the least time that any next leader would grant, until the renewal is in the log.
+ * Checkpoints periodically replicate the remaining TTL of long leases, so that a new leader does not reset them to
+ * their full TTL. This file decides what the leader proposes and tracks which proposals might be in the log. Until a
+ * renewal reaches the log, the leader promises only the minimum TTL that any future leader would grant.
  */
 import { assert } from '../util/assert.ts';
 import type { LeaseCheckpoint } from '../wire/stored.ts';
 
-/** Interval of checkpoints, and the TTL above which a lease has any (etcd: leaseCheckpointInterval). */
+/** The checkpoint interval. Only leases with a longer TTL are checkpointed (etcd: leaseCheckpointInterval). */
 export const CHECKPOINT_INTERVAL_MS = 300_000;
 /**
- * A renewal that did not reach the log is proposed again by the next renewal, but not before this time: etcd's request
- * timeout.
+ * If a renewal does not reach the log, the next renewal proposes it again, but only after this delay. Matches etcd's
+ * request timeout.
  */
 export const RESET_RETRY_MS = 7_000;
-/** Limit on the leases examined by one call of `take`. */
+/** Maximum number of leases examined per `take` call. */
 export const CHECKPOINT_SCAN_MAX = 2_000;
-/** Limit on the proposals per lease that may or may not be in the log yet; further ones are merged into one. */
+/** Maximum number of in-flight proposals tracked per lease. Beyond this, they are merged into one. */
 export const UNSETTLED_MAX = 8;
 
 export interface CheckpointedLease {
   readonly id: bigint;
   readonly ttlSeconds: number;
-  /** Seconds left at the last applied checkpoint; 0 for the full time. */
+  /** Remaining seconds as of the last applied checkpoint; 0 means the full TTL. */
   readonly checkpointSeconds: number;
   readonly expiresAtMs: number;
 }
@@ -34,11 +34,11 @@ interface Proposed {
 
 export class Checkpoints<Lease extends CheckpointedLease> {
   readonly #intervalMs: number;
-  /** Long leases, and when their remaining time was last replicated or reset, in that order. */
+  /** Maps each long lease to the time its remaining TTL was last replicated or reset, oldest first. */
   readonly #aging = new Map<Lease, number>();
-  /** Renewed leases for which the log still has a shorter time. */
+  /** Renewed leases for which the log still records a shorter TTL. */
   readonly #resets = new Set<Lease>();
-  /** In the order of the proposals, which is their order in the log. */
+  /** In proposal order, which is also log order. */
   readonly #unsettled = new Map<Lease, Proposed[]>();
 
   constructor(intervalMs: number) {
@@ -46,28 +46,31 @@ export class Checkpoints<Lease extends CheckpointedLease> {
     this.#intervalMs = intervalMs;
   }
 
-  /** This node has become the leader or lost leadership: its earlier proposals are applied by now, or never will be. */
+  /**
+   * Called when this node gains or loses leadership. By then, its earlier proposals have either been applied or never
+   * will be.
+   */
   clear(): void {
     this.#aging.clear();
     this.#resets.clear();
     this.#unsettled.clear();
   }
 
-  /** The leader tracks `lease` from now on. */
+  /** Starts tracking `lease` on the leader. */
   begin(lease: Lease, nowMs: number): void {
     if (this.#isLong(lease)) this.#aging.set(lease, nowMs);
   }
 
-  /** The lease was revoked. */
+  /** Stops tracking a revoked lease. */
   end(lease: Lease): void {
     this.#aging.delete(lease);
     this.#resets.delete(lease);
     this.#unsettled.delete(lease);
   }
 
-  /** The lease was renewed, and the log must reflect that. Returns the seconds that can be promised already. */
+  /** Records a renewal that the log must reflect. Returns the TTL, in seconds, that can already be guaranteed. */
   renewed(lease: Lease, nowMs: number): number {
-    // Fast path: nearly every lease is a short one without checkpoints.
+    // Fast path: nearly all leases are short and have no checkpoints.
     if (!this.#isLong(lease) && lease.checkpointSeconds === 0) return lease.ttlSeconds;
     this.#aging.delete(lease);
     this.begin(lease, nowMs);
@@ -76,14 +79,16 @@ export class Checkpoints<Lease extends CheckpointedLease> {
     return seconds;
   }
 
-  /** The least time that a next leader would grant the lease. */
+  /** Returns the minimum TTL that a future leader would grant the lease. */
   guaranteedSeconds(lease: Lease): number {
     let least = lease.checkpointSeconds > 0 ? lease.checkpointSeconds : lease.ttlSeconds;
     for (const { seconds } of this.#unsettled.get(lease) ?? []) if (seconds > 0) least = Math.min(least, seconds);
     return least;
   }
 
-  /** A checkpoint of this leader was applied. Earlier ones were applied too, or rejected. */
+  /**
+   * Called when one of this leader's checkpoints is applied. Earlier proposals have been either applied or rejected.
+   */
   applied(lease: Lease, seconds: number): void {
     const proposed = this.#unsettled.get(lease);
     const at = proposed?.findIndex((each) => each.seconds === seconds) ?? -1;
@@ -93,7 +98,8 @@ export class Checkpoints<Lease extends CheckpointedLease> {
   }
 
   /**
-   * Returns at most `limit` checkpoints to propose, renewals first, because a client may be waiting for the full time.
+   * Returns up to `limit` checkpoints to propose. Renewals come first, because a client might be waiting for the full
+   * TTL.
    */
   take(limit: number, nowMs: number): LeaseCheckpoint[] {
     const taken: LeaseCheckpoint[] = [];
@@ -108,7 +114,7 @@ export class Checkpoints<Lease extends CheckpointedLease> {
       this.#aging.delete(lease);
       const leftMs = lease.expiresAtMs - nowMs;
       if (leftMs <= 0) continue;
-      // With less than an interval left, another checkpoint would not be worth an entry.
+      // With less than one interval left, another checkpoint is not worth a log entry.
       if (leftMs > this.#intervalMs) this.#aging.set(lease, nowMs);
       const seconds = Math.ceil(leftMs / 1000);
       if (seconds < this.guaranteedSeconds(lease)) taken.push(this.#propose(lease, seconds, nowMs));
@@ -120,7 +126,7 @@ export class Checkpoints<Lease extends CheckpointedLease> {
     return lease.ttlSeconds * 1000 > this.#intervalMs;
   }
 
-  /** Whether the reset to the full time is on its way into the log. */
+  /** Whether a reset to the full TTL is in flight. */
   #resetting(lease: Lease, nowMs: number): boolean {
     const last = this.#unsettled.get(lease)?.at(-1);
     return last !== undefined && last.seconds === 0 && last.atMs + RESET_RETRY_MS > nowMs;

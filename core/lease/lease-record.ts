@@ -1,9 +1,9 @@
-/** The stored form of a lease: bucket `lease`, 8-byte big-endian id to StoredLease. */
+/** Storage format for leases. The `lease` bucket maps an 8-byte big-endian ID to a StoredLease. */
 import type { ByteString } from '../util/bytes.ts';
 import { decode, encode } from '../wire/binary.ts';
 import { StoredLease } from '../wire/stored.ts';
 
-/** The id in two's complement, big-endian, so that negative ids work too. */
+/** Encodes the ID as big-endian two's complement, so that negative IDs also work. */
 export function leaseKey(id: bigint): ByteString {
   let key = '';
   for (let shift = 56n; shift >= 0n; shift -= 8n) key += String.fromCharCode(Number((id >> shift) & 0xffn));

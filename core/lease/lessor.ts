@@ -1,7 +1,7 @@
 /**
- * The leases, their TTLs and their keys. Grants and revocations are replicated and stored; renewal and expiry happen on
- * the leader only, in memory. Keys are deleted by core/apply. A lease never expires early: in doubt, its holder gets
- * more time.
+ * Manages leases, their TTLs, and their attached keys. Grants and revocations are replicated and persisted; renewal and
+ * expiry happen only in the leader's memory. core/apply deletes the keys. A lease never expires early: when in doubt,
+ * its holder gets more time.
  */
 
 import { GrpcStatus, otherError, type RosterError, rosterError } from '../errors.ts';
@@ -18,18 +18,18 @@ import { spreadExpiries } from './spread.ts';
 
 /** etcd's limit: about 285 years. */
 export const LEASE_TTL_SECONDS_MAX = 9_000_000_000n;
-/** An expired lease is reported again after this time if it has not been revoked: etcd's request timeout. */
+/** An expired lease that has not been revoked is reported again after this interval. Matches etcd's request timeout. */
 export const EXPIRED_RETRY_INTERVAL_MS = 7_000;
-/** Limit on the leases examined by one call of `expired`; most of them may have been renewed. */
+/** Maximum number of leases examined per `expired` call. Most of them might have been renewed. */
 export const EXPIRY_SCAN_MAX = 2_000;
 /** Leases read per step of `restore`. */
 const RESTORE_STEP = 1_000;
 
 export interface LessorOptions {
   backend: Backend;
-  /** Monotonic, and never faster than real time. It may skip a pause of the process, which only delays expiry. */
+  /** Must be monotonic and never faster than real time. It can omit process pauses, which only delays expiry. */
   clock: { nowMs(): number };
-  /** Minimum TTL; shorter ones are raised to it. The same on every replica. */
+  /** Minimum TTL; shorter TTLs are raised to it. Must be the same on every replica. */
   minTtlSeconds: number;
   /** Default: {@link EXPIRED_RETRY_INTERVAL_MS}. */
   expiredRetryIntervalMs?: number;
@@ -42,14 +42,14 @@ export interface GrantedLease {
   ttlSeconds: number;
 }
 
-/** The data of a LeaseTimeToLive response. */
+/** The data for a LeaseTimeToLive response. */
 export interface LeaseLife {
   /**
-   * Whole seconds left; 0 or less when the lease has expired and is being revoked. On a follower: the time that a new
-   * leader would grant.
+   * Whole seconds remaining; 0 or less if the lease has expired and is being revoked. On a follower, this is the TTL
+   * that a new leader would grant.
    */
   remainingSeconds: number;
-  /** As granted. */
+  /** The originally granted TTL. */
   ttlSeconds: number;
   /** The attached keys, unordered. */
   keys(): ByteString[];
@@ -60,14 +60,14 @@ const NO_KEYS: ReadonlySet<ByteString> = new Set();
 class Lease {
   readonly id: bigint;
   readonly ttlSeconds: number;
-  /** Seconds left at the last applied checkpoint; 0 for the full time. */
+  /** Remaining seconds as of the last applied checkpoint; 0 means the full TTL. */
   checkpointSeconds: number;
   readonly keys = new Set<ByteString>();
   /** Expiry time on the leader's clock; Infinity on followers. */
   expiresAtMs = Number.POSITIVE_INFINITY;
-  /** Whether the lease is older than this node's leadership, and has not been renewed since. */
+  /** Whether the lease predates this node's leadership and has not been renewed since. */
   isInherited = false;
-  /** When to examine the lease next: not after its expiry until it has expired, then after each retry interval. */
+  /** When to check the lease next: no later than its expiry, and then once per retry interval after it has expired. */
   dueMs = Number.POSITIVE_INFINITY;
   heapIndex = NOT_IN_HEAP;
 
@@ -77,7 +77,7 @@ class Lease {
     this.checkpointSeconds = checkpointSeconds;
   }
 
-  /** The seconds that the lease gets when a new leader starts tracking it. */
+  /** The TTL, in seconds, that the lease gets when a new leader starts tracking it. */
   get startSeconds(): number {
     return this.checkpointSeconds > 0 ? this.checkpointSeconds : this.ttlSeconds;
   }
@@ -109,7 +109,7 @@ export class Lessor implements KeyLeases {
     return this.#leases.size;
   }
 
-  /** Whether this node leads and tracks the remaining times. */
+  /** Whether this node is the leader and therefore tracks remaining TTLs. */
   get primary(): boolean {
     return this.#primary;
   }
@@ -119,11 +119,12 @@ export class Lessor implements KeyLeases {
   }
 
   /**
-   * Creates a lease. `id` is not 0: the proposer has chosen it, so that replicas agree. Rejects in etcd's order:
-   * LeaseTTLTooLarge, LeaseExist. A TTL below the minimum, even a negative one, is raised to it.
+   * Creates a lease. `id` must be nonzero; the proposer chooses it so that all replicas agree. Errors are checked in
+   * etcd's order: LeaseTTLTooLarge, then LeaseExist. A TTL below the minimum, even a negative one, is raised to the
+   * minimum.
    */
   grant(id: bigint, ttlSeconds: bigint, minTtlSeconds: number = this.#minTtlSeconds): GrantedLease | RosterError {
-    // etcd's response to id 0 at this point.
+    // Matches the error that etcd returns for ID 0 at this stage.
     if (id === 0n) return rosterError('LeaseNotFound');
     if (ttlSeconds > LEASE_TTL_SECONDS_MAX) return rosterError('LeaseTTLTooLarge');
     if (this.#leases.has(id)) return rosterError('LeaseExist');
@@ -148,9 +149,9 @@ export class Lessor implements KeyLeases {
   }
 
   /**
-   * Leader only (see {@link primary}): resets a lease to its full TTL. Returns the seconds that can be promised: the
-   * full TTL, unless the log still has a checkpoint with less (see {@link checkpoints}). Returns `undefined` when the
-   * lease does not exist or has expired: it is then being revoked.
+   * Leader only (see {@link primary}). Resets a lease to its full TTL. Returns the TTL, in seconds, that can be
+   * guaranteed: the full TTL, unless the log still has a shorter checkpoint (see {@link checkpoints}). Returns
+   * `undefined` if the lease does not exist, or has expired and is being revoked.
    */
   renew(id: bigint): number | undefined {
     assert(this.#primary, 'only the leader renews leases');
@@ -161,8 +162,8 @@ export class Lessor implements KeyLeases {
     if (lease.isInherited) this.#grace.noteFirstRenewal(now);
     lease.isInherited = false;
     lease.expiresAtMs = now + lease.ttlSeconds * 1000;
-    // Usually keeps the lease's place in the queue: examining it too early costs less than moving it at every renewal.
-    // After a change of leader, the full time may end before the extended one.
+    // Usually leave the lease's queue position alone: checking it early is cheaper than moving it on every renewal.
+    // After a leader change, however, the full TTL can expire before the extended deadline.
     if (lease.expiresAtMs < lease.dueMs) {
       lease.dueMs = lease.expiresAtMs;
       this.#due.update(lease);
@@ -171,16 +172,16 @@ export class Lessor implements KeyLeases {
   }
 
   /**
-   * Leader only: returns at most `limit` checkpoints to propose, each lease once per interval. Renewed leases for which
-   * the log has less than the full time come first, with 0.
+   * Leader only. Returns up to `limit` checkpoints to propose, at most one per lease per interval. Renewed leases for
+   * which the log records less than the full TTL come first, with a remaining TTL of 0.
    */
   checkpoints(limit: number): LeaseCheckpoint[] {
     return this.#primary ? this.#checkpoints.take(limit, this.#clock.nowMs()) : [];
   }
 
   /**
-   * Applies a checkpoint from the log: the time that a next leader grants the lease. Does not affect the current
-   * leader.
+   * Applies a checkpoint from the log, which sets the TTL that a future leader grants the lease. Does not affect the
+   * current leader.
    */
   checkpoint({ ID, remaining_TTL: seconds }: LeaseCheckpoint): void {
     const lease = this.#leases.get(ID);
@@ -213,7 +214,7 @@ export class Lessor implements KeyLeases {
     return guaranteed < lease.ttlSeconds ? Math.min(seconds, guaranteed) : seconds;
   }
 
-  /** All ids, those with the least time left first. */
+  /** Returns all lease IDs, soonest expiry first. */
   list(): bigint[] {
     return [...this.#leases.values()].sort(byExpiry).map((lease) => lease.id);
   }
@@ -237,7 +238,7 @@ export class Lessor implements KeyLeases {
     this.#leaseOf.delete(key);
   }
 
-  /** The lease that `key` is attached to; 0n for none. */
+  /** Returns the ID of the lease that `key` is attached to, or 0n if there is none. */
   leaseOf(key: ByteString): bigint {
     return this.#leaseOf.get(key)?.id ?? 0n;
   }
@@ -245,9 +246,9 @@ export class Lessor implements KeyLeases {
   // ---- expiry
 
   /**
-   * Starts tracking when this node becomes the leader: every lease gets its full time according to the log (its TTL, or
-   * what was left at its last checkpoint) plus `extraMs`, because renewals by the previous leader are unknown here.
-   * Stops all expiry when this node loses leadership (`extraMs` is ignored).
+   * Starts expiry tracking when this node becomes the leader. Every lease gets its full time according to the log (its
+   * TTL, or the remaining TTL at its last checkpoint) plus `extraMs`, because this node does not know about renewals on
+   * the previous leader. Stops all expiry when this node loses leadership, in which case `extraMs` is ignored.
    */
   setPrimary(primary: boolean, extraMs = 0): void {
     if (!primary && !this.#primary) return;
@@ -270,7 +271,7 @@ export class Lessor implements KeyLeases {
   }
 
   /**
-   * Returns at most `limit` expired leases, the longest overdue first; none on a follower. Each is returned once per
+   * Returns up to `limit` expired leases, most overdue first, or none on a follower. Each lease is returned once per
    * retry interval until it is revoked.
    */
   expired(limit: number): bigint[] {
@@ -298,8 +299,8 @@ export class Lessor implements KeyLeases {
   // ---- restart
 
   /**
-   * Loads the leases from the backend, in steps, each yielding the number loaded so far. Must run before the store is
-   * restored, which attaches the keys.
+   * Loads the leases from the backend in steps, yielding the number loaded so far. Must run before the store is
+   * restored, because that attaches the keys.
    */
   *restore(): Generator<number, void> {
     assert(this.#leases.size === 0, 'leases are restored once, into an empty lessor');
@@ -341,7 +342,7 @@ function byExpiry(a: Lease, b: Lease): number {
   return a.id < b.id ? -1 : 1;
 }
 
-/** Rounded towards zero, as in etcd: less than a second overdue is still 0. */
+/** Truncates toward zero, as etcd does, so less than a second overdue is still 0. */
 function wholeSeconds(ms: number): number {
   return Math.trunc(ms / 1000) + 0;
 }

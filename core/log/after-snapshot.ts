@@ -1,7 +1,7 @@
 /**
- * Opens the log after a snapshot was installed. The received state is adopted first, then the log is reset to it. After
- * a crash in between, the mark in the state explains the old log, which is then reset here. A log that contradicts the
- * state is damaged, with or without the mark.
+ * Opens the log after a snapshot was installed. The received state is adopted first, and then the log is reset to match
+ * it. After a crash between those steps, the snapshot mark in the state accounts for the stale log, which is reset
+ * here. A log that contradicts the state is corrupt, with or without the mark.
  */
 import type { HardState } from '../wire/stored.ts';
 import type { LogDisk } from './disk.ts';
@@ -17,13 +17,13 @@ export interface SnapshotPlace {
   readonly term: number;
 }
 
-/** The result of `recover`, and what else the start has to do. */
+/** The result of `recover`, plus the remaining startup work. */
 export interface RecoveredForState extends Recovered {
   /** Set if {@link openForState} must drop the log, because the state is ahead of it. */
   readonly resetTo: SnapshotPlace | undefined;
 }
 
-/** What a node starts from (core/node's RecoveredLog). */
+/** A node's initial log state (RecoveredLog in core/node). */
 export interface LogStart {
   readonly hardState: HardState;
   readonly prevIndex: number;
@@ -31,15 +31,15 @@ export interface LogStart {
   readonly entries: Recovered['entries'];
 }
 
-/** An open log, and what the node starts from. */
+/** An open log and the node's initial log state. */
 export interface OpenLog {
   readonly wal: Wal;
   readonly start: LogStart;
 }
 
 /**
- * Recovers the log for a state that ends at `options.appliedIndex`. `mark` is the machine's snapshotMark: the state
- * came as a snapshot, and the log may not have been reset to it.
+ * Recovers the log for a state that ends at `options.appliedIndex`. `mark` is the state machine's snapshotMark. If it
+ * is set, the state came from a snapshot and the log might not have been reset to it.
  */
 export function* recoverForState(
   disk: LogDisk,
@@ -87,12 +87,18 @@ function termOf({ prevIndex, prevTerm, entries }: Recovered, index: number): num
   return index === prevIndex ? prevTerm : entries[index - prevIndex - 1]?.term;
 }
 
-/** Whether the log has the snapshot's last entry, and so matches it up to there (Raft paper, 5.3). */
+/**
+ * Whether the log contains the snapshot's last entry and therefore matches the snapshot up to that entry (Raft paper,
+ * 5.3).
+ */
 function includes(found: Recovered, mark: SnapshotPlace): boolean {
   return termOf(found, mark.index) === mark.term;
 }
 
-/** No crash during an installation leaves these: the mark is removed before the log is cut beyond it. */
+/**
+ * Detects states that a crash during installation cannot produce, because the mark is removed before the log is
+ * truncated past it.
+ */
 function checkAgainst(found: Recovered, mark: SnapshotPlace): LogDamage | undefined {
   const file = segmentName(found.segments[0]!.number);
   if (found.prevIndex > mark.index) {
@@ -107,7 +113,7 @@ function checkAgainst(found: Recovered, mark: SnapshotPlace): LogDamage | undefi
   return undefined;
 }
 
-/** A vote is valid for its term only. If the log did not know the term yet, this member has not voted in it. */
+/** A vote is valid only for its term. If the term is new to the log, this member has not voted in it. */
 function hardStateAfter(before: HardState, { index, term }: SnapshotPlace): HardState {
   const vote = term > before.term ? 0n : before.vote;
   return { ...before, term: Math.max(before.term, term), vote, commit: index };

@@ -1,24 +1,27 @@
 /**
- * The binary format of the log: segment header, frame header, frame state, entries. All integers are little-endian.
+ * The binary log format: segment header, frame header, frame state, and entries. All integers are little-endian.
  *
- * A segment is a 64-byte header followed by frames at multiples of 8. Each frame is one durable write: 32 bytes of
- * header, 40 of state, then entries of 24 bytes and data. It has one checksum, so a write torn by a crash is detected
- * as a whole.
+ * A segment is a 64-byte header followed by 8-byte-aligned frames. Each frame is one durable write: a 32-byte header,
+ * 40 bytes of state, and then the entries, each a 24-byte header plus data. A single checksum covers the frame, so a
+ * write torn by a crash is detected as a whole.
  */
 import type { Crc32 } from '../util/crc32.ts';
 import type { Entry, HardState } from '../wire/stored.ts';
 
-/** Stored in every segment. A log with a higher version was written by a newer Roster and is not touched. */
+/** Stored in every segment. A log with a higher version was written by a newer Roster and is left untouched. */
 export const FORMAT_VERSION = 1;
 export const SEGMENT_HEADER_BYTES = 64;
 export const FRAME_HEADER_BYTES = 32;
 /** Size of a frame without entries: header and state. */
 export const FRAME_BYTES_MIN = 72;
 export const ENTRY_HEADER_BYTES = 24;
-/** Space that every segment reserves after its frames, for a seal and for its copy at the end: see witnessOffset. */
+/**
+ * Space reserved after the frames in every segment, for a seal and its copy at the end of the file. See
+ * getWitnessOffset.
+ */
 export const SEALS_BYTES = 2 * FRAME_BYTES_MIN;
 export const FRAME_ALIGNMENT_BYTES = 8;
-/** The checksum of the preceding frame that frame 1 of a log carries. */
+/** The previous-frame checksum stored in a log's first frame. */
 export const FIRST_CHAIN = 0x726f7374;
 
 const SEGMENT_MAGIC_LOW = 0x74736f52; // 'Rost'
@@ -26,13 +29,14 @@ const SEGMENT_MAGIC_HIGH = 0x4c577265; // 'erWL'
 export const FRAME_MAGIC = 0x4d465752; // 'RWFM'
 const TWO_32 = 0x1_0000_0000;
 
-/** The kinds of frames. A seal changes nothing; it says that everything before it is durable. */
+/** Frame kinds. A seal changes no state; it records that everything before it is durable. */
 export const FrameKind = { APPEND: 1, RESET: 2, SEAL: 3 } as const;
 export type FrameKind = (typeof FrameKind)[keyof typeof FrameKind];
 
 /**
- * Stored with the kind of a frame whose hard state has `refilling` set (that number is the log's nonce, so one bit is
- * enough). A Roster version that does not know this bit takes the log for damaged, and so does not vote by it.
+ * Set in the kind of a frame whose hard state has `refilling` set. That value is always the log's nonce, so one bit is
+ * enough. A Roster version that does not know this bit treats the log as corrupt, and therefore does not vote based on
+ * it.
  */
 const REFILLING_BIT = 0x80;
 
@@ -46,8 +50,8 @@ export interface WalIdentity {
 export interface SegmentHeader {
   readonly version: number;
   /**
-   * 1 for the first segment of a log, then counting up. Every frame has it too, so that old content of a reused file is
-   * recognized.
+   * Sequential, starting at 1 for a log's first segment. Every frame also stores it, so that stale content in a reused
+   * file can be detected.
    */
   readonly number: number;
   readonly sizeBytes: number;
@@ -60,25 +64,28 @@ export interface FrameHeader {
   readonly refilling: boolean;
   readonly segment: number;
   readonly payloadBytes: number;
-  /** Position of the frame in the log, from 1. A seal does not count: the next frame has the same number. */
+  /** The frame's position in the log, starting at 1. A seal does not consume a number, so the next frame reuses it. */
   readonly sequence: number;
   readonly payloadCrc: number;
-  /** The `crc` of the frame before. It is covered by `crc`, so each frame verifies all earlier ones. */
+  /** The previous frame's `crc`. It is covered by this frame's `crc`, so each frame verifies all earlier frames. */
   readonly chain: number;
   readonly crc: number;
 }
 
-/** The first 40 bytes of a frame's payload. They allow a log to begin at any frame. */
+/** The first 40 bytes of a frame's payload. This state allows a log to start at any frame. */
 export interface FrameState {
   readonly hardState: HardState;
-  /** Index and term of the entry before the frame's first one, or of the last entry if the frame has none. */
+  /**
+   * Index and term of the entry that precedes the frame's first entry, or of the log's last entry if the frame has no
+   * entries.
+   */
   readonly prevIndex: number;
   readonly prevTerm: number;
 }
 
 const NUMBERED = /^([0-9a-f]{13})\.wal$/;
 
-/** The file name of segment `number`. Names sort like numbers. */
+/** Returns the file name of segment `number`. Names sort in numeric order. */
 export function segmentName(number: number): string {
   return `${number.toString(16).padStart(13, '0')}.wal`;
 }
@@ -90,8 +97,8 @@ export function segmentNumber(name: string): number | undefined {
 }
 
 /**
- * Where a segment of `sizeBytes` has the copy of its seal: as far away as possible. If the disk loses the page with the
- * last record and the seal, only the copy shows that they existed.
+ * Returns the offset of the seal's copy (the witness) in a segment of `sizeBytes`, as far from the seal as possible. If
+ * the disk loses the page with the last record and the seal, the copy is the only evidence that they existed.
  */
 export function witnessOffset(sizeBytes: number): number {
   const last = sizeBytes - FRAME_BYTES_MIN;
@@ -115,7 +122,7 @@ function getNumber(view: DataView, at: number): number {
   return view.getUint32(at, true) + view.getUint32(at + 4, true) * TWO_32;
 }
 
-/** The initial value of all frame checksums of this log. */
+/** Computes the seed for all frame checksums in this log. */
 export function frameSeed(identity: WalIdentity, crc32: Crc32): number {
   const bytes = new Uint8Array(8);
   viewOf(bytes).setBigUint64(0, identity.nonce, true);
@@ -137,7 +144,7 @@ export function encodeSegmentHeader(header: SegmentHeader, crc32: Crc32): Uint8A
   return bytes;
 }
 
-/** Returns undefined when the checksum is wrong. The layout is the same in all versions. */
+/** Returns undefined on a checksum mismatch. The layout is the same in all format versions. */
 export function decodeSegmentHeader(bytes: Uint8Array, crc32: Crc32): SegmentHeader | undefined {
   if (bytes.length < SEGMENT_HEADER_BYTES) return undefined;
   const view = viewOf(bytes);
@@ -155,7 +162,7 @@ export function decodeSegmentHeader(bytes: Uint8Array, crc32: Crc32): SegmentHea
   };
 }
 
-/** The position of a frame, and the frame before it. */
+/** A frame's position and the previous frame's checksum. */
 export interface FramePlace {
   readonly segment: number;
   readonly sequence: number;
@@ -163,7 +170,7 @@ export interface FramePlace {
 }
 
 /**
- * Completes the header of the frame in `bytes` (header, state and entries, without padding), and returns its checksum.
+ * Fills in the header of the frame in `bytes` (header, state, and entries, without padding) and returns its checksum.
  */
 export function sealFrame(
   bytes: Uint8Array,
@@ -187,7 +194,7 @@ export function sealFrame(
   return crc;
 }
 
-/** The frame header at `at` if its own checksum is right. Does not check the payload. */
+/** Decodes the frame header at `at` if its checksum is valid. Does not verify the payload. */
 export function decodeFrameHeader(
   bytes: Uint8Array,
   view: DataView,
@@ -222,7 +229,7 @@ export function encodeFrameState(view: DataView, state: FrameState): void {
   setNumber(view, FRAME_HEADER_BYTES + 32, state.prevTerm);
 }
 
-/** Writes header and data of `entry` at `at`, where there must be room. Returns the position after it. */
+/** Writes the header and data of `entry` at `at`; the buffer must have room. Returns the offset after the entry. */
 export function encodeEntry(bytes: Uint8Array, view: DataView, at: number, entry: Entry): number {
   view.setUint32(at, entry.data.length, true);
   view.setUint32(at + 4, entry.type, true);
@@ -233,8 +240,8 @@ export function encodeEntry(bytes: Uint8Array, view: DataView, at: number, entry
 }
 
 /**
- * Decodes a payload with a correct checksum; entries are views into it. Undefined means that its content is invalid,
- * which no disk error can cause.
+ * Decodes a payload whose checksum is valid. The entries are views into the payload. Returns undefined if the content
+ * is malformed, which a disk error cannot cause.
  */
 export function decodePayload(payload: Uint8Array): { state: FrameState; entries: Entry[] } | undefined {
   const view = viewOf(payload);

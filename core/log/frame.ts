@@ -1,5 +1,5 @@
 /**
- * The frame being filled: collects the entries of all appends that will share one durable write. Its buffer is reused.
+ * A frame under construction. Collects the entries of all appends that share one durable write. Its buffer is reused.
  */
 import { assert } from '../util/assert.ts';
 import type { Crc32 } from '../util/crc32.ts';
@@ -18,7 +18,7 @@ import {
 } from './format.ts';
 
 const INITIAL_BYTES = 64 * 1024;
-/** A buffer that has grown beyond this for a large append is released afterwards. */
+/** A buffer that grows beyond this size for a large append is released afterward. */
 export const FRAME_KEEP_BYTES_MAX = 8 * 1024 * 1024;
 
 /** The size of `entries` in a frame. */
@@ -56,7 +56,7 @@ export class Frame {
     return alignFrame(this.#length);
   }
 
-  /** The size of its entries. */
+  /** The total size of the frame's entries. */
   get entriesLength(): number {
     return this.#length - FRAME_BYTES_MIN;
   }
@@ -68,7 +68,7 @@ export class Frame {
     return waiters;
   }
 
-  /** Empties the frame for reuse. `prevIndex` and `prevTerm` are those of the last entry in the log. */
+  /** Resets the frame for reuse. `prevIndex` and `prevTerm` identify the last entry in the log. */
   begin(hardState: HardState, prevIndex: number, prevTerm: number): void {
     assert(this.waiters.length === 0, 'log: a frame is reused while appends wait for it');
     if (this.#bytes.length > FRAME_KEEP_BYTES_MAX) {
@@ -80,7 +80,7 @@ export class Frame {
     this.rebase(prevIndex, prevTerm);
   }
 
-  /** Drops all entries, which were superseded before they were written. The next one follows `prevIndex`. */
+  /** Drops all entries because they were superseded before being written. The next entry follows `prevIndex`. */
   rebase(prevIndex: number, prevTerm: number): void {
     this.#prevIndex = prevIndex;
     this.#prevTerm = prevTerm;
@@ -104,7 +104,7 @@ export class Frame {
     this.#view = viewOf(grown);
   }
 
-  /** Adds an entry. {@link reserve} must have made room. */
+  /** Adds an entry. Call {@link reserve} first. */
   add(entry: Entry): void {
     this.#length = encodeEntry(this.#bytes, this.#view, this.#length, entry);
     this.entryCount++;

@@ -1,6 +1,6 @@
 /**
- * Opens a recovered log for writing: removes leftover files and makes the end of the log durable. Damaged logs are
- * rejected before (recover.ts).
+ * Opens a recovered log for writing: removes leftover files and makes the log's tail durable. Corrupt logs are rejected
+ * earlier, in recover.ts.
  */
 import { GrpcStatus, RosterError } from '../errors.ts';
 import { AssertionError, assert } from '../util/assert.ts';
@@ -24,15 +24,15 @@ import type { Segment } from './segments.ts';
 import { TermRuns } from './term-runs.ts';
 import { SEGMENT_BYTES, Wal, type WalOptions, type WalStart } from './wal.ts';
 
-/** Minimum size of a segment: a header, a little data and a seal. */
+/** Minimum segment size: enough for a header, a little data, and a seal. */
 export const SEGMENT_BYTES_MIN = 1024;
 
-/** The largest part of a medium that fails as a whole. */
+/** The largest unit of storage that fails as a whole. */
 const PAGE_BYTES = 4096;
 
 export type Opened = (error: Error | undefined, wal: Wal | undefined) => void;
 
-/** Creates a new, empty log where recovery found none. */
+/** Creates an empty log when recovery found none. */
 export function createWal(
   disk: LogDisk,
   empty: EmptyLog,
@@ -64,10 +64,10 @@ export function createWal(
 }
 
 /**
- * Continues a recovered log. What recovery has read may exist in the system's cache only: the previous process may have
- * been killed during a change, or stopped after a failed sync, when the cache shows bytes that are not on disk and that
- * no later sync writes. So names, the header of the spare segment and (unless the log was closed properly) the verified
- * part of the last segment are written again before anything relies on them.
+ * Reopens a recovered log. The data that recovery read might exist only in the page cache: the previous process may
+ * have been killed mid-change, or may have stopped after a failed sync, which leaves cached bytes that are not on disk
+ * and that no later sync writes. The directory entries, the spare segment's header, and (unless the log was closed
+ * cleanly) the verified part of the last segment are therefore rewritten before anything relies on them.
  */
 export function openWal(disk: LogDisk, recovered: Recovered, options: WalOptions, done: Opened): void {
   const segmentBytes = sizeOf(options);
@@ -106,7 +106,7 @@ function startOf(recovered: Recovered, segmentBytes: number): WalStart {
   return { identity, segmentBytes, segments, offset, spare, sequence, chain, hardState, terms };
 }
 
-/** Runs the steps one after the other, and stops at the first error. */
+/** Runs the steps sequentially and stops at the first error. */
 export function inOrder(steps: readonly ((next: Done) => void)[], done: Done): void {
   const [step, ...rest] = steps;
   if (step === undefined) done();
@@ -127,10 +127,10 @@ function nextPage(offset: number): number {
 }
 
 /**
- * Writes the last segment again, cut to its verified length and with its seals. Only existing data is copied, without
- * zeros for the rest of the file: the next large append goes to a new file, which is usually prepared already. `done`
- * gets the updated segments. On a full disk, which must not prevent a start, the verified bytes are overwritten in
- * place instead.
+ * Rewrites the last segment, truncated to its verified length and with its seals. Only existing data is copied, without
+ * zero-filling the rest of the file; the next large append goes to a new file, which is usually preallocated. `done`
+ * receives the updated segments. A full disk must not prevent startup, so in that case the verified bytes are
+ * overwritten in place instead.
  */
 function copyTail(
   disk: LogDisk,
@@ -164,7 +164,8 @@ function* sealedTail(disk: LogDisk, recovered: Recovered, sizeBytes: number): Ge
 }
 
 /**
- * The frames of the last segment in slices, verified again, because the cache may have lost them since they were read.
+ * Yields the last segment's frames in slices and verifies them again, because they might have been evicted from the
+ * cache since recovery read them.
  */
 function* verifiedTail(disk: LogDisk, { segments, tail }: Recovered): Generator<Uint8Array> {
   const name = segmentName(segments.at(-1)!.number);

@@ -1,7 +1,7 @@
 /**
- * Reads the log at start, and returns its content or the reason why it cannot be trusted. Changes nothing. An
- * incomplete write at the end is normal after a crash, but only if nothing written later exists anywhere. Otherwise the
- * disk has lost data that it had confirmed, and cutting the log there would silently lose acknowledged entries.
+ * Reads the log at startup and returns either its contents or the reason it cannot be trusted. Never modifies the disk.
+ * A torn write at the end is normal after a crash, but only if no later write exists anywhere. Otherwise the disk has
+ * lost data that it reported as durable, and truncating the log there would silently drop acknowledged entries.
  */
 import { AssertionError } from '../util/assert.ts';
 import type { Entry, HardState } from '../wire/stored.ts';
@@ -34,10 +34,10 @@ import type { Segment } from './segments.ts';
 import { type LogDamage, logDamage } from './verdict.ts';
 
 export interface RecoverOptions {
-  /** The expected cluster id. */
+  /** The expected cluster ID. */
   readonly clusterId?: bigint;
   readonly memberId?: bigint;
-  /** The last entry applied to the database: the log must reach it and have no gap after it. */
+  /** The last entry applied to the database. The log must reach this entry and have no gap after it. */
   readonly appliedIndex?: number;
 }
 
@@ -46,7 +46,7 @@ export interface RecoverProgress {
   readonly bytesTotal: number;
 }
 
-/** There is no log yet: {@link createWal} makes one. */
+/** No log exists yet; {@link createWal} creates one. */
 export interface EmptyLog {
   readonly kind: 'empty';
   readonly leftovers: readonly string[];
@@ -54,13 +54,11 @@ export interface EmptyLog {
 
 /** Where and how the log ends, for {@link openWal}. */
 export interface LogTail {
-  /** Where the next frame goes in the last segment: after the last frame, over the seal if there is one. */
+  /** Offset of the next frame in the last segment: right after the last frame, overwriting the seal if there is one. */
   readonly offset: number;
   readonly sequence: number;
   readonly chain: number;
-  /**
-   * Whether the last frame is known to be durable with nothing after it, so that the file can be continued as it is.
-   */
+  /** Whether the last frame is known to be durable with nothing after it, so that the file can be appended to as is. */
   readonly trusted: boolean;
   /** CRC of the verified bytes between the segment's header and `offset`. */
   readonly crc: number;
@@ -77,9 +75,11 @@ export interface Recovered {
   readonly prevIndex: number;
   readonly prevTerm: number;
   readonly lastIndex: number;
-  /** `commit` may be behind what the database has applied. For `refilling` see set-aside.ts. */
+  /** `commit` can lag behind the database's applied index. For `refilling`, see set-aside.ts. */
   readonly hardState: HardState;
-  /** Whether there was an incomplete write at the end, as after a crash. It was never acknowledged, and is ignored. */
+  /**
+   * Whether the log ended with a torn write, as it can after a crash. That write was never acknowledged and is ignored.
+   */
   readonly torn: boolean;
   readonly tail: LogTail;
   readonly segments: readonly Segment[];
@@ -88,7 +88,7 @@ export interface Recovered {
   readonly leftovers: readonly string[];
 }
 
-/** Yields regularly, so that a start does not block the event loop. The return value is the result. */
+/** Recovers the log. Yields progress regularly so that startup does not block the event loop. */
 export function* recover(
   disk: LogDisk,
   options: RecoverOptions = {},
@@ -121,7 +121,7 @@ interface Run {
 }
 
 /**
- * Whether only the header was ever written, and is damaged: the rest of the file is zeros, and the header is not all
+ * Whether the file contains nothing but a corrupt header: the header has nonzero bytes, and the rest of the file is all
  * zeros.
  */
 function hasOnlyABadHeader({ bytes }: LoadedSegment): boolean {
@@ -129,7 +129,7 @@ function hasOnlyABadHeader({ bytes }: LoadedSegment): boolean {
   return bytes.subarray(SEGMENT_HEADER_BYTES).every(isZero) && !bytes.subarray(0, SEGMENT_HEADER_BYTES).every(isZero);
 }
 
-/** A segment with a foreign header cannot have an incomplete frame at any position. */
+/** Torn-frame offset that matches nothing. A segment with a foreign header cannot contain a torn frame. */
 const NOWHERE = -1;
 
 class Recovery {
@@ -143,9 +143,9 @@ class Recovery {
   #identity: WalIdentity | undefined;
   #seed = 0;
   #expected: Expected | undefined;
-  /** The last segment with frames, or else the first one, and its valid frames. */
+  /** The last segment that has frames (or the first segment if none does), and its valid frames. */
   #last: LoadedSegment | undefined;
-  /** A segment that is no longer needed; its memory is reused. */
+  /** A segment that is no longer needed and whose buffer can be reused. */
   #worn: LoadedSegment | undefined;
   #lastRun: Run = { end: 0, frames: 0, sealed: false, indexMax: 0 };
   /** Whether only zeros follow those frames. */
@@ -255,8 +255,8 @@ class Recovery {
   }
 
   /**
-   * Detects a released segment that was renamed for reuse before more than a part of its new header was written: it has
-   * the old header, or the record behind it. The older file must be gone; otherwise this segment is damaged.
+   * Detects a released segment that was renamed for reuse but whose new header was not fully written, so it still has
+   * the old header or the old first record. The older file must no longer exist; otherwise this segment is corrupt.
    */
   #isRecycled({ header, bytes, view }: LoadedSegment): boolean {
     const first = decodeFrameHeader(bytes, view, SEGMENT_HEADER_BYTES, this.#seed, this.#disk.crc32);
@@ -290,7 +290,10 @@ class Recovery {
     return undefined;
   }
 
-  /** Replays a frame with the expected number. Returns what is wrong with it, as the end of a sentence. */
+  /**
+   * Replays a frame that has the expected sequence number. If the frame is invalid, returns a description that
+   * completes an error message.
+   */
   #accept({ header, payload }: WholeFrame): string | undefined {
     if (this.#expected !== undefined && header.chain !== this.#expected.chain)
       return 'does not follow the previous record';
@@ -307,13 +310,13 @@ class Recovery {
     this.#torn = rest.used;
   }
 
-  /** Handles a segment without frames: it is the prepared next segment, or of no use. */
+  /** Handles a segment without frames, which is either the preallocated next segment or a leftover. */
   #dropUnused(segment: LoadedSegment, named: boolean, rest: Remainder): void {
     this.#torn ||= rest.used;
     if (named && !rest.used && this.#last!.number + 1 === segment.number) {
       this.#spare = { number: segment.number, sizeBytes: segment.bytes.length };
     } else {
-      // Highest number first, so that a crash in between leaves no gap.
+      // Remove the highest number first, so that a crash partway through leaves no gap.
       this.#leftovers.unshift(segment.name);
     }
     this.#worn = segment;

@@ -9,7 +9,7 @@ export class Replay {
   /** The log begins after this entry. */
   prevIndex = 0;
   prevTerm = 0;
-  /** The entries from prevIndex + 1 on. */
+  /** The entries from prevIndex + 1 onward. */
   readonly entries: Entry[] = [];
   /** The highest index in the last replayed frame; 0 if it had no entries. */
   frameIndexMax = 0;
@@ -19,12 +19,13 @@ export class Replay {
     return this.prevIndex + this.entries.length;
   }
 
-  /** Replays a frame. Returns what is wrong with it, as the end of a sentence, or undefined. */
+  /** Replays a frame. If the frame is invalid, returns a description that completes an error message. */
   apply({ kind, refilling }: FrameHeader, payload: Uint8Array): string | undefined {
     const decoded = decodePayload(payload);
     if (decoded === undefined) return 'has a valid checksum but cannot be parsed';
     const { state, entries } = decoded;
-    // If a frame overwrites entries from before the first frame, those entries had been released when it was written.
+    // If a frame overwrites entries that precede the first frame, those entries had already been released when it was
+    // written.
     const before = state.prevIndex < this.prevIndex;
     if (!this.#begun || kind === FrameKind.RESET || before) this.#beginAfter(state.prevIndex, state.prevTerm);
     const term = this.#termOf(state.prevIndex);

@@ -1,6 +1,6 @@
 /**
- * Reads one segment: its header, the valid frames at its start, and anything after them that looks like a frame.
- * recover.ts interprets the findings. Works in slices, as a generator.
+ * Reads one segment: its header, its leading valid frames, and anything after them that looks like a frame. recover.ts
+ * interprets the results. The functions are generators that work in slices.
  */
 import { allocateBytes, bytesEqual } from '../util/bytes.ts';
 import type { LogDisk } from './disk.ts';
@@ -19,11 +19,11 @@ import {
   viewOf,
 } from './format.ts';
 
-/** Bytes read or examined between two yields. */
+/** Bytes read or scanned between yields. */
 export const SCAN_SLICE_BYTES = 1024 * 1024;
 
 const WORD_BYTES = 4;
-/** FRAME_MAGIC as a word in the byte order of this processor. */
+/** FRAME_MAGIC as a word in native byte order. */
 const MAGIC_WORD = new Uint32Array(new Uint8Array([0, 8, 16, 24].map((shift) => FRAME_MAGIC >>> shift)).buffer)[0]!;
 
 /** A whole segment in memory. */
@@ -32,19 +32,21 @@ export interface LoadedSegment {
   readonly name: string;
   readonly bytes: Uint8Array;
   readonly view: DataView;
-  /** For each piece of SCAN_SLICE_BYTES, whether it has only zeros. */
+  /** For each slice of SCAN_SLICE_BYTES, whether it is all zeros. */
   readonly blank: readonly boolean[];
-  /** Undefined when its checksum is wrong. */
+  /** Undefined on a checksum mismatch. */
   readonly header: SegmentHeader | undefined;
 }
 
-/** The properties of the next valid frame. Undefined at the start of a log whose older segments were released. */
+/**
+ * The expected properties of the next valid frame. Undefined at the start of a log whose older segments were released.
+ */
 export interface Expected {
   readonly sequence: number;
   readonly chain: number;
 }
 
-/** A frame with correct checksums. */
+/** A frame with valid checksums. */
 export interface WholeFrame {
   readonly header: FrameHeader;
   readonly payload: Uint8Array;
@@ -53,8 +55,8 @@ export interface WholeFrame {
 }
 
 /**
- * Reads segment `number` completely. Throws the disk's errors. `worn` is a segment that is no longer needed, whose
- * memory is reused if it fits.
+ * Reads all of segment `number`. Throws on I/O errors. `reusable` is a segment that is no longer needed; its buffer is
+ * reused if the size matches.
  */
 export function* loadSegment(disk: LogDisk, number: number, worn?: LoadedSegment): Generator<number, LoadedSegment> {
   const name = segmentName(number);
@@ -66,7 +68,7 @@ export function* loadSegment(disk: LogDisk, number: number, worn?: LoadedSegment
   const blank: boolean[] = [];
   for (let at = 0; at < sizeBytes; at += SCAN_SLICE_BYTES) {
     const place = bytes.subarray(at, Math.min(at + SCAN_SLICE_BYTES, sizeBytes));
-    // Most of a new segment is zeros at its end. Memory that was never written to is zero, and uses no RAM.
+    // A new segment is mostly trailing zeros. Skip copying them: untouched memory is already zero and uses no RAM.
     const inPlace = blank.at(-1) !== true;
     const slice = inPlace ? place : scratch.subarray(0, place.length);
     const got = disk.read(name, at, slice);
@@ -82,8 +84,8 @@ export function* loadSegment(disk: LogDisk, number: number, worn?: LoadedSegment
 }
 
 /**
- * The frame at `at`, if it is valid and has the expected number. The payload is a copy, so that entries do not keep the
- * whole segment in memory.
+ * Returns the frame at `at` if it is valid and has the expected sequence number. The payload is copied so that entries
+ * do not keep the whole segment in memory.
  */
 export function readFrame(
   disk: LogDisk,
@@ -103,27 +105,32 @@ export function readFrame(
   return disk.crc32(payload) === header.payloadCrc ? { header, payload, end } : undefined;
 }
 
-/** What must follow `header`. A seal has no number and is not part of the chain. */
+/**
+ * Returns the expected properties of the frame after `header`. A seal consumes no sequence number and is not part of
+ * the chain.
+ */
 export function expectedAfter(header: FrameHeader): Expected {
   const { kind, sequence, chain, crc } = header;
   return kind === FrameKind.SEAL ? { sequence, chain } : { sequence: sequence + 1, chain: crc };
 }
 
-/** What follows the valid frames. */
+/** Describes the bytes after the valid frames. */
 export interface Remainder {
-  /** A frame that cannot be there after an ordinary crash: the log is damaged before it. */
+  /** A frame that an ordinary crash cannot explain, which means that the log is corrupt before it. */
   readonly contradiction: { readonly offset: number; readonly sequence: number } | undefined;
-  /** Whether there are only zeros. */
+  /** Whether the remainder is all zeros. */
   readonly zero: boolean;
-  /** Whether the next or a later frame is there, so that the file must not be continued as if it were empty. */
+  /**
+   * Whether the next frame or a later one is present, in which case the file must not be reused as if it were empty.
+   */
   readonly used: boolean;
 }
 
 /**
- * Searches `segment` from `from`, after the valid frames, for other frames of the same segment. Checks only their
- * headers, which have their own checksum: a header proves that its write was started, and so that all earlier writes
- * were durable. `torn` is the offset at which the next frame, `sequence`, may be incomplete. A seal that confirms the
- * end of the valid frames is no contradiction, wherever it is.
+ * Scans `segment` from `from`, after the valid frames, for other frames of the same segment. Checks only their headers,
+ * which have their own checksum: a header proves that its write started, and therefore that all earlier writes were
+ * durable. `torn` is the offset at which the next frame, `sequence`, is allowed to be incomplete. A seal that confirms
+ * the end of the valid frames is not a contradiction, regardless of its position.
  */
 export function* scanRemainder(
   disk: LogDisk,
@@ -155,7 +162,7 @@ export function* scanRemainder(
     at = skipToMagic(bytes, at, sliceEnd);
     if (at === sliceEnd) continue;
     const header = decodeFrameHeader(bytes, view, at, seed, disk.crc32);
-    // An earlier frame here is data: somebody has stored a copy of this very log.
+    // An earlier frame at this position is just user data: a client stored a copy of this log.
     const isOfRun = header?.kind === FrameKind.SEAL && header.sequence === sequence;
     if (header !== undefined && header.segment === segment.number && header.sequence >= sequence && !isOfRun) {
       used = true;
@@ -169,8 +176,8 @@ export function* scanRemainder(
 }
 
 /**
- * The first position from `from` on that is not zero, or `to`. A function of its own, because generators run many times
- * slower.
+ * Returns the first nonzero position at or after `from`, or `to` if there is none. This is a separate function because
+ * the loop runs many times slower inside a generator.
  */
 function skipZeros(view: DataView, from: number, to: number): number {
   const step = FRAME_ALIGNMENT_BYTES;
@@ -180,8 +187,8 @@ function skipZeros(view: DataView, from: number, to: number): number {
 }
 
 /**
- * The first position from `from` on with the magic number of a frame, or `to`. All are multiples of
- * FRAME_ALIGNMENT_BYTES.
+ * Returns the first position at or after `from` that holds the frame magic number, or `to` if there is none. All
+ * positions are multiples of FRAME_ALIGNMENT_BYTES.
  */
 function skipToMagic(bytes: Uint8Array, from: number, to: number): number {
   const words = new Uint32Array(bytes.buffer, bytes.byteOffset + from, (to - from) / WORD_BYTES);

@@ -1,6 +1,6 @@
 /**
- * The files of the log: the current segment, the next one (prepared in the background or reused from a released one),
- * and older ones until their entries are released.
+ * Manages the log's segment files: the current segment, the next one (preallocated in the background or recycled from a
+ * released segment), and older segments until their entries are released.
  */
 import { RosterError } from '../errors.ts';
 import { assert } from '../util/assert.ts';
@@ -14,17 +14,17 @@ import {
   type WalIdentity,
 } from './format.ts';
 
-/** Segment numbers have 32 bits in a frame, which lasts 136 years at one segment of 64 MiB a second. */
+/** A frame stores the segment number in 32 bits, which lasts 136 years at one 64 MiB segment per second. */
 export const SEGMENT_NUMBER_MAX = 0xffff_ffff;
 
-/** Released segments kept for reuse as the next one. */
+/** Number of released segments kept for recycling. */
 const RECYCLED_SEGMENTS = 1;
 
 /** A segment with at least one durable frame. */
 export interface Segment {
   readonly number: number;
   readonly sizeBytes: number;
-  /** The highest index ever written to it, superseded entries included; 0 without entries. */
+  /** The highest index ever written to the segment, including superseded entries; 0 if it has no entries. */
   indexMax: number;
 }
 
@@ -39,20 +39,20 @@ export interface SegmentsStart {
   readonly segmentBytes: number;
   /** Oldest first, at least one. The last one is the current segment, and may have no frames yet. */
   readonly segments: readonly Segment[];
-  /** Where the next frame goes in the current segment. */
+  /** Offset of the next frame in the current segment. */
   readonly offset: number;
   readonly spare: Spare | undefined;
 }
 
 export interface SegmentEvents {
-  /** There may be room now for a frame that did not fit. */
+  /** Called when there might be room for a frame that did not fit. */
   onRoom(): void;
   /**
-   * Called with an error of code NoSpace when the next segment cannot be created, and with undefined when it can be
+   * Called with a NoSpace error when the next segment cannot be created, and with undefined once creation succeeds
    * again.
    */
   onSpace(error: RosterError | undefined): void;
-  /** The disk failed; this is final. */
+  /** Called when the disk fails. The failure is permanent. */
   onFailure(error: Error): void;
 }
 
@@ -62,11 +62,11 @@ export class Segments {
   readonly #identity: WalIdentity;
   readonly #segmentBytes: number;
   readonly #held: Segment[];
-  /** The current segment; it is in #held once its first frame is durable. */
+  /** The current segment. It is added to #retained once its first frame is durable. */
   #active: Segment;
   #offset: number;
   #spare: Spare | undefined;
-  /** Bytes that a waiting frame needs and neither the current segment nor the next one has. */
+  /** Segment size required by a waiting frame that fits in neither the current segment nor the next. */
   #wantedBytes = 0;
   #releasedIndex = 0;
   #spaceError: RosterError | undefined;
@@ -92,7 +92,7 @@ export class Segments {
     return this.#active.number;
   }
 
-  /** Where the next frame goes in it. */
+  /** Offset of the next frame in the current segment. */
   get offset(): number {
     return this.#offset;
   }
@@ -107,20 +107,20 @@ export class Segments {
     return this.#held.length;
   }
 
-  /** Why there is no next segment, if the reason is a lack of space. */
+  /** Set if the next segment could not be created because the disk is full. */
   get spaceError(): RosterError | undefined {
     return this.#spaceError;
   }
 
-  /** Bytes available for frames without another file. */
+  /** Bytes available for frames before another file is needed. */
   get roomBytes(): number {
     const spare = this.#spare === undefined ? 0 : this.#spare.sizeBytes - SEGMENT_HEADER_BYTES - SEALS_BYTES;
     return Math.max(0, this.#active.sizeBytes - this.#offset - SEALS_BYTES) + spare;
   }
 
   /**
-   * Whether a frame of `bytes` (padded) fits into the current segment, or into the next one, which then becomes
-   * current. If not, `onRoom` is called when it may. Every segment reserves space for its seals.
+   * Whether a frame of `bytes` (padded) fits in the current segment or in the next one, which then becomes current. If
+   * not, `onRoom` is called when it might fit. Every segment reserves space for its seals.
    */
   fits(bytes: number): boolean {
     if (this.#offset + bytes + SEALS_BYTES <= this.#active.sizeBytes) return true;
@@ -138,7 +138,7 @@ export class Segments {
     return false;
   }
 
-  /** A frame of `bytes` (padded) with entries up to `indexMax` is durable at `offset`. */
+  /** Records that a frame of `bytes` (padded), with entries up to `indexMax`, is durable at `offset`. */
   written(bytes: number, indexMax: number): void {
     this.#offset += bytes;
     if (this.#held.at(-1) !== this.#active) this.#held.push(this.#active);
@@ -146,18 +146,18 @@ export class Segments {
     this.maintain();
   }
 
-  /** The log was reset: earlier segments are no longer needed. */
+  /** Called after a log reset, which makes earlier segments unnecessary. */
   forgetEntries(): void {
     for (const segment of this.#held) segment.indexMax = 0;
   }
 
-  /** Entries up to `index` are no longer needed. */
+  /** Marks entries up to `index` as no longer needed. */
   release(index: number): void {
     if (index > this.#releasedIndex) this.#releasedIndex = index;
     this.maintain();
   }
 
-  /** Tries to create the next segment again after a lack of space. */
+  /** Retries creating the next segment after running out of space. */
   retrySpace(): void {
     if (this.#spaceError === undefined) return;
     this.#spaceRetry = true;
@@ -179,18 +179,18 @@ export class Segments {
     else if (wanting && (!full || this.#spaceRetry)) this.#create();
   }
 
-  /** Completes the running task and starts no more. */
+  /** Waits for the running task and starts no new tasks. */
   close(done: () => void): void {
     this.#closing = done;
     if (!this.#busy) done();
   }
 
-  /** Starts no more tasks. */
+  /** Prevents new tasks from starting. */
   stop(): void {
     this.#stopped = true;
   }
 
-  /** The number of oldest segments without needed entries. The last one with frames is always kept. */
+  /** Counts the oldest segments whose entries have all been released. The last segment with frames is always kept. */
   #releasedCount(): number {
     let count = 0;
     while (count < this.#held.length - 1 && this.#held[count]!.indexMax <= this.#releasedIndex) count++;
@@ -234,8 +234,8 @@ export class Segments {
   }
 
   /**
-   * Reuses the oldest file as the next segment. Between the rename and the write of its header, the header has another
-   * number, which recovery treats as an empty segment.
+   * Recycles the oldest file as the next segment. Between the rename and the header write, the header has a different
+   * number, and recovery treats such a file as an empty segment.
    */
   #recycleOldest(): void {
     const done = this.#begin();
@@ -258,7 +258,7 @@ export class Segments {
     const sizeBytes = Math.max(this.#segmentBytes, this.#wantedBytes);
     this.#spare = undefined;
     const created = (error?: Error) => {
-      // While the log closes, the disk may have created nothing.
+      // While the log is closing, the disk might have skipped creating the file.
       if (error === undefined && this.#closing === undefined) this.#adopt({ number, sizeBytes });
       done(error);
     };

@@ -1,8 +1,8 @@
 /**
- * Replaces a damaged log in a cluster: renames its files, so that they can be examined, and creates a new log that
- * begins after the applied state and must be refilled from the other members. Callers must check that the damage allows
- * it (verdict.ts) and that the other members form a majority (Raft's canRefill). In a cluster of one the log is lost,
- * which only the operator may accept.
+ * Replaces a corrupt log on a cluster member. Renames the old files so that they can be inspected, and creates a new
+ * log that starts after the applied state and must be refilled from the other members. Callers must check that the type
+ * of corruption allows this (damage.ts) and that the other members form a quorum (Raft's canRefill). In a single-member
+ * cluster the log is lost, which only the operator can approve.
  */
 import { assert } from '../util/assert.ts';
 import type { HardState } from '../wire/stored.ts';
@@ -23,13 +23,13 @@ import { Frame } from './frame.ts';
 import { inOrder, sizeOf } from './open.ts';
 import type { WalOptions } from './wal.ts';
 
-/** Limit on the damaged logs to keep. Older ones are removed. */
+/** Maximum number of corrupt logs to keep. Older ones are removed. */
 export const DAMAGED_LOGS_MAX = 2;
 
 const SET_ASIDE = /^[0-9a-f]{13}\.wal\.damaged-([0-9]+)$/;
 
 export interface NewLog {
-  /** The identity of the new log: the same cluster and member, and a new random `nonce`, not 0n. */
+  /** The new log's identity: the same cluster and member, with a new random, nonzero `nonce`. */
   readonly identity: WalIdentity;
   /** Index and term of the last entry applied to the database; 0 and 0 if there is none. */
   readonly index: number;
@@ -50,10 +50,10 @@ export function readIdentity(disk: LogDisk): WalIdentity | undefined {
 }
 
 /**
- * Replaces the damaged log. When `done` is called without an error, `recover` finds an empty log after entry `index` of
- * `term`, with a hard state that has `refilling` set. A crash in between leaves the damaged log, perhaps with a gap, so
- * that this runs again. `suffix` is appended to the names of the old files. Fails with NoSpace, and changes nothing,
- * when there is no room for a segment.
+ * Replaces the corrupt log. Once `done` is called without an error, `recover` finds an empty log after entry `index` of
+ * `term`, with `refilling` set in its hard state. A crash partway through leaves the corrupt log, possibly with a gap,
+ * so this runs again. `suffix` is appended to the old file names. Fails with NoSpace, without changing anything, if
+ * there is no room for a segment.
  */
 export function setAside(
   disk: LogDisk,
@@ -66,7 +66,7 @@ export function setAside(
   const numbers = names.map(segmentNumber).filter((number) => number !== undefined);
   const set = 1 + Math.max(0, ...names.map(setOf));
   const suffix = `.damaged-${set}`;
-  // The gap before the new segment keeps the remaining old ones from being taken for a valid log.
+  // The gap before the new segment prevents any remaining old segments from being mistaken for a valid log.
   const number = numbers.length === 0 ? 1 : Math.max(...numbers) + 2;
   const sizeBytes = sizeOf(options);
   const outdated = names.filter((name) => setOf(name) > 0 && setOf(name) <= set - DAMAGED_LOGS_MAX);
@@ -78,7 +78,7 @@ export function setAside(
   inOrder(steps, (error) => done(error, suffix));
 }
 
-/** The number of the damaged log that the file belongs to; 0 for other files. */
+/** Returns the number of the set-aside log that the file belongs to, or 0 for other files. */
 function setOf(name: string): number {
   return Number(SET_ASIDE.exec(name)?.[1] ?? 0);
 }
@@ -94,7 +94,7 @@ function* firstSegment(disk: LogDisk, log: NewLog, number: number, sizeBytes: nu
   reset.kind = FrameKind.RESET;
   const { bytes, crc } = reset.finish({ segment: number, sequence: 1, chain: FIRST_CHAIN }, seed, disk.crc32);
   yield bytes;
-  // The new log is complete and sealed, so that the next start need not write it again.
+  // Seal the new log so that the next startup does not have to rewrite it.
   const seal = new Frame(hardState);
   seal.begin(hardState, index, term);
   seal.kind = FrameKind.SEAL;

@@ -1,10 +1,8 @@
-/**
- * The term of each index in the log, stored as runs of equal terms. An append needs the term of the entry before it.
- */
+/** Run-length encoding of the term of each log index. An append needs the term of the preceding entry. */
 import { assert } from '../util/assert.ts';
 
 export class TermRuns {
-  /** First index of each run, ascending. A run ends where the next one begins, the last one at `lastIndex`. */
+  /** First index of each run, ascending. A run ends where the next one begins; the last run ends at `lastIndex`. */
   readonly #starts: number[] = [];
   readonly #terms: number[] = [];
   #lastIndex = 0;
@@ -35,7 +33,7 @@ export class TermRuns {
     return this.#terms[run]!;
   }
 
-  /** Sets the term of `index`, at most one past the last, and drops all later ones. */
+  /** Sets the term of `index`, which can be at most one past the last index, and drops all later indexes. */
   append(index: number, term: number): void {
     assert(index > this.firstIndex && index <= this.#lastIndex + 1, `log: entry ${index} after ${this.#lastIndex}`);
     while (this.#starts.at(-1)! >= index) {
@@ -49,7 +47,7 @@ export class TermRuns {
     this.#terms.push(term);
   }
 
-  /** The log now begins after entry `index` of `term`. */
+  /** Resets the log to start after entry `index` of `term`. */
   reset(index: number, term: number): void {
     this.#starts.length = 0;
     this.#terms.length = 0;

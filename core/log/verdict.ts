@@ -1,4 +1,4 @@
-/** The possible faults of a log, as a value with position, reason and a message for the operator. */
+/** Describes log corruption as a value: its position, its reason, and a message for the operator. */
 import { GrpcStatus, RosterError } from '../errors.ts';
 
 /**
@@ -28,24 +28,24 @@ export type DamageReason =
   | 'gap-after-database';
 
 /**
- * The log cannot be used as it is. Nothing on disk was changed, and nothing may be: it can contain acknowledged
- * entries.
+ * The log cannot be used as is. Nothing on disk has been changed, and nothing must be, because the log can contain
+ * acknowledged entries.
  */
 export interface LogDamage {
   readonly kind: 'damaged';
   readonly reason: DamageReason;
-  /** File name of the segment; empty if the whole log is concerned. */
+  /** The segment's file name, or empty if the whole log is affected. */
   readonly file: string;
   /** Offset in that file. */
   readonly offset: number;
-  /** A sentence without a full stop. */
+  /** A sentence without a trailing period. */
   readonly message: string;
 }
 
 /**
- * Whether the member may continue with a new log and fetch the content from the other members: only when the content is
- * lost, and not merely unavailable (another version, another directory, a read error that may be temporary). Raft's
- * canRefill tells whether there are enough other members.
+ * Whether the member can continue with a new log and fetch the contents from the other members. This is allowed only if
+ * the contents are lost rather than merely unavailable (a different version, the wrong directory, or a possibly
+ * transient read error). Raft's canRefill determines whether there are enough other members.
  */
 export function isRefillable({ reason }: LogDamage): boolean {
   return reason !== 'foreign' && reason !== 'newer-version' && reason !== 'unreadable';
@@ -55,7 +55,7 @@ export function logDamage(reason: DamageReason, file: string, offset: number, me
   return { kind: 'damaged', reason, file, offset, message };
 }
 
-/** The fault as an error to stop with. */
+/** Converts the damage to a fatal error. */
 export function damageError(damage: LogDamage): RosterError {
   return new RosterError('Corrupt', GrpcStatus.DATA_LOSS, `write-ahead log: ${damage.message}`);
 }

@@ -1,7 +1,7 @@
 /**
- * The write-ahead log: appends become frames, and each frame is one durable write. One write is pending at a time, and
- * appends that arrive meanwhile share the next one (group commit). Files are managed in segments.ts, and read at start
- * in recover.ts. Created by openWal or createWal (open.ts).
+ * The write-ahead log. Appends are batched into frames, and each frame is one durable write. Only one write is in
+ * flight at a time, and appends that arrive in the meantime share the next write (group commit). segments.ts manages
+ * the files, and recover.ts reads them at startup. Created by openWal or createWal (open.ts).
  */
 import type { RosterError } from '../errors.ts';
 import { assert } from '../util/assert.ts';
@@ -22,14 +22,12 @@ import type { TermRuns } from './term-runs.ts';
 
 /** etcd's segment size (server/storage/wal: SegmentSizeBytes). */
 export const SEGMENT_BYTES = 64 * 1024 * 1024;
-/**
- * Appends are merged into one write up to this size. Beyond it, a longer write would only delay the acknowledgement.
- */
+/** Appends are merged into one write up to this size. A larger write would only delay the acknowledgment. */
 export const FRAME_BYTES_MAX = 4 * 1024 * 1024;
-/** Limit on the entries of one append; raft's batches are far smaller. */
+/** Maximum total entry size per append. Raft's batches are far smaller. */
 export const APPEND_BYTES_MAX = 512 * 1024 * 1024;
 /**
- * Limit on the bytes waiting for the disk. Raft's own limit on uncommitted entries is lower, so exceeding this one is a
+ * Maximum number of bytes queued for the disk. Raft's own limit on uncommitted entries is lower, so exceeding this is a
  * bug.
  */
 export const QUEUED_BYTES_MAX = 1024 * 1024 * 1024;
@@ -40,15 +38,15 @@ export interface WalOptions {
   readonly appendBytesMax?: number;
   readonly queuedBytesMax?: number;
   /**
-   * Called with an error of code NoSpace when the next segment cannot be created, usually well before the current one
-   * is full; with undefined when it can be again (see {@link Wal.retrySpace}).
+   * Called with a NoSpace error when the next segment cannot be created, usually well before the current segment is
+   * full, and with undefined once creation succeeds again (see {@link Wal.retrySpace}).
    */
   readonly onSpace?: (error: RosterError | undefined) => void;
 }
 
-/** Where a log continues. */
+/** The state from which a log resumes. */
 export interface WalStart extends SegmentsStart {
-  /** The number of the next frame. */
+  /** The next frame's sequence number. */
   readonly sequence: number;
   /** Checksum of the last frame. */
   readonly chain: number;
@@ -58,7 +56,7 @@ export interface WalStart extends SegmentsStart {
 
 /** Counters since the log was opened, for metrics. */
 export interface WalCounters {
-  /** Durable writes of frames. */
+  /** Number of durable frame writes. */
   writes: number;
   bytesWritten: number;
   entries: number;
@@ -73,9 +71,7 @@ export class Wal {
   readonly #frameBytesMax: number;
   readonly #appendBytesMax: number;
   readonly #queuedBytesMax: number;
-  /**
-   * Frames that are not durable yet, in order. The first may be being written; the last one accepts further appends.
-   */
+  /** Frames that are not durable yet, in order. The first might be in flight; the last accepts additional appends. */
   readonly #queue: Frame[] = [];
   #idleFrame: Frame | undefined;
   #inFlight = false;
@@ -115,7 +111,7 @@ export class Wal {
     return this.#terms.lastIndex;
   }
 
-  /** Bytes waiting for the disk. */
+  /** Bytes queued for the disk. */
   get queuedBytes(): number {
     return this.#queuedBytes;
   }
@@ -125,7 +121,7 @@ export class Wal {
     return this.#segments.spaceError !== undefined;
   }
 
-  /** Bytes that can be appended without another file. */
+  /** Bytes that can be appended before another file is needed. */
   get roomBytes(): number {
     return Math.max(0, this.#segments.roomBytes - this.#queuedBytes);
   }
@@ -136,10 +132,10 @@ export class Wal {
   }
 
   /**
-   * Appends `entries` (consecutive; the first follows the last one in the log, or overwrites from its index on) and the
-   * new hard state, if it has changed. Copies the entries. `done` without an error means that all of it, and everything
-   * appended before, is durable. An error means that the disk has failed: nothing becomes durable any more, and the
-   * process must stop. After a failure, `done` is called before this returns; otherwise never.
+   * Appends `entries` and, if it has changed, the hard state. The entries must be consecutive; the first either follows
+   * the log's last entry or overwrites the log from its index onward. The entries are copied. If `done` receives no
+   * error, this append and all earlier appends are durable. An error means that the disk has failed: nothing more will
+   * become durable, and the process must stop. `done` is called synchronously only if the disk has already failed.
    */
   append(entries: readonly Entry[], hardState: HardState | undefined, done: Done): void {
     assert(this.#closing === undefined && !this.#closed, 'log: append after close');
@@ -158,8 +154,8 @@ export class Wal {
   }
 
   /**
-   * Records the commit index without a write of its own: it is included in the next append or `close`. Losing it does
-   * no harm, because the leader sends it again (Raft paper, 5.3).
+   * Records the commit index without a dedicated write; it is included in the next append or in `close`. Losing it is
+   * harmless, because the leader resends it (Raft paper, 5.3).
    */
   noteCommit(commit: number): void {
     assert(commit <= this.lastIndex, `log: commit ${commit} is beyond the last entry ${this.lastIndex}`);
@@ -170,8 +166,8 @@ export class Wal {
   }
 
   /**
-   * Drops the whole log and continues after entry `index` of `term`, because a durable snapshot has replaced it (Raft
-   * paper, section 7). `done` as in append.
+   * Discards the whole log and continues after entry `index` of `term`, because a durable snapshot has replaced it
+   * (Raft paper, section 7). `done` behaves as in append.
    */
   reset(index: number, term: number, hardState: HardState, done: Done): void {
     assert(this.#closing === undefined && !this.#closed, 'log: reset after close');
@@ -188,8 +184,9 @@ export class Wal {
   }
 
   /**
-   * Entries up to `index` are durable elsewhere. Segments without others are reused or deleted in the background. What
-   * remains in the last of them is still returned by the next recovery.
+   * Releases the entries up to `index`, which are durable elsewhere. Segments that contain only released entries are
+   * recycled or deleted in the background. The next recovery still returns any released entries in the segments that
+   * remain.
    */
   release(index: number): void {
     assert(index <= this.lastIndex, `log: release of ${index} beyond the last entry ${this.lastIndex}`);
@@ -197,14 +194,14 @@ export class Wal {
     this.#segments.release(index);
   }
 
-  /** Tries to create the next segment again after a lack of space. `release` does the same when it frees a file. */
+  /** Retries creating the next segment after running out of space. `release` does the same when it frees a file. */
   retrySpace(): void {
     this.#segments.retrySpace();
   }
 
   /**
-   * Completes all appends, and records that the end of the log is complete, so that the next start need not verify it.
-   * Does not close the disk. Appends that wait for space fail. Call it once; nothing may be appended afterwards.
+   * Completes all appends and seals the log, so that the next startup does not have to verify its tail. Does not close
+   * the disk. Appends that are waiting for space fail. Call it only once, and do not append afterward.
    */
   close(done: Done): void {
     assert(this.#closing === undefined && !this.#closed, 'log: closed twice');
@@ -213,7 +210,7 @@ export class Wal {
     this.#finishClose();
   }
 
-  /** The frame that accepts further appends, if there is one. */
+  /** Returns the frame that accepts additional appends, if there is one. */
   #openFrame(): Frame | undefined {
     const last = this.#queue.at(-1);
     return last === undefined || (this.#inFlight && this.#queue.length === 1) ? undefined : last;
@@ -238,7 +235,7 @@ export class Wal {
     const terms = this.#terms;
     assert(first.index > this.#hardState.commit, `log: entry ${first.index} overwrites a committed one`);
     assert(first.index <= terms.lastIndex + 1, `log: entry ${first.index} after ${terms.lastIndex}`);
-    // The entry before a frame's first one must be recorded first, so that a log can begin with any frame.
+    // A frame must record the entry that precedes its first entry, so that a log can start at any frame.
     const supersedes = frame.entryCount === 0 || first.index <= frame.prevIndex + 1;
     if (supersedes && frame.kind === FrameKind.APPEND) {
       this.#queuedBytes -= frame.entriesLength;
@@ -262,7 +259,7 @@ export class Wal {
     frame.hardState = this.#hardState;
   }
 
-  /** A commit index never decreases, and a refill ends only explicitly (see HardState). */
+  /** The commit index never decreases, and a refill ends only explicitly (see HardState). */
   #merged({ term, vote, commit, refilling }: HardState): HardState {
     const before = this.#hardState;
     const life = refilling ?? before.refilling ?? 0n;
@@ -312,14 +309,14 @@ export class Wal {
     this.counters.entries += frame.entryCount;
     if (frame.kind === FrameKind.RESET) this.#segments.forgetEntries();
     this.#segments.written(frame.paddedLength, frame.indexMax);
-    // Starts the next write before the callbacks, so that both run in parallel.
+    // Start the next write before running the callbacks, so that the two overlap.
     this.#pump();
     const waiters = frame.takeWaiters();
     this.#idleFrame = frame;
     for (const done of waiters) done();
   }
 
-  /** The disk has failed: fails all pending appends, and writes nothing more. */
+  /** Handles a disk failure: fails all pending appends and stops writing. */
   #fail(error: Error): void {
     if (this.#failure !== undefined) return;
     this.#failure = error;
@@ -330,7 +327,7 @@ export class Wal {
     for (const done of waiters) done(error);
   }
 
-  /** While closing, appends that wait for a segment that cannot be created would wait for ever. */
+  /** While closing, fails the appends that need a segment that cannot be created. They would otherwise wait forever. */
   #giveUpWhenFull(): void {
     const error = this.#segments.spaceError;
     if (this.#closing === undefined || this.#inFlight || this.#queue.length === 0 || error === undefined) return;
@@ -352,7 +349,7 @@ export class Wal {
     this.#write(seal, false, (error) => (error === undefined ? this.#writeWitness(seal, finish) : finish(error)));
   }
 
-  /** Writes the copy of the seal, if there is one. */
+  /** Writes the seal's copy if the segment has room for it. */
   #writeWitness(seal: Frame, done: Done): void {
     const { activeNumber, activeBytes, offset } = this.#segments;
     const at = witnessOffset(activeBytes);

@@ -1,6 +1,6 @@
 /**
  * The interface between the node driver and the replicated state machine (implemented by core/apply). Applying entries
- * is deterministic: the same entries in the same order give the same state and results on every member.
+ * is deterministic: the same entries in the same order produce the same state and results on every member.
  */
 import type { RosterError } from '../errors.ts';
 import type { ConfChange } from '../raft/conf-change.ts';
@@ -11,7 +11,7 @@ import type { V2Answer } from '../v2/node.ts';
 import type * as m from '../wire/messages.ts';
 import type { InternalRequest, LeaseCheckpoint, MemberChange } from '../wire/stored.ts';
 
-/** What applying an entry answers, by the field of its request that is set. Headers have only their `revision`. */
+/** The result of applying an entry, keyed by the request field that is set. Headers contain only `revision`. */
 export interface Results {
   put: m.PutResponse;
   delete_range: m.DeleteRangeResponse;
@@ -50,21 +50,21 @@ export interface Done {
   header: m.ResponseHeader;
 }
 
-/** A request as it is proposed: the node adds the id. */
+/** A request as submitted for proposal. The node adds the ID. */
 export type ProposedRequest = Omit<InternalRequest, 'id'>;
 
 /** The result of a request or a membership change, or the error that every replica computes. */
 export type ResultOf<Request> = Results[keyof Request & keyof Results] | RosterError;
 export type ApplyResult = ResultOf<Results>;
 
-/** A position in the log, and the configuration there. */
+/** A log position and the cluster configuration at that position. */
 export interface StatePoint {
   readonly index: number;
   readonly term: number;
   readonly conf: ConfState;
 }
 
-/** What only the leader knows about the members, itself included. */
+/** The leader's view of all members, including itself. */
 export interface ClusterView {
   /** The last entry in the leader's log. */
   readonly lastIndex: number;
@@ -74,30 +74,30 @@ export interface ClusterView {
   match(id: bigint): number;
 }
 
-/** A reader of one durable state. It is not affected by later changes. */
+/** Reads one durable state, unaffected by later changes. */
 export interface StateReader {
   readonly point: StatePoint;
   /**
-   * Returns the rows from position `from` on ('' is the start), about `bytesMax` bytes but at least one row, in the
-   * form that {@link StateWriter.write} takes. `next` is where to continue; `undefined` at the end.
+   * Returns about `bytesMax` bytes of rows (at least one row), starting at position `from` ('' is the start), in the
+   * format that {@link StateWriter.write} accepts. `next` is the position to resume from, or `undefined` at the end.
    */
   read(from: ByteString, bytesMax: number): { rows: Uint8Array; next: ByteString | undefined };
   close(): void;
 }
 
-/** A state that is being received, separate from the current one. */
+/** Writes an incoming state, separately from the current state. */
 export interface StateWriter {
-  /** Writes rows in the order in which they were read. Returns DATA_LOSS when they are damaged. */
+  /** Writes rows in the order in which they were read. Returns DATA_LOSS if they are corrupt. */
   write(rows: Uint8Array): RosterError | undefined;
-  /** Whether the disk is behind, so that no more rows should be requested. */
+  /** Whether the disk is falling behind, in which case no more rows should be requested. */
   readonly congested: boolean;
   /** Drops the received rows. Not allowed after {@link Machine.install}. */
   discard(): void;
 }
 
 /**
- * What background work needs from the next commit before it can continue: nothing, a commit that yields to other
- * requests, or one now.
+ * How urgently background work needs a commit before it can continue: not at all (`none`), when other requests allow
+ * (`due`), or immediately (`now`).
  */
 export type CommitWish = 'none' | 'due' | 'now';
 
@@ -107,9 +107,7 @@ export interface Machine {
   readonly appliedTerm: number;
   /** The configuration after entry `appliedIndex`. */
   readonly confState: ConfState;
-  /**
-   * Whether entries get the time at which they are proposed, and writes say who made them: all members understand that.
-   */
+  /** Whether entries record their proposal time and writes record their author. True once all members support this. */
   readonly keepsAuthors: boolean;
   /** Applies entry `index` of `term`; index is appliedIndex + 1. `request` is undefined for empty entries. */
   apply(index: number, term: number, request: InternalRequest | undefined): ApplyResult | undefined;
@@ -118,51 +116,59 @@ export interface Machine {
    * MemberRemoveResponse, or `undefined` when the entry has no context (it leaves a joint configuration).
    */
   applyConfChange(index: number, term: number, change: ConfChange, conf: ConfState): ApplyResult | undefined;
-  /** Called after each batch of applied entries: sends their events to the watchers, together. */
+  /** Called after each batch of applied entries to deliver the batch's events to watchers together. */
   endBatch(): void;
   /**
-   * Validates `change` by etcd's rules on the leader, before it is proposed. After that nothing rejects it. No other
-   * change is pending.
+   * Validates `change` against etcd's rules on the leader, before it is proposed. It cannot be rejected after that. No
+   * other change is pending when this is called.
    */
   checkMemberChange(change: MemberChange, view: ClusterView): RosterError | undefined;
-  /** This node has become the leader (true) or has lost leadership: leases start or stop expiring. */
+  /** Called when this node gains (true) or loses leadership. Starts or stops lease expiry. */
   setLeader(leading: boolean): void;
-  /** Writes since the last commit, which are not durable in the backend yet. */
+  /** Number of writes since the last commit, which are not yet durable in the backend. */
   readonly pendingWrites: number;
-  /** The ones among them that only remove compacted revisions. Losing them in a crash does no harm. */
+  /** Number of pending writes that only remove compacted revisions. Losing them in a crash is harmless. */
   readonly pendingRemovals: number;
   readonly commitWish: CommitWish;
   /** Makes the state up to appliedIndex durable in the background. An error is fatal. */
   commit(done: (error?: Error) => void): void;
-  /** Leader only: at most `limit` expired leases, each once per retry interval. The node proposes their revocation. */
+  /**
+   * Leader only. Returns up to `limit` expired leases, each at most once per retry interval. The node proposes their
+   * revocation.
+   */
   expiredLeases(limit: number): bigint[];
   /**
-   * Leader only: the remaining time of at most `limit` long leases, each once per checkpoint interval. The node
-   * proposes it.
+   * Leader only. Returns the remaining TTLs of up to `limit` long leases, each at most once per checkpoint interval,
+   * for the node to propose.
    */
   leaseCheckpoints(limit: number): LeaseCheckpoint[];
   /**
-   * Leader only: resets the lease to its full time, which is returned in seconds; `undefined` if it does not exist or
-   * has expired.
+   * Leader only. Resets the lease to its full TTL and returns that TTL in seconds, or `undefined` if the lease does not
+   * exist or has expired.
    */
   renewLease(id: bigint): number | undefined;
-  /** Leader only, because only the leader tracks the remaining time: the response of LeaseTimeToLive. */
+  /** Builds the LeaseTimeToLive response. Leader only, because only the leader tracks the remaining TTL. */
   leaseTimeToLive(id: bigint, keys: boolean): m.LeaseTimeToLiveResponse;
-  /** Runs one short slice of background work (compaction, watchers that catch up). Returns true if there is more. */
+  /**
+   * Runs one short slice of background work, such as compaction or watcher catch-up. Returns true if more work remains.
+   */
   work(): boolean;
 
   // ---- snapshots
 
-  /** Reads the state of the last completed commit. */
+  /** Reads the state as of the last completed commit. */
   read(): StateReader;
-  /** Starts receiving a state. One at a time. */
+  /** Starts receiving a state. Only one state can be received at a time. */
   receive(): StateWriter;
   /**
-   * Replaces the current state with the one received by `writer`: makes it durable, loads it, and calls `done` when it
-   * is in force and appliedIndex is `point.index`. Until then the old state can be read. The new state is marked as not
-   * followed by the log until {@link installed}. An error is fatal.
+   * Replaces the current state with the one received by `writer`. Makes the new state durable, loads it, and calls
+   * `done` once it is active and appliedIndex is `point.index`. The old state stays readable until then. The new state
+   * carries a snapshot mark, which shows that the log has not been reset to it, until {@link installed} is called. An
+   * error is fatal.
    */
   install(writer: StateWriter, point: StatePoint, done: (error?: Error) => void): void;
-  /** The log now begins after the installed state: the next commit removes the mark. */
+  /**
+   * Called once the log has been reset to start after the installed state. The next commit removes the snapshot mark.
+   */
   installed(): void;
 }

@@ -1,7 +1,7 @@
 /**
- * The members of the cluster, the ids of removed members, which are never used again, and the cluster version. Stored
- * in the buckets members, members_removed and cluster; changes are applied the same way on every replica. Whether a
- * change is allowed is decided before it is proposed (rules.ts).
+ * Cluster membership: the current members, the IDs of removed members (which are never reused), and the cluster
+ * version. Stored in the `members`, `members_removed`, and `cluster` buckets. Changes are applied identically on every
+ * replica, and are validated before they are proposed (rules.ts).
  */
 import { GrpcStatus, otherError, RosterError, rosterError } from '../errors.ts';
 import type { Backend } from '../mvcc/backend.ts';
@@ -12,7 +12,7 @@ import { Member } from '../wire/messages.ts';
 import type { MemberAttributes } from '../wire/stored.ts';
 import { parsePeerUrls } from './peer-urls.ts';
 
-/** etcd's key in the bucket `cluster`. */
+/** etcd's key in the `cluster` bucket. */
 const CLUSTER_VERSION = 'clusterVersion';
 const DOWNGRADE = 'downgrade';
 const ORIGIN = 'origin';
@@ -21,7 +21,7 @@ const REMOVED = fromByteString('removed');
 
 export class Membership {
   /**
-   * Called after every change and after {@link restore}, when the new membership can be read. Must not change the
+   * Called after every change and after {@link restore}, once the new membership is readable. Must not modify the
    * membership.
    */
   onChange: (() => void) | undefined;
@@ -33,14 +33,14 @@ export class Membership {
   #downgradeTarget = '';
   #origin = '';
 
-  /** Starts empty, whatever the backend holds: see {@link restore}. */
+  /** Starts empty regardless of the backend's contents; see {@link restore}. */
   constructor(backend: Backend) {
     this.#backend = backend;
   }
 
   /**
-   * Loads the membership from `backend`, which is used from now on: at start, and when a snapshot has replaced the
-   * state. Throws a RosterError DATA_LOSS when a row is damaged.
+   * Loads the membership from `backend` and uses that backend from then on. Called at startup and after a snapshot
+   * replaces the state. Throws a DATA_LOSS RosterError if a row is corrupt.
    */
   restore(backend: Backend = this.#backend): void {
     const members: Member[] = [];
@@ -77,35 +77,37 @@ export class Membership {
     return this.#members.find(({ ID }) => ID === id);
   }
 
-  /** Whether a member with this id was removed. Removed ids are never used again. */
+  /** Whether a member with this ID was removed. Removed IDs are never reused. */
   isRemoved(id: bigint): boolean {
     return this.#removed.has(id);
   }
 
-  /** The ids of all members ever removed. Do not keep a reference. */
+  /** The IDs of all members ever removed. Do not keep a reference. */
   get removed(): ReadonlySet<bigint> {
     return this.#removed;
   }
 
-  /** The agreed cluster version (`3.7.0`); '' before the first agreement. */
+  /** The agreed cluster version, such as `3.7.0`. Empty until a version has been agreed. */
   get clusterVersion(): string {
     return this.#clusterVersion;
   }
 
-  /** The version of etcd's API (`3.6.0`) or the release (`0.1.0`) to downgrade to; '' without a downgrade. */
+  /**
+   * The etcd API version (`3.6.0`) or Roster version (`0.1.0`) to downgrade to. Empty if no downgrade is in progress.
+   */
   get downgradeTarget(): string {
     return this.#downgradeTarget;
   }
 
   /**
-   * Identifies the snapshot from which the cluster was restored, the same on every member; '' for a cluster that
-   * started empty. Members with different origins belong to different clusters, even if their ids match.
+   * Identifies the snapshot that the cluster was restored from, and is the same on every member. Empty for a cluster
+   * that started empty. Members with different origins belong to different clusters, even if their IDs match.
    */
   get origin(): string {
     return this.#origin;
   }
 
-  // ---- changes, in the order of the log
+  // ---- mutations, applied in log order
 
   /** Writes the initial members into an empty backend. See {@link origin}. */
   bootstrap(members: readonly Member[], origin = ''): void {
@@ -116,13 +118,13 @@ export class Membership {
     this.onChange?.();
   }
 
-  /** Adds a member. It publishes its name and client URLs itself when it starts. */
+  /** Adds a member. The member publishes its own name and client URLs when it starts. */
   add(member: Member): void {
     this.#put(member);
     this.onChange?.();
   }
 
-  /** Turns a learner into a voter. */
+  /** Promotes a learner to a voter. */
   promote(id: bigint): void {
     const member = this.member(id);
     if (member === undefined) return;
@@ -139,8 +141,8 @@ export class Membership {
   }
 
   /**
-   * Changes the peer URLs and nothing else: a learner stays one (etcd #21694). Returns MemberNotFound, MemberBadURLs or
-   * PeerURLExist if nothing has changed.
+   * Changes only the peer URLs, so a learner remains a learner (etcd #21694). On failure, returns MemberNotFound,
+   * MemberBadURLs, or PeerURLExist and changes nothing.
    */
   updatePeerUrls(id: bigint, urls: readonly string[]): RosterError | undefined {
     const member = this.member(id);
@@ -192,7 +194,7 @@ export function peerUrlTaken(members: readonly Member[], urls: readonly string[]
   return false;
 }
 
-/** 8 bytes, big endian. */
+/** Encodes the ID as an 8-byte big-endian integer. */
 function idKey(id: bigint): ByteString {
   let key = '';
   for (let shift = 56n; shift >= 0n; shift -= 8n) key += String.fromCharCode(Number((id >> shift) & 0xffn));

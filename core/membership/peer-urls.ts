@@ -1,14 +1,14 @@
 /**
- * Validates peer URLs like etcd's types.NewURLs: http or https, host and port, no path; or unix or unixs and the path
- * of a socket.
+ * Validates peer URLs like etcd's types.NewURLs: either http or https with a host and port and no path, or unix or
+ * unixs with a socket path.
  */
 
 const PATTERN = /^(https?):\/\/((?:\[[0-9a-f:.]+\]|[\w.~-]+):\d{1,5})$/i;
 const UNIX = /^unixs?:\/\/[^\s,?#]+$/;
 
 /**
- * Returns `urls` trimmed, with a lower-case scheme and in etcd's order; `undefined` if the list is empty or has an
- * invalid URL.
+ * Returns `urls` trimmed, with lowercase schemes, and in etcd's order. Returns `undefined` if the list is empty or
+ * contains an invalid URL.
  */
 export function parsePeerUrls(urls: readonly string[]): string[] | undefined {
   if (urls.length === 0) return undefined;
@@ -21,7 +21,7 @@ export function parsePeerUrls(urls: readonly string[]): string[] | undefined {
     const match = PATTERN.exec(url.trim());
     if (match === null) return undefined;
     const text = `${match[1]!.toLowerCase()}://${match[2]!}`;
-    // Catches ports above 65535 and invalid addresses here, and not when a member connects.
+    // Catch ports above 65535 and invalid addresses now rather than when a member connects.
     if (!URL.canParse(text)) return undefined;
     parsed.push(text);
   }

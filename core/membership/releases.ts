@@ -1,6 +1,8 @@
-/** Releases of Roster, such as `0.2.0`. Members before 0.2.0 do not name theirs: ''. */
+/**
+ * Roster version strings, such as `0.2.0`. Members older than 0.2.0 do not report a version and are represented by ''.
+ */
 
-/** Like a comparison function of sort(). '' is the oldest; only the three numbers count. */
+/** Comparator for sort(). '' sorts as the oldest version. Only the major, minor, and patch numbers are compared. */
 export function compareReleases(a: string, b: string): number {
   const [first, second] = [numbersOf(a), numbersOf(b)];
   for (const [at, number] of first.entries()) if (number !== second[at]) return number - second[at]!;
@@ -9,13 +11,16 @@ export function compareReleases(a: string, b: string): number {
 
 export const FIRST_RELEASE = '0.1.0';
 
-/** `0.1` or `0.1.2` as `0.1.0` or `0.1.2`; undefined for anything else, such as a version of etcd. Those begin at 3.0. */
+/**
+ * Normalizes `0.1` to `0.1.0` and accepts `0.1.2` as is. Returns undefined for anything else, including etcd versions,
+ * which start at 3.0.
+ */
 export function parseRelease(version: string): string | undefined {
   const match = /^([0-2])\.(\d{1,9})(?:\.(\d{1,9}))?$/.exec(version);
   return match === null ? undefined : `${match[1]}.${Number(match[2])}.${Number(match[3] ?? 0)}`;
 }
 
-/** The older one. */
+/** Returns the older of the two versions. */
 export function lowerRelease(a: string, b: string): string {
   return compareReleases(a, b) <= 0 ? a : b;
 }

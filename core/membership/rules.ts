@@ -1,6 +1,6 @@
 /**
- * etcd's rules for membership changes, as pure functions. The leader applies them before it proposes a change; after
- * that nothing rejects it. The strict rules keep an operator from losing the quorum through the change.
+ * etcd's rules for membership changes, as pure functions. The leader checks them before proposing a change; once
+ * proposed, a change is never rejected. The strict rules prevent an operator from losing quorum through a change.
  */
 import { GrpcStatus, otherError, type RosterError, rosterError } from '../errors.ts';
 import type { Member } from '../wire/messages.ts';
@@ -8,13 +8,13 @@ import type { MemberChange } from '../wire/stored.ts';
 import { peerUrlTaken } from './membership.ts';
 import { parsePeerUrls } from './peer-urls.ts';
 
-/** A learner may become a voter when it has this share of the leader's log (etcd: readyPercentThreshold). */
+/** A learner can be promoted once it has this fraction of the leader's log (etcd: readyPercentThreshold). */
 const LEARNER_READY = 0.9;
 
 export interface MembershipLimits {
-  /** Reject changes while, or after which, there may be no quorum. etcd: --strict-reconfig-check. */
+  /** Reject changes if quorum is at risk before or after the change. etcd: --strict-reconfig-check. */
   strictReconfigCheck: boolean;
-  /** Limit on the learners. etcd: --max-learners. */
+  /** Maximum number of learners. etcd: --max-learners. */
   maxLearners: number;
 }
 
@@ -27,14 +27,14 @@ export interface Members {
   isRemoved(id: bigint): boolean;
 }
 
-/** What only the leader knows about the members: see core/machine/machine.ts, ClusterView. */
+/** Member state that only the leader tracks. See ClusterView in core/machine/machine.ts. */
 export interface LeaderView {
   readonly lastIndex: number;
   isActive(id: bigint): boolean;
   match(id: bigint): number;
 }
 
-/** Returns why `change` is not allowed now; `undefined` if it is. */
+/** Returns an error if `change` is not currently allowed, otherwise `undefined`. */
 export function checkMemberChange(
   membership: Members,
   change: Omit<MemberChange, 'id'>,
@@ -48,9 +48,9 @@ export function checkMemberChange(
 }
 
 /**
- * Checks in etcd's order. MemberBadURLs; if strict, MemberNotEnoughStarted (with a voter that may never start, the
- * quorum would be larger than the number of started voters) and Unhealthy (the new voter counts as down); then
- * MemberNotFound (the id was removed), MemberExist, PeerURLExist, TooManyLearners.
+ * Runs the checks in etcd's order: MemberBadURLs; in strict mode, MemberNotEnoughStarted (if the new voter never
+ * started, quorum would exceed the number of started voters) and Unhealthy (the new voter counts as down); then
+ * MemberNotFound (the ID was removed), MemberExist, PeerURLExist and TooManyLearners.
  */
 function checkAdd(
   membership: Members,
@@ -73,8 +73,8 @@ function checkAdd(
 }
 
 /**
- * MemberNotFound, MemberNotLearner, LearnerNotReady. If strict, MemberNotEnoughStarted, and LearnerNotReady for an
- * unreachable learner that the new quorum needs.
+ * Checks for MemberNotFound, MemberNotLearner and LearnerNotReady. Strict mode also checks for MemberNotEnoughStarted,
+ * and returns LearnerNotReady if the new quorum depends on an unreachable learner.
  */
 function checkPromote(
   members: readonly Member[],
@@ -96,9 +96,9 @@ function checkPromote(
 }
 
 /**
- * MemberNotFound, also for a removed member. A learner can always be removed, the last voter never
- * (MemberNotEnoughStarted). If strict, MemberNotEnoughStarted and Unhealthy. An unreachable voter is not part of the
- * active quorum and can be removed.
+ * Returns MemberNotFound for an unknown or already removed member. A learner can always be removed; the last voter
+ * cannot (MemberNotEnoughStarted). Strict mode also checks for MemberNotEnoughStarted and Unhealthy. An unreachable
+ * voter is not part of the active quorum, so it can be removed.
  */
 function checkRemove(
   members: readonly Member[],
@@ -117,7 +117,7 @@ function checkRemove(
   return countActive(others, view) < quorum(others.length) ? rosterError('Unhealthy') : undefined;
 }
 
-/** As in etcd, a cluster of one may grow, although it is unavailable until the second member starts. */
+/** As in etcd, a single-member cluster may grow, even though it is unavailable until the second member starts. */
 function readyToAdd(voters: readonly Member[]): boolean {
   const started = countStarted(voters);
   return (voters.length === 1 && started === 1) || started >= quorum(voters.length + 1);

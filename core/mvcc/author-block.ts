@@ -1,6 +1,6 @@
 /**
- * The authors of up to BLOCK_REVISIONS neighbouring revisions, which share one row. Revisions that follow each other
- * mostly have the same author and nearly the same time, so each takes three or four bytes.
+ * The authors of up to BLOCK_REVISIONS consecutive revisions, stored in one row. Consecutive revisions usually have the
+ * same author and nearly the same timestamp, so each takes three or four bytes.
  */
 import { RosterError } from '../errors.ts';
 import { assert } from '../util/assert.ts';
@@ -8,27 +8,27 @@ import { decode, defaults, encode } from '../wire/binary.ts';
 import { type Author, TIME_MS_MAX } from '../wire/history.ts';
 import { StoredAuthors, type StoredNote } from '../wire/stored.ts';
 
-/** A position in a block then takes one byte. */
+/** Small enough that an offset within a block encodes as one byte. */
 export const BLOCK_REVISIONS = 128;
 
-/** The number of the block that describes `revision`. */
+/** Returns the number of the block that contains `revision`. */
 export function blockOf(revision: number): number {
   return Math.floor(revision / BLOCK_REVISIONS);
 }
 
-/** The mark of a removed revision. */
+/** Mark value for a removed revision. */
 const GONE = -1;
 
 export class AuthorBlock {
   readonly number: number;
-  /** Whether it differs from its row. */
+  /** Whether the block differs from its stored row. */
   changed = false;
   /** Size of the stored row; 0 if there is none. */
   storedBytes: number;
-  /** Each revision, counted from the first one of the block. Ascending, with removed ones. */
+  /** Each revision's offset from the start of the block, in ascending order. Includes removed revisions. */
   readonly #places: number[] = [];
   readonly #timesMs: number[] = [];
-  /** Twice the place in {@link #notes}, plus one if the revision has changed several keys; or GONE. */
+  /** Per revision: twice the index into {@link #notes}, plus one if the revision changed multiple keys; or REMOVED. */
   readonly #marks: number[] = [];
   #notes: StoredNote[] = [];
   #left = 0;
@@ -38,7 +38,7 @@ export class AuthorBlock {
     this.storedBytes = storedBytes;
   }
 
-  /** A damaged row counts as empty: nothing but answers to "who" depends on it. */
+  /** Treats a corrupt row as empty, since only author lookups depend on it. */
   static read(number: number, row: Uint8Array): AuthorBlock {
     const block = new AuthorBlock(number, row.length);
     return block.#take(decodeRow(row)) ? block : new AuthorBlock(number, row.length);
@@ -71,7 +71,7 @@ export class AuthorBlock {
     return this.#places.filter((_, i) => this.#marks[i] !== GONE).map((place) => this.#first + place);
   }
 
-  /** `several`: the revision has changed more than one key. */
+  /** `isMultiKey` is true if the revision changed more than one key. */
   add(revision: number, author: Author, several: boolean): void {
     const place = revision - this.#first;
     assert(place >= 0 && place < BLOCK_REVISIONS, 'a revision belongs to one block');
@@ -83,7 +83,9 @@ export class AuthorBlock {
     this.changed = true;
   }
 
-  /** Only a snapshot file that was changed by others has authors of later revisions than its own. */
+  /**
+   * Only needed for an externally modified snapshot file, which can contain authors for revisions later than its own.
+   */
   #forgetFrom(place: number): void {
     while (this.#places.length > 0 && this.#places[this.#places.length - 1]! >= place) {
       this.#places.pop();
@@ -112,19 +114,19 @@ export class AuthorBlock {
     this.changed = true;
   }
 
-  /** The last revision up to `timeMs`; undefined if all are later. */
+  /** Returns the last revision written at or before `timeMs`, or undefined if all are later. */
   lastUntil(timeMs: number): number | undefined {
     const at = this.#timesMs.findLastIndex((one, i) => one <= timeMs && this.#marks[i] !== GONE);
     return at < 0 ? undefined : this.#first + this.#places[at]!;
   }
 
-  /** The row was deleted. */
+  /** Records that the block's row was deleted. */
   deleted(): void {
     this.changed = false;
     this.storedBytes = 0;
   }
 
-  /** The row, without removed revisions and their notes. */
+  /** Encodes the row, omitting removed revisions and their notes. */
   write(): Uint8Array {
     const row: StoredAuthors = { since_ms: TIME_MS_MAX, revisions: [], after_ms: [], marks: [], notes: [] };
     const places: number[] = [];
@@ -149,16 +151,16 @@ export class AuthorBlock {
     return this.number * BLOCK_REVISIONS;
   }
 
-  /** -1 if the revision is not there. */
+  /** Returns -1 if the revision is not in the block. */
   #indexOf(revision: number): number {
     const place = revision - this.#first;
-    // Mostly no revision before it is missing.
+    // Usually there are no gaps, so the offset is also the index.
     let at = Math.min(place, this.#places.length - 1);
     while (at >= 0 && this.#places[at]! > place) at--;
     return at >= 0 && this.#places[at] === place && this.#marks[at] !== GONE ? at : -1;
   }
 
-  /** The place of the note in {@link #notes}. The last one is tried first. */
+  /** Returns the note's index in {@link #notes}, adding the note if it is new. Searches newest first. */
   #note({ name, kind, reason, automated }: StoredNote): number {
     for (let i = this.#notes.length - 1; i >= 0; i--) {
       const note = this.#notes[i]!;

@@ -1,8 +1,8 @@
 /**
- * Who made each revision, when, and why, for as long as a pair or tombstone of that revision is stored. The rows are in
- * the bucket `meta`: etcd's hashes leave it out, and members of older releases ignore rows there that they do not know.
- * Such a member neither adds nor removes anything, so a revision may lack its author, or an author its revision, but an
- * author always belongs to the revision under which it is found.
+ * Records the author, time and reason of each revision for as long as a key-value pair or tombstone from that revision
+ * is stored. The rows live in the `meta` bucket, which etcd's hashes exclude and in which older versions ignore unknown
+ * rows. A member running an older version neither adds nor removes authors, so a revision may lack an author or an
+ * author may outlive its revision, but an author is never attributed to the wrong revision.
  */
 import { type ByteString, toByteString } from '../util/bytes.ts';
 import type { Author } from '../wire/history.ts';
@@ -10,15 +10,15 @@ import { AuthorBlock, BLOCK_REVISIONS, blockOf } from './author-block.ts';
 import type { Backend } from './backend.ts';
 import { revisionIn, revisionKey } from './revision.ts';
 
-/** Rows read between two yields. */
+/** Rows to read between yields. */
 const RESTORE_SLICE_ROWS = 5000;
 
 const PREFIX = 'authors';
-/** After the last key. */
+/** Exclusive upper bound for keys with PREFIX. */
 const PREFIX_END = 'authort';
 const NUMBER_BYTES = 6;
 
-/** The key of a block in the bucket `meta`. */
+/** Builds a block's key in the `meta` bucket. */
 function rowKey(block: number): ByteString {
   let digits = '';
   for (let i = 0, rest = block; i < NUMBER_BYTES; i++, rest = Math.floor(rest / 256)) {
@@ -33,12 +33,12 @@ function blockIn(key: ByteString): number {
   return block;
 }
 
-/** Whether a row of the bucket `meta` holds authors. */
+/** Whether a `meta` bucket row holds authors. */
 export function isAuthorsRow(key: ByteString): boolean {
   return key.length === PREFIX.length + NUMBER_BYTES && key.startsWith(PREFIX);
 }
 
-/** The first and the last key that such a row could have. */
+/** Inclusive bounds of the keys of author rows. */
 export const AUTHORS_ROWS: readonly [ByteString, ByteString] = [PREFIX, PREFIX + '\xff'.repeat(NUMBER_BYTES)];
 
 export class Authors {
@@ -46,11 +46,11 @@ export class Authors {
   #bytes = 0;
   /** The block of the newest revision. */
   #newest: AuthorBlock | undefined;
-  /** The block from which a compaction removes revisions; may be the newest one. */
+  /** The block that compaction is removing revisions from. May be the newest block. */
   #thinned: AuthorBlock | undefined;
-  /** The block that was read last. */
+  /** The most recently read block. */
   #read: AuthorBlock | undefined;
-  /** A revision that has lost a row to a compaction. Whether it has others is examined later. */
+  /** A revision that lost a row to compaction. The check for remaining rows is deferred. */
   #removing: number | undefined;
   /** The next block to sweep. */
   #sweepFrom: number | undefined;
@@ -59,12 +59,12 @@ export class Authors {
     this.#backend = backend;
   }
 
-  /** Size of all rows, apart from changes since the last {@link flush}. */
+  /** Total size of all rows, excluding changes since the last {@link flush}. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** `several`: the revision has changed more than one key. */
+  /** `isMultiKey` is true if the revision changed more than one key. */
   add(revision: number, author: Author, several: boolean): void {
     const number = blockOf(revision);
     if (this.#newest?.number !== number) {
@@ -74,7 +74,7 @@ export class Authors {
     this.#newest.add(revision, author, several);
   }
 
-  /** Returns undefined if nothing is known. */
+  /** Returns undefined if the author is unknown. */
   of(revision: number): Author | undefined {
     const number = blockOf(revision);
     const block = this.#open(number);
@@ -82,14 +82,14 @@ export class Authors {
     return block?.find(revision);
   }
 
-  /** A compaction has removed a row of `revision`. */
+  /** Records that compaction removed a row of `revision`. */
   removed(revision: number): void {
     if (revision === this.#removing) return;
     this.#settle();
     this.#removing = revision;
   }
 
-  /** Must be called right before each commit, so that rows and pairs are durable together. */
+  /** Must be called right before each commit, so that author rows and key-value pairs become durable together. */
   flush(): void {
     this.#settle();
     this.#store(this.#newest);
@@ -97,12 +97,13 @@ export class Authors {
   }
 
   /**
-   * A revision in [from, to] that was written at `timeMs` or before, while the next one, if any, was written later.
-   * Returns undefined if that is not known.
+   * Returns a revision in [from, to] that was written at or before `timeMs` and whose successor, if any, was written
+   * later. Returns undefined if this cannot be determined.
    */
   revisionAt(timeMs: number, from: number, to: number): number | undefined {
     this.flush();
-    // Times nearly always ascend. Where the clocks of two leaders differ, several places may fit, and one is found.
+    // Timestamps are almost always ascending. With clock skew between leaders, several revisions may match; the search
+    // returns any one of them.
     let low = this.#from(blockOf(from));
     for (let high = blockOf(to); low !== undefined && low.number < high; ) {
       const half = Math.ceil((low.number + high) / 2);
@@ -115,7 +116,7 @@ export class Authors {
     return found === to || this.of(found + 1) !== undefined ? found : undefined;
   }
 
-  /** The first revision in [from, to] whose author is known. */
+  /** Returns the first revision in [from, to] with a known author. */
   firstKnown(from: number, to: number): number | undefined {
     this.flush();
     for (let block = this.#from(blockOf(from)); block !== undefined; block = this.#from(block.number + 1)) {
@@ -125,7 +126,7 @@ export class Authors {
     return undefined;
   }
 
-  /** Reads the size of all rows at a start, in slices. Yields the number of rows read so far. */
+  /** Computes the total row size at startup, in slices. Yields the number of rows read so far. */
   *restore(): Generator<number, void> {
     let rows = 0;
     for (let from: ByteString | undefined = PREFIX; from !== undefined; ) {
@@ -143,7 +144,7 @@ export class Authors {
     }
   }
 
-  /** Lets {@link work} remove the authors of revisions that are gone: a member of an older release has compacted them. */
+  /** Schedules {@link work} to remove the authors of revisions that were compacted by an older version. */
   sweep(): void {
     this.#sweepFrom = 0;
   }
@@ -163,14 +164,14 @@ export class Authors {
     for (const revision of block.revisions) if (!stored.has(revision)) block.remove(revision);
   }
 
-  /** The block as it is now; undefined if it has no revision. */
+  /** Returns the block's current state, or undefined if it has no revisions. */
   #open(number: number): AuthorBlock | undefined {
     for (const block of [this.#newest, this.#thinned, this.#read]) if (block?.number === number) return block;
     const row = this.#backend.get('meta', rowKey(number));
     return row === undefined ? undefined : AuthorBlock.read(number, row);
   }
 
-  /** Forgets {@link #removing}, with its author if it has no row left. */
+  /** Clears {@link #pendingRemoval} and removes that revision's author if no rows remain. */
   #settle(): void {
     const revision = this.#removing;
     if (revision === undefined) return;
@@ -194,7 +195,7 @@ export class Authors {
     this.#bytes += block.storedBytes - before;
   }
 
-  /** The first stored block from `number` on. */
+  /** Returns the first stored block at or after `number`. */
   #from(number: number): AuthorBlock | undefined {
     let found: number | undefined;
     this.#backend.scan('meta', rowKey(number), PREFIX_END, (key) => {
@@ -204,7 +205,7 @@ export class Authors {
     return found === undefined ? undefined : this.#open(found);
   }
 
-  /** Whether a pair or tombstone of `revision` is left. */
+  /** Whether any key-value pair or tombstone from `revision` remains. */
   #isStored(revision: number): boolean {
     let found = false;
     this.#backend.scanLent('key', revisionKey(revision, 0), revisionKey(revision + 1, 0), () => {
@@ -214,7 +215,7 @@ export class Authors {
     return found;
   }
 
-  /** The revisions of a block that have a pair or tombstone. */
+  /** Returns the revisions in a block that still have a key-value pair or tombstone. */
   #storedIn(number: number): Set<number> {
     const first = number * BLOCK_REVISIONS;
     const stored = new Set<number>();

@@ -1,6 +1,6 @@
 /**
- * The Hash RPC: one number over everything stored in a backend except the bucket `meta`, which records this member's
- * progress and differs between members. Computed over a view, in slices. Must be closed.
+ * Implements the Hash RPC: a checksum of the entire backend except the `meta` bucket, which records this member's
+ * progress and differs between members. Computed in slices over a view. Must be closed.
  */
 import { type ByteString, fromByteString } from '../util/bytes.ts';
 import { crc32c } from '../util/crc32.ts';

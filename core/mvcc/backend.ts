@@ -1,7 +1,7 @@
 /**
- * The interface of the storage below the MVCC store: ordered buckets of byte strings, written in memory and made
- * durable by `commit`. There are two implementations (server/storage/memory/memory-backend.ts, server/storage/disk/lmdb-backend.ts) and one
- * conformance suite (test/conformance/backend.ts).
+ * The storage interface underneath the MVCC store: ordered buckets of byte strings, written in memory and made durable
+ * by `commit`. There are two implementations (server/storage/memory/memory-backend.ts,
+ * server/storage/disk/lmdb-backend.ts) and one conformance suite (test/conformance/backend.ts).
  */
 import type { ByteString } from '../util/bytes.ts';
 import type { LentRow } from '../util/lent-row.ts';
@@ -29,8 +29,8 @@ export interface BackendSize {
 }
 
 /**
- * Limit on the length of a key in bytes. Names chosen by users (users, roles) are checked where they are stored. The
- * empty key is not allowed.
+ * Maximum key length in bytes. User-supplied names (users, roles) are validated by the code that stores them. Empty
+ * keys are not allowed.
  */
 export const BACKEND_KEY_BYTES_MAX = 1024;
 
@@ -46,7 +46,7 @@ export interface BackendView {
     to: ByteString | undefined,
     visit: (key: ByteString, value: Uint8Array) => boolean,
   ): void;
-  /** See {@link Backend.scanLent}. */
+  /** See {@link Backend.scanBorrowed}. */
   scanLent(bucket: Bucket, from: ByteString, to: ByteString | undefined, visit: (row: LentRow) => boolean): void;
   get(bucket: Bucket, key: ByteString): Uint8Array | undefined;
   close(): void;
@@ -57,9 +57,12 @@ export interface BackendView {
  * `close`.
  */
 export interface Backend {
-  /** Returns bytes that later writes do not affect. They are shared: never change them. */
+  /** The returned bytes are unaffected by later writes. They are shared and must not be modified. */
   get(bucket: Bucket, key: ByteString): Uint8Array | undefined;
-  /** Like {@link get}, for callers that copy the bytes at once: valid until the next use of the backend. */
+  /**
+   * Like {@link get}, for callers that copy the bytes immediately. The result is only valid until the next backend
+   * call.
+   */
   getLent(bucket: Bucket, key: ByteString): Uint8Array | undefined;
   /**
    * Visits keys in ascending byte order from `from` (inclusive) to `to` (exclusive; `undefined` for the end), until
@@ -71,16 +74,16 @@ export interface Backend {
     to: ByteString | undefined,
     visit: (key: ByteString, value: Uint8Array) => boolean,
   ): void;
-  /** Like {@link scan}, for callers that read many rows and keep none: nothing is copied. */
+  /** Zero-copy variant of {@link scan}, for callers that read many rows without retaining them. */
   scanLent(bucket: Bucket, from: ByteString, to: ByteString | undefined, visit: (row: LentRow) => boolean): void;
-  /** The caller must not change `value` afterwards. */
+  /** The caller must not modify `value` afterward. */
   put(bucket: Bucket, key: ByteString, value: Uint8Array): void;
   delete(bucket: Bucket, key: ByteString): void;
-  /** Writes since the last call of `commit`. */
+  /** Number of writes since the last `commit` call. */
   readonly pendingWrites: number;
   /**
-   * Makes all writes so far durable in one atomic step, in the background. Later writes belong to a later commit.
-   * Commits complete in the order of the calls. An error is final: the process must stop (fsync is not retried).
+   * Atomically makes all writes so far durable, in the background. Later writes belong to a later commit. Commits
+   * complete in call order. Errors are fatal: the process must stop (fsync is not retried).
    */
   commit(done: (error?: Error) => void): void;
   size(): BackendSize;
@@ -88,6 +91,6 @@ export interface Backend {
   view(): BackendView;
   /** The number of open views. */
   readonly openViews: number;
-  /** Waits for pending commits and ends all views. Uncommitted writes are lost, as in a crash. */
+  /** Waits for pending commits and closes all views. Uncommitted writes are lost, as in a crash. */
   close(done: (error?: Error) => void): void;
 }

@@ -1,7 +1,7 @@
 /**
- * Lists the children one level below a prefix: keys without a further delimiter, and groups of keys that share the next
- * part of their names. A group is skipped with one search after its first key, so the cost depends on the number of
- * children, not of keys.
+ * Lists the immediate children of a prefix: keys with no additional delimiter, and groups of keys that share the next
+ * path segment. After a group's first key, a single seek skips the rest, so the cost depends on the number of children
+ * rather than the number of keys.
  */
 import { assert } from '../util/assert.ts';
 import { type ByteString, prefixEnd } from '../util/bytes.ts';
@@ -21,7 +21,7 @@ class ChildrenScan {
   readonly #children: Child[] = [];
   readonly #most: number;
   #looks: number;
-  /** Where to continue; undefined at the end. */
+  /** The key to resume from; undefined when the scan is complete. */
   #at: ByteString | undefined;
 
   constructor(view: View, query: ChildrenQuery, limits: ChildrenLimits) {
@@ -70,7 +70,7 @@ class ChildrenScan {
     const { to, revision } = this.#query;
     const end = prefixEnd(name);
     const after = end === '\0' ? undefined : end;
-    // Later changes have to be counted one by one.
+    // Changes after the requested revision must be counted individually, so charge them to the budget.
     this.#looks -= current - revision;
     const keys = this.#query.count ? space.knownCount(name, after, revision) : undefined;
     this.#children.push({ name, group: true, modRevision: undefined, keys });

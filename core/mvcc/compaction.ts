@@ -1,6 +1,6 @@
 /**
- * Physical compaction: removes superseded revisions from index and backend in small steps, and records its progress in
- * the `meta` bucket to resume after a crash. The store decides which revisions can still be read.
+ * Physical compaction: incrementally removes superseded revisions from the index and the backend, and records progress
+ * in the `meta` bucket so that it can resume after a crash. The store decides which revisions are still readable.
  */
 import { GrpcStatus, otherError } from '../errors.ts';
 import { assert } from '../util/assert.ts';
@@ -11,7 +11,7 @@ import type { KeySpace } from './key-space.ts';
 import { revisionIn, revisionKey, tombstoneKey } from './revision.ts';
 import { SupersededRows } from './superseded-rows.ts';
 
-/** Names as in etcd's `meta` bucket; the values are revisions in the layout of revision.ts. */
+/** Same key names as in etcd's `meta` bucket. The values are revisions, encoded as in revision.ts. */
 const SCHEDULED = 'scheduledCompactRev';
 const FINISHED = 'finishedCompactRev';
 
@@ -19,16 +19,16 @@ const FINISHED = 'finishedCompactRev';
 export const NEVER_COMPACTED = -1;
 
 /**
- * Schedules a compaction at `revision` in a backend without an open store. The next start carries it out, and starts at
- * this revision if no row is newer.
+ * Schedules a compaction at `revision` in a backend that has no open store. The store runs the compaction on its next
+ * startup, and starts at this revision if no row is newer.
  */
 export function scheduleCompaction(backend: Backend, revision: number): void {
   backend.put('meta', SCHEDULED, fromByteString(revisionKey(revision, 0)));
 }
 
 /**
- * One compaction. It first visits the keys that had a history when it began and removes superseded revisions from the
- * index, then it removes their rows from the backend, oldest first.
+ * A single compaction pass. It first visits the keys that had history when it began and removes their superseded
+ * revisions from the index, then deletes the corresponding backend rows, oldest first.
  */
 interface Pass {
   revision: number;
@@ -37,7 +37,7 @@ interface Pass {
   rows: SupersededRows;
 }
 
-/** A key whose compaction is interrupted: its rows are recorded, but still in the index. */
+/** Progress within a partially compacted key, whose rows are recorded but still in the index. */
 interface Place {
   entry: KeyIndex;
   /** Generations before this one are complete. */
@@ -79,9 +79,10 @@ export class Compaction {
   }
 
   /**
-   * Runs at most `budget` steps: examining a key, recording one of its superseded revisions, and removing that one
-   * later are a step each. Returns true when nothing is left. The oldest rows are removed first, so that a crash leaves
-   * a shorter history but never one with gaps. The next start finds that history in the backend and compacts again.
+   * Runs at most `budget` steps. Examining a key, recording a superseded revision and later removing that revision each
+   * count as one step. Returns true when no work remains. The oldest rows are removed first, so a crash can shorten the
+   * history but never leaves gaps. On the next startup, the store loads that history from the backend and compacts
+   * again.
    */
   slice(budget: number): boolean {
     let left = budget;
@@ -100,7 +101,9 @@ export class Compaction {
     return this.#finished >= this.#scheduled;
   }
 
-  /** Keys added later are behind the others, and had nothing to remove when the pass began. */
+  /**
+   * Keys added during the pass come last in iteration order and are skipped: they had nothing to remove when it began.
+   */
   #nextPlace(pass: Pass): Place | undefined {
     if (pass.keysLeft === 0) return undefined;
     pass.keysLeft--;
@@ -108,7 +111,7 @@ export class Compaction {
     return next.done === true ? undefined : { entry: next.value, generation: 0, noted: 0 };
   }
 
-  /** Continues with one key, and returns the number of steps used. */
+  /** Continues compacting one key and returns the number of steps used. */
   #noteSome(place: Place, { revision, rows }: Pass, budget: number): number {
     const { entry } = place;
     let left = budget;
@@ -147,7 +150,7 @@ export class Compaction {
     this.#place = undefined;
   }
 
-  /** Returns false if there is no row left. */
+  /** Returns false if no rows remain. */
   #removeRow(rows: SupersededRows): boolean {
     const row = rows.take();
     if (row === undefined) return false;

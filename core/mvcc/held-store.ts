@@ -1,15 +1,14 @@
 /**
- * A store that is read in small steps. Compaction removes nothing until the reader releases it, and the reader is
- * notified when a snapshot replaces the store.
+ * A store handle for incremental reads. Compaction removes nothing until the reader releases its hold, and the reader
+ * can detect when a snapshot replaces the store.
  */
 import { GrpcStatus, otherError, type RosterError, rosterError } from '../errors.ts';
 import type { KvStore } from './kv-store.ts';
 
-/** The source of the store. */
+/** Provides access to the current store. */
 export interface StoreSource {
-  /** The current store. */
   store(): KvStore;
-  /** Pauses the removal of rows by compaction until the returned function is called. */
+  /** Pauses row removal by compaction until the returned function is called. */
   hold(): () => void;
 }
 
@@ -18,7 +17,7 @@ export class HeldStore {
   readonly revision: number;
   /** The store's revision when the read began. */
   readonly storeRevision: number;
-  /** The store being read, unless it was {@link replaced}. */
+  /** The store being read. Invalid once a snapshot has replaced it; see {@link checkReplaced}. */
   readonly store: KvStore;
   readonly #source: StoreSource;
   #release: (() => void) | undefined;
@@ -30,12 +29,15 @@ export class HeldStore {
     this.revision = revision <= 0 ? this.storeRevision : revision;
   }
 
-  /** A read at the current revision. Compaction is not paused yet. */
+  /** Starts a read at the current revision, without pausing compaction yet. */
   static now(source: StoreSource): HeldStore {
     return new HeldStore(source, 0);
   }
 
-  /** A read at `revision` (0 for the current one), with compaction paused. Returns Compacted or FutureRev. */
+  /**
+   * Starts a read at `revision` (0 for the current revision) and pauses compaction. Returns Compacted or FutureRev if
+   * the revision is not readable.
+   */
   static at(source: StoreSource, revision: number): HeldStore | RosterError {
     const store = source.store();
     if (revision > store.revision) return rosterError('FutureRev');
@@ -45,7 +47,7 @@ export class HeldStore {
     return held;
   }
 
-  /** Returns an error if a snapshot has replaced the store, so that the read cannot continue. */
+  /** Returns an error if a snapshot has replaced the store, in which case the read cannot continue. */
   replaced(): RosterError | undefined {
     if (this.store === this.#source.store()) return undefined;
     return otherError(
@@ -58,13 +60,13 @@ export class HeldStore {
     this.#release ??= this.#source.hold();
   }
 
-  /** The read is complete or paused for long: compaction may continue. */
+  /** Lets compaction continue. Call when the read is complete or will be paused for a long time. */
   letGo(): void {
     this.#release?.();
     this.#release = undefined;
   }
 
-  /** Resumes after {@link letGo}. Returns Compacted when the rest of the range may have been removed. */
+  /** Resumes after {@link release}. Returns Compacted if the rest of the range may have been removed. */
   goOn(): RosterError | undefined {
     if (this.#release === undefined && this.revision < this.#source.store().compactRevision) {
       return rosterError('Compacted');

@@ -1,4 +1,4 @@
-/** Reads the events of past revisions from the backend, for watchers that catch up. */
+/** Reads historical events from the backend for watchers that are catching up. */
 import { assert } from '../util/assert.ts';
 import type { ByteString } from '../util/bytes.ts';
 import { type Event, EventType } from '../wire/messages.ts';
@@ -10,7 +10,7 @@ import { decodePair, keyOfPair, tombstonePair } from './pairs.ts';
 import type { View } from './reader.ts';
 import { isTombstoneKey, parseRevision, type Revision, revisionKey } from './revision.ts';
 
-/** A scan ends with the revision in which it reaches this many rows: a few milliseconds. */
+/** A scan stops at the next revision boundary after this many rows, which takes a few milliseconds. */
 export const SCANNED_ROWS_MAX = 2_000;
 
 /** See KvStore.events. Reads up to and including revision `current`. */
@@ -88,7 +88,7 @@ function findChanges(space: KeySpace, query: SparseQuery): Change[] | undefined 
   return fits() ? changes : undefined;
 }
 
-/** A deletion has no `value`. */
+/** `value` is undefined for a deletion. */
 function eventOf(key: ByteString, main: number, value: Uint8Array | undefined): Event {
   return value === undefined
     ? { type: EventType.values.DELETE, kv: tombstonePair(key, main), prev_kv: undefined }

@@ -1,6 +1,6 @@
 /**
- * The revisions of one key. A generation is the life of a key from its first put to its delete; all revisions are kept
- * until they are compacted. The pairs themselves are in the backend.
+ * The revisions of one key. A generation spans a key's lifetime, from its first put to its deletion. All revisions are
+ * kept until they are compacted. The key-value pairs themselves live in the backend.
  */
 import { assert } from '../util/assert.ts';
 import type { ByteString } from '../util/bytes.ts';
@@ -9,7 +9,7 @@ import type { Revision } from './revision.ts';
 /** Array elements per older revision. */
 const STRIDE = 3;
 
-/** Flags of a generation or key, in one number: separate fields would make each object a third larger. */
+/** Bit flags for a generation or key. Separate fields would make each object a third larger. */
 const Mark = { ENDED: 1, LEASED: 2, LISTED: 4, QUEUED: 8, HOT: 16 } as const;
 
 export class Generation {
@@ -17,13 +17,13 @@ export class Generation {
   created: number;
   /** The number of puts so far, compacted or not. */
   version: number;
-  /** See {@link Mark}. */
+  /** See {@link Flag}. */
   protected marks: number;
   #lastMain: number;
   #lastSub: number;
   /** Size of the last revision's row in bytes; 0 until it is known. */
   lastBytes: number;
-  /** main, sub and row size of each revision but the last, flattened and ascending. */
+  /** Flattened (main, sub, row size) triples for every revision but the last, in ascending order. */
   #older: number[] | undefined;
 
   constructor(created: number, version: number, ended: boolean, main: number, sub: number, bytes = 0) {
@@ -77,7 +77,7 @@ export class Generation {
     return { main: older[STRIDE * index]!, sub: older[STRIDE * index + 1]! };
   }
 
-  /** Size of the row of revision number `index`. */
+  /** Row size of the revision at `index`. */
   bytesAt(index: number): number {
     return index === this.length - 1 ? this.lastBytes : this.#older![STRIDE * index + 2]!;
   }
@@ -100,8 +100,8 @@ export class Generation {
   }
 
   /**
-   * The number of leading revisions that no read at `main` or later can see. Everything exactly at `main` stays,
-   * tombstones included: a watch may still start there and must see the whole revision.
+   * Counts the leading revisions that are invisible to reads at `main` or later. Everything exactly at `main` is kept,
+   * including tombstones, because a watch may still start there and must see the whole revision.
    */
   superseded(main: number): number {
     if (this.ended && this.lastMain < main) return this.length;
@@ -109,7 +109,7 @@ export class Generation {
     return this.newestAt(main) > before ? before + 1 : Math.max(0, before);
   }
 
-  /** Turns into the next generation, and returns the previous one. */
+  /** Reuses this object for the next generation and returns a copy of the previous generation. */
   succeed(created: number, version: number, ended: boolean, main: number, sub: number): Generation {
     const before = new Generation(
       this.created,
@@ -130,7 +130,7 @@ export class Generation {
     return before;
   }
 
-  /** Drops the `count` oldest revisions. The last one always stays. */
+  /** Drops the `count` oldest revisions. The last revision is always kept. */
   dropFirst(count: number): void {
     assert(count < this.length, 'the last revision of a generation is removed with the generation');
     if (count > 0) this.#older = count === this.length - 1 ? undefined : this.#older!.slice(STRIDE * count);
@@ -138,16 +138,17 @@ export class Generation {
 }
 
 /**
- * One key: its newest generation, and the rest of its history. Most keys have one generation with one revision, which
- * fits into this single object. That matters at start-up, when a million of them are created and garbage-collected.
+ * The index entry for one key: its newest generation plus any earlier history. Most keys have one generation with one
+ * revision, which fits in this single object. This matters at startup, when a million entries are allocated and
+ * garbage-collected.
  */
 export class KeyIndex extends Generation {
   readonly key: ByteString;
   /** Earlier generations, oldest first. */
   #earlier: Generation[] | undefined;
-  /** Used by PairCache and Pairs only: the encoding of the newest pair, if cached. */
+  /** The newest key-value pair in encoded form, if cached. Used only by PairCache and Pairs. */
   cached: Uint8Array | undefined;
-  /** Its cost in the cache. */
+  /** Bytes that the cached pair counts against the cache limit. */
   cachedBytes: number;
 
   constructor(key: ByteString, created: number, version: number, ended: boolean, main: number, sub: number) {
@@ -158,7 +159,7 @@ export class KeyIndex extends Generation {
     this.cachedBytes = 0;
   }
 
-  /** Whether the newest put had a lease, so that the lessor must be notified when it changes. */
+  /** Whether the newest put had a lease, in which case the lessor must be notified when the key changes. */
   get leased(): boolean {
     return (this.marks & Mark.LEASED) !== 0;
   }
@@ -167,7 +168,7 @@ export class KeyIndex extends Generation {
     this.mark(Mark.LEASED, yes);
   }
 
-  /** Whether the key is listed among those with something to compact. */
+  /** Whether the key is in the set of compaction candidates. */
   get listed(): boolean {
     return (this.marks & Mark.LISTED) !== 0;
   }
@@ -204,19 +205,19 @@ export class KeyIndex extends Generation {
     return this.#earlier === undefined ? 1 : this.#earlier.length + 1;
   }
 
-  /** Generation number `index`, oldest first. */
+  /** Returns the generation at `index`, where 0 is the oldest. */
   generation(index: number): Generation {
     return this.#earlier?.[index] ?? this;
   }
 
-  /** Begins a new generation: the key is created again, or only its tombstone is known. */
+  /** Begins a new generation, either because the key is recreated or because only its tombstone is known. */
   begin(created: number, version: number, ended: boolean, main: number, sub: number): void {
     const before = this.succeed(created, version, ended, main, sub);
     if (this.#earlier === undefined) this.#earlier = [before];
     else this.#earlier.push(before);
   }
 
-  /** Drops the `count` oldest generations. The newest stays. */
+  /** Drops the `count` oldest generations. The newest is always kept. */
   dropGenerations(count: number): void {
     assert(count < this.generations, 'the newest generation is removed with the key');
     if (count > 0) this.#earlier = count === this.generations - 1 ? undefined : this.#earlier!.slice(count);
@@ -254,7 +255,7 @@ export class KeyIndex extends Generation {
     return index >= 0 && generation!.at(index).main === main;
   }
 
-  /** The last generation that began at `main` or before. */
+  /** Returns the last generation that began at or before `main`. */
   #generationAt(main: number): Generation | undefined {
     if (this.created <= main) return this;
     const earlier = this.#earlier ?? [];

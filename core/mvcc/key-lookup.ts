@@ -1,18 +1,21 @@
 /**
- * Non-authoritative cache of recently used index entries, which saves a search in the trees. Split into parts by a
- * hash, so that no part takes long to grow.
+ * Non-authoritative cache of recently used index entries, which avoids a tree search. Sharded by key hash so that
+ * resizing any one shard is fast.
  */
 import type { ByteString } from '../util/bytes.ts';
 import type { KeyIndex } from './key-index.ts';
 
-/** A power of two. With a million keys each part has 16,000; a Map of that size doubles in about a millisecond. */
+/**
+ * Must be a power of two. With a million keys, each shard holds 16,000; a Map of that size doubles in about a
+ * millisecond.
+ */
 const PARTS = 64;
 /**
- * A part with more entries is cleared: a Map of 2^18 entries takes ten milliseconds to double, and 2^24 is the limit of
- * a Map.
+ * A shard is cleared when it reaches this size: a Map with 2^18 entries takes 10 ms to double, and a Map is limited to
+ * 2^24 entries.
  */
 export const PART_ENTRIES_MAX = 1 << 18;
-/** Limit on the characters of a key that are hashed. */
+/** Maximum number of key characters to hash. */
 const HASHED_CHARACTERS_MAX = 64;
 
 export class KeyLookup {
@@ -24,19 +27,17 @@ export class KeyLookup {
     this.#parts = Array.from({ length: PARTS }, () => new Map());
   }
 
-  /** The number of entries. */
   get size(): number {
     let size = 0;
     for (const part of this.#parts) size += part.size;
     return size;
   }
 
-  /** `undefined` if the key is not cached. */
+  /** Returns `undefined` if the key is not cached. */
   get(key: ByteString): KeyIndex | undefined {
     return this.#parts[partOf(key)]!.get(key);
   }
 
-  /** Caches `entry`. */
   add(entry: KeyIndex): void {
     const at = partOf(entry.key);
     let part = this.#parts[at]!;
@@ -47,13 +48,13 @@ export class KeyLookup {
     part.set(entry.key, entry);
   }
 
-  /** The entry of `key` was removed. */
+  /** Call when `key` is removed from the index. */
   delete(key: ByteString): void {
     this.#parts[partOf(key)]!.delete(key);
   }
 }
 
-/** Keys may differ anywhere, so of a long key evenly spread characters are hashed. */
+/** Keys may differ at any position, so long keys are sampled at evenly spaced characters. */
 function partOf(key: ByteString): number {
   const { length } = key;
   const step = length <= HASHED_CHARACTERS_MAX ? 1 : Math.ceil(length / HASHED_CHARACTERS_MAX);

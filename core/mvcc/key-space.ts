@@ -1,6 +1,6 @@
 /**
- * The index of all keys: living keys, ordered and counted, and deleted ones that are not compacted yet. Knows the
- * revisions of each key; reads no pairs. A put to a living key changes no tree.
+ * The index of all keys: live keys, ordered and counted, and deleted keys that have not been compacted yet. Tracks each
+ * key's revisions but never reads key-value pairs. A put to a live key does not modify either tree.
  */
 import { assert } from '../util/assert.ts';
 import { BTree } from '../util/btree.ts';
@@ -10,7 +10,7 @@ import { KeyLookup } from './key-lookup.ts';
 import { Liveness } from './liveness.ts';
 import type { Revision } from './revision.ts';
 
-/** Up to this many changes are examined without comparing that to the size of the range. */
+/** Up to this many changes are scanned directly, without weighing the cost against the size of the range. */
 const FEW_CHANGES = 16;
 /** Examining a key takes about as long as examining this many changes. */
 const CHANGES_PER_KEY = 4;
@@ -18,12 +18,12 @@ const CHANGES_PER_KEY = 4;
 export class KeySpace {
   readonly #live = new BTree<KeyIndex>();
   readonly #dead = new BTree<KeyIndex>();
-  /** Recently used entries of the trees. */
+  /** Cache of recently used tree entries. */
   readonly #lookup: KeyLookup;
   readonly #liveness = new Liveness();
   #liveBytes = 0;
   #historyBytes = 0;
-  /** Keys with more than one revision or a tombstone: the ones that a compaction must examine. */
+  /** Compaction candidates: keys with more than one revision or a tombstone. */
   readonly history = new Set<KeyIndex>();
 
   constructor(lookup: KeyLookup = new KeyLookup()) {
@@ -34,20 +34,17 @@ export class KeySpace {
     return this.#live.size;
   }
 
-  /** Bytes of the rows of the newest pairs of living keys. */
+  /** Total row size of the newest key-value pair of each live key. */
   get liveBytes(): number {
     return this.#liveBytes;
   }
 
-  /** Bytes of all other rows, which compaction can free. */
+  /** Total size of all other rows, which compaction can free. */
   get historyBytes(): number {
     return this.#historyBytes;
   }
 
-  /**
-   * The row of the last revision of `entry` was written and takes `bytes`. Must be called once for each put and
-   * tombstone.
-   */
+  /** Records the row size of the last revision of `entry`. Must be called once for each put and tombstone. */
   wrote(entry: KeyIndex, bytes: number): void {
     const generation = entry.last;
     generation.lastBytes = bytes;
@@ -55,18 +52,18 @@ export class KeySpace {
     else this.#liveBytes += bytes;
   }
 
-  /** A superseded row of `bytes` was removed. */
+  /** Records the removal of a superseded row of size `bytes`. */
   removedRow(bytes: number): void {
     this.#historyBytes -= bytes;
   }
 
-  /** The index entry of `key` if the key is alive. */
+  /** Returns the index entry for `key` if the key is live. */
   live(key: ByteString): KeyIndex | undefined {
     const entry = this.any(key);
     return entry?.live ? entry : undefined;
   }
 
-  /** The index entry of `key`, alive or deleted. */
+  /** Returns the index entry for `key`, whether live or deleted. */
   any(key: ByteString): KeyIndex | undefined {
     let entry = this.#lookup.get(key);
     if (entry === undefined) {
@@ -98,11 +95,11 @@ export class KeySpace {
   }
 
   /**
-   * Adds a put found in the backend at start-up; rows come in order of their revisions. Returns undefined if it
+   * Adds a put found in the backend at startup. Rows must arrive in revision order. Returns undefined if the put
    * contradicts earlier rows.
    */
   restorePut(key: ByteString, at: Revision, created: number, version: number, bytes: number): KeyIndex | undefined {
-    // Does not use the lookup cache: filling it with all keys would take longer than the rest of the start-up.
+    // Bypass the lookup cache: filling it with every key would take longer than the rest of startup.
     let entry = this.#search(key);
     if (entry?.live) {
       if (entry.last.created !== created) return undefined;
@@ -115,7 +112,7 @@ export class KeySpace {
     return entry;
   }
 
-  /** Adds a tombstone found in the backend at start-up. The puts before it may have been compacted. */
+  /** Adds a tombstone found in the backend at startup. The puts before it may have been compacted. */
   restoreTombstone(key: ByteString, at: Revision, bytes: number): KeyIndex {
     let entry = this.#search(key);
     if (entry?.live) this.#end(entry, at.main, at.sub);
@@ -124,12 +121,12 @@ export class KeySpace {
     return entry;
   }
 
-  /** All rows up to main revision `newest` are restored. */
+  /** Call once all rows up to main revision `newest` have been restored. */
   restored(newest: number): void {
     this.#liveness.restart(newest);
   }
 
-  /** Removes a key that has nothing left after a compaction at `revision`. */
+  /** Removes a key that has no revisions left after a compaction at `revision`. */
   remove(entry: KeyIndex, revision: number): void {
     assert(entry.ended && entry.lastMain <= revision, 'a key with revisions to keep stays in the index');
     this.#lookup.delete(entry.key);
@@ -143,24 +140,24 @@ export class KeySpace {
     this.history.delete(entry);
   }
 
-  /** The number of living keys in [from, to). */
+  /** Counts the live keys in [from, to). */
   countLive(from: ByteString, to: ByteString | undefined): number {
     return this.#live.countRange(from, to);
   }
 
-  /** The number of living and deleted keys in [from, to). */
+  /** Counts the live and deleted keys in [from, to). */
   countEach(from: ByteString, to: ByteString | undefined): number {
     return this.#live.countRange(from, to) + this.#dead.countRange(from, to);
   }
 
-  /** Visits the living keys of [from, to) in order until `visit` returns false. */
+  /** Visits the live keys in [from, to) in order until `visit` returns false. */
   scanLive(from: ByteString, to: ByteString | undefined, visit: (key: ByteString, entry: KeyIndex) => boolean): void {
     this.#live.scan(from, to, visit);
   }
 
   /**
-   * The number of keys in [from, to) that were alive at `main`; `undefined` when that is too long ago to know without
-   * examining every key.
+   * Counts the keys in [from, to) that were live at `main`. Returns `undefined` if the revision is too old to count
+   * without examining every key.
    */
   knownCount(from: ByteString, to: ByteString | undefined, main: number): number | undefined {
     const liveness = this.#liveness;
@@ -176,8 +173,7 @@ export class KeySpace {
   }
 
   /**
-   * The number of keys in [from, to) that were alive at `main`. Fast for recent revisions; otherwise examines every
-   * key.
+   * Counts the keys in [from, to) that were live at `main`. Fast for recent revisions; otherwise examines every key.
    */
   countAt(from: ByteString, to: ByteString | undefined, main: number): number {
     return this.knownCount(from, to, main) ?? this.#countExisting(from, to, main);
@@ -193,8 +189,8 @@ export class KeySpace {
   }
 
   /**
-   * Visits the keys of [from, to) that were alive at `main`, with their revision at the time, in order until `visit`
-   * returns false.
+   * Visits the keys in [from, to) that were live at `main`, in order, along with their revision at that point. Stops
+   * when `visit` returns false.
    */
   scanAt(
     from: ByteString,
@@ -208,14 +204,14 @@ export class KeySpace {
     });
   }
 
-  /** Visits living and deleted keys of [from, to) in order until `visit` returns false. */
+  /** Visits the live and deleted keys in [from, to) in order until `visit` returns false. */
   scanEach(from: ByteString, to: ByteString | undefined, visit: (entry: KeyIndex) => boolean): void {
     this.#scanAll(from, to, visit);
   }
 
   /**
-   * Visits at most `looks` living and deleted keys of [from, to), in order until `visit` returns false. Returns where
-   * to continue, or `undefined` at the end.
+   * Visits at most `keysMax` live and deleted keys in [from, to), in order, until `visit` returns false. Returns the
+   * key to resume from, or `undefined` at the end of the range.
    */
   scanSlice(
     from: ByteString,
@@ -237,7 +233,7 @@ export class KeySpace {
     return this.#live.get(key) ?? (this.#dead.size === 0 ? undefined : this.#dead.get(key));
   }
 
-  /** Visits living and deleted keys in key order. */
+  /** Visits live and deleted keys in key order. */
   #scanAll(from: ByteString, to: ByteString | undefined, visit: (entry: KeyIndex) => boolean): void {
     const live = this.#live.cursor(from);
     const dead = this.#dead.cursor(from);
@@ -281,7 +277,7 @@ export class KeySpace {
     this.#list(entry);
   }
 
-  /** The last pair of a living generation is about to become history. */
+  /** Moves the size of a live generation's last row from live bytes to history bytes. */
   #supersede({ lastBytes }: Generation): void {
     this.#liveBytes -= lastBytes;
     this.#historyBytes += lastBytes;

@@ -1,7 +1,7 @@
 /**
- * HashKV: a number that identifies the keys at a revision and the changes since the last compaction, to compare stores.
- * It depends only on revision and compaction: rows that a running compaction has yet to remove are left out with the
- * help of the index. Computed in slices.
+ * HashKV: a checksum of the keys at a revision and the changes since the last compaction, used to compare stores. It
+ * depends only on the revision and the compact revision, because the index is used to exclude rows that a running
+ * compaction has yet to remove. Computed in slices.
  */
 import { type ByteString, fromByteString } from '../util/bytes.ts';
 import { crc32c } from '../util/crc32.ts';
@@ -11,7 +11,7 @@ import { keyOfPair } from './pairs.ts';
 import type { View } from './reader.ts';
 import { isTombstoneKey, parseRevision, revisionKey } from './revision.ts';
 
-/** Rows per slice: well under a millisecond, except for very large values. */
+/** Rows per slice. A slice takes well under a millisecond unless the values are very large. */
 export const HASH_SLICE_ROWS = 200;
 export const HASH_SLICE_BYTES = 128 * 1024;
 
@@ -19,16 +19,15 @@ export interface KvHashResult {
   hash: number;
   /** The hashed revision. */
   revision: number;
-  /** The compact revision at the time. Results can only be compared if it is the same. */
+  /** The compact revision at the time of hashing. Results are only comparable if their compact revisions match. */
   compactRevision: number;
 }
 
 /**
- * Which rows up to the last compaction count.
- * - etcd: those that are still visible at the requested revision, or all of them if no key is. This gives the same
- *   number as etcd's HashKV.
- * - members: those that are visible at any revision since the compaction. Members compare each other by this hash.
- *   Roster 0.1 knows no other, so in a rolling upgrade another rule would look like corruption.
+ * Selects which rows at or below the compact revision are hashed.
+ * - etcd: rows still visible at the requested revision, or all of them if no key is visible. Matches etcd's HashKV.
+ * - members: rows visible at any revision since the compaction. Members use this hash to compare their stores. Roster
+ *   0.1 supports only this rule, so any other would look like corruption during a rolling upgrade.
  */
 export type HashRule = 'etcd' | 'members';
 
@@ -39,7 +38,7 @@ export class KvHash {
   readonly #rule: HashRule;
   #compacted = 0;
   #crc = 0;
-  /** With the rule of etcd: the hash if no key is alive at the revision; undefined once one is found. */
+  /** For the etcd rule: the hash to return if no key is live at the revision. Undefined once a live key is found. */
   #crcIfNoneLives: number | undefined;
   #from: ByteString = '';
 
@@ -53,8 +52,8 @@ export class KvHash {
   }
 
   /**
-   * Hashes one slice. Returns `undefined` until the result is complete. If a compaction has removed rows in the
-   * meantime, the hash starts again with the new compact revision, or ends with Compacted.
+   * Hashes one slice. Returns `undefined` until the result is complete. If a compaction has removed rows since the last
+   * step, restarts with the new compact revision or fails with Compacted.
    */
   step(): KvHashResult | ReadRefusal | undefined {
     if (this.#view.compacted !== this.#compacted) {
@@ -80,7 +79,7 @@ export class KvHash {
 
   #begin(): void {
     this.#compacted = this.#view.compacted;
-    // etcd's hash begins with the name of its bucket.
+    // etcd seeds the hash with the bucket name.
     this.#crc = crc32c(fromByteString('key'));
     this.#crcIfNoneLives = this.#rule === 'etcd' ? this.#crc : undefined;
     this.#from = '';
@@ -90,7 +89,7 @@ export class KvHash {
     const { main, sub } = parseRevision(rowKey);
     const isNew = main > this.#compacted;
     const isTombstone = isTombstoneKey(rowKey);
-    // Whether a completed compaction leaves a tombstone at exactly its revision depends on the version of etcd.
+    // Whether a completed compaction leaves a tombstone at exactly its revision depends on the etcd version.
     if (isTombstone && !isNew) return;
     const ifNoneLives = this.#crcIfNoneLives;
     if (isNew && ifNoneLives === undefined) {

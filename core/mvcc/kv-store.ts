@@ -1,41 +1,43 @@
 /**
- * The interface of the multi-version store. Only the store assigns revisions. The semantics are those of etcd's mvcc
- * (docs: "Data model"); docs/etcd-differences.md lists the differences.
+ * The MVCC store interface. Only the store assigns revisions. The semantics follow etcd's mvcc package (see "Data
+ * model" in its docs); docs/etcd-differences.md lists the differences.
  */
 import type { ErrorCode } from '../errors.ts';
 import type { ByteString } from '../util/bytes.ts';
 import type { Event, KeyValue } from '../wire/messages.ts';
 
 export interface RangeOptions {
-  /** Limit on the pairs to return; 0 or less for all. */
+  /** Maximum number of key-value pairs to return; 0 or less for no limit. */
   limit?: number;
   /** The revision to read at; 0 or less for the latest. */
   revision?: number;
   /** Return only `count`, with empty `kvs`. */
   countOnly?: boolean;
-  /** Return pairs without fields, which can only be encoded: for callers that only forward them. */
+  /**
+   * Return opaque key-value pairs, which have no fields and can only be encoded. For callers that just forward them.
+   */
   opaque?: boolean;
-  /** Stop reading when the pairs of a range have more bytes: see {@link RangeResult.tooLarge}. */
+  /** Stop reading once the key-value pairs exceed this many bytes. See {@link RangeResult.tooLarge}. */
   bytesMax?: number;
 }
 
 export interface RangeResult {
-  /** In key order. The pairs are immutable, because they share their bytes with the cache. */
+  /** In key order. Must not be modified, because the bytes are shared with the cache. */
   kvs: KeyValue[];
-  /** The number of keys in the whole range at that revision, whatever `limit` says. */
+  /** The number of keys in the whole range at the requested revision, regardless of `limit`. */
   count: number;
   /** The store's current revision at the time of the read, not the requested one. */
   revision: number;
-  /** The read ended early because of {@link RangeOptions.bytesMax}; the other fields are then not valid. */
+  /** Set if the read stopped early because of {@link RangeOptions.bytesMax}. The other fields are then invalid. */
   tooLarge?: boolean;
 }
 
 export interface SliceLimits {
-  /** Limit on the pairs; 0 to count keys only. */
+  /** Maximum number of key-value pairs; 0 to only count keys. */
   pairs: number;
-  /** Limit on their bytes (at least one pair). */
+  /** Maximum total size of the pairs. The first pair is always included. */
   bytes: number;
-  /** Limit on the keys to examine, whether or not they existed at the revision. */
+  /** Maximum number of keys to examine, whether or not they existed at the revision. */
   looks: number;
 }
 
@@ -43,57 +45,59 @@ export interface RangeSlice {
   kvs: KeyValue[];
   /** The number of examined keys that existed at the revision. */
   seen: number;
-  /** Where to continue; `undefined` at the end of the range. */
+  /** The key to resume from; `undefined` at the end of the range. */
   next: ByteString | undefined;
 }
 
-/** Part of a range whose encoded pairs were passed on one by one. */
+/** The result of streaming part of a range to a callback as encoded key-value pairs. */
 export interface EncodedSlice {
-  /** The number of pairs passed on. */
+  /** The number of pairs passed to the callback. */
   given: number;
   /** See {@link RangeSlice}. */
   seen: number;
   next: ByteString | undefined;
 }
 
-/** The pair sizes of part of a range. */
+/** Key-value pair sizes for part of a range. */
 export interface MeasuredSlice {
   /** Encoded size of each pair, in order, up to the requested number. */
   sizes: number[];
-  /** Bytes of the keys of these pairs. */
+  /** Total size of the keys in these pairs. */
   keyBytes: number;
   /** The number of examined keys that existed at the revision. */
   seen: number;
   next: ByteString | undefined;
 }
 
-/** The children one level below `prefix`; see {@link KvStore.children}. */
+/** A query for the immediate children of `prefix`. See {@link KvStore.children}. */
 export interface ChildrenQuery {
   prefix: ByteString;
-  /** Ends the name of a group; not empty. */
+  /** Terminates a group name. Must not be empty. */
   delimiter: ByteString;
-  /** Only children in [from, to), which must lie within the prefix. `to` undefined for no end. */
+  /** Restricts the result to [from, to), which must lie within the prefix. An undefined `to` means no upper bound. */
   from: ByteString;
   to: ByteString | undefined;
-  /** The revision to read at, which must be readable: as for {@link KvStore.slice}. */
+  /** The revision to read at. Must be readable, as for {@link KvStore.slice}. */
   revision: number;
   /** Whether to count the keys of each group, where that is cheap. */
   count: boolean;
 }
 
 export interface ChildrenLimits {
-  /** Limit on the children; at least 1. */
+  /** Maximum number of children; at least 1. */
   children: number;
-  /** Limit on the keys to examine, whether or not they existed at the revision; at least 1. A group counts as one. */
+  /**
+   * Maximum number of keys to examine, whether or not they existed at the revision; at least 1. A group counts as one.
+   */
   looks: number;
 }
 
 /** A key, or a group of keys with a common prefix. */
 export interface Child {
-  /** The whole key, or the common prefix of a group, including the delimiter at its end. */
+  /** The full key, or a group's common prefix including the trailing delimiter. */
   name: ByteString;
   group: boolean;
-  /** For a key only. */
+  /** Undefined for a group. */
   modRevision: number | undefined;
   /** The number of keys; `undefined` if not counted. */
   keys: number | undefined;
@@ -102,18 +106,18 @@ export interface Child {
 export interface ChildrenSlice {
   /** In key order. */
   children: Child[];
-  /** Where to continue; `undefined` at the end of the range. */
+  /** The key to resume from; `undefined` at the end of the range. */
   next: ByteString | undefined;
 }
 
-/** What the index knows about a living key. */
+/** Index metadata for a live key. */
 export interface KeyMeta {
   create_revision: number;
   mod_revision: number;
   version: number;
 }
 
-/** Called by the store when a key gets or loses a lease; implemented by core/lease. */
+/** Called by the store when a key is attached to or detached from a lease. Implemented by core/lease. */
 export interface KeyLeases {
   /** Whether the lease exists, so that keys can be attached to it. */
   has(lease: bigint): boolean;
@@ -122,13 +126,13 @@ export interface KeyLeases {
   detach(key: ByteString): void;
 }
 
-/** `rangeEnd`: '' for one key, '\0' for the end of the key space, else an exclusive end. */
+/** `rangeEnd` is '' for a single key, '\0' for the end of the key space, or otherwise an exclusive upper bound. */
 export interface KvReader {
   /** Returns `Compacted` or `FutureRev` when the revision cannot be read. */
   range(key: ByteString, rangeEnd: ByteString, options?: RangeOptions): RangeResult | ReadRefusal;
   /**
-   * The metadata of a key at the latest revision (in a writer including its own writes), or `undefined` if it does not
-   * exist.
+   * Returns a key's metadata at the latest revision, or `undefined` if the key does not exist. A writer sees its own
+   * writes.
    */
   meta(key: ByteString): KeyMeta | undefined;
 }
@@ -137,30 +141,28 @@ export type ReadRefusal = Extract<ErrorCode, 'Compacted' | 'FutureRev'>;
 
 /** A write transaction. Only one can be open, and all of its changes share one main revision. */
 export interface KvWriter extends KvReader {
-  /** Returns the new pair. `lease` 0n detaches any lease. */
+  /** Returns the new key-value pair. A `lease` of 0n detaches any existing lease. */
   put(key: ByteString, value: Uint8Array, lease: bigint): KeyValue;
-  /** Deletes the living keys of the range in key order. Returns their number. */
+  /** Deletes the live keys in the range, in key order. Returns the number deleted. */
   deleteRange(key: ByteString, rangeEnd: ByteString): number;
-  /** Whether anything was written: then reads at revision 0 see it, and `end` increments the revision. */
+  /** Whether anything was written. If so, reads at revision 0 see the writes and `end` increments the revision. */
   readonly changed: boolean;
   /** Closes the transaction and returns the store's revision, which is unchanged when nothing was written. */
   end(): number;
 }
 
-/**
- * The events of one main revision, in order of their sub-revisions. An event and its `kv` may carry their encodings.
- */
+/** The events of one main revision, in sub-revision order. An event and its `kv` may carry cached encodings. */
 export interface RevisionEvents {
   revision: number;
   events: Event[];
 }
 
 /**
- * The total size of rows, keys and values; the same on every replica, apart from rows that compaction has yet to
- * remove.
+ * The total size of all rows, including keys and values. Identical on every replica, except for rows that compaction
+ * has yet to remove.
  */
 export interface StoreBytes {
-  /** The newest pairs of living keys. */
+  /** The newest key-value pair of each live key. */
   readonly live: number;
   /** Superseded pairs and tombstones, which compaction can free. */
   readonly history: number;
@@ -171,26 +173,26 @@ export interface KvStore extends KvReader {
   readonly revision: number;
   /** -1 before the first compaction. */
   readonly compactRevision: number;
-  /** The number of living keys. */
+  /** The number of live keys. */
   readonly keyCount: number;
   readonly bytes: StoreBytes;
   write(): KvWriter;
   /**
-   * Compacts at `revision`: superseded revisions can no longer be read from now on, and `compactSlice` removes them.
-   * Rejects as etcd does: Compacted up to the last compact revision, FutureRev past the current one.
+   * Compacts at `revision`. Superseded revisions become unreadable immediately, and `compactSlice` removes them later.
+   * As in etcd, returns Compacted at or below the last compact revision and FutureRev beyond the current revision.
    */
   compact(revision: number): ReadRefusal | undefined;
   /**
-   * Runs up to `budget` steps of removal: examining a key is a step, and so is removing an old revision from backend
-   * and index. Returns true when nothing is left to remove.
+   * Runs up to `budget` compaction steps. Examining a key and removing an old revision from the backend and index each
+   * count as one step. Returns true when nothing is left to remove.
    */
   compactSlice(budget: number): boolean;
   /** Rows removed by compactions in this process. */
   readonly compactedRows: number;
   /**
-   * Returns the events from `fromRevision` (inclusive, not below compactRevision) to the current revision, oldest
-   * first, for keys that `wanted` accepts. Examines at most `revisionsMax` distinct revisions. `next` is where to
-   * continue (current + 1 at the end).
+   * Returns the events from `fromRevision` (inclusive, at least compactRevision) to the current revision, oldest first,
+   * for keys that satisfy `matchesKey`. Examines at most `revisionsMax` distinct revisions. `next` is the revision to
+   * resume from (current + 1 at the end).
    */
   events(
     fromRevision: number,
@@ -198,17 +200,18 @@ export interface KvStore extends KvReader {
     wanted: (key: ByteString) => boolean,
   ): { batches: RevisionEvents[]; next: number };
   /**
-   * All events of a range, oldest first; `undefined` if a limit is exceeded. They are found through the index, so
-   * changes of other keys cost nothing.
+   * Returns all events in a range, oldest first, or `undefined` if a limit is exceeded. Uses the index, so changes to
+   * other keys cost nothing.
    */
   sparseEvents(query: SparseQuery): Event[] | undefined;
   /**
-   * Part of the keys in [from, to) at `revision`, which must be readable, or have been so when a hold on compaction
-   * began. With `pairs` 0, the keys are only counted.
+   * Reads a batch of the keys in [from, to) at `revision`, which must be readable now or have been readable when
+   * compaction was paused. If `limits.pairs` is 0, only counts the keys.
    */
   slice(from: ByteString, to: ByteString | undefined, revision: number, limits: SliceLimits): RangeSlice;
   /**
-   * Like `slice`, for callers that only forward the pairs: `take` gets the encoding of each, valid until it returns.
+   * Like `slice`, for callers that only forward the results. `onPair` receives each encoded key-value pair, which is
+   * only valid during the call.
    */
   encodedSlice(
     from: ByteString,
@@ -220,13 +223,15 @@ export interface KvStore extends KvReader {
   /** Like `slice`, but returns only the sizes of the pairs, mostly from the index alone. Ignores `limits.bytes`. */
   measure(from: ByteString, to: ByteString | undefined, revision: number, limits: SliceLimits): MeasuredSlice;
   /**
-   * Part of the children of a prefix. At the current revision, the cost is a search per group and a step per key
-   * outside of groups. At an earlier one, keys that did not exist then are examined too.
+   * Lists a batch of a prefix's children. At the current revision, this costs one seek per group and one step per
+   * ungrouped key. At an earlier revision, it also examines keys that did not exist then.
    */
   children(query: ChildrenQuery, limits: ChildrenLimits): ChildrenSlice;
-  /** The number of keys in [from, to) at `revision`, or `undefined` if that would need an examination of every key. */
+  /** Counts the keys in [from, to) at `revision`. Returns `undefined` if that would require examining every key. */
   knownCount(from: ByteString, to: ByteString | undefined, revision: number): number | undefined;
-  /** The pair at `revision`, for prev_kv; `undefined` if there was none or it is compacted. */
+  /**
+   * Returns the key-value pair at `revision`, for prev_kv, or `undefined` if it did not exist or has been compacted.
+   */
   at(key: ByteString, revision: number): KeyValue | undefined;
 }
 
@@ -234,9 +239,9 @@ export interface SparseQuery {
   readonly from: ByteString;
   /** `undefined` for the end of the key space. */
   readonly to: ByteString | undefined;
-  /** The first revision; not below compactRevision. */
+  /** The first revision to include; at least compactRevision. */
   readonly since: number;
-  /** Counts deleted keys too. */
+  /** Includes deleted keys. */
   readonly keysMax: number;
   readonly eventsMax: number;
   readonly bytesMax: number;

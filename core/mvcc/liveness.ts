@@ -1,11 +1,11 @@
 /**
- * A bounded list of recently created and deleted keys, which gives the number of keys in a range at a recent revision
- * without examining every key.
+ * A bounded log of recent key creations and deletions, used to count the keys in a range at a recent revision without
+ * examining every key.
  */
 import { assert } from '../util/assert.ts';
 import type { ByteString } from '../util/bytes.ts';
 
-/** Limit on the remembered changes. Past it, the older half is dropped. */
+/** Maximum number of recorded changes. When it is exceeded, the older half is dropped. */
 export const LIVENESS_CHANGES_MAX = 1 << 16;
 
 export class Liveness {
@@ -22,7 +22,7 @@ export class Liveness {
     this.#changesMax = changesMax;
   }
 
-  /** The number of remembered changes. */
+  /** The number of recorded changes. */
   get length(): number {
     return this.#mains.length;
   }
@@ -35,7 +35,7 @@ export class Liveness {
     this.#add(main, key, -1);
   }
 
-  /** Clears the list: only changes after `main` will be known. */
+  /** Clears the log. Only changes after `main` are tracked from then on. */
   restart(main: number): void {
     this.#since = main;
     this.#mains = [];
@@ -43,12 +43,14 @@ export class Liveness {
     this.#deltas = [];
   }
 
-  /** Whether more than `count` of the remembered changes came after `main`. */
+  /** Whether more than `count` recorded changes came after `main`. */
   hasMoreSince(main: number, count: number): boolean {
     return count < this.#mains.length && this.#mains[this.#mains.length - 1 - count]! > main;
   }
 
-  /** The growth of the number of living keys in [from, to) since `main`; `undefined` when that is too long ago. */
+  /**
+   * Returns the net change in the number of live keys in [from, to) since `main`, or `undefined` if `main` is too old.
+   */
   growthSince(main: number, from: ByteString, to: ByteString | undefined): number | undefined {
     if (main < this.#since) return undefined;
     let growth = 0;

@@ -1,6 +1,6 @@
 /**
- * Finds the newest changes of a range of keys, in small steps and from the index alone. What a compaction has hidden from
- * all reads is left out, whether or not its rows are removed yet.
+ * Incrementally finds the newest changes in a key range, using only the index. Compacted revisions are excluded,
+ * whether or not their rows have been removed yet.
  */
 import type { ByteString } from '../util/bytes.ts';
 import { Heap, type HeapItem, NOT_IN_HEAP } from '../util/heap.ts';
@@ -8,7 +8,7 @@ import type { Generation, KeyIndex } from './key-index.ts';
 import type { KeySpace } from './key-space.ts';
 import type { Revision } from './revision.ts';
 
-/** Keys examined in one step: well under a millisecond. */
+/** Keys examined per step. A step takes well under a millisecond. */
 export const CHANGES_LOOKS_MAX = 1000;
 
 export interface KeyChange extends Revision {
@@ -21,11 +21,11 @@ export interface ChangesQuery {
   readonly from: ByteString;
   /** `undefined` for the end of the key space. */
   readonly to: ByteString | undefined;
-  /** Limit on the changes; at least 1. */
+  /** Maximum number of changes; at least 1. */
   readonly limit: number;
   /** Only changes at this main revision or later. */
   readonly since: number;
-  /** Only changes before this one. */
+  /** Only changes before this revision. */
   readonly before: Revision | undefined;
 }
 
@@ -35,7 +35,10 @@ export class NewestChanges {
   readonly #space: KeySpace;
   readonly #compacted: number;
   readonly #query: ChangesQuery;
-  /** The oldest one is on top, and leaves first. One more than the limit, which shows whether there are older ones. */
+  /**
+   * Min-heap, so the oldest change is evicted first. Holds one more than the limit to detect whether older changes
+   * exist.
+   */
   readonly #found = new Heap<Found>(isOlder);
   #from: ByteString | undefined;
 
@@ -46,7 +49,7 @@ export class NewestChanges {
     this.#from = query.from;
   }
 
-  /** Examines further keys. Returns true when all have been examined. */
+  /** Examines the next batch of keys. Returns true when all keys have been examined. */
   step(): boolean {
     if (this.#from !== undefined) {
       this.#from = this.#space.scanSlice(this.#from, this.#query.to, CHANGES_LOOKS_MAX, (entry) => {
@@ -57,7 +60,7 @@ export class NewestChanges {
     return this.#from === undefined;
   }
 
-  /** The changes, newest first, and whether there are older ones. Ends the search. */
+  /** Ends the search. Returns the changes, newest first, and whether older changes exist. */
   take(): { changes: KeyChange[]; more: boolean } {
     const changes: KeyChange[] = [];
     for (let next = this.#found.pop(); next !== undefined; next = this.#found.pop()) changes.push(next);
@@ -69,7 +72,7 @@ export class NewestChanges {
     for (let i = entry.generations - 1; i >= 0; i--) if (!this.#examineLife(entry.key, entry.generation(i))) return;
   }
 
-  /** Returns false when all earlier changes of the key are too old. */
+  /** Returns false if all earlier changes to the key are too old. */
   #examineLife(key: ByteString, generation: Generation): boolean {
     const { limit, since, before } = this.#query;
     const hidden = generation.superseded(this.#compacted);

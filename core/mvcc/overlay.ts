@@ -1,6 +1,6 @@
 /**
- * Writes that a backend holds in memory until they are on disk, in generations, of which the newest takes new writes.
- * Merges them with the rows on disk for reads.
+ * Buffers a backend's writes in memory until they reach disk. Writes are grouped into generations, and only the newest
+ * accepts new writes. Reads merge the buffered writes with the rows on disk.
  */
 import { assert } from '../util/assert.ts';
 import { BTree, type BTreeCursor } from '../util/btree.ts';
@@ -13,9 +13,9 @@ export type Row = Uint8Array | null;
 /** The writes between two commits. */
 export class Generation {
   readonly rows: Readonly<Record<Bucket, BTree<Row>>>;
-  /** Calls of put and delete, for pendingWrites. A key written twice counts twice. */
+  /** Number of put and delete calls, for pendingWrites. A key written twice counts twice. */
   writes = 0;
-  /** Of their keys and values. */
+  /** Total size of the written keys and values. */
   bytes = 0;
 
   constructor() {
@@ -23,7 +23,7 @@ export class Generation {
   }
 }
 
-/** The rows of one bucket below the overlay, in ascending key order. */
+/** A cursor over one bucket's rows underneath the overlay, in ascending key order. */
 export interface RowSource {
   /** The current key; `undefined` past the last one. */
   readonly key: ByteString | undefined;
@@ -32,21 +32,21 @@ export interface RowSource {
 }
 
 export class Overlay {
-  /** Oldest first; the last one takes new writes. */
+  /** Oldest first. The last generation receives new writes. */
   readonly #generations: Generation[] = [new Generation()];
 
   get pendingWrites(): number {
     return this.#open.writes;
   }
 
-  /** Of all writes that have not been dropped. */
+  /** Total size of all writes that have not been dropped. */
   get bytes(): number {
     let bytes = 0;
     for (const generation of this.#generations) bytes += generation.bytes;
     return bytes;
   }
 
-  /** The newest row of `key`; `undefined` if it must be read from the disk. */
+  /** Returns the newest row for `key`, or `undefined` if it must be read from disk. */
   get(bucket: Bucket, key: ByteString): Row | undefined {
     for (let i = this.#generations.length - 1; i >= 0; i--) {
       const tree = this.#generations[i]!.rows[bucket];
@@ -72,19 +72,19 @@ export class Overlay {
     return sealed;
   }
 
-  /** Drops the oldest generation, which is on disk now. */
+  /** Drops the oldest generation once it is on disk. */
   drop(generation: Generation): void {
     assert(this.#generations.length > 1 && this.#generations[0] === generation, 'generations are dropped in order');
     this.#generations.shift();
   }
 
-  /** Whether `bucket` has no rows here, so that the disk has them all. */
+  /** Whether the overlay has no rows for `bucket`, meaning that all of its rows are on disk. */
   isEmpty(bucket: Bucket): boolean {
     return this.#generations.every(({ rows }) => rows[bucket].size === 0);
   }
 
   /**
-   * Visits the merged rows of `below` and all generations: the newest version of each row, without deleted ones. See
+   * Merges `base` with all generations and visits the newest version of each row, skipping deleted rows. See
    * Backend.scan.
    */
   scan(
@@ -116,7 +116,7 @@ export class Overlay {
   }
 }
 
-/** The source with the smallest key; of equal ones the first, which is the newest. */
+/** Returns the source with the smallest key. Ties go to the first source, which is the newest. */
 function smallest(sources: readonly RowSource[]): RowSource | undefined {
   let best: RowSource | undefined;
   let bestKey: ByteString | undefined;

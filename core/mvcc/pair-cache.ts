@@ -1,18 +1,21 @@
 /**
- * A cache of the newest pairs of recently written or read keys, with a byte limit. It has only their encodings: most
- * are replaced or forwarded without being decoded, and each object that lives this long makes full garbage collections
- * longer. Uses the fields `cached`, `cachedBytes`, `queued` and `hot` of the index entries.
+ * A size-bounded cache of the newest key-value pairs of recently written or read keys. It stores only their encodings:
+ * most pairs are replaced or forwarded without being decoded, and every long-lived object makes full garbage
+ * collections slower. Uses the `cached`, `cachedBytes`, `queued` and `hot` fields of the index entries.
  */
 import type { KeyIndex } from './key-index.ts';
 
-/** Limit on the estimated size of all cached pairs. */
+/** Maximum estimated size of all cached pairs. */
 export const PAIR_CACHE_BYTES_MAX = 64 * 2 ** 20;
 /** Larger pairs are not cached. */
 export const CACHED_PAIR_BYTES_MAX = 2 ** 18;
 /** Memory overhead of a pair beyond its bytes. */
 const PAIR_OVERHEAD_BYTES = 300;
 
-/** Clock eviction: pairs leave in the order in which they came, but those read since then get a second round. */
+/**
+ * Uses clock eviction: pairs are evicted in insertion order, but a pair that was read since it was queued gets a second
+ * chance.
+ */
 export class PairCache {
   readonly #bytesMax: number;
   #bytes = 0;
@@ -28,14 +31,14 @@ export class PairCache {
     return this.#bytes;
   }
 
-  /** The newest pair of `entry`, if cached. */
+  /** Returns the newest pair of `entry`, if cached. */
   get(entry: KeyIndex): Uint8Array | undefined {
     const pair = entry.cached;
     if (pair !== undefined) entry.hot = true;
     return pair;
   }
 
-  /** Caches `pair`, the newest of `entry`. */
+  /** Caches `pair` as the newest pair of `entry`. */
   keep(entry: KeyIndex, pair: Uint8Array): void {
     this.forget(entry);
     const bytes = entry.key.length + pair.length + PAIR_OVERHEAD_BYTES;
@@ -50,10 +53,10 @@ export class PairCache {
     if (this.#bytes > this.#bytesMax) this.#evict();
   }
 
-  /** The newest pair of `entry` has changed or is gone. */
+  /** Call when the newest pair of `entry` is overwritten or deleted. */
   forget(entry: KeyIndex): void {
     if (entry.cached === undefined) return;
-    // Stored separately, because the pair itself is probably no longer in the CPU cache.
+    // The size is stored on the entry because the pair itself is probably no longer in the CPU cache.
     this.#bytes -= entry.cachedBytes;
     entry.cached = undefined;
   }

@@ -1,6 +1,6 @@
 /**
- * Reads and writes key-value pairs in the backend's `key` bucket. A new pair is encoded once, and every pair carries
- * its encoding.
+ * Reads and writes key-value pairs in the backend's `key` bucket. A new pair is encoded once, and the encoded bytes
+ * stay attached to every pair.
  */
 import { assert } from '../util/assert.ts';
 import { type ByteString, EMPTY_BYTES, Slabs, toByteString } from '../util/bytes.ts';
@@ -13,13 +13,13 @@ import type { KeyIndex } from './key-index.ts';
 import { PairCache } from './pair-cache.ts';
 import { REVISION_BYTES, revisionKey, tombstoneKey } from './revision.ts';
 
-/** Number and wire type of mvccpb.KeyValue's fields. */
+/** Protobuf tags (field number and wire type) of the mvccpb.KeyValue fields. */
 const HEAD_TAGS = { key: 0x0a, created: 0x10, modified: 0x18, version: 0x20, lease: 0x30 } as const;
 
-/** Larger pairs are cached only once they are read: each would take the place of a hundred small ones. */
+/** Larger pairs are cached on read but not on write, since each would displace a hundred small ones. */
 export const CACHED_WRITE_BYTES_MAX = 32 * 1024;
 
-/** A cached pair must not keep the requests and responses in memory that were encoded beside it. */
+/** Dedicated slabs, so that a cached pair does not retain the requests and responses encoded in the same buffer. */
 const slabs = new Slabs();
 
 export class Pairs {
@@ -31,7 +31,7 @@ export class Pairs {
     this.#cache = new PairCache(cacheBytesMax);
   }
 
-  /** Writes the pair of a put that `entry` has just recorded at (main, sub). */
+  /** Writes the key-value pair for a put that `entry` has just recorded at (main, sub). */
   write(entry: KeyIndex, main: number, sub: number, value: Uint8Array, lease: bigint): KeyValue {
     const { created, version } = entry.last;
     const { key } = entry;
@@ -39,7 +39,7 @@ export class Pairs {
     const encoded = encodeLent(KeyValue, pair);
     const bytes = slabs.allocate(encoded.length);
     bytes.set(encoded);
-    // `value` is a view into the request; the pair must not keep all of that in memory.
+    // `value` is a view into the request. Point it at the copy so that the pair does not retain the whole request.
     const start = valueOffset(pair);
     pair.value = value.length === 0 ? EMPTY_BYTES : bytes.subarray(start, start + value.length);
     withEncoded(pair, bytes);
@@ -58,7 +58,7 @@ export class Pairs {
     return rowKey.length + bytes.length;
   }
 
-  /** The encoding of the newest pair of a living key, which is cached because it is likely to be read again. */
+  /** Returns the newest encoded pair of a live key, and caches it because it is likely to be read again. */
   newest(entry: KeyIndex): Uint8Array {
     const cached = this.#cache.get(entry);
     if (cached !== undefined) return cached;
@@ -68,14 +68,14 @@ export class Pairs {
   }
 
   /**
-   * The encoding of the pair of `entry` at revision (main, sub), which must not be compacted. Not cached, so that a long
-   * scan does not replace the cache.
+   * Returns the encoded pair of `entry` at revision (main, sub), which must not be compacted. Does not populate the
+   * cache, so that a long scan does not flush it.
    */
   at(entry: KeyIndex, main: number, sub: number): Uint8Array {
     return cachedAt(entry, main, sub) ?? this.#load(main, sub);
   }
 
-  /** Like `at`, but valid only as long as the result of Backend.getLent. */
+  /** Like `at`, but the result has the same short lifetime as that of Backend.getBorrowed. */
   lentAt(entry: KeyIndex, main: number, sub: number): Uint8Array {
     return cachedAt(entry, main, sub) ?? present(this.#backend.getLent('key', revisionKey(main, sub)));
   }
@@ -95,24 +95,24 @@ function present(bytes: Uint8Array | undefined): Uint8Array {
   return bytes;
 }
 
-/** Decodes a pair, which carries `bytes` along. */
+/** Decodes a key-value pair and attaches `bytes` as its cached encoding. */
 export function decodePair(bytes: Uint8Array): KeyValue {
   return withEncoded(decode(KeyValue, bytes), bytes);
 }
 
-/** A pair without fields, which can only be encoded. */
+/** Wraps `bytes` in a pair that has no fields and can only be encoded. */
 export function opaquePair(bytes: Uint8Array): KeyValue {
   return withEncoded({} as KeyValue, bytes);
 }
 
-/** The row size of a pair that carries its encoding. */
+/** Returns the row size of a pair, which must have its encoding attached. */
 export function rowBytes(pair: KeyValue): number {
   return REVISION_BYTES + encodedOf(pair)!.length;
 }
 
 /**
- * The key of a stored pair or tombstone, which is its first field. Returns '' for the empty row that etcd's `snapshot
- * restore --bump-revision` writes to raise the revision.
+ * Decodes only the key, which is the first field of a stored pair or tombstone. Returns '' for the empty row that
+ * etcd's `snapshot restore --bump-revision` writes to raise the revision.
  */
 export function keyOfPair(bytes: Uint8Array): ByteString {
   if (bytes.length === 0) return '';
@@ -137,8 +137,8 @@ export interface PairHead {
 }
 
 /**
- * Decodes the pair in the first `end` bytes without its value, three times as fast as `decode`, because a start reads
- * all pairs. Throws the same errors.
+ * Decodes the pair in the first `end` bytes, skipping its value. Three times as fast as `decode`, which matters because
+ * startup reads every pair. Throws the same errors as `decode`.
  */
 export function pairHead(bytes: Uint8Array, end: number = bytes.length): PairHead {
   const head: PairHead = { key: '', created: 0, modified: 0, version: 0, lease: 0n };
@@ -155,12 +155,12 @@ export function pairHead(bytes: Uint8Array, end: number = bytes.length): PairHea
   return head;
 }
 
-/** The pair of a DELETE event: as in etcd, it has only the key and the revision. */
+/** Builds the key-value pair for a DELETE event. As in etcd, only the key and the revision are set. */
 export function tombstonePair(key: ByteString, main: number): KeyValue {
   return { key, create_revision: 0, mod_revision: main, version: 0, value: EMPTY_BYTES, lease: 0n };
 }
 
-/** The position of the value in the encoding of a pair with a non-empty value. */
+/** Returns the offset of the value within an encoded pair. The value must not be empty. */
 function valueOffset(pair: KeyValue): number {
   const { key, create_revision, mod_revision, version, value } = pair;
   const integers = varintBytes(create_revision) + varintBytes(mod_revision) + varintBytes(version);

@@ -1,4 +1,4 @@
-/** Range reads at the latest or an earlier revision. Decides whether a revision can be read. */
+/** Range reads at the latest or an earlier revision, including the check that the revision is readable. */
 import type { ByteString } from '../util/bytes.ts';
 import type { KeyValue } from '../wire/messages.ts';
 import type { KeyIndex } from './key-index.ts';
@@ -16,7 +16,7 @@ import type {
 import { decodePair, opaquePair, type Pairs } from './pairs.ts';
 import { REVISION_BYTES, type Revision } from './revision.ts';
 
-/** What a read sees: the store between transactions, or a writer with its own changes. */
+/** The state visible to a read: either the store between transactions, or a writer including its own changes. */
 export interface View {
   space: KeySpace;
   pairs: Pairs;
@@ -94,7 +94,7 @@ export function readEncodedSlice(
   });
 }
 
-/** `take` gets the pairs and returns the size of their rows. */
+/** `visit` is called for each pair and returns its row size. */
 function walkSlice(
   { space }: View,
   from: ByteString,
@@ -136,7 +136,7 @@ export function measureSlice(
     if (sizes.length === limits.pairs) return true;
     keyBytes += entry.key.length;
     const { lastMain, lastSub, lastBytes } = entry.last;
-    // The index knows the size only of rows that have not been overwritten since.
+    // The index only has the size of rows that have not been overwritten.
     const isNewest = at.main === lastMain && at.sub === lastSub;
     sizes.push(isNewest ? lastBytes - REVISION_BYTES : pairs.lentAt(entry, at.main, at.sub).length);
     return true;
@@ -144,7 +144,7 @@ export function measureSlice(
   return { sizes, keyBytes, seen, next };
 }
 
-/** Makes a pair from its encoding. */
+/** Builds a key-value pair from its encoding. */
 type PairOf = (bytes: Uint8Array) => KeyValue;
 
 function limitOf(options: RangeOptions): number {
@@ -164,7 +164,7 @@ function readOne(view: View, key: ByteString, revision: number, limit: number, p
   return { kvs: [pairOf(bytes)], count: 1, revision: current };
 }
 
-/** The count comes from the tree, so only the returned pairs cost anything. */
+/** The count comes from the tree, so the cost depends only on the number of pairs returned. */
 function readLatest(
   view: View,
   from: ByteString,
@@ -190,7 +190,7 @@ function readLatest(
   return { kvs, count, revision: view.current };
 }
 
-/** At an earlier revision, keys that were deleted since must be examined too. */
+/** A read at an earlier revision must also examine keys that have since been deleted. */
 function readPast(
   view: View,
   from: ByteString,

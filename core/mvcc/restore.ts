@@ -1,7 +1,4 @@
-/**
- * Builds the index from the rows of the backend at start-up, in slices. Refuses a store whose rows contradict each
- * other.
- */
+/** Rebuilds the index from the backend's rows at startup, in slices. Rejects a store with inconsistent rows. */
 import { GrpcStatus, otherError, RosterError } from '../errors.ts';
 import { type ByteString, toByteString } from '../util/bytes.ts';
 import type { LentRow } from '../util/lent-row.ts';
@@ -12,12 +9,12 @@ import type { KeyLeases } from './kv-store.ts';
 import { type PairHead, pairHead } from './pairs.ts';
 import { REVISION_BYTES, type Revision, revisionIn } from './revision.ts';
 
-/** Rows read, or leases attached, between two yields: a few milliseconds. */
+/** Rows to read, or leases to attach, between yields. A slice takes a few milliseconds. */
 export const RESTORE_SLICE_ROWS = 500;
 
 /**
- * Fills `space`, and attaches keys to `leases`. Yields the number of rows read so far after each slice. Returns the
- * main revision of the newest row, or 0 without rows. Throws a RosterError when the rows contradict each other.
+ * Populates `space` and attaches keys to `leases`. After each slice, yields the number of rows read so far. Returns the
+ * main revision of the newest row, or 0 if there are no rows. Throws a RosterError if the rows are inconsistent.
  */
 export function* restoreIndex(backend: Backend, space: KeySpace, leases: KeyLeases): Generator<number, number> {
   const restoring = new Restoring(space);
@@ -39,8 +36,8 @@ export function* restoreIndex(backend: Backend, space: KeySpace, leases: KeyLeas
   }
   let attached = 0;
   for (const [key, lease] of restoring.leaseOf) {
-    // A key in an etcd database can refer to a lease that no longer exists. It then stays until it is deleted, as in
-    // etcd.
+    // A key in an etcd database can refer to a lease that no longer exists. As in etcd, such a key remains until it is
+    // explicitly deleted.
     if (leases.has(lease)) leases.attach(lease, key);
     if (++attached % RESTORE_SLICE_ROWS === 0) yield rows;
   }
@@ -48,7 +45,7 @@ export function* restoreIndex(backend: Backend, space: KeySpace, leases: KeyLeas
 }
 
 class Restoring {
-  /** The leases of living keys, in the order of the newest puts. */
+  /** The lease of each live key, ordered by the key's most recent put. */
   readonly leaseOf = new Map<ByteString, bigint>();
   /** The revision of the last row read. */
   last: Revision = { main: 0, sub: 0 };
@@ -62,7 +59,7 @@ class Restoring {
   row({ keyBytes, keyStart, keyEnd, valueBytes, valueEnd }: LentRow): void {
     const at = revisionIn(keyBytes, keyStart, keyEnd);
     if (at === undefined) throw damaged('a key-value record has an invalid revision');
-    // A put and a delete have different row keys, but a revision occurs only once.
+    // A put and a delete have different row keys, but they must never share a revision.
     if (at.main === this.last.main && at.sub === this.last.sub) throw damaged(`revision ${at.main} occurs twice`);
     this.last = at;
     const head = headOf(valueBytes, valueEnd, at);
@@ -73,7 +70,7 @@ class Restoring {
   }
 
   #put({ key, created, modified, version, lease }: PairHead, at: Revision, bytes: number): void {
-    // Of a row without a pair (see keyOfPair), only the revision is used.
+    // For an empty row (see decodePairKey), only the revision is used.
     const belongs = modified === at.main || (key === '' && modified === 0);
     const entry = belongs ? this.#space.restorePut(key, at, created, version, bytes) : undefined;
     if (entry === undefined) throw damaged(`the key-value pair at revision ${at.main} is inconsistent`);
@@ -81,7 +78,7 @@ class Restoring {
   }
 
   #lease(entry: KeyIndex, lease: bigint): void {
-    // Deleted first, so that keys are attached in the order of the newest puts.
+    // Delete first, so that the map stays ordered by most recent put.
     if (entry.leased) this.leaseOf.delete(entry.key);
     entry.leased = lease !== 0n;
     if (entry.leased) this.leaseOf.set(entry.key, lease);

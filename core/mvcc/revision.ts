@@ -1,11 +1,14 @@
 /**
- * Revisions as keys of the backend, in etcd's layout: 8 bytes main, "_", 8 bytes sub, big-endian, and "t" at the end
- * for a tombstone. Key order is revision order.
+ * Encodes revisions as backend keys, in etcd's format: an 8-byte main revision, "_", an 8-byte sub-revision (both
+ * big-endian), and a trailing "t" for a tombstone. Keys sort in revision order.
  */
 import { assert } from '../util/assert.ts';
 import type { ByteString } from '../util/bytes.ts';
 
-/** A change: its transaction (`main`, from 1) and its position in there (`sub`, from 0). */
+/**
+ * Identifies a change by its transaction (`main`, starting at 1) and its position within that transaction (`sub`,
+ * starting at 0).
+ */
 export interface Revision {
   main: number;
   sub: number;
@@ -15,13 +18,13 @@ const TWO_32 = 2 ** 32;
 const UNDERSCORE = 0x5f;
 const TOMBSTONE_MARK = 't';
 const TOMBSTONE_BYTE = 0x74;
-/** The length of the keys made by {@link revisionKey}. */
+/** The length of the keys returned by {@link revisionKey}. */
 export const REVISION_BYTES = 17;
 
 /** The backend key of a put. `sub` must be below 2^32. */
 export function revisionKey(main: number, sub: number): ByteString {
   const high = Math.floor(main / TWO_32);
-  // One call with seventeen arguments gives a flat string; concatenation would give a rope.
+  // A single call with 17 arguments produces a flat string; concatenation would produce a rope.
   return String.fromCharCode(
     high >>> 24,
     (high >>> 16) & 0xff,
@@ -53,8 +56,8 @@ export function isTombstoneKey(key: ByteString): boolean {
 }
 
 /**
- * Decodes bytes `start..end`, which may come from anywhere: the inverse of {@link revisionKey} and {@link
- * tombstoneKey}. Returns undefined when they are no revision.
+ * Decodes untrusted bytes `start..end`. The inverse of {@link revisionKey} and {@link tombstoneKey}. Returns undefined
+ * if the bytes are not a valid revision.
  */
 export function revisionIn(bytes: Uint8Array, start = 0, end = bytes.length): Revision | undefined {
   const length = end - start;

@@ -1,23 +1,24 @@
 /**
- * The interface through which a received state replaces the current one: a second backend is filled first, then adopted
- * in one step. There are two implementations (server/storage/memory/memory-staging.ts, server/storage/disk/lmdb-staging.ts).
+ * The interface for replacing the current state with a received snapshot: a second backend is populated first, then
+ * adopted atomically. There are two implementations (server/storage/memory/memory-staging.ts,
+ * server/storage/disk/lmdb-staging.ts).
  */
 import type { Backend } from './backend.ts';
 
 export interface Staging {
   /**
-   * Creates an empty backend, and removes what an earlier attempt has left. Only one at a time, until it is adopted or
-   * discarded.
+   * Creates an empty backend and cleans up after any earlier attempt. Only one backend can be staged at a time; it must
+   * be adopted or discarded first.
    */
   begin(): Backend;
   /**
-   * Makes `backend`, which must be completely committed, the one that the next start opens: atomically, whenever a
-   * crash happens. It can be read and written meanwhile. An error is final, because it is unknown which of the two the
-   * next start would open.
+   * Makes `backend`, which must be fully committed, the backend to open on the next startup. The switch is atomic with
+   * respect to crashes, and the backend stays readable and writable throughout. Errors are fatal, because it is then
+   * unknown which backend the next startup would open.
    */
   adopt(backend: Backend, done: (error?: Error) => void): void;
-  /** Closes and removes, in the background, an unused backend made by {@link begin}. */
+  /** Closes and deletes an unused backend created by {@link begin}. Runs in the background. */
   discard(backend: Backend): void;
-  /** Closes and removes, in the background, a backend that was replaced and has no more readers. */
+  /** Closes and deletes a replaced backend that has no remaining readers. Runs in the background. */
   retire(backend: Backend): void;
 }

@@ -1,5 +1,5 @@
 /**
- * The multi-version store: implements kv-store.ts with an index in memory and pairs in a backend. Only the store
+ * The MVCC store. Implements kv-store.ts with an in-memory index and key-value pairs in a backend. Only the store
  * assigns revisions. It never commits the backend; the state machine does.
  */
 import { assert } from '../util/assert.ts';
@@ -44,13 +44,13 @@ export const FIRST_REVISION = 1;
 export interface MvccStoreOptions {
   backend: Backend;
   leases: KeyLeases;
-  /** Called at the end of every transaction with changes, when the store can be read again. */
+  /** Called after every transaction that made changes, once the store is readable again. */
   onRevision?: (batch: RevisionEvents) => void;
   /** See PAIR_CACHE_BYTES_MAX. */
   pairCacheBytesMax?: number;
 }
 
-/** The changes made in this process, for metrics. */
+/** Counts of the changes made in this process, for metrics. */
 export interface ChangeCounts {
   puts: number;
   deletes: number;
@@ -67,7 +67,7 @@ export class MvccStore implements KvStore {
   readonly #view: View;
   readonly #compaction: Compaction;
   readonly #changes: ChangeCounts = { puts: 0, deletes: 0, txns: 0, putBytes: 0 };
-  /** Who made which revision. */
+  /** The author of each revision. */
   readonly authors: Authors;
   /** The number of changes in the newest revision. */
   #newestChanges = 0;
@@ -75,7 +75,7 @@ export class MvccStore implements KvStore {
   #restored: boolean;
   #writing = false;
 
-  /** On an empty backend the store is ready at once. On any other, run {@link restore} to its end first. */
+  /** With an empty backend, the store is ready immediately. Otherwise, run {@link restore} to completion first. */
   constructor({ backend, leases, onRevision, pairCacheBytesMax }: MvccStoreOptions) {
     this.#backend = backend;
     this.#leases = leases;
@@ -94,14 +94,14 @@ export class MvccStore implements KvStore {
   }
 
   /**
-   * Loads the backend, for a few milliseconds per step. Must run to its end before any other call. Yields the number of
-   * rows read so far. An interrupted compaction continues with the next compactSlice. Throws a RosterError when the
-   * rows contradict each other.
+   * Loads the backend in steps of a few milliseconds. Must run to completion before any other call. Yields the number
+   * of rows read so far. An interrupted compaction resumes with the next compactSlice. Throws a RosterError if the rows
+   * are inconsistent.
    */
   *restore(): Generator<number, void> {
     if (this.#restored) return;
     const newest = yield* restoreIndex(this.#backend, this.#view.space, this.#leases);
-    // A compaction may have removed the newest rows of all, but the revision must not go back (etcd #17780).
+    // Compaction may have removed even the newest rows, but the revision must never decrease (etcd #17780).
     this.#view.current = Math.max(this.#view.current, newest);
     this.#view.space.restored(newest);
     this.#revision = this.#view.current;
@@ -151,7 +151,7 @@ export class MvccStore implements KvStore {
     });
   }
 
-  /** Records the author of the newest revision. Called once, right after it was written. */
+  /** Records the author of the newest revision. Call once, right after the revision is written. */
   sign(author: Author): void {
     this.#assertIdle();
     this.authors.add(this.#revision, author, this.#newestChanges > 1);
@@ -203,8 +203,8 @@ export class MvccStore implements KvStore {
   }
 
   /**
-   * The revision at which `key` was changed: `revision` if that is true, the newest one for 0. Returns undefined if there
-   * is none.
+   * Returns `revision` if `key` changed at that revision, or the key's latest revision if `revision` is 0. Returns
+   * undefined if there is no such change.
    */
   changeOf(key: ByteString, revision: number): number | undefined {
     this.#assertIdle();
@@ -238,7 +238,10 @@ export class MvccStore implements KvStore {
     return measureSlice(this.#view, from, to, revision, limits);
   }
 
-  /** The current keys of a range, without reading their values. Examines at most `looks` keys; `next` is where to continue. */
+  /**
+   * Lists the live keys in a range without reading their values. Examines at most `keysMax` keys; `next` is the key to
+   * resume from.
+   */
   keys(from: ByteString, to: ByteString, looks: number): { keys: ByteString[]; next: ByteString | undefined } {
     this.#assertIdle();
     const keys: ByteString[] = [];
@@ -260,8 +263,8 @@ export class MvccStore implements KvStore {
   }
 
   /**
-   * A hash of the store at `revision` (0 or less for the current one), computed in slices while the store continues to
-   * work.
+   * Starts hashing the store at `revision` (0 or less for the current revision). The hash is computed in slices while
+   * the store keeps serving requests.
    */
   hash(revision: number, rule: HashRule = 'etcd'): KvHash | ReadRefusal {
     this.#assertIdle();

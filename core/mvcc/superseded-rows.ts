@@ -1,12 +1,12 @@
 /**
- * The rows of the `key` bucket that a compaction has yet to remove. They are added key by key and taken in ascending
- * order of revision, the order of the backend, so that each of its pages is written once and not once for every row.
- * Sixteen bytes per row, in sorted runs merged by a heap.
+ * The `key` bucket rows that a compaction has yet to remove. Rows are added key by key and taken in ascending revision
+ * order, which matches the backend's order, so that each backend page is written once rather than once per row. Uses 16
+ * bytes per row, in sorted runs merged by a heap.
  */
 import { assert } from '../util/assert.ts';
 import { Heap, type HeapItem, NOT_IN_HEAP } from '../util/heap.ts';
 
-/** Rows sorted at once: half a millisecond. */
+/** Rows per sorted run. Sorting a run takes half a millisecond. */
 export const RUN_ROWS = 1024;
 
 export interface SupersededRow {
@@ -25,7 +25,10 @@ export class SupersededRows {
     if (this.#filling.isFull) this.#seal(this.#filling);
   }
 
-  /** Removes and returns the lowest row; `undefined` if there is none. Must be called only after all rows are added. */
+  /**
+   * Removes and returns the row with the lowest revision, or `undefined` if none remain. Call only after all rows have
+   * been added.
+   */
   take(): SupersededRow | undefined {
     if (this.#filling !== undefined) this.#seal(this.#filling);
     const run = this.#runs.peek();

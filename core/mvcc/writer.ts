@@ -1,6 +1,6 @@
 /**
- * A write transaction. Changes go to index and backend at once, under the revision after the store's. There is no
- * rollback: callers must validate everything before they write.
+ * A write transaction. Changes are applied to the index and the backend immediately, at the store's next revision.
+ * There is no rollback, so callers must validate everything before writing.
  */
 import { assert } from '../util/assert.ts';
 import type { ByteString } from '../util/bytes.ts';
@@ -15,7 +15,7 @@ export interface WriterContext {
   /** The writer increments `current` with its first change. */
   view: View;
   leases: KeyLeases;
-  /** Whether the events are needed. */
+  /** Whether to collect events. */
   wantEvents: boolean;
   /** Called once, when the transaction is closed. */
   ended(puts: number, deletes: number, putBytes: number, events: Event[]): void;

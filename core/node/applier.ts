@@ -1,6 +1,6 @@
 /**
- * Applies committed entries to the machine, one batch at a time and in order, and passes each result to the caller that
- * waits for it, on whichever member its request was proposed.
+ * Applies committed entries to the state machine in order, one batch at a time, and delivers each result to the waiting
+ * caller, regardless of which member proposed the request.
  */
 import { GrpcStatus, otherError, RosterError } from '../errors.ts';
 import type { ApplyResult, Machine } from '../machine/machine.ts';
@@ -19,11 +19,11 @@ interface Answered {
 
 /** The result of one applied batch. */
 export interface AppliedPage {
-  /** Calls all waiting callers back, so that their replies leave together. */
+  /** Invokes all waiting callbacks, so that their responses are sent together. */
   answer(): void;
   /** Members removed by a configuration change in this batch. */
   readonly removed: readonly bigint[];
-  /** An entry that this version cannot read. Nothing after it was applied. */
+  /** Set if this version cannot decode an entry. No later entries were applied. */
   readonly failure: RosterError | undefined;
 }
 
@@ -99,7 +99,7 @@ export class Applier {
   }
 }
 
-/** Decodes the request of an entry that this process did not propose; `undefined` for an empty entry. */
+/** Decodes the request in an entry that this process did not propose. Returns `undefined` for an empty entry. */
 function decodeRequest(entry: Entry): InternalRequest | undefined {
   return entry.data.length === 0 ? undefined : decode(InternalRequest, entry.data);
 }

@@ -1,6 +1,6 @@
 /**
- * Decides when the machine's state is committed to the backend, and how much of the log can be dropped afterwards. One
- * commit is pending at a time.
+ * Decides when to commit the state machine to the backend, and how much of the log to drop afterward. At most one
+ * commit is in flight at a time.
  */
 import { entryBytes } from '../raft/log.ts';
 import type { Raft } from '../raft/raft.ts';
@@ -10,17 +10,17 @@ import type { Life } from './life.ts';
 import type { NodeLimits, World } from './world.ts';
 
 /**
- * Beside other requests, a commit for background work waits this many times as long as the last commit took, within
- * these limits, so that the log has the disk for most of the time.
+ * While requests are being served, a commit for background work is delayed by `factor` times the duration of the last
+ * commit, clamped to these bounds, so that the WAL gets most of the disk time.
  */
 const PAUSE = { factor: 3, minMs: 10, maxMs: 200 } as const;
 
 type CommitWorld = Pick<World, 'machine' | 'wal' | 'clock' | 'scheduleIdle'>;
 
 export class BackendCommits {
-  /** Called when a commit is complete, and the log is trimmed. */
+  /** Called after a commit completes and the log is trimmed. */
   onDone: (() => void) | undefined;
-  /** Entries after this one are still needed by a member that is catching up. */
+  /** Entries after this index are still needed by a member that is catching up. */
   floorIndex: () => number = () => Number.POSITIVE_INFINITY;
   readonly #limits: NodeLimits;
   readonly #world: CommitWorld;
@@ -31,20 +31,18 @@ export class BackendCommits {
   /** The log is released up to this entry. */
   #releasedIndex: number;
   #inFlight = false;
-  /** A snapshot is about to replace the state: no commits until it has. */
+  /** True while a snapshot is about to replace the state. Blocks commits until it is installed. */
   #paused = false;
   #whenQuiet: (() => void) | undefined;
   #waiters: { index: number; done: () => void }[] = [];
   #ticks = 0;
-  /** Duration of the last commit. */
   #tookMs = 0;
   #isScheduled = false;
-  /** Bytes of applied entries that are no longer in memory, but not yet durable in the backend. */
+  /** Size of the applied entries that were dropped from memory but are not yet durable in the backend. */
   #forgottenBytes = 0;
   /** `logBytes` after the last commit. */
   #trimmedBytes: number;
   #appliedAtTick: number;
-  /** The applied index one tick earlier. */
   #appliedBefore: number;
 
   constructor(limits: NodeLimits, world: CommitWorld, raft: Raft, life: Life) {
@@ -59,12 +57,12 @@ export class BackendCommits {
     this.#appliedBefore = this.#durableIndex;
   }
 
-  /** Bytes of the entries that are not durable in the backend, or kept for followers. */
+  /** Size of the entries that are not yet durable in the backend or are retained for followers. */
   get logBytes(): number {
     return this.#raft.log.bytes + this.#forgottenBytes;
   }
 
-  /** Once a tick: starts a commit if one is due. */
+  /** Called on every tick. Starts a commit if one is due. */
   tick(): void {
     const { machine } = this.#world;
     this.#appliedBefore = this.#appliedAtTick;
@@ -73,18 +71,18 @@ export class BackendCommits {
     const { commitTicks, tickCommitWrites, tickCommitBytes } = this.#limits;
     if (++this.#ticks < commitTicks && !this.#hasPending(tickCommitWrites, tickCommitBytes)) return;
     this.#ticks = 0;
-    // Entries without an effect cause no writes, but their part of the log must be released at some point.
+    // No-op entries cause no writes, but the log space they occupy must still be released eventually.
     const behind = machine.appliedIndex - this.#durableIndex >= this.#limits.commitWritesMax;
     if (machine.pendingWrites > 0 || behind) this.#commit();
   }
 
-  /** The log can reuse its files when the database has their content. */
+  /** WAL files can be reused once their contents are in the database. */
   #freeLog(): void {
     if (this.#world.machine.appliedIndex > this.#durableIndex) this.#commit();
     else if (!this.#inFlight && !this.#paused) this.#trim();
   }
 
-  /** Entries were applied: commits at once if the backend is far behind. */
+  /** Called after entries are applied. Commits immediately if the backend is far behind. */
   applied(): void {
     const { machine } = this.#world;
     if (this.#raft.isAlone) {
@@ -96,13 +94,13 @@ export class BackendCommits {
     if (this.#hasPending(this.#limits.commitWritesMax, this.#limits.commitBytesMax)) this.#commit();
   }
 
-  /** Whether at least `writes` writes or `bytes` of log wait for a commit. */
+  /** Whether at least `writes` writes or `bytes` bytes of log are waiting to be committed. */
   #hasPending(writes: number, bytes: number): boolean {
     const { pendingWrites, pendingRemovals } = this.#world.machine;
     return pendingWrites - pendingRemovals >= writes || this.logBytes - this.#trimmedBytes >= bytes;
   }
 
-  /** Background work has progressed and may need a commit to continue. */
+  /** Called after background work makes progress, since it may need a commit to continue. */
   worked(): void {
     const { commitWish } = this.#world.machine;
     if (commitWish === 'due' && this.#isBusy) this.#commitAfterPause();
@@ -119,32 +117,35 @@ export class BackendCommits {
     }, pauseMs);
   }
 
-  /** Whether entries have been applied since the tick before the last one. */
+  /** Whether any entries have been applied since the second-to-last tick. */
   get #isBusy(): boolean {
     return this.#world.machine.appliedIndex > this.#appliedBefore;
   }
 
-  /** Calls `done` later, when the state is durable up to applied entry `index`. */
+  /** Calls `done` asynchronously once the state is durable up to applied entry `index`. */
   whenDurable(index: number, done: () => void): void {
     this.#waiters.push({ index, done });
     this.#commit();
   }
 
-  /** Runs `run` when no commit is pending, and blocks commits until `resume`. */
+  /** Calls `run` once no commit is in flight, and blocks commits until `resume`. */
   pause(run: () => void): void {
     this.#paused = true;
     if (this.#inFlight) this.#whenQuiet = run;
     else run();
   }
 
-  /** Another state is in force, durable up to `index`. */
+  /** Resumes commits after a snapshot has replaced the state, which is now durable up to `index`. */
   resume(index: number): void {
     this.#paused = false;
     this.#durableIndex = this.#releasedIndex = index;
     this.#commit();
   }
 
-  /** Returns true if everything applied is durable. Otherwise makes it so and calls `done` later. */
+  /**
+   * Returns true if all applied entries are durable. Otherwise ensures that a commit is underway; `onDone` fires when
+   * it completes.
+   */
   finish(): boolean {
     const { machine } = this.#world;
     if (!this.#inFlight && machine.pendingWrites === 0 && machine.appliedIndex === this.#durableIndex) return true;
@@ -187,10 +188,10 @@ export class BackendCommits {
   }
 
   /**
-   * Drops log entries below the durable state, except for those that a slightly slower follower may need. A follower
-   * that is catching up may keep more, up to a limit, because a busy leader would otherwise send it one snapshot after
-   * another. Nothing is kept for followers where there are none, and while the log has no room for another file, so that
-   * files can be reused.
+   * Drops log entries covered by the durable state, except those that a slightly lagging follower may need. More are
+   * retained, up to a limit, for a follower that is catching up, because a busy leader would otherwise send it one
+   * snapshot after another. Nothing is retained if there are no followers, or while the WAL has no room for another
+   * file, so that files can be reused.
    */
   #trim(): void {
     const { log } = this.#raft;
@@ -208,7 +209,7 @@ export class BackendCommits {
       bytes += entryBytes(log.entry(upTo));
       if (bytes > followerBytesMax) break;
     }
-    // While a member was alone, it dropped entries from memory before their effects were durable.
+    // While this member was the only one, it dropped entries from memory before their effects were durable.
     this.#forget(Math.min(upTo, this.#durableIndex));
   }
 

@@ -1,4 +1,4 @@
-/** Sends Raft's messages, each as soon as somebody waits for it. */
+/** Sends Raft messages, prioritizing those that a member is waiting for. */
 import { type Message, MessageType } from '../raft/messages.ts';
 import type { Raft } from '../raft/raft.ts';
 import type { FollowerRequests } from './follower-requests.ts';
@@ -22,7 +22,8 @@ export class Delivery {
 
   /**
    * Followers with pending requests among the entries up to `committed` are notified immediately, before this node
-   * applies them. The others learn the commit index with the next entries, which saves both sides every second frame.
+   * applies those entries. Other followers learn the commit index with the next entries, which halves the number of
+   * frames on both sides.
    */
   send(messages: readonly Message[], committed: number): void {
     const { transport, raft: own, followerRequests, snapshots } = this.#parts;

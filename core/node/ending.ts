@@ -1,4 +1,4 @@
-/** The end of a node: in order, when it is stopped, or at once, when it fails. */
+/** Shuts a node down: gracefully when it is stopped, or immediately when it fails. */
 import { type RosterError, rosterError } from '../errors.ts';
 import type { Contradiction } from '../raft/contradiction.ts';
 import type { BackendCommits } from './backend-commits.ts';
@@ -32,7 +32,7 @@ export interface EndingParts {
 export class Ending {
   readonly #parts: EndingParts;
   readonly #dones: ((error?: Error) => void)[] = [];
-  /** By this tick, all requests that were pending when the stop began have timed out. */
+  /** The tick by which every request that was pending at the start of shutdown has timed out. */
   #deadlineTick = 0;
   #isClosing = false;
 
@@ -58,7 +58,7 @@ export class Ending {
     }
   }
 
-  /** Must be called whenever something pending may have ended. */
+  /** Must be called whenever a pending operation may have completed. */
   look(): void {
     const { life, turns, proposals, reads, leader, writer, transfers, commits } = this.#parts;
     if (life.phase === 'stopping' && !turns.isRunning) {

@@ -1,27 +1,27 @@
 /**
- * The time at which the leader proposes an entry. A request is encoded by the member that received it, so its encoding
- * has a place of fixed size for the time, into which the leader writes its own.
+ * Stamps an entry with the time at which the leader proposes it. The member that receives a request also encodes it, so
+ * the encoding reserves a fixed-size field that the leader overwrites with its own time.
  */
 import { assert } from '../util/assert.ts';
 import { TIME_MS_MAX } from '../wire/history.ts';
 import type { InternalRequest } from '../wire/stored.ts';
 
-/** Stands for the leader's time, and is encoded in as many bytes. */
+/** Placeholder for the leader's time. Encodes to the same number of bytes. */
 export const TIME_TO_COME: number = TIME_MS_MAX;
 const TIME_BYTES = 6;
-/** Number and wire type of the fields at the start of an InternalRequest. */
+/** Protobuf tags (field number and wire type) of the leading InternalRequest fields. */
 const TAGS = { id: 0x08, requester: 0x12, time: 0x18 } as const;
 
 export interface Timed {
-  /** `time_ms` is absent while a member is older than 0.2.0. */
+  /** `time_ms` is absent while any member runs a version older than 0.2.0. */
   readonly request: InternalRequest | undefined;
   readonly data: Uint8Array;
 }
 
-/** The encoding of the request with the time `nowMs`, which the request gets too. */
+/** Sets the request's time to `nowMs` and returns the updated encoding. */
 export function withTime({ request, data }: Timed, nowMs: number): Uint8Array {
   if (request?.time_ms === undefined) return data;
-  // An entry that was proposed before may still be on its way to other members.
+  // Copy a previously proposed entry, which may still be in flight to other members.
   const timed = request.time_ms === TIME_TO_COME ? data : data.slice();
   request.time_ms = Math.min(Math.max(Math.floor(nowMs), 0), TIME_TO_COME - 1);
   let at = timePlace(timed);

@@ -1,4 +1,4 @@
-/** The messages with which a node stops for good. */
+/** Fatal errors that stop a node. */
 import { GrpcStatus, otherError, type RosterError } from '../errors.ts';
 import type { Contradiction } from '../raft/contradiction.ts';
 
@@ -7,7 +7,9 @@ function isDiskFull(error: Error): boolean {
   return code === 'ENOSPC' || code === 'EDQUOT' || code === 'NoSpace';
 }
 
-/** A write to the write-ahead log failed. What the disk holds of it is unknown, so nothing more is acknowledged. */
+/**
+ * The error for a failed WAL write. How much of the write reached disk is unknown, so nothing more can be acknowledged.
+ */
 export function walFailure(error: Error): RosterError {
   if (isDiskFull(error))
     return otherError(
@@ -24,7 +26,7 @@ export function walFailure(error: Error): RosterError {
   );
 }
 
-/** A write to the backend failed. The log can rebuild its content. */
+/** The error for a failed backend write. The lost data can be rebuilt from the log. */
 export function backendFailure(error: Error): RosterError {
   return otherError(
     isDiskFull(error) ? GrpcStatus.RESOURCE_EXHAUSTED : GrpcStatus.DATA_LOSS,
@@ -34,7 +36,10 @@ export function backendFailure(error: Error): RosterError {
   );
 }
 
-/** This member and its cluster contradict each other. The remedy depends on the server around the node. */
+/**
+ * The error for a member whose state is inconsistent with the cluster's. The remedy depends on the server that hosts
+ * the node.
+ */
 export function contradictionFailure({ kind, leader, index, lastIndex }: Contradiction): RosterError {
   const name = `the leader (member ${leader.toString(16)})`;
   const texts = {

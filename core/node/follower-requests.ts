@@ -1,7 +1,6 @@
 /**
- * The leader's side of requests from other members: proposes forwarded requests, each batch at most once, and answers
- * the questions that only the leader can. A node that does not lead rejects questions and does not reply to forwarded
- * requests.
+ * The leader's handling of requests from other members: proposes each forwarded batch at most once, and serves
+ * leader-only queries. A node that is not the leader rejects queries and ignores forwarded requests.
  */
 import { GrpcStatus, otherError, RosterError, rosterError } from '../errors.ts';
 import type { Raft } from '../raft/raft.ts';
@@ -31,7 +30,7 @@ export interface FollowerRequestsParts {
 export class FollowerRequests {
   readonly #parts: FollowerRequestsParts;
   readonly #inbox = new ForwardInbox();
-  /** Members with uncommitted requests, and the lowest index at which their entries may be. */
+  /** Maps each member with uncommitted requests to the lowest index that its entries can have. */
   readonly #awaited = new Map<bigint, number>();
   /** Batches to acknowledge with the next `flush`. */
   #taken: { from: bigint; forward: Forward }[] = [];
@@ -40,7 +39,7 @@ export class FollowerRequests {
     this.#parts = parts;
   }
 
-  /** Handles the requests of another member, which waits for their entries itself. */
+  /** Handles requests forwarded by another member. That member waits for the resulting entries itself. */
   forwarded(from: bigint, forward: Forward): void {
     if (this.#parts.raft.role !== 'leader') return;
     const verdict = this.#inbox.look(from, forward, this.#parts.raft.term);
@@ -59,7 +58,7 @@ export class FollowerRequests {
   }
 
   /**
-   * Returns the members that may have requests among the entries up to `committed`, and forgets them. Only a hint for
+   * Removes and returns the members that may have requests among the entries up to `committed`. This is only a hint for
    * notifying them early.
    */
   takeAwaited(committed: number): bigint[] {
@@ -74,7 +73,7 @@ export class FollowerRequests {
   }
 
   /**
-   * Acknowledges the batches taken since the last call, together with their entries, which are sent in the same turn.
+   * Acknowledges the batches accepted since the last call. The acknowledgments go out in the same turn as the entries.
    */
   flush(): void {
     if (this.#taken.length === 0) return;
@@ -90,7 +89,7 @@ export class FollowerRequests {
     const base = { change: undefined, done: undefined, deadlineTick: NO_DEADLINE_TICK, boundTerm: term };
     for (const data of requests) {
       const request = decoded(data);
-      // Every member that applied it would stop.
+      // Reject an undecodable request, which would halt every member that applied it.
       if (request instanceof RosterError) return request;
       taken.push({ id: request.id, request, data, ...base });
     }
@@ -98,7 +97,7 @@ export class FollowerRequests {
     return undefined;
   }
 
-  /** A membership change waits for its turn. The sender gets the reply when the result is known. */
+  /** Queues a membership change. The sender gets a reply once the result is known. */
   #takeChange(from: bigint, forward: Forward): void {
     if (this.#parts.changes.isFull) {
       const refusal = rosterError('RequestTooManyRequests');
@@ -113,7 +112,8 @@ export class FollowerRequests {
       ...base,
       deadlineTick: NO_DEADLINE_TICK,
       done: (result) => {
-        // After "timed out", an installed snapshot may include the change. The sender finds out from its own log.
+        // After a timeout, an installed snapshot may still include the change. The sender learns the outcome from its
+        // own log.
         const isFinal = result instanceof RosterError && result.code !== 'Timeout' && result.code !== 'Stopped';
         if (!isFinal) return;
         this.#inbox.remember(from, forward, result);
@@ -127,7 +127,7 @@ export class FollowerRequests {
     this.#parts.post.send([{ from: this.#parts.id, to, forward_reply, snapshot: 0n }]);
   }
 
-  /** Handles a question of another member. */
+  /** Handles a query from another member. */
   asked(from: bigint, ask: Ask): void {
     const reply = (answer: Omit<Answer, 'number'>) =>
       this.#parts.post.send([

@@ -1,23 +1,22 @@
 /**
- * The leader's record of the batches that other members have forwarded in its term. It makes sure that no batch is
- * proposed twice, however often it arrives, and that a repeated one gets the same reply.
+ * The leader's record of the batches that other members have forwarded during its term. Ensures that no batch is
+ * proposed twice, however often it arrives, and that duplicates get the same reply.
  */
 import type { RosterError } from '../errors.ts';
 import type { Forward } from './peer-message.ts';
 
 /**
- * Limit on the batches remembered per member, far above the member's own limit on unanswered ones. Past it, the
- * member's batches are ignored.
+ * Maximum number of batches tracked per member, far above the member's own limit on unacknowledged batches. Beyond it,
+ * the member's batches are ignored.
  */
 export const FORWARDS_REMEMBERED_MAX = 10_000;
 
 /**
- * Limit on the process starts of one member remembered in a term. Messages from before the oldest of them no longer
- * arrive.
+ * Maximum number of process runs tracked per member in a term. Messages from runs older than these are no longer in
+ * flight.
  */
 export const FORWARD_RUNS_REMEMBERED_MAX = 16;
 
-/** The result of a batch. */
 export type Verdict = 'pending' | 'taken' | RosterError;
 
 interface Sender {
@@ -28,13 +27,14 @@ interface Sender {
 export class ForwardInbox {
   #term = 0;
   /**
-   * Member to run to sender. The clock may have gone back between two runs, so their batch numbers cannot be compared.
+   * Sender state by member, then by run. The clock may have gone backward between runs, so batch numbers from different
+   * runs are not comparable.
    */
   readonly #senders = new Map<bigint, Map<bigint, Sender>>();
 
   /**
-   * Looks up `forward` in `term`, in which this node leads: its verdict, 'new', or 'ignore' when it must not be
-   * answered.
+   * Looks up `forward` in `term`, in which this node is the leader. Returns the recorded outcome, 'new', or 'ignore' if
+   * no reply must be sent.
    */
   look(from: bigint, forward: Forward, term: number): Verdict | 'new' | 'ignore' {
     if (forward.term !== term) return 'ignore';
@@ -50,7 +50,7 @@ export class ForwardInbox {
     return sender.known.size < FORWARDS_REMEMBERED_MAX ? 'new' : 'ignore';
   }
 
-  /** Records the verdict on a batch that `look` called new in the same term. */
+  /** Records the outcome of a batch that `lookup` reported as new in the same term. */
   remember(from: bigint, { term, run, batch }: Pick<Forward, 'term' | 'run' | 'batch'>, verdict: Verdict): void {
     if (term === this.#term) this.#senders.get(from)?.get(run)?.known.set(batch, verdict);
   }

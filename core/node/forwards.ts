@@ -1,8 +1,8 @@
 /**
- * A follower's requests on their way through the leader: which batch was sent in which term, the leader's reply, and
- * which entry belongs to which request. A batch is sent again until the leader of its term replies. Requests that can
- * no longer be committed because the term ended are proposed again (see Proposals.reopen). Nothing is sent to the
- * leader of another term.
+ * Tracks the requests that a follower has forwarded to the leader: the term in which each batch was sent, the leader's
+ * reply, and the mapping from entries to requests. A batch is resent until the leader of its term replies, and is never
+ * sent to the leader of another term. Requests that can no longer commit because their term has ended are proposed
+ * again (see Proposals.requeue).
  */
 import { type RosterError, rosterError } from '../errors.ts';
 import { IdTable } from '../util/id-table.ts';
@@ -10,18 +10,18 @@ import { errorOf } from './peer-error.ts';
 import type { Forward, ForwardReply } from './peer-message.ts';
 import { answer, type Proposal, type Proposals } from './proposals.ts';
 
-/** Limit on unanswered batches. Past it, requests accumulate for the next batches. */
+/** Maximum number of unacknowledged batches. Beyond it, requests queue up for later batches. */
 export const FORWARDS_UNANSWERED_MAX = 16;
-/** Limit on the bytes of requests in one batch (at least one request). */
+/** Maximum total size of the requests in a batch. A batch always holds at least one request. */
 export const FORWARD_BYTES_MAX = 1024 * 1024;
-/** Ticks after which an unanswered batch is sent again: it or its reply may have been lost. */
+/** Ticks before an unacknowledged batch is resent, in case the batch or its reply was lost. */
 const RESEND_TICKS = 3;
 
 interface Batch {
   readonly id: bigint;
   readonly term: number;
   readonly proposals: readonly Proposal[];
-  /** Requests that are not applied yet. */
+  /** The number of requests not yet applied. */
   left: number;
   /** The leader has the batch in its log, or soon will. */
   accepted: boolean;
@@ -29,7 +29,7 @@ interface Batch {
 }
 
 interface Sent {
-  /** Of the request. */
+  /** The request ID. */
   readonly id: bigint;
   readonly batch: Batch;
   readonly proposal: Proposal;
@@ -43,7 +43,7 @@ export class Forwards {
   readonly #byRequest = new IdTable<bigint, Sent>((id) => Number(BigInt.asIntN(32, id)));
   #unanswered = 0;
 
-  /** `run` must be new for this member. */
+  /** `run` must not have been used by this member before. */
   constructor(proposals: Proposals, run: bigint) {
     this.#proposals = proposals;
     this.#run = run;
@@ -53,7 +53,7 @@ export class Forwards {
     return this.#unanswered >= FORWARDS_UNANSWERED_MAX;
   }
 
-  /** Takes over `proposals` and returns the message for the leader of `term`. `id` must be new. */
+  /** Takes ownership of `proposals` and returns the message to send to the leader of `term`. `id` must be unique. */
   begin(proposals: readonly Proposal[], id: bigint, term: number, tick: number): Forward {
     const batch: Batch = { id, term, proposals, left: proposals.length, accepted: false, sentTick: tick };
     this.#batches.push(batch);
@@ -71,7 +71,7 @@ export class Forwards {
     return message;
   }
 
-  /** Once a tick: returns the messages to repeat to the leader of `term`. */
+  /** Called on every tick. Returns the messages to resend to the leader of `term`. */
   resend(term: number, tick: number): Forward[] {
     const messages: Forward[] = [];
     if (this.#unanswered === 0) return messages;
@@ -84,8 +84,8 @@ export class Forwards {
   }
 
   /**
-   * Handles the leader's reply to a batch. A rejection means that nothing has happened. During a leadership transfer
-   * the batch waits for its result.
+   * Handles the leader's reply to a batch. A rejected batch had no effect. During a leadership transfer, the batch
+   * waits for the outcome.
    */
   replied({ batch: id, term, error }: ForwardReply): void {
     const batch = this.#batches.find((one) => one.id === id);
@@ -101,7 +101,7 @@ export class Forwards {
     else this.#proposals.refuse(left, refusal);
   }
 
-  /** Called before an entry with this request is applied. Returns the proposal if it is this node's. */
+  /** Called before the entry for this request is applied. Returns the proposal if it originated on this node. */
   take(request: bigint): Proposal | undefined {
     const found = this.#byRequest.get(request);
     if (found === undefined) return undefined;
@@ -116,8 +116,8 @@ export class Forwards {
   }
 
   /**
-   * Called before an entry of `term` is applied: proposals sent to earlier leaders that are not in the log will never
-   * be.
+   * Called before an entry of `term` is applied. Proposals sent to earlier leaders that have not appeared in the log by
+   * now never will.
    */
   reopenOverwritten(term: number): void {
     if (this.#batches.length === 0 || this.#batches[0]!.term >= term) return;
@@ -126,7 +126,10 @@ export class Forwards {
     if (overwritten.length > 0) this.#proposals.reopen(overwritten);
   }
 
-  /** A snapshot that ends with an entry of `term` was installed: the result of requests sent until then is unknown. */
+  /**
+   * Called after installing a snapshot whose last entry is from `term`. Requests sent up to that term fail with
+   * Timeout, because their outcome is unknown.
+   */
   unknownUpTo(term: number): void {
     for (const batch of this.#batches)
       if (batch.term <= term) this.#proposals.refuse(this.#end(batch), rosterError('Timeout'));
@@ -136,7 +139,7 @@ export class Forwards {
     for (const batch of this.#batches) this.#proposals.refuse(this.#end(batch), error);
   }
 
-  /** Answers Timeout to every caller whose deadline has passed. The outcome of the request stays unknown. */
+  /** Fails every request past its deadline with Timeout. The request's outcome remains unknown. */
   expire(tick: number): void {
     for (const { proposals } of this.#batches) {
       // Deadlines are in order within a batch.
@@ -147,9 +150,9 @@ export class Forwards {
     }
   }
 
-  /** Removes the batch and returns its proposals that are not applied. */
+  /** Removes the batch and returns its unapplied proposals. */
   #end(batch: Batch): Proposal[] {
-    // A new array, because callers go through the old one.
+    // Create a new array, because callers may be iterating over the old one.
     this.#batches = this.#batches.filter((one) => one !== batch);
     if (!batch.accepted) this.#unanswered--;
     return batch.proposals.filter((proposal) => this.#byRequest.delete(proposal.id));

@@ -1,11 +1,15 @@
-/** Request ids that are unique across members and restarts without coordination (the scheme of etcd's idutil). */
+/**
+ * Generates request IDs that are unique across members and restarts without coordination, using the scheme from etcd's
+ * idutil.
+ */
 
 const SUFFIX_BITS = 48;
 const COUNT_BITS = 8n;
 
 /**
- * 64 bits: the low 16 of the member id, then 48 that start with the low 40 bits of the start time in milliseconds and
- * count up. Two runs of a member collide only if the earlier one used more than 256 ids per millisecond of its life.
+ * An ID has 64 bits: the low 16 bits of the member ID, then a 48-bit counter seeded with the low 40 bits of the start
+ * time in milliseconds. Two runs of a member collide only if the earlier run averaged more than 256 IDs per
+ * millisecond.
  */
 export class IdGenerator {
   readonly #prefix: bigint;

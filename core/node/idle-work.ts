@@ -1,4 +1,4 @@
-/** The machine's background work, in slices, when there are no requests to handle. */
+/** Runs the state machine's background work in slices when there are no requests to handle. */
 import type { BackendCommits } from './backend-commits.ts';
 import type { Life } from './life.ts';
 import type { World } from './world.ts';
@@ -15,7 +15,7 @@ export class IdleWork {
     this.#commits = commits;
   }
 
-  /** There may be new work. */
+  /** Schedules a slice. Call whenever there may be new work. */
   request(): void {
     if (this.#isScheduled || this.#life.isOver) return;
     this.#isScheduled = true;

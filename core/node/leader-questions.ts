@@ -1,16 +1,16 @@
 /**
- * Pending questions to the leader. Each is repeated, to whichever member leads, until it is answered or times out;
- * repeating them is harmless. Sends nothing itself.
+ * Tracks pending queries to the leader. Queries are idempotent, so each is resent to the current leader until it gets a
+ * response or times out. The caller does the actual sending.
  */
 import { type RosterError, rosterError } from '../errors.ts';
 import { NO_NODE } from '../raft/config.ts';
 import { errorOf } from './peer-error.ts';
 import type { Answer, Ask } from './peer-message.ts';
 
-/** Ticks after which an unanswered question is sent again. */
+/** Ticks before a query with no response is resent. */
 const RESEND_TICKS = 3;
 
-/** Errors of a member that does not lead or is about to stop: ask the next leader. */
+/** Errors from a member that is not the leader or is shutting down. The query is retried on the next leader. */
 const ASK_ELSEWHERE: ReadonlySet<string> = new Set(['NotLeader', 'NoLeader', 'LeaderChanged', 'Stopped']);
 
 export type AskDone = (answer: Answer | RosterError) => void;
@@ -19,7 +19,7 @@ interface Pending {
   readonly ask: Ask;
   readonly done: AskDone;
   readonly deadlineTick: number;
-  /** The member it was last sent to, and when. */
+  /** The member that the query was last sent to, and when. */
   to: bigint;
   sentTick: number;
 }
@@ -27,7 +27,6 @@ interface Pending {
 export class LeaderQuestions {
   readonly #max: number;
   readonly #pending = new Map<bigint, Pending>();
-  /** Not sent yet. */
   #fresh: Pending[] = [];
 
   constructor(max: number) {
@@ -42,7 +41,7 @@ export class LeaderQuestions {
     return this.#pending.size >= this.#max;
   }
 
-  /** Adds a question, to be returned by the next call of `fresh`. `ask.number` must be new. */
+  /** Queues a query for the next `takeUnsent` call. `ask.number` must be unique. */
   add(ask: Ask, done: AskDone, deadlineTick: number): void {
     const pending = { ask, done, deadlineTick, to: NO_NODE, sentTick: 0 };
     this.#pending.set(ask.number, pending);
@@ -53,14 +52,14 @@ export class LeaderQuestions {
     return this.#fresh.length > 0;
   }
 
-  /** Returns the questions added since the last call, to be sent to `leader`. */
+  /** Returns the queries added since the last call and marks them as sent to `leader`. */
   fresh(leader: bigint, tick: number): Ask[] {
     const fresh = this.#fresh;
     this.#fresh = [];
     return fresh.map((pending) => sent(pending, leader, tick));
   }
 
-  /** Once a tick: returns the questions that were sent to another leader, or too long ago. */
+  /** Called on every tick. Returns the queries to resend because the leader has changed or the response is overdue. */
   again(leader: bigint, tick: number): Ask[] {
     const asks: Ask[] = [];
     for (const pending of this.#pending.values()) {
@@ -71,8 +70,8 @@ export class LeaderQuestions {
   }
 
   /**
-   * Handles an answer. If the member does not lead, the question is sent again some ticks later, or at once to a new
-   * leader.
+   * Handles a response. If the responder is not the leader, the query is resent a few ticks later, or immediately if
+   * there is a new leader.
    */
   answered(answer: Answer): void {
     const pending = this.#pending.get(answer.number);

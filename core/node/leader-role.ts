@@ -1,4 +1,4 @@
-/** Tells the parts of a node and its server when it begins or ceases to lead. */
+/** Notifies the node's components and the server when the node gains or loses leadership. */
 import { NO_NODE } from '../raft/config.ts';
 import type { Raft } from '../raft/raft.ts';
 import type { LeaseDuties } from './lease-duties.ts';
@@ -16,9 +16,11 @@ export interface LeaderRoleParts {
 
 export class LeaderRole {
   readonly #parts: LeaderRoleParts;
-  /** The term for which the machine was told that this node leads; 0 if it was told that it does not. */
+  /**
+   * The leadership term last reported to the state machine; 0 if it was last notified that this node is not the leader.
+   */
   #leadingTerm = 0;
-  /** The term in which this node led at the last check; 0 if it did not lead. */
+  /** The term in which this node was the leader at the last check; 0 if it was not the leader. */
   #roleTerm = 0;
   #knownLeader = NO_NODE;
 
@@ -26,7 +28,7 @@ export class LeaderRole {
     this.#parts = parts;
   }
 
-  /** Whether this node leads, and its machine knows. */
+  /** Whether this node is the leader and the state machine has been notified. */
   get leads(): boolean {
     return this.#leadingTerm > 0;
   }
@@ -46,7 +48,7 @@ export class LeaderRole {
       this.#knownLeader = raft.leader;
       world.onLeader?.(this.#knownLeader, raft.term);
     }
-    // Leases start to expire only after the machine has applied all entries of earlier leaders.
+    // Leases start expiring only after the state machine has applied all entries from earlier leaders.
     const term = leads && machine.appliedIndex >= raft.termStart ? raft.term : 0;
     if (term === this.#leadingTerm) return;
     if (this.#leadingTerm > 0) {

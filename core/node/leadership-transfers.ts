@@ -1,6 +1,6 @@
 /**
- * Callers that wait for a leadership transfer to a given member (dissertation 3.10). Watches its result; the transfer
- * itself is up to Raft.
+ * Tracks callers waiting for a leadership transfer to a given member (dissertation 3.10). Raft performs the transfer;
+ * this module only watches for the outcome.
  */
 import { GrpcStatus, otherError, type RosterError } from '../errors.ts';
 import { NO_NODE } from '../raft/config.ts';
@@ -8,7 +8,7 @@ import type { Raft } from '../raft/raft.ts';
 
 export type TransferDone = (error?: RosterError) => void;
 
-/** etcd's error when the target did not take over in time. */
+/** etcd's error for a target that did not take over in time. */
 function tookTooLong(): RosterError {
   return otherError(GrpcStatus.UNKNOWN, 'etcdserver: request timed out, leader transfer took too long');
 }
@@ -25,7 +25,7 @@ export class LeadershipTransfers {
     return this.#waiting.length > 0;
   }
 
-  /** Asks Raft to transfer leadership to `to`. Fails at once with NotLeader or BadLeaderTransferee. */
+  /** Asks Raft to transfer leadership to `to`. May fail immediately with NotLeader or BadLeaderTransferee. */
   begin(to: bigint, deadlineTick: number, done: TransferDone): void {
     const refusal = this.#raft.transferLeadership(to);
     if (refusal !== undefined) done(refusal);
@@ -33,7 +33,7 @@ export class LeadershipTransfers {
     else this.#waiting.push({ to, term: this.#raft.term, deadlineTick, done });
   }
 
-  /** Called after any change: answers the callers whose result is known. */
+  /** Called after any state change. Completes the transfers whose outcome is known. */
   look(tick: number): void {
     if (this.#waiting.length === 0) return;
     const waiting = this.#waiting;
@@ -41,7 +41,7 @@ export class LeadershipTransfers {
     for (const each of waiting) {
       const { to, term, deadlineTick, done } = each;
       const { leader, role, transferee } = this.#raft;
-      // Still the leader, and no transfer is pending: Raft has abandoned it.
+      // If this node is still the leader and no transfer is pending, Raft has aborted the transfer.
       const givenUp = role === 'leader' && this.#raft.term === term && transferee !== to;
       if (leader === to) done();
       else if (givenUp || (leader !== NO_NODE && this.#raft.term > term) || tick >= deadlineTick) done(tookTooLong());

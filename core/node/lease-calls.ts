@@ -1,20 +1,20 @@
 /**
- * Lease operations that only the leader can do, because it alone tracks the remaining time: renewal and time to live.
- * Other members forward them to the leader.
+ * Lease renewal and time-to-live queries. Only the leader tracks the remaining TTL, so other members forward these
+ * calls to it.
  */
 import { RosterError, rosterError } from '../errors.ts';
 import type { Machine } from '../machine/machine.ts';
 import type { LeaseTimeToLiveResponse } from '../wire/messages.ts';
 import type { ReadDone } from './reads.ts';
 
-/** The lease's full time in seconds; 0 if the lease does not exist or has expired. */
+/** Receives the lease's full TTL in seconds, or 0 if the lease does not exist or has expired. */
 export type RenewDone = (result: number | RosterError) => void;
 export type TimeToLiveDone = (result: LeaseTimeToLiveResponse | RosterError) => void;
 
 export interface LeaseCallsWorld {
   readonly machine: Machine;
   linearizableRead(done: ReadDone): void;
-  /** Whether this node leads and its machine tracks the leases. */
+  /** Whether this node is the leader and its state machine is tracking lease expiry. */
   counts(): boolean;
 }
 
@@ -34,8 +34,8 @@ export class LeaseCalls {
   }
 
   /**
-   * Confirms leadership with a read index first: a node that no longer leads must not renew a lease that its successor
-   * may expire (etcd #12528).
+   * Confirms leadership with a ReadIndex first, because a deposed leader must not renew a lease that its successor may
+   * expire (etcd #12528).
    */
   #asLeader<T>(call: () => T, done: (result: T | RosterError) => void): void {
     this.#world.linearizableRead((error) => {
@@ -46,7 +46,7 @@ export class LeaseCalls {
   }
 }
 
-/** Passes on the result, but asks the new leader when this node has lost leadership in the meantime. */
+/** Wraps `done` so that the call is forwarded to the new leader if this node has lost leadership in the meantime. */
 export function orElsewhere<T>(done: (result: T | RosterError) => void, elsewhere: () => void) {
   return (result: T | RosterError): void => {
     if (result instanceof RosterError && result.code === 'NotLeader') elsewhere();

@@ -1,23 +1,19 @@
 /**
- * The leader's periodic work for leases: revoking expired ones through the log, at a limited rate and with a limited
- * number pending, and replicating the remaining time of long ones. Failed proposals are dropped; the machine reports
+ * The leader's periodic lease maintenance: revokes expired leases through the log, with rate and concurrency limits,
+ * and checkpoints the remaining TTL of long leases. Failed proposals are dropped, because the state machine reports
  * those leases again.
  */
 import type { LeaseCheckpoint } from '../wire/stored.ts';
 import type { NodeLimits } from './world.ts';
 
-/**
- * Limits on the checkpoints in one entry and on such entries per second (etcd: leaseCheckpointBatchSize and
- * leaseCheckpointRate).
- */
+/** Maximum number of checkpoints in one entry (etcd: leaseCheckpointBatchSize). */
 const CHECKPOINTS_PER_ENTRY_MAX = 1000;
 
 export interface LeaseDutiesWorld {
-  /** Expired leases. */
   expired(limit: number): bigint[];
-  /** Leases whose remaining time must be replicated. */
+  /** Returns the leases whose remaining TTL is due to be replicated. */
   checkpoints(limit: number): LeaseCheckpoint[];
-  /** Proposes the revocation in this term only. Calls `done` whatever the result. */
+  /** Proposes the revocation, for the current term only. Calls `done` regardless of the outcome. */
   revoke(lease: bigint, done: () => void): void;
   checkpoint(checkpoints: LeaseCheckpoint[], done: () => void): void;
 }
@@ -29,7 +25,7 @@ export class LeaseDuties {
   #queue: bigint[] = [];
   #inFlight = 0;
   #checkpointing = false;
-  /** Leases whose revocation was proposed. */
+  /** The number of revocations proposed. */
   expired = 0;
 
   constructor(limits: NodeLimits, tickMs: number, world: LeaseDutiesWorld) {
@@ -38,7 +34,7 @@ export class LeaseDuties {
     this.#perTickMax = Math.max(1, Math.floor((limits.revokesPerSecondMax * tickMs) / 1000));
   }
 
-  /** Once a tick while this node leads. */
+  /** Called on every tick while this node is the leader. */
   tick(): void {
     const room = this.#perTickMax - this.#queue.length;
     if (room > 0) this.#queue.push(...this.#world.expired(room));
@@ -46,7 +42,7 @@ export class LeaseDuties {
     this.#checkpoint();
   }
 
-  /** This node no longer leads: the next leader revokes leases. */
+  /** Called when this node loses leadership. The next leader takes over the queued revocations. */
   clear(): void {
     this.#queue = [];
   }

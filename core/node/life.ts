@@ -1,16 +1,18 @@
-/** How far a node has come, from its start to its end, and its time, which passes in ticks. */
+/** A node's lifecycle phase and its logical clock, measured in ticks. */
 import type { RosterError } from '../errors.ts';
 import type { Contradiction } from '../raft/contradiction.ts';
 import type { NodeConfig } from './world.ts';
 
-/** `stopping`: accepted requests are completed. `closing`: none is pending, and the state is made durable. */
+/**
+ * `stopping`: accepted requests are draining. `closing`: no requests are pending, and the state is being made durable.
+ */
 export type Phase = 'new' | 'running' | 'stopping' | 'closing' | 'stopped' | 'failed';
 
 export class Life {
   phase: Phase = 'new';
   tick = 0;
   readonly timeoutTicks: number;
-  /** Called at most once: nothing may be acknowledged from now on. */
+  /** Called at most once. Nothing may be acknowledged afterward. */
   onFailed: ((error: RosterError, contradiction: Contradiction | undefined) => void) | undefined;
 
   constructor({ requestTimeoutMs, tickMs }: NodeConfig) {
@@ -22,7 +24,7 @@ export class Life {
     return this.phase === 'running';
   }
 
-  /** Whether the node does nothing any more, except for the rest of its stop. */
+  /** Whether the node has ceased all work other than finishing its shutdown. */
   get isOver(): boolean {
     return this.phase === 'failed' || this.phase === 'closing' || this.phase === 'stopped';
   }

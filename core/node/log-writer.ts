@@ -1,6 +1,6 @@
 /**
- * The order of writes to the disk: log writes as numbered by Raft, and snapshots, which replace first the state and
- * then the log. Later writes wait while a snapshot is being installed.
+ * Sequences disk writes: log writes, in the order that Raft numbers them, and snapshot installs, which replace the
+ * state first and then the log. Later writes wait while a snapshot is being installed.
  */
 import type { RosterError } from '../errors.ts';
 import type { StatePoint, StateWriter } from '../machine/machine.ts';
@@ -11,11 +11,13 @@ import { backendFailure, walFailure } from './failures.ts';
 import type { World } from './world.ts';
 
 export interface LogWriterEvents {
-  /** Write `sequence` and all before it are durable. */
+  /** Called when write `sequence` and all earlier writes are durable. */
   persisted(sequence: number): void;
-  /** Runs `run` when no backend commit is pending, and blocks new ones until `installed`. */
+  /** Calls `run` once no backend commit is in flight, and blocks new commits until `installed` is called. */
   quiet(run: () => void): void;
-  /** The state is now that of a snapshot, and the log begins after it. `persisted` follows. */
+  /**
+   * Called when a snapshot has replaced the state and the log has been reset to follow it. `persisted` is called next.
+   */
   installed(point: StatePoint): void;
   failed(error: RosterError): void;
 }
@@ -44,7 +46,7 @@ export class LogWriter {
     return this.#installing;
   }
 
-  /** Writes what `ready` has for the log. `content` is set if `ready` has a snapshot. */
+  /** Writes the entries, hard state or snapshot in `ready`. `content` is set if `ready` has a snapshot. */
   write(ready: Ready, content: StateWriter | undefined): void {
     this.#inFlight++;
     if (this.#installing) this.#held.push(ready);
@@ -67,7 +69,7 @@ export class LogWriter {
     this.#events.persisted(ready.sequence);
   }
 
-  /** The snapshot must be durable before the log drops the entries that it includes. */
+  /** The snapshot must be durable before the log drops the entries that it covers. */
   #install(ready: Ready, content: StateWriter | undefined): void {
     const { index, term, conf_state: conf } = ready.snapshot!;
     assert(content !== undefined && conf !== undefined, 'node: the content of the snapshot to install is missing');
@@ -98,7 +100,7 @@ export class LogWriter {
       if (ready.entries.length === 0) this.#written(ready, error);
       else if (error !== undefined) this.#fail(walFailure(error));
     });
-    // Entries received after the snapshot are written after it, as the last part of this write.
+    // Entries received after the snapshot are appended as the last part of this write.
     if (ready.entries.length > 0) this.#append(ready);
     this.#installing = false;
     for (const held of this.#held.splice(0)) {

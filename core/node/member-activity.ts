@@ -1,6 +1,6 @@
 /**
- * When each member was last heard from. The leader uses this, together with Raft's progress, for membership changes and
- * to choose a successor.
+ * Tracks when each member was last heard from. The leader combines this with Raft's replication progress to validate
+ * membership changes and choose a successor.
  */
 
 import type { ClusterView } from '../machine/machine.ts';
@@ -12,7 +12,7 @@ export class MemberActivity implements ClusterView {
   readonly #id: bigint;
   readonly #raft: Raft;
   readonly #activeTicks: number;
-  /** Member to the tick of its last message. */
+  /** The tick of each member's last message. */
   readonly #heardTick = new Map<bigint, number>();
   #tick = 0;
 
@@ -34,14 +34,14 @@ export class MemberActivity implements ClusterView {
     return this.#raft.log.lastIndex;
   }
 
-  /** A member that refills its log holds nothing to rely on yet. */
+  /** A member that is refilling its log counts as inactive, because its log cannot be relied on yet. */
   isActive(id: bigint): boolean {
     if (this.#isRefilling(id)) return false;
     const heardTick = this.#heardTick.get(id) ?? Number.NEGATIVE_INFINITY;
     return id === this.#id || this.#tick - heardTick <= this.#activeTicks;
   }
 
-  /** 0 if this node does not lead. */
+  /** Returns 0 if this node is not the leader. */
   match(id: bigint): number {
     return this.#isRefilling(id) ? 0 : (this.#raft.progress(id)?.match ?? 0);
   }
@@ -50,7 +50,7 @@ export class MemberActivity implements ClusterView {
     return (this.#raft.progress(id)?.refilling ?? NO_LIFE) !== NO_LIFE;
   }
 
-  /** The voter that can take over soonest: an active one with the longest log. */
+  /** The voter that can take over soonest: the active voter with the longest log. */
   get successor(): bigint | undefined {
     let successor: bigint | undefined;
     for (const id of this.#raft.confState.voters)

@@ -1,6 +1,6 @@
 /**
- * The queue of membership changes. One is pending at a time, and the leader validates each by etcd's rules right before
- * it is proposed. Other members forward theirs to the leader.
+ * The membership change queue. Only one change is in flight at a time, and the leader validates each against etcd's
+ * rules right before proposing it. Followers forward their changes to the leader.
  */
 import { GrpcStatus, otherError, type RosterError, rosterError } from '../errors.ts';
 import type { ClusterView, Machine } from '../machine/machine.ts';
@@ -10,7 +10,7 @@ import { encode } from '../wire/binary.ts';
 import { MemberChange } from '../wire/stored.ts';
 import type { Proposal, Proposals } from './proposals.ts';
 
-/** Limit on queued changes; there is rarely more than one. */
+/** Maximum number of queued changes. There is rarely more than one. */
 export const MEMBER_CHANGES_WAITING_MAX = 64;
 
 export class MemberChanges {

@@ -1,8 +1,8 @@
 /**
- * One member: takes requests, orders them through Raft, writes the log, applies committed entries and returns the
- * results. It guarantees that no message is sent before the state it promises is durable, and that committed entries are
- * applied in order, each once. All I/O and time go through its World. This file passes calls, messages and ticks to the
- * parts; turn.ts has the order of the work.
+ * A cluster member: accepts requests, orders them through Raft, writes the log, applies committed entries and returns
+ * the results. It guarantees that no message is sent before the state it depends on is durable, and that committed
+ * entries are applied in order, exactly once. All I/O and time go through injected dependencies. This file routes
+ * calls, messages and ticks to the components; turn.ts defines the order in which work runs.
  */
 import { rosterError } from '../errors.ts';
 import type { ProposedRequest, ResultOf } from '../machine/machine.ts';
@@ -35,7 +35,7 @@ export class Node {
   readonly #world: World;
   readonly #parts: NodeParts;
 
-  /** Throws a RosterError DATA_LOSS when log and state on disk do not match. */
+  /** Throws a DATA_LOSS RosterError if the log and the state on disk do not match. */
   constructor(config: NodeConfig, world: World, recovered: RecoveredLog) {
     this.#config = config;
     this.#world = world;
@@ -63,28 +63,28 @@ export class Node {
     };
   }
 
-  /** Whether this member leads, or has heard from its leader within an election timeout. */
+  /** Whether this member is the leader or has heard from the leader within an election timeout. */
   get followsLiveLeader(): boolean {
     const { raft, activity } = this.#parts;
     return raft.leader !== NO_NODE && activity.isActive(raft.leader);
   }
 
-  /** Requests of this member's clients that have no result yet. */
+  /** The number of requests from this member's clients that have no result yet. */
   get pendingProposals(): number {
     return this.#parts.proposals.count;
   }
 
-  /** Linearizable reads that failed, because no leader confirmed their index in time. */
+  /** The number of linearizable reads that failed because no leader confirmed their index in time. */
   get failedReads(): number {
     return this.#parts.reads.failed;
   }
 
-  /** ReadIndex rounds that were not answered and had to be repeated. */
+  /** The number of ReadIndex rounds that got no response and had to be retried. */
   get slowReads(): number {
     return this.#parts.reads.reopened;
   }
 
-  /** Expired leases that this member has revoked as leader. */
+  /** The number of expired leases that this member has revoked as leader. */
   get expiredLeases(): number {
     return this.#parts.duties.expired;
   }
@@ -94,8 +94,8 @@ export class Node {
   }
 
   /**
-   * Starts the node: replays the log entries that the machine has not applied, in slices. A sole voter elects itself at
-   * once.
+   * Starts the node and replays, in slices, the log entries that the state machine has not applied. A sole voter elects
+   * itself immediately.
    */
   start(): void {
     const { life, turns, raft } = this.#parts;
@@ -109,27 +109,27 @@ export class Node {
   // ---- requests
 
   /**
-   * Replicates `request`, which the node takes ownership of, through the current leader. `done` is called once: with
-   * the machine's result, after the entry is durable on a majority and applied here, or with an error, perhaps before
-   * this returns. RequestTooLarge, RequestTooManyRequests and LeaderChanged mean that nothing happened. After Timeout,
-   * or Stopped for an accepted request, the outcome is unknown. Requests wait while no leader is known.
+   * Replicates `request` through the current leader, taking ownership of it. `done` is called exactly once: with the
+   * state machine's result, once the entry is durable on a quorum and applied locally, or with an error, possibly
+   * synchronously. RequestTooLarge, RequestTooManyRequests and LeaderChanged mean that the request had no effect. After
+   * Timeout, or Stopped for an accepted request, the outcome is unknown. Requests wait while no leader is known.
    */
   propose<R extends ProposedRequest>(request: R, done: (result: ResultOf<R>) => void): void {
-    // The queue forgets which request it was; the machine answers each kind with its own result.
+    // The queue erases the request type, but the state machine always returns the matching result type.
     this.#parts.requests.propose(request, done as ProposalDone, 0);
   }
 
   /**
-   * Adds, promotes or removes a member, through the leader and by etcd's rules. `done` as for `propose`, with a
-   * MemberAddResponse, MemberPromoteResponse or MemberRemoveResponse.
+   * Adds, promotes or removes a member through the leader, subject to etcd's rules. `done` behaves as in `propose`, and
+   * receives a MemberAddResponse, MemberPromoteResponse or MemberRemoveResponse.
    */
   changeMembers<C extends Omit<MemberChange, 'id'>>(change: C, done: (result: ResultOf<C>) => void): void {
     this.#parts.requests.changeMembers(change, done as ProposalDone);
   }
 
   /**
-   * Calls `done` when the machine has applied every request that any member acknowledged before this call (Raft
-   * ReadIndex). It may do so before returning, and always does in a cluster of one that is not behind.
+   * Calls `done` once the state machine has applied every request that any member acknowledged before this call (Raft
+   * ReadIndex). `done` may be called synchronously, and always is in a single-member cluster that is caught up.
    */
   linearizableRead(done: ReadDone): void {
     this.#parts.requests.linearizableRead(done);
@@ -145,7 +145,7 @@ export class Node {
     turns.soon();
   }
 
-  /** Gets the remaining time of a lease from the leader. */
+  /** Fetches a lease's remaining TTL from the leader. */
   leaseTimeToLive(lease: bigint, keys: boolean, done: TimeToLiveDone): void {
     const { life, turns, raft, leases, leader } = this.#parts;
     const elsewhere = () => leader.timeToLive(lease, keys, done);
@@ -156,8 +156,8 @@ export class Node {
   }
 
   /**
-   * Transfers leadership to voter `to`. Fails with NotLeader when this node does not lead, and with BadLeaderTransferee
-   * when `to` cannot take over.
+   * Transfers leadership to voter `to`. Fails with NotLeader if this node is not the leader, or with
+   * BadLeaderTransferee if `to` cannot take over.
    */
   transferLeadership(to: bigint, done: TransferDone): void {
     const { life, turns, transfers } = this.#parts;
@@ -169,7 +169,8 @@ export class Node {
   }
 
   /**
-   * Before a stop: if this node leads, transfers leadership to the voter that can take over soonest, if there is one.
+   * Call before stopping. If this node is the leader, transfers leadership to the voter that can take over soonest, if
+   * any.
    */
   transferToSuccessor(done: TransferDone): void {
     const { raft, activity } = this.#parts;
@@ -187,7 +188,8 @@ export class Node {
     assert(message.to === this.id, 'node: a message for another member');
     const { from, raft, forward, forward_reply, ask, answer, chunk_request, chunk } = message;
     activity.heard(from);
-    // A database that cannot keep up, or has no room on its disk, stops the log: the leader sends these entries again.
+    // Backpressure: drop new entries while the database is too far behind or out of disk space. The leader resends
+    // them.
     if (raft !== undefined && raft.entries.length > 0 && commits.logBytes > this.#config.limits.logBytesMax) return;
     if (raft !== undefined) snapshots.step(raft, message.snapshot);
     else if (forward !== undefined) {
@@ -203,7 +205,7 @@ export class Node {
     turns.soon();
   }
 
-  /** Messages to this member may have been lost. */
+  /** Reports that messages to member `id` may have been lost. */
   unreachable(id: bigint): void {
     const { life, turns, raft } = this.#parts;
     if (life.isOver) return;
@@ -211,7 +213,7 @@ export class Node {
     turns.soon();
   }
 
-  /** Must be called every `tickMs`: drives elections, heartbeats, deadlines, leases and commits of the backend. */
+  /** Must be called every `tickMs`. Drives elections, heartbeats, deadlines, leases and backend commits. */
   tick(): void {
     const { life, turns, raft, activity, leader, snapshots, proposals, changes, reads } = this.#parts;
     if (life.isOver || life.phase === 'new') return;
@@ -230,7 +232,9 @@ export class Node {
     ending.look();
   }
 
-  /** The machine has new background work, which runs in slices when there are no requests to handle. */
+  /**
+   * Signals that the state machine has new background work, which runs in slices when there are no requests to handle.
+   */
   requestWork(): void {
     this.#parts.idleWork.request();
   }

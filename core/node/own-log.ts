@@ -1,4 +1,4 @@
-/** On the leader: puts the waiting requests into the log, and starts a round for the waiting reads. */
+/** On the leader: appends queued requests to the log and starts a ReadIndex round for queued reads. */
 import { NO_NODE } from '../raft/config.ts';
 import type { Raft } from '../raft/raft.ts';
 import { withTime } from './entry-time.ts';
@@ -36,9 +36,9 @@ export class OwnLog {
   }
 
   /**
-   * Proposes all requests since the last call in one Raft append and one write. While a write is pending, the next
-   * batch accumulates: with a slower disk batches grow, and the number of writes does not. Requests also wait during a
-   * leadership transfer, and while too much is uncommitted.
+   * Proposes all requests since the last call as one Raft append and one write. The next batch accumulates while a
+   * write is in flight, so a slower disk yields larger batches rather than more writes. Requests also wait during a
+   * leadership transfer, and while too much data is uncommitted.
    */
   #propose(): void {
     const { world, limits, raft, proposals, writer } = this.#parts;

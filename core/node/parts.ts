@@ -1,4 +1,4 @@
-/** Makes the parts of a node, each after those that it uses. */
+/** Constructs a node's components in dependency order. */
 import { Raft } from '../raft/raft.ts';
 import { Applier } from './applier.ts';
 import { BackendCommits } from './backend-commits.ts';
@@ -27,7 +27,7 @@ import { Turn } from './turn.ts';
 import { Turns } from './turns.ts';
 import type { NodeConfig, RecoveredLog, World } from './world.ts';
 
-/** What {@link Node} calls. */
+/** The components that {@link Node} calls directly. */
 export interface NodeParts {
   readonly life: Life;
   readonly turns: Turns;
@@ -50,10 +50,9 @@ export interface NodeParts {
   readonly ending: Ending;
 }
 
-/** The requester of internal requests. */
 export const ITSELF = { user: '', auth_revision: 0, internal: true } as const;
 
-/** Throws a RosterError DATA_LOSS when log and state on disk do not match. */
+/** Throws a DATA_LOSS RosterError if the log and the state on disk do not match. */
 export function createParts(config: NodeConfig, world: World, recovered: RecoveredLog): NodeParts {
   const queues = createQueues(config, world, recovered);
   const state = createState(config, world, queues);
@@ -75,7 +74,7 @@ export function createParts(config: NodeConfig, world: World, recovered: Recover
   return { ...traffic, ending };
 }
 
-/** Raft, and what waits for it. */
+/** Creates the Raft instance and the queues that feed it. */
 function createQueues(config: NodeConfig, world: World, recovered: RecoveredLog) {
   const { id, limits } = config;
   const raft = new Raft(raftConfig(config, world.prng), {
@@ -101,7 +100,7 @@ function createQueues(config: NodeConfig, world: World, recovered: RecoveredLog)
   };
 }
 
-/** What keeps the machine's state, and accepts changes of it. */
+/** Creates the components that persist the state machine and accept changes to it. */
 function createState(config: NodeConfig, world: World, queues: ReturnType<typeof createQueues>) {
   const { limits } = config;
   const { machine } = world;
@@ -111,7 +110,7 @@ function createState(config: NodeConfig, world: World, queues: ReturnType<typeof
   const duties = new LeaseDuties(limits, config.tickMs, {
     expired: (limit) => machine.expiredLeases(limit),
     checkpoints: (limit) => machine.leaseCheckpoints(limit),
-    // The next leader tracks leases anew, so this revocation must not be applied in a later term.
+    // The next leader restarts lease tracking, so this revocation must not be applied in a later term.
     revoke: (lease, done) => requests.propose({ requester: ITSELF, lease_revoke: { ID: lease } }, done, raft.term),
     checkpoint: (checkpoints, done) => requests.propose({ lease_checkpoint: { checkpoints } }, done, raft.term),
   });
@@ -129,7 +128,7 @@ function createState(config: NodeConfig, world: World, queues: ReturnType<typeof
   return { ...queues, commits, requests, duties, snapshots, idleWork: new IdleWork(life, world, commits) };
 }
 
-/** The two sides of requests between the leader and the others. */
+/** Creates the leader and follower sides of request forwarding. */
 function createTraffic({ id, limits }: NodeConfig, world: World, state: ReturnType<typeof createState>) {
   const role = new LeaderRole({ ...state, world });
   const leases = new LeaseCalls({

@@ -1,4 +1,6 @@
-/** The form in which errors travel between members: etcd's errors by their text, others with status and text. */
+/**
+ * Converts an error to its peer wire format. etcd errors are identified by their message, others by status and message.
+ */
 import { errorFromText, type GrpcStatus, type RosterError } from '../errors.ts';
 import type { PeerError } from './peer-message.ts';
 

@@ -1,6 +1,6 @@
 /**
- * The messages between members: Raft's, and those of the node drivers (forwarded requests, questions to the leader,
- * snapshot content). One schema, and the rule which connection carries which message.
+ * The messages exchanged between members: Raft messages and node-level messages (forwarded requests, leader queries,
+ * snapshot content). Defines their schema and which connection carries each message.
  */
 import { Message } from '../raft/messages.ts';
 import { LeaseTimeToLiveResponse } from '../wire/messages.ts';
@@ -23,7 +23,7 @@ import { MemberChange } from '../wire/stored.ts';
 
 /**
  * Requests for the leader of `term`, to be proposed together and at most once, however often the message arrives. The
- * sender never repeats a batch below `floor`, so the leader can forget those.
+ * sender never resends a batch below `floor`, so the leader can discard its record of those batches.
  */
 export const Forward = message('roster.Forward', {
   term: counter(1),
@@ -31,20 +31,20 @@ export const Forward = message('roster.Forward', {
   floor: uint64(3),
   /** Encoded InternalRequests. */
   requests: repeated(bytes(4)),
-  /** Set instead of requests. */
+  /** Mutually exclusive with `requests`. */
   member_change: sub(5, () => MemberChange),
-  /** Identifies the run of the sending process: batch numbers of different runs are unrelated. */
+  /** Identifies the sending process's run. Batch numbers from different runs are unrelated. */
   run: uint64(6),
 });
 export type Forward = Decoded<typeof Forward>;
 
-/** The form of an error between members. */
+/** The wire format of an error sent between members. */
 export const PeerError = message('roster.PeerError', { status: counter(1), text: string(2) });
 export type PeerError = Decoded<typeof PeerError>;
 
 /**
- * The reply to a Forward. Without an error, the batch will be in the leader's log unless its term ends first. With one,
- * it was rejected and nothing has happened.
+ * The reply to a Forward. If `error` is unset, the batch will be appended to the leader's log unless the term ends
+ * first. Otherwise the batch was rejected and had no effect.
  */
 export const ForwardReply = message('roster.ForwardReply', {
   term: counter(1),
@@ -55,10 +55,10 @@ export type ForwardReply = Decoded<typeof ForwardReply>;
 
 export const TimeToLiveQuestion = message('roster.TimeToLiveQuestion', { lease: int64(1), keys: bool(2) });
 
-/** A question to the leader. `number` is unique within the run of the sender, and the answer repeats it. */
+/** A query to the leader. `number` is unique within the sender's run, and the response echoes it. */
 export const Ask = message('roster.Ask', {
   number: uint64(1),
-  /** From which index on may a read that started before this question be answered? */
+  /** Requests the index that must be applied before serving reads that started before this query. */
   read_index: oneof('question', bool(2)),
   renew_lease: oneof('question', int64(3)),
   time_to_live: oneof(
@@ -68,7 +68,7 @@ export const Ask = message('roster.Ask', {
 });
 export type Ask = Decoded<typeof Ask>;
 
-/** `error` is NotLeader when another member must be asked. */
+/** The response to a LeaderQuery. `error` is NotLeader if the query must be sent to another member. */
 export const Answer = message('roster.Answer', {
   number: uint64(1),
   error: oneof(
@@ -85,18 +85,18 @@ export const Answer = message('roster.Answer', {
 });
 export type Answer = Decoded<typeof Answer>;
 
-/** Requests the next rows of the snapshot offered for `index`. The response is a window of chunks. */
+/** Requests the next rows of an offered snapshot. The response is a window of chunks. */
 export const ChunkRequest = message('roster.ChunkRequest', {
-  /** The name of the snapshot, in case the sender has a newer one by now. */
+  /** The snapshot ID, in case the sender has moved on to a newer snapshot. */
   snapshot: uint64(1),
   from: key(2),
-  /** CRC-32 of everything received so far, from which the sender continues. */
+  /** CRC-32 of everything received so far. The sender continues the checksum from this value. */
   crc: counter(3),
-  /** The receiver has everything and is installing it. */
+  /** The receiver has the full snapshot and is installing it. */
   complete: bool(4),
   /** The receiver cannot use the snapshot. */
   abandoned: bool(5),
-  /** The receiver's disk is behind; it will ask again. */
+  /** The receiver's disk cannot keep up. It will request more later. */
   paused: bool(6),
 });
 export type ChunkRequest = Decoded<typeof ChunkRequest>;
@@ -105,7 +105,7 @@ export const Chunk = message('roster.Chunk', {
   snapshot: uint64(1),
   from: key(2),
   rows: bytes(3),
-  /** Where to continue. Unused with `last`. */
+  /** The key to resume from. Unused if `last` is set. */
   next: key(4),
   last: bool(5),
   /** CRC-32 of all rows up to the end of this chunk. */
@@ -115,7 +115,7 @@ export const Chunk = message('roster.Chunk', {
 });
 export type Chunk = Decoded<typeof Chunk>;
 
-/** A message from one member to another. Exactly one of the parts is set. */
+/** A message from one member to another. Exactly one `part` field is set. */
 export const PeerMessage = message('roster.PeerMessage', {
   from: uint64(1),
   to: uint64(2),
@@ -147,14 +147,14 @@ export const PeerMessage = message('roster.PeerMessage', {
     'part',
     sub(9, () => Chunk),
   ),
-  /** With Raft's SNAPSHOT message: the name under which its content can be requested. */
+  /** Accompanies a Raft SNAPSHOT message: the ID used to request the snapshot's content. */
   snapshot: uint64(10),
 });
 export type PeerMessage = Decoded<typeof PeerMessage>;
 
 /**
- * The connection that carries the message. `bulk`: snapshot content, which must not delay anything else. `stream`: the
- * rest.
+ * Selects the connection for a message: `bulk` for snapshot content, which must not delay other traffic, and `stream`
+ * for everything else.
  */
 export function laneOf(message: PeerMessage): 'stream' | 'bulk' {
   return message.chunk === undefined ? 'stream' : 'bulk';

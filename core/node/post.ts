@@ -1,12 +1,11 @@
 /**
- * Sends messages to members, perhaps to this one: it may have become the leader by the time a question to the leader is
- * sent.
+ * Sends messages to members, including this one, which may have become the leader by the time a leader query is sent.
  */
 import type { PeerMessage } from './peer-message.ts';
 import type { Transport } from './world.ts';
 
 export class Post {
-  /** Receives the messages to this member. */
+  /** Receives messages addressed to this member. */
   onOwn: ((message: PeerMessage) => void) | undefined;
   readonly #id: bigint;
   readonly #transport: Transport;

@@ -1,7 +1,7 @@
 /**
- * The pending requests of this node, first waiting for a place in the log, then for their entry to be applied, with
- * their order, limits and deadlines. Every `done` is called exactly once; after "timed out", nothing more is reported.
- * A request that is known to have been overwritten in the log is proposed again.
+ * Tracks this node's pending requests, including their order, limits and deadlines. A request first waits to be
+ * appended to the log, then for its entry to be applied. Every `done` is called exactly once; nothing more is reported
+ * after a timeout. A request whose entry is known to have been overwritten is proposed again.
  */
 import { type RosterError, rosterError } from '../errors.ts';
 import type { ApplyResult } from '../machine/machine.ts';
@@ -9,21 +9,24 @@ import { assert } from '../util/assert.ts';
 import type { InternalRequest, MemberChange } from '../wire/stored.ts';
 import type { NodeLimits } from './world.ts';
 
-/** The deadline of requests that another member waits for: that member has its own. */
+/** The deadline for requests forwarded by another member, which enforces its own deadline. */
 export const NO_DEADLINE_TICK: number = Number.MAX_SAFE_INTEGER;
 
 export type ProposalDone = (result: ApplyResult) => void;
 
 export interface Proposal {
   readonly id: bigint;
-  /** Kept so that the entry need not be decoded again when it is applied here. `undefined` for a membership change. */
+  /**
+   * Retained so that the entry does not have to be decoded again when it is applied locally. `undefined` for a
+   * membership change.
+   */
   readonly request: InternalRequest | undefined;
   readonly change: MemberChange | undefined;
   readonly data: Uint8Array;
-  /** `undefined` once answered, and for requests that another member waits for. */
+  /** `undefined` once called, and for requests forwarded by another member. */
   done: ProposalDone | undefined;
   readonly deadlineTick: number;
-  /** If set, only this node as leader of this term may propose the request. 0 for any leader. */
+  /** If nonzero, only this node may propose the request, as the leader of this term. 0 allows any leader. */
   readonly boundTerm: number;
 }
 
@@ -38,7 +41,7 @@ interface Batch {
   expired: number;
 }
 
-/** Passes the result to the caller, unless it already has one. */
+/** Delivers the result to the caller, unless one was already delivered. */
 export function answer(proposal: Proposal, result: ApplyResult): void {
   const { done } = proposal;
   proposal.done = undefined;
@@ -58,7 +61,7 @@ export class Proposals {
     this.#limits = limits;
   }
 
-  /** Requests without a result, including those whose caller was told "timed out". */
+  /** The number of unresolved requests, including those whose caller has already timed out. */
   get count(): number {
     return this.#count;
   }
@@ -71,13 +74,13 @@ export class Proposals {
     return this.#waiting.length > 0;
   }
 
-  /** Whether requests of `bytes` would exceed a limit. */
+  /** Whether adding `count` requests totaling `bytes` would exceed a limit. */
   isFull(bytes: number, count = 1): boolean {
     const { proposalsPendingMax, proposalBytesPendingMax } = this.#limits;
     return this.#count + count > proposalsPendingMax || this.#bytes + bytes > proposalBytesPendingMax;
   }
 
-  /** Counts the proposal towards the limits. The caller places it. */
+  /** Counts the proposal toward the limits without queuing it. The caller must queue it. */
   admit(proposal: Proposal): void {
     this.#count++;
     this.#bytes += proposal.data.length;
@@ -89,7 +92,7 @@ export class Proposals {
   }
 
   /**
-   * Takes the next batch from the queue, without requests bound to another term. The caller must propose or reject it.
+   * Dequeues the next batch, rejecting any requests bound to another term. The caller must propose or reject the batch.
    */
   takeBatch(term: number, bytesMax: number): readonly Proposal[] {
     let taken = 0;
@@ -110,18 +113,18 @@ export class Proposals {
 
   #withoutBoundElsewhere(batch: readonly Proposal[], term: number): readonly Proposal[] {
     const isElsewhere = (proposal: Proposal) => proposal.boundTerm > 0 && proposal.boundTerm !== term;
-    // Rare: only after a change of leader.
+    // This is rare, and only happens after a leader change.
     if (!batch.some(isElsewhere)) return batch;
     this.refuse(batch.filter(isElsewhere), rosterError('LeaderChanged'));
     return batch.filter((proposal) => !isElsewhere(proposal));
   }
 
-  /** The log has no room for the batch: it goes back to the front of the queue. */
+  /** Returns a batch to the front of the queue when the log has no room for it. */
   putBack(batch: readonly Proposal[]): void {
     this.#waiting = [...batch, ...this.#waiting];
   }
 
-  /** The batch was appended from `firstIndex` on, as entries of `term`. */
+  /** Records that the batch was appended in `term`, starting at `firstIndex`. */
   appended(batch: readonly Proposal[], firstIndex: number, term: number): void {
     this.#batches.push({ firstIndex, term, proposals: batch, taken: 0, expired: 0 });
   }
@@ -142,8 +145,8 @@ export class Proposals {
   }
 
   /**
-   * These proposals were certainly not committed and never will be. Requests that still have a waiting caller are
-   * proposed again, except for those bound to one term and membership changes.
+   * Handles proposals that are known never to commit. Requests whose caller is still waiting are proposed again, except
+   * for term-bound requests and membership changes.
    */
   reopen(proposals: readonly Proposal[]): void {
     const again: Proposal[] = [];
@@ -156,14 +159,14 @@ export class Proposals {
   }
 
   /**
-   * Called before entry `index` of `term` is applied. Returns the proposal it came from, if it was proposed here.
-   * Indexes come in order without gaps.
+   * Called before entry `index` of `term` is applied. Returns the originating proposal if the entry was proposed
+   * locally. Indexes must arrive in order, without gaps.
    */
   take(index: number, term: number): Proposal | undefined {
     this.#reopenOverwritten(term);
     const batch = this.#batches[0];
-    // An entry of an older term at this index means that the batch was overwritten, but its own term may still be
-    // running.
+    // An entry from an older term at this index means that the batch was overwritten, but the batch's own term may not
+    // have ended yet.
     if (batch === undefined || index < batch.firstIndex || batch.term > term) return undefined;
     const offset = index - batch.firstIndex;
     assert(offset < batch.proposals.length, 'proposals: an entry was left out');
@@ -189,8 +192,8 @@ export class Proposals {
   }
 
   /**
-   * A snapshot that ends with an entry of `term` was installed: the outcome of proposals appended until then is
-   * unknown.
+   * Called after installing a snapshot whose last entry is from `term`. Proposals appended up to that term fail with
+   * Timeout, because their outcome is unknown.
    */
   unknownUpTo(term: number): void {
     for (let batch = this.#batches[0]; batch !== undefined && batch.term <= term; batch = this.#batches[0]) {
@@ -199,13 +202,13 @@ export class Proposals {
     }
   }
 
-  /** The proposal is no longer pending. */
+  /** Stops counting the proposal toward the limits. */
   settled(proposal: Proposal): void {
     this.#count--;
     this.#bytes -= proposal.data.length;
   }
 
-  /** Answers Timeout to every caller whose deadline has passed. Deadlines are in order within a batch. */
+  /** Fails every request past its deadline with Timeout. Deadlines are in order within a batch. */
   expire(tick: number): void {
     for (const batch of this.#batches) {
       while (batch.expired < batch.proposals.length) {

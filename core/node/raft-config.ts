@@ -1,9 +1,10 @@
-/** The Raft settings of a node. */
+/** Builds a node's Raft configuration. */
 import type { RaftConfig, RaftPrng } from '../raft/config.ts';
 import type { NodeConfig } from './world.ts';
 
 /**
- * Flow control to one follower, as in etcd: 1 MiB per message, at most 512 unacknowledged messages, but at most 64 MiB.
+ * Per-follower flow control, as in etcd: 1 MiB per message and up to 512 unacknowledged messages, capped at 64 MiB in
+ * total.
  */
 const APPEND_BYTES_MAX = 1024 * 1024;
 const INFLIGHT_APPENDS_MAX = 512;
@@ -13,7 +14,7 @@ export function raftConfig(config: NodeConfig, prng: RaftPrng): RaftConfig {
   const { limits } = config;
   return {
     id: config.id,
-    // The members are part of the state, from the first start on.
+    // Membership always comes from the stored state, even on the first startup.
     voters: [],
     electionTicks: Math.max(2, Math.round(config.electionMs / config.tickMs)),
     heartbeatTicks: 1,

@@ -1,13 +1,13 @@
 /**
- * Pending linearizable reads: waiting for a ReadIndex round, in the open round, or waiting for their index to be
- * applied. Many reads share one round (dissertation 6.4.1). Every `done` is called exactly once.
+ * Tracks pending linearizable reads through three stages: queued for a ReadIndex round, in the open round, and waiting
+ * for their index to be applied. Many reads share one round (dissertation 6.4.1). Every `done` is called exactly once.
  */
 import { type RosterError, rosterError } from '../errors.ts';
 import { assert } from '../util/assert.ts';
 
 export type ReadDone = (error?: RosterError) => void;
 
-/** Called with the index of a read on behalf of another member, which waits until it has applied that index. */
+/** Receives the read index requested on behalf of another member, which then waits until it has applied that index. */
 export type IndexDone = (index: number) => void;
 
 /** Reads that arrive between two ticks share a deadline. */
@@ -24,15 +24,18 @@ export class Reads {
   readonly #max: number;
   #count = 0;
   #asking: Group[] = [];
-  /** Reads of other members, which repeat their question: they have no deadline, and no answer on failure. */
+  /**
+   * Reads from other members. Those members retry their queries, so these reads have no deadline and get no response on
+   * failure.
+   */
   #askingForOthers: IndexDone[] = [];
   #round: { context: bigint; groups: Group[]; forOthers: IndexDone[] } | undefined;
   /** In index order. */
   #confirmed: { index: number; groups: Group[] }[] = [];
   #contexts = 0n;
-  /** Reads that failed before their index was known or applied. */
+  /** The number of reads that failed before their index was known or applied. */
   failed = 0;
-  /** Rounds that were not answered and had to be repeated. */
+  /** The number of rounds that got no response and had to be retried. */
   reopened = 0;
 
   constructor(readsPendingMax: number) {
@@ -47,7 +50,7 @@ export class Reads {
     return this.#count >= this.#max;
   }
 
-  /** Adds a read that needs a round. */
+  /** Queues a read that needs a ReadIndex round. */
   ask(done: ReadDone, deadlineTick: number): void {
     this.#count++;
     const last = this.#asking.at(-1);
@@ -55,7 +58,7 @@ export class Reads {
     else this.#asking.push({ deadlineTick, dones: [done] });
   }
 
-  /** Adds a read of another member, which needs only the index. */
+  /** Queues a read from another member, which needs only the index. */
   askForOther(done: IndexDone): void {
     if (this.#askingForOthers.length < this.#max) this.#askingForOthers.push(done);
   }
@@ -75,7 +78,7 @@ export class Reads {
     return this.#round === undefined && (this.#asking.length > 0 || this.#askingForOthers.length > 0);
   }
 
-  /** Starts a round with all waiting reads, unless one is open. Returns its context, which is always new. */
+  /** Starts a round with all queued reads, unless a round is already open. Returns the round's unique context. */
   beginRound(): bigint | undefined {
     if (!this.wantsRound) return undefined;
     this.#round = { context: ++this.#contexts, groups: this.#asking, forOthers: this.#askingForOthers };
@@ -84,7 +87,7 @@ export class Reads {
     return this.#round.context;
   }
 
-  /** The open round is confirmed: its reads can be answered once `index` is applied. */
+  /** Confirms the open round. Its reads complete once `index` is applied. */
   confirmed(context: bigint, index: number): void {
     if (this.#round?.context !== context) return;
     const { groups, forOthers } = this.#round;
@@ -94,8 +97,8 @@ export class Reads {
   }
 
   /**
-   * The open round will not be answered, if it is this one: its reads wait for the next one. Other members repeat their
-   * questions.
+   * Abandons the open round if it matches `context`, and requeues its local reads for the next round. Other members
+   * retry their own queries.
    */
   reopenRound(context = this.#round?.context): void {
     if (this.#round === undefined || this.#round.context !== context) return;
@@ -114,7 +117,7 @@ export class Reads {
     this.#answer(groups, error);
   }
 
-  /** Answers the reads whose index is applied. */
+  /** Completes the reads whose index has been applied. */
   applied(appliedIndex: number): void {
     let done = 0;
     while (done < this.#confirmed.length && this.#confirmed[done]!.index <= appliedIndex) done++;
@@ -122,7 +125,7 @@ export class Reads {
     for (const { groups } of this.#confirmed.splice(0, done)) this.#answer(groups);
   }
 
-  /** Answers Timeout to every caller whose deadline has passed. */
+  /** Fails every read past its deadline with Timeout. */
   expire(tick: number): void {
     const late: Group[] = [];
     const keep = (groups: Group[]): Group[] => {

@@ -1,6 +1,6 @@
 /**
- * A follower's side of requests to the leader: forwards requests, asks for read indexes and about leases, and repeats
- * messages until the current leader answers. The leader's side is in follower-requests.ts.
+ * The follower's client for the leader: forwards requests, sends ReadIndex and lease queries, and resends messages
+ * until the current leader responds. The leader's side is in follower-requests.ts.
  */
 import { RosterError, rosterError } from '../errors.ts';
 import { NO_NODE } from '../raft/config.ts';
@@ -17,7 +17,7 @@ import type { Proposals } from './proposals.ts';
 import type { Reads } from './reads.ts';
 import type { NodeLimits } from './world.ts';
 
-/** No member leads in this term: requests bound to a term cannot be forwarded. */
+/** A sentinel that matches no term, so that term-bound requests are never forwarded. */
 const NO_TERM = -1;
 
 export interface RemoteLeaderParts {
@@ -100,7 +100,7 @@ export class RemoteLeader {
     for (const change of this.#changes.take()) pass(this.forwards.begin([change], this.#ids.next(), term, this.#tick));
   }
 
-  /** One question serves all waiting reads. */
+  /** A single query serves all queued reads. */
   #askAboutReads(): void {
     const context = this.#reads.beginRound();
     if (context === undefined) return;
@@ -114,7 +114,7 @@ export class RemoteLeader {
     return { from: this.#id, to: leader, ask, snapshot: 0n };
   }
 
-  /** Repeats what may have been lost, to the current leader, and times out old requests. */
+  /** Resends possibly lost messages to the current leader, and times out old requests. */
   tick(): void {
     this.#tick++;
     this.forwards.expire(this.#tick);
@@ -122,7 +122,8 @@ export class RemoteLeader {
     const { leader, term } = this.#raft;
     if (leader === NO_NODE) return;
     const asks = this.questions.again(leader, this.#tick);
-    // Now leader: answer unsent queries locally. Those sent to another leader are repeated with the next tick.
+    // If this node has become the leader, serve unsent queries locally. Queries sent to another leader are retried on
+    // the next tick.
     if (leader === this.#id) asks.push(...this.questions.fresh(leader, this.#tick));
     const messages = asks.map((ask) => this.#asking(leader, ask));
     for (const forward of this.forwards.resend(term, this.#tick))

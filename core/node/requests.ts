@@ -1,4 +1,4 @@
-/** Accepts the requests of this member's clients, within its limits, and gives them ids and deadlines. */
+/** Admits requests from this member's clients, subject to its limits, and assigns their IDs and deadlines. */
 import { rosterError } from '../errors.ts';
 import type { Machine, ProposedRequest } from '../machine/machine.ts';
 import type { Raft } from '../raft/raft.ts';
@@ -34,7 +34,7 @@ export class Requests {
     this.#parts = parts;
   }
 
-  /** `boundTerm`: see Proposal. */
+  /** See {@link Proposal.boundTerm} for the meaning of `boundTerm`. */
   propose(request: ProposedRequest, done: ProposalDone, boundTerm: number): void {
     const { limits, life, turns, machine, ids, proposals } = this.#parts;
     if (!life.isRunning) {
@@ -59,7 +59,7 @@ export class Requests {
     turns.soon();
   }
 
-  /** Whether `bytes` more would exceed a limit. */
+  /** Whether adding `count` requests totaling `bytes` would exceed a limit. */
   isFull(bytes: number, count = 1): boolean {
     const { limits, proposals, commits } = this.#parts;
     return proposals.isFull(bytes, count) || commits.logBytes + proposals.bytes > limits.logBytesMax;

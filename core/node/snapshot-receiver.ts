@@ -1,6 +1,6 @@
 /**
- * Receives a snapshot: requests its content in chunks, continues after losses, and passes it on when it is complete.
- * Receives one snapshot at a time, and does not install it.
+ * Receives one snapshot at a time: requests its content in chunks, resumes after lost messages, and hands the snapshot
+ * off once it is complete. Does not install it.
  */
 import type { RosterError } from '../errors.ts';
 import type { StateWriter } from '../machine/machine.ts';
@@ -10,9 +10,9 @@ import type { Chunk, ChunkRequest, PeerMessage } from './peer-message.ts';
 import { CHUNKS_PER_REQUEST, type TransferCounts } from './snapshot-sender.ts';
 import type { SnapshotPhase } from './world.ts';
 
-/** Ticks without a chunk after which the request is repeated. */
+/** Ticks without a chunk before the request is resent. */
 const ASK_AGAIN_TICKS = 3;
-/** Ticks without a chunk after which the sender is considered gone. */
+/** Ticks without a chunk before the sender is considered unreachable. */
 export const SNAPSHOT_SILENT_TICKS = 50;
 
 interface Incoming {
@@ -28,7 +28,7 @@ interface Incoming {
   complete: boolean;
 }
 
-/** A completely received snapshot. */
+/** A fully received snapshot. */
 export interface ReceivedSnapshot {
   readonly message: Message;
   readonly writer: StateWriter;
@@ -38,7 +38,7 @@ export interface SnapshotReceiverWorld {
   receive(): StateWriter;
   send(message: PeerMessage): void;
   crc32: Crc32;
-  /** The content is complete, and now belongs to the caller. */
+  /** Called when the content is complete. The callee takes ownership of it. */
   complete(received: ReceivedSnapshot): void;
   /** For metrics. */
   observe?(from: bigint, phase: SnapshotPhase): void;
@@ -64,7 +64,7 @@ export class SnapshotReceiver {
     return this.#incoming?.complete === true;
   }
 
-  /** The leader offers a snapshot that this node needs. A later offer replaces the current transfer. */
+  /** Handles the leader's offer of a snapshot that this node needs. A newer offer replaces the current transfer. */
   offered(name: bigint, message: Message): void {
     const current = this.#incoming;
     if (current !== undefined) {
@@ -122,12 +122,15 @@ export class SnapshotReceiver {
     else if (incoming.expected <= 0 || this.#tick - incoming.lastChunkTick >= ASK_AGAIN_TICKS) this.#askAgain();
   }
 
-  /** The received snapshot is installed, or not needed. The sender learns of the installation from Raft's response. */
+  /**
+   * Called once the received snapshot is installed or no longer needed. The sender learns of the installation from
+   * Raft's response.
+   */
   done(): void {
     this.#incoming = undefined;
   }
 
-  /** Abandons the current transfer and tells the sender. Does nothing once the content is complete. */
+  /** Abandons the current transfer and notifies the sender. Does nothing once the content is complete. */
   abandon(): void {
     const incoming = this.#incoming;
     if (incoming === undefined || incoming.complete) return;
@@ -142,7 +145,7 @@ export class SnapshotReceiver {
     if (this.#tick - this.#incoming!.lastAskedTick >= ASK_AGAIN_TICKS || this.#incoming!.expected <= 0) this.#ask();
   }
 
-  /** If the disk is behind, the next tick asks again. */
+  /** If the disk cannot keep up, defers the request to the next tick. */
   #ask(): void {
     const incoming = this.#incoming!;
     if (incoming.writer.congested) {
@@ -161,7 +164,7 @@ export class SnapshotReceiver {
   }
 }
 
-/** Names of one leader's snapshots increase. Offers can arrive out of order. */
+/** Offers can arrive out of order, but a leader's snapshot IDs always increase. */
 function isLater(name: bigint, { term }: Message, current: Incoming): boolean {
   return term > current.message.term || (term === current.message.term && name > current.name);
 }

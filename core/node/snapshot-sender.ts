@@ -1,7 +1,7 @@
 /**
- * Sends snapshots: offers the state that Raft wants to send under a name, and reads its content for as long as the
- * receiver requests it (paper section 7). Content is sent in chunks of limited size, one per idle moment, each with the
- * checksum of everything up to it.
+ * Sends snapshots (Raft paper, section 7). When Raft needs to send one, this offers the state under a unique ID and
+ * streams its content for as long as the receiver requests it. Content is sent in bounded chunks, one per idle
+ * callback, each with a running checksum.
  */
 
 import type { StateReader } from '../machine/machine.ts';
@@ -12,14 +12,14 @@ import type { NodeLimits, SnapshotPhase } from './world.ts';
 
 /** Chunks sent in response to one request. */
 export const CHUNKS_PER_REQUEST = 16;
-/** Limit on receivers served at the same time. Others wait and get another offer. */
+/** Maximum number of concurrent receivers. Others wait for a later offer. */
 export const SNAPSHOTS_OUT_MAX = 2;
-/** Ticks without a message from the receiver after which the transfer is abandoned. */
+/** Ticks without a message from the receiver before the transfer is abandoned. */
 export const SNAPSHOT_IDLE_TICKS = 50;
-/** Ticks after which an unanswered offer is repeated. */
+/** Ticks before an unacknowledged offer is resent. */
 const OFFER_AGAIN_TICKS = 5;
 
-/** Snapshot transfers of this process. */
+/** Snapshot transfer counts for this process. */
 export interface TransferCounts {
   succeeded: number;
   failed: number;
@@ -30,7 +30,7 @@ interface Outgoing {
   readonly name: bigint;
   readonly reader: StateReader;
   readonly offer: PeerMessage;
-  /** What remains of the last request; `undefined` if nothing. */
+  /** The unsent remainder of the last request, if any. */
   next: { from: string; crc: number; chunksLeft: number } | undefined;
   requested: boolean;
   complete: boolean;
@@ -40,16 +40,16 @@ interface Outgoing {
 
 export interface SnapshotSenderWorld {
   /**
-   * Calls `done` later with a reader of a durable state that includes entry `index`; not called if the node stops
-   * first.
+   * Asynchronously calls `done` with a reader over a durable state that includes entry `index`. `done` is not called if
+   * the node stops first.
    */
   readerAt(index: number, done: (reader: StateReader) => void): void;
   send(message: PeerMessage): void;
   scheduleIdle(run: () => void): void;
   crc32: Crc32;
-  /** Returns a new name for a snapshot. */
+  /** Returns a new snapshot ID. */
   newName(): bigint;
-  /** The content will not arrive. */
+  /** Reports that the snapshot will not be delivered. */
   failed(to: bigint): void;
   /** Whether the member still needs a snapshot. */
   isWanted(to: bigint): boolean;
@@ -62,7 +62,7 @@ export class SnapshotSender {
   readonly #chunkBytes: number;
   readonly #world: SnapshotSenderWorld;
   readonly #outgoing = new Map<bigint, Outgoing>();
-  /** Members whose reader is being opened, and Raft's latest message to them. */
+  /** Members for which a reader is being opened, mapped to Raft's latest message for each. */
   readonly #opening = new Map<bigint, Message>();
   readonly counts: TransferCounts = { succeeded: 0, failed: 0 };
   #tick = 0;
@@ -75,7 +75,7 @@ export class SnapshotSender {
     this.#world = world;
   }
 
-  /** The number of members that a snapshot is being sent to. */
+  /** The number of members currently being sent a snapshot. */
   get inFlight(): number {
     return this.#outgoing.size;
   }
@@ -118,7 +118,7 @@ export class SnapshotSender {
     });
   }
 
-  /** The receiver requests more, or reports its progress. */
+  /** Handles a receiver's request for more chunks, or its progress report. */
   requested(from: bigint, request: ChunkRequest): void {
     const outgoing = this.#outgoing.get(from);
     if (outgoing?.name !== request.snapshot) {
@@ -150,7 +150,7 @@ export class SnapshotSender {
     }
   }
 
-  /** This node no longer leads, or stops. Raft is already aware of it. */
+  /** Drops all transfers when this node loses leadership or stops. Raft does not need to be notified. */
   clear(): void {
     for (const to of this.#outgoing.keys()) this.#end(to);
   }

@@ -1,7 +1,7 @@
 /**
- * Connects Raft with the transfer of snapshot content: starts sending when Raft wants a snapshot sent, passes SNAPSHOT
- * messages to Raft when their content has arrived, and keeps the log entries needed meanwhile. Installation is in
- * log-writer.ts.
+ * Connects Raft to snapshot transfers: starts a transfer when Raft needs to send a snapshot, passes SNAPSHOT messages
+ * to Raft once their content has arrived, and retains the log entries needed in the meantime. Installation is handled
+ * in log-writer.ts.
  */
 
 import type { StateReader, StateWriter } from '../machine/machine.ts';
@@ -21,7 +21,10 @@ export interface SnapshotCounts {
 }
 
 export interface SnapshotTrafficWorld extends Pick<World, 'machine' | 'transport' | 'crc32' | 'observer'> {
-  /** Calls `done` later, when the state up to entry `index` is durable; not called once the node has stopped. */
+  /**
+   * Asynchronously calls `done` once the state up to entry `index` is durable. `done` is not called after the node has
+   * stopped.
+   */
   whenDurable(index: number, done: () => void): void;
   scheduleIdle(run: () => void): void;
   newId(): bigint;
@@ -33,7 +36,7 @@ export class SnapshotTraffic {
   readonly #world: SnapshotTrafficWorld;
   readonly #sender: SnapshotSender;
   readonly #receiver: SnapshotReceiver;
-  /** The content of the snapshot that Raft has received but not handed out yet. */
+  /** The content of a snapshot that Raft has accepted but not yet returned in a Ready. */
   #content: StateWriter | undefined;
   #closed = false;
 
@@ -61,14 +64,14 @@ export class SnapshotTraffic {
     });
   }
 
-  /** Handles a SNAPSHOT message that Raft wants to send. */
+  /** Handles an outgoing SNAPSHOT message from Raft. */
   offer(message: Message): void {
     if (!this.#closed) this.#sender.offer(message);
   }
 
   /**
-   * Handles a Raft message. `name` identifies the content of a SNAPSHOT, which is passed to Raft when that content has
-   * arrived.
+   * Handles an incoming Raft message. For a SNAPSHOT, `name` identifies the content, and the message is passed to Raft
+   * only after that content has arrived.
    */
   step(message: Message, name: bigint): void {
     const { snapshot, type, term } = message;
@@ -78,8 +81,7 @@ export class SnapshotTraffic {
     }
     const { committed, log } = this.#raft;
     const isNeeded = snapshot.index > committed && log.term(snapshot.index) !== snapshot.term;
-    // Raft answers a SNAPSHOT that it does not need, or of an old term, at once; but not while another one is being
-    // written.
+    // Let Raft respond immediately to an unneeded or stale SNAPSHOT, unless another snapshot is being installed.
     if (!isNeeded || term < this.#raft.term) {
       if (!this.#receiver.isComplete) this.#raft.step(message);
     } else if (!this.#closed) this.#receiver.offered(name, message);
@@ -110,7 +112,7 @@ export class SnapshotTraffic {
     }
   }
 
-  /** The content of the snapshot that Raft now wants to install. Returned once. */
+  /** Returns the content of the snapshot that Raft is ready to install, at most once. */
   takeContent(): StateWriter | undefined {
     const content = this.#content;
     this.#content = undefined;
@@ -139,12 +141,12 @@ export class SnapshotTraffic {
     this.#sender.tick();
   }
 
-  /** This node has become the leader or lost leadership: current transfers are no longer needed. */
+  /** Called when this node gains or loses leadership, which makes any outgoing transfers obsolete. */
   roleChanged(): void {
     this.#sender.clear();
   }
 
-  /** Stops sending and receiving. A complete snapshot is still installed. */
+  /** Stops sending and receiving. A fully received snapshot is still installed. */
   close(): void {
     this.#closed = true;
     this.#sender.close();

@@ -1,6 +1,6 @@
 /**
- * One turn: hands on the accumulated requests, does Raft's pending work, and applies at most one batch of entries. No
- * message is sent before the state that it promises is durable: Raft holds it back until then.
+ * One turn of the node's event loop: flushes queued requests, processes Raft's pending work, and applies at most one
+ * batch of entries. Raft withholds each message until the state it depends on is durable.
  */
 import type { Raft } from '../raft/raft.ts';
 import type { Entry } from '../wire/stored.ts';
@@ -89,7 +89,7 @@ export class Turn implements TurnWork {
     observer?.applying(entries.at(-1)!.index);
     const page = applier.page(entries);
     observer?.applied();
-    // Callbacks may call the machine at once, which must know by then whether this node leads.
+    // Callbacks may call into the state machine synchronously, so its leadership state must be up to date first.
     role.look();
     page.answer();
     observer?.answered();

@@ -1,11 +1,11 @@
-/** Runs the turns of a node, one at a time. */
+/** Schedules the turns of a node's event loop, one at a time. */
 import type { Life } from './life.ts';
 import type { World } from './world.ts';
 
-/** What happens in a turn. */
+/** The work performed in each turn. */
 export interface TurnWork {
   run(): void;
-  /** Called after `run`, when the next turn may begin. */
+  /** Called after `run`, once the next turn is allowed to start. */
   ended(): void;
 }
 
@@ -26,7 +26,7 @@ export class Turns {
     return this.#isRunning;
   }
 
-  /** Runs a turn after everything that arrived together. */
+  /** Schedules a turn to run after all input that arrived together has been handled. */
   soon(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
@@ -39,7 +39,7 @@ export class Turns {
   now(): void {
     if (this.#life.isOver || this.#life.phase === 'new') return;
     if (this.#isRunning) {
-      // Called from a callback: another turn follows this one.
+      // Reentrant call from a callback: schedule another turn after this one.
       this.soon();
       return;
     }

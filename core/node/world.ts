@@ -1,6 +1,6 @@
 /**
- * The environment and settings of a node: disk, network, time, randomness, limits. The server provides real ones, the
- * simulator and the tests their own.
+ * A node's dependencies and settings: disk, network, time, randomness and limits. The server supplies real
+ * implementations; the simulator and tests supply their own.
  */
 import type { RosterError } from '../errors.ts';
 import type { Machine } from '../machine/machine.ts';
@@ -13,56 +13,59 @@ import type { PeerMessage } from './peer-message.ts';
 /** The write-ahead log as used by the node (core/log/wal.ts). */
 export interface NodeWal {
   /**
-   * One durable write: the entries, which replace everything in the log from entries[0].index on, then the hard state.
-   * Calls complete in order, and `done` is never called before `append` has returned. An error is final.
+   * Performs one durable write: first the entries, which replace the log from entries[0].index onward, then the hard
+   * state. Calls complete in order, and `done` is never called synchronously. Errors are fatal.
    */
   append(entries: readonly Entry[], hardState: HardState | undefined, done: (error?: Error) => void): void;
   /**
-   * Drops the whole log and continues after entry `index` of `term`, which an installed snapshot includes. Completes in
-   * order with `append`.
+   * Drops the whole log and continues after entry `index` of `term`, the last entry covered by an installed snapshot.
+   * Completes in order with `append`.
    */
   reset(index: number, term: number, hardState: HardState, done: (error?: Error) => void): void;
-  /** Whether the disk has no room for more log. Releasing entries makes some. */
+  /** Whether the disk is too full for the log to grow. Releasing entries frees space. */
   readonly lacksSpace: boolean;
-  /** Entries up to and including `index` are no longer needed. */
+  /** Marks entries up to and including `index` as no longer needed. */
   release(index: number): void;
   /** Waits for pending writes. */
   close(done: (error?: Error) => void): void;
 }
 
-/** The content of the write-ahead log at start. */
+/** The contents of the write-ahead log at startup. */
 export interface RecoveredLog {
   /** `undefined` for a new log. */
   hardState: HardState | undefined;
-  /** Index and term of the entry before the first one; 0 and 0 at the beginning of the log. */
+  /** Index and term of the entry preceding the first one; both 0 at the beginning of the log. */
   prevIndex: number;
   prevTerm: number;
   entries: readonly Entry[];
 }
 
 /**
- * When messages are sent. `now`: at once, because a caller is waiting. `soon`: at the end of this turn, together with
- * others. `linger`: with the next message to the same member, or a moment later, because nothing depends on them.
+ * When to send messages. `now`: immediately, because a caller is waiting. `soon`: batched at the end of this turn.
+ * `linger`: with the next message to the same member, or after a short delay, because nothing depends on them.
  */
 export type Pace = 'now' | 'soon' | 'linger';
 
 export interface Transport {
-  /** Sends messages to other members, by default `soon`. Any of them may be lost, delayed, duplicated or reordered. */
+  /**
+   * Sends messages to other members. The urgency defaults to `soon`. Messages may be lost, delayed, duplicated or
+   * reordered.
+   */
   send(messages: readonly PeerMessage[], pace?: Pace): void;
 }
 
 /** `complete`: everything has arrived. `dropped`: the snapshot is no longer needed. */
 export type SnapshotPhase = 'begun' | 'complete' | 'failed' | 'dropped';
 
-/** Called with the steps of the node, for metrics. Must have no other effect. */
+/** Metrics hooks, called as the node processes entries. They must have no other side effects. */
 export interface NodeObserver {
-  /** Committed entries up to `lastIndex` are about to be applied. */
+  /** Called before committed entries up to `lastIndex` are applied. */
   applying(lastIndex: number): void;
-  /** The entries are applied. */
+  /** Called after the entries are applied. */
   applied(): void;
-  /** All callers waiting for them have been called back. */
+  /** Called after all callers waiting on those entries have been notified. */
   answered(): void;
-  /** A transfer of a snapshot to or from `peer` has started or ended. */
+  /** Called when a snapshot transfer to or from `peer` starts or ends. */
   snapshot?(way: 'send' | 'receive', peer: bigint, phase: SnapshotPhase): void;
 }
 
@@ -70,70 +73,73 @@ export interface World {
   wal: NodeWal;
   machine: Machine;
   transport: Transport;
-  /** Runs `run` once, soon, after everything that arrived in this turn of the event loop has been handled. */
+  /** Calls `run` once, after all input from this turn of the event loop has been handled. */
   schedule(run: () => void): void;
-  /** Runs `run` once, after waiting requests have been handled, and not before `delayMs` have passed. */
+  /** Calls `run` once, after pending requests have been handled and at least `delayMs` has elapsed. */
   scheduleIdle(run: () => void, delayMs?: number): void;
-  /** Used for the checksums of snapshot chunks. */
+  /** Computes snapshot chunk checksums. */
   crc32: Crc32;
-  /** Wall-clock milliseconds: the times of changes, and what makes the request ids of different runs differ. */
+  /** Wall-clock time in milliseconds. Used to timestamp changes and to keep request IDs unique across runs. */
   clock: { nowMs(): number };
   prng: RaftPrng;
   /**
-   * A fatal error: the process that owns this node must stop it. Called at most once. With a `contradiction`, disk and
-   * cluster do not match, and another start would fail in the same way.
+   * Reports a fatal error; the owning process must stop the node. Called at most once. If `contradiction` is set, the
+   * disk is inconsistent with the cluster and a restart would fail the same way.
    */
   onFatal(error: RosterError, contradiction?: Contradiction): void;
-  /** This node has applied its own removal from the cluster, and must be stopped. */
+  /** Called when this node has applied its own removal from the cluster. The node must then be stopped. */
   onRemoved?(): void;
   observer?: NodeObserver;
-  /** The known leader has changed; 0n for none. `term` is the current one. */
+  /** Called when the known leader changes. `leader` is 0n if there is none, and `term` is the current term. */
   onLeader?(leader: bigint, term: number): void;
 }
 
 export interface NodeLimits {
-  /** Limit on the encoded size of one request (etcd: --max-request-bytes). */
+  /** Maximum encoded size of a request (etcd: --max-request-bytes). */
   requestBytesMax: number;
-  /** Limits on pending requests, in number and bytes. */
+  /** Maximum count and total size of pending requests. */
   proposalsPendingMax: number;
   proposalBytesPendingMax: number;
-  /** Limit on the bytes of requests proposed in one batch, and so in one write (at least one request). */
+  /**
+   * Maximum total size of the requests in one proposed batch, and thus in one write. A batch always holds at least one
+   * request.
+   */
   batchBytesMax: number;
-  /** Limit on waiting reads. */
+  /** Maximum number of pending reads. */
   readsPendingMax: number;
   /**
-   * Limit on the bytes of log in memory. It is reached only when the backend cannot keep up; new requests are then
+   * Maximum size of the in-memory log. Only reached when the backend cannot keep up, at which point new requests are
    * rejected.
    */
   logBytesMax: number;
-  /** Limits on the entries applied in one turn of the event loop, in number and bytes (at least one entry). */
+  /** Maximum count and total size of the entries applied per event loop turn. At least one entry is always applied. */
   applyEntriesMax: number;
   applyBytesMax: number;
-  /** The number of uncommitted writes after which the backend commits without waiting for the next tick. */
+  /** The number of uncommitted writes that triggers a backend commit without waiting for the next tick. */
   commitWritesMax: number;
-  /** The same in bytes of log, which stays in memory until then. */
+  /** Like `commitWritesMax`, but in bytes of log, which stays in memory until the commit. */
   commitBytesMax: number;
   /**
-   * Limit on the ticks between two commits of the backend. The log has already made every change durable, so this only
-   * limits what a restart must replay; each commit competes with the log for the disk.
+   * Maximum number of ticks between backend commits. The log already makes every change durable, so this only bounds
+   * how much a restart must replay. Each commit competes with the log for disk I/O.
    */
   commitTicks: number;
   /**
-   * With this many uncommitted writes or bytes of log, the next tick commits. A commit of this size delays requests by
-   * about a millisecond, one of 10,000 writes by tens.
+   * Thresholds of uncommitted writes and log bytes at which the next tick commits. A commit of this size delays
+   * requests by about a millisecond, whereas 10,000 writes delay them by tens of milliseconds.
    */
   tickCommitWrites: number;
   tickCommitBytes: number;
-  /** Log entries and bytes kept behind the durable state for followers that are slightly behind. */
+  /** Count and total size of the log entries retained behind the durable state for slightly lagging followers. */
   catchupEntries: number;
   catchupBytesMax: number;
-  /** Bytes of log kept for a follower that is catching up and needs more than that. */
+  /** Maximum log size retained for a follower that is catching up and needs more than `catchupBytesMax`. */
   followerBytesMax: number;
-  /** Limit on the bytes of rows in one chunk of a snapshot (at least one row). */
+  /** Maximum total size of the rows in a snapshot chunk. A chunk always holds at least one row. */
   snapshotChunkBytes: number;
   /**
-   * Limits on the revocations of expired leases, per second and pending at the same time. 100,000 leases that end
-   * together are gone in 20 s, and most of what a member can write is left for other requests.
+   * Rate and concurrency limits for revoking expired leases. 100,000 leases that expire together are revoked within 20
+   * s, leaving most of a member's write throughput for other requests.
    */
   revokesPerSecondMax: number;
   revokesInFlightMax: number;
@@ -165,18 +171,21 @@ export const NODE_LIMITS: Readonly<NodeLimits> = {
 
 export interface NodeConfig {
   id: bigint;
-  /** Milliseconds between two calls of `tick` (etcd: --heartbeat-interval). */
+  /** Milliseconds between `tick` calls (etcd: --heartbeat-interval). */
   tickMs: number;
   /** Milliseconds without a leader before an election (etcd: --election-timeout). */
   electionMs: number;
-  /** Milliseconds after which a request without a result fails with "timed out"; its outcome is unknown. */
+  /** Milliseconds before a pending request fails with a timeout, leaving its outcome unknown. */
   requestTimeoutMs: number;
   preVote: boolean;
   checkQuorum: boolean;
   limits: NodeLimits;
 }
 
-/** etcd's defaults: heartbeat 100 ms, election 1 s, requests 5 s + 2 elections. */
+/**
+ * Uses etcd's defaults: a 100 ms heartbeat, a 1 s election timeout, and a request timeout of 5 s plus two election
+ * timeouts.
+ */
 export function nodeConfig(id: bigint, changes: Partial<NodeConfig> = {}): NodeConfig {
   const electionMs = changes.electionMs ?? 1000;
   return {

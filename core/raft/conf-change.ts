@@ -1,7 +1,7 @@
 /**
- * Configuration changes as pure functions: which members vote before, during and after a change. A change of a single
- * voter needs one entry (dissertation 4.1). Any other change goes through a joint configuration, which needs majorities
- * of both the old and the new voters (paper section 6).
+ * Configuration changes as pure functions that determine which members vote before, during and after a change. Changing
+ * a single voter takes one entry (dissertation 4.1). Any other change goes through a joint configuration, which
+ * requires majorities of both the old and the new voters (paper section 6).
  */
 import { GrpcStatus, otherError, RosterError } from '../errors.ts';
 import { assert } from '../util/assert.ts';
@@ -13,15 +13,15 @@ import type { ConfState } from './messages.ts';
 
 export const ConfChangeType = {
   name: 'roster.raft.ConfChangeType',
-  /** ADD_VOTER promotes a learner; ADD_LEARNER turns a voter into one. */
+  /** ADD_VOTER also promotes a learner, and ADD_LEARNER also demotes a voter. */
   values: { ADD_VOTER: 0, ADD_LEARNER: 1, REMOVE: 2 },
 } as const satisfies EnumType;
 
 export const ConfTransition = {
   name: 'roster.raft.ConfTransition',
   /**
-   * AUTO: one entry for a single change, otherwise as JOINT. JOINT: the leader leaves the joint configuration by
-   * itself. JOINT_EXPLICIT: it leaves on request.
+   * AUTO: uses one entry for a single change, and otherwise behaves like JOINT. JOINT: the leader leaves the joint
+   * configuration automatically. JOINT_EXPLICIT: the leader leaves it only on request.
    */
   values: { AUTO: 0, JOINT: 1, JOINT_EXPLICIT: 2 },
 } as const satisfies EnumType;
@@ -33,8 +33,8 @@ export const SingleConfChange = message('roster.raft.SingleConfChange', {
 export type SingleConfChange = Decoded<typeof SingleConfChange>;
 
 /**
- * The data of a CONF_CHANGE entry. Without `changes`, it leaves the joint configuration. `context` belongs to the
- * driver.
+ * The payload of a CONF_CHANGE entry. An empty `changes` list leaves the joint configuration. `context` is reserved for
+ * the driver.
  */
 export const ConfChange = message('roster.raft.ConfChange', {
   transition: enumeration(1, ConfTransition),
@@ -50,7 +50,10 @@ export const LEAVE_JOINT: ConfChange = {
   context: new Uint8Array(0),
 };
 
-/** Decodes a CONF_CHANGE entry. Throws a RosterError when it cannot, for example because a newer version wrote it. */
+/**
+ * Decodes a CONF_CHANGE entry. Throws a RosterError if decoding fails, for example because a newer version wrote the
+ * entry.
+ */
 export function confChangeOf(entry: Entry): ConfChange {
   assert(entry.type === EntryType.values.CONF_CHANGE, 'raft: the entry is not a configuration change');
   return decode(ConfChange, entry.data);
@@ -69,7 +72,7 @@ export function isSoleVoter({ voters, voters_outgoing }: ConfState, id: bigint):
   return voters_outgoing.length === 0 && voters.length === 1 && voters[0] === id;
 }
 
-/** The initial configuration of a new cluster. Without voters: that of a node that joins an existing cluster. */
+/** Builds the initial configuration of a new cluster. `voters` is empty for a node that joins an existing cluster. */
 export function confStateOf(voters: readonly bigint[]): ConfState {
   return { voters: sorted(voters), learners: [], voters_outgoing: [], learners_next: [], auto_leave: false };
 }
@@ -88,7 +91,7 @@ function refused(text: string): RosterError {
 }
 
 /**
- * The configuration after `change`, or the reason why it is not allowed. Depends on its arguments only, so all nodes
+ * Returns the configuration after `change`, or an error if the change is not allowed. Deterministic, so all nodes
  * agree.
  */
 export function changed(conf: ConfState, change: ConfChange): ConfState | RosterError {
@@ -100,7 +103,7 @@ export function changed(conf: ConfState, change: ConfChange): ConfState | Roster
   return { ...next, auto_leave: change.transition !== ConfTransition.values.JOINT_EXPLICIT };
 }
 
-/** The configuration after `entry`, which a leader has appended while `conf` was in force. */
+/** Returns the configuration after `entry`, which a leader appended while `conf` was active. */
 export function confAfter(conf: ConfState, entry: Entry): ConfState {
   const next = changed(conf, confChangeOf(entry));
   // The leader has validated the change against the same configuration: only one change is pending at a time.
@@ -108,7 +111,7 @@ export function confAfter(conf: ConfState, entry: Entry): ConfState {
   return next;
 }
 
-/** Leaves the joint configuration: old voters are removed, or become learners if the change says so. */
+/** Leaves the joint configuration. Outgoing voters are removed, or demoted to learners if the change requested that. */
 function left(conf: ConfState): ConfState {
   return {
     voters: conf.voters,
@@ -132,7 +135,7 @@ function applied(conf: ConfState, changes: readonly SingleConfChange[], joint: b
     voters.delete(node);
     learners.delete(node);
     if (type === ConfChangeType.values.ADD_VOTER) voters.add(node);
-    // A member cannot be a learner while it votes among the old voters.
+    // A member cannot be a learner while it is still an outgoing voter.
     else if (type === ConfChangeType.values.ADD_LEARNER) (outgoing.has(node) ? learnersNext : learners).add(node);
   }
   if (voters.size === 0) return refused('a configuration needs a voter');

@@ -1,15 +1,15 @@
 /**
- * The input of a new Raft node: its settings and the state restored from disk, with the check that this state is
- * possible.
+ * The inputs to a new Raft node: its settings and the state restored from disk, plus a consistency check for that
+ * state.
  */
 import { GrpcStatus, otherError, type RosterError } from '../errors.ts';
 import type { Entry, HardState } from '../wire/stored.ts';
 import type { ConfState } from './messages.ts';
 
-/** "No node": no vote given, no leader known. Never a node's id. */
+/** Sentinel for no vote cast or no known leader. Never a valid node ID. */
 export const NO_NODE = 0n;
 
-/** A random source, seeded by the creator of the node. */
+/** A source of randomness, seeded by the node's creator. */
 export interface RaftPrng {
   /** An integer in 0..bound-1. */
   int(bound: number): number;
@@ -18,18 +18,19 @@ export interface RaftPrng {
 export interface RaftConfig {
   id: bigint;
   /**
-   * The initial voters of a new cluster, the same on each of them; `Restored.confState` takes precedence. Empty on a
-   * node that joins an existing cluster: it starts from the leader's snapshot.
+   * The initial voters of a new cluster, which must be identical on every node. `RestoredState.confState` takes
+   * precedence. Empty on a node that joins an existing cluster, which starts from the leader's snapshot.
    */
   voters: readonly bigint[];
   /**
-   * Ticks without a message from a leader before an election. Each wait is 1 to 2 times this, at random (paper 5.2).
+   * Ticks without a message from a leader before starting an election. Each timeout is randomized between 1 and 2 times
+   * this value (paper 5.2).
    */
   electionTicks: number;
   /** Ticks between a leader's heartbeats. */
   heartbeatTicks: number;
   /**
-   * Ask a majority before starting a new term, so that a node that cannot win does not disturb the cluster
+   * Poll a majority before starting a new term, so that a node that cannot win does not disrupt the cluster
    * (dissertation 9.6).
    */
   preVote: boolean;
@@ -39,36 +40,39 @@ export interface RaftConfig {
    */
   checkQuorum: boolean;
   prng: RaftPrng;
-  /** Limit on the bytes of this leader's uncommitted entries. Proposals past it are rejected. */
+  /** Maximum total size of the leader's uncommitted entries. Proposals beyond it are rejected. */
   uncommittedBytesMax: number;
-  /** Limits on the committed entries in one Ready, in entries and bytes (at least one entry). */
+  /** Maximum count and total size of the committed entries in one Ready. At least one entry is always allowed. */
   committedEntriesPerReadyMax: number;
   committedBytesPerReadyMax: number;
-  /** Limit on the bytes of entries in one APPEND message (at least one entry). */
+  /** Maximum total size of the entries in one APPEND message. At least one entry is always allowed. */
   appendBytesMax: number;
-  /** Limit on the unacknowledged APPEND messages to one follower. */
+  /** Maximum number of unacknowledged APPEND messages per follower. */
   inflightAppendsMax: number;
-  /** Limit on the bytes of entries in those messages. */
+  /** Maximum total size of the entries in a follower's unacknowledged APPEND messages. */
   inflightBytesMax: number;
-  /** Limit on the ReadIndex requests that wait for a majority. */
+  /** Maximum number of ReadIndex requests awaiting quorum confirmation. */
   readsPendingMax: number;
 }
 
-/** The state restored from disk. A new node has no hard state, no entries, firstIndex 1, and 0 for the rest. */
+/**
+ * The state restored from disk. A new node has no hard state, no entries, a firstIndex of 1, and 0 for the other
+ * fields.
+ */
 export interface Restored {
   /**
-   * With `refilling`, the log replaces a damaged one, and the node must not vote until the refill is complete
+   * If `refilling` is set, the log replaces a corrupt one, and the node must not vote until the refill is complete
    * (refill.ts).
    */
   hardState: HardState | undefined;
-  /** The log from `firstIndex` on, without gaps. */
+  /** The log from `firstIndex` onward, without gaps. */
   entries: readonly Entry[];
   firstIndex: number;
   /** Term of the entry before `firstIndex`; 0 if there is none. */
   prevTerm: number;
   /** The last entry applied to the state machine. */
   appliedIndex: number;
-  /** The configuration after `appliedIndex`, if it has ever changed or come with a snapshot. */
+  /** The configuration as of `appliedIndex`, if it has ever changed or was installed from a snapshot. */
   confState?: ConfState | undefined;
 }
 
@@ -82,8 +86,8 @@ export function notRefillable(): RosterError {
 }
 
 /**
- * Returns a DATA_LOSS error when committed entries, which may have been acknowledged, are missing from the disk. No
- * crash leaves the disk like that. Such a node must not vote: it could help to elect a leader without those entries.
+ * Returns a DATA_LOSS error if committed, and possibly acknowledged, entries are missing from disk. A crash alone
+ * cannot cause this. Such a node must not vote, because it could help elect a leader that lacks those entries.
  */
 export function checkRestored(restored: Restored): RosterError | undefined {
   const { entries, firstIndex, appliedIndex } = restored;

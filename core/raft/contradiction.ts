@@ -1,27 +1,30 @@
 /**
- * Detects messages that contradict this member's disk. Raft rules them out as long as every member keeps what it has
- * written, but an operator can cause them: an old copy of a data directory, one member restored alone, two clusters
- * made from one. The member must then stop, because going on could lose acknowledged writes.
+ * Detects messages that are inconsistent with this member's on-disk state. Raft rules them out as long as every member
+ * retains what it has written, but an operator can cause them by using an old copy of a data directory, restoring only
+ * one member, or splitting one cluster into two. The member must then stop, because continuing could lose acknowledged
+ * writes.
  */
 import type { RaftLog } from './log.ts';
 import { type Message, MessageType } from './messages.ts';
 
 export interface Contradiction {
   /**
-   * `logWentBack`: this member has acknowledged entries that are missing from its log. `unknownToLeader`: it has
-   * committed entries that the leader does not have. `twoLeaders`: another member leads in the term in which this one
-   * leads.
+   * `logWentBack`: entries that this member acknowledged are missing from its log. `unknownToLeader`: this member has
+   * committed entries that the leader lacks. `twoLeaders`: this member and another are both leaders in the same term.
    */
   readonly kind: 'logWentBack' | 'unknownToLeader' | 'twoLeaders';
   readonly leader: bigint;
-  /** The last entry in question, and the end of this member's log. */
+  /** The last affected entry, and the last index of this member's log. */
   readonly index: number;
   readonly lastIndex: number;
 }
 
 const T = MessageType.values;
 
-/** Checks a message of this member's own term. `refills`: the member knows that its log is lost (refill.ts). */
+/**
+ * Checks a message from this member's current term. `refills` is true if the member knows that it has lost its log
+ * (refill.ts).
+ */
 export function findContradiction(
   message: Message,
   log: Pick<RaftLog, 'committed' | 'lastIndex' | 'term'>,
@@ -32,14 +35,14 @@ export function findContradiction(
   if (type !== T.APPEND && type !== T.HEARTBEAT && type !== T.SNAPSHOT) return undefined;
   if (leads) return { kind: 'twoLeaders', leader, index: lastIndex, lastIndex };
   if (type === T.HEARTBEAT) {
-    // A leader sends no commit index above what this member has acknowledged.
+    // A leader never sends a commit index beyond what this member has acknowledged.
     return refills || commit <= lastIndex ? undefined : { kind: 'logWentBack', leader, index: commit, lastIndex };
   }
   const index = type === T.APPEND ? committedElsewhere(message, log) : undefined;
   return index === undefined ? undefined : { kind: 'unknownToLeader', leader, index, lastIndex };
 }
 
-/** The first entry committed here for which the leader has another entry, or none. */
+/** Returns the first locally committed index at which the leader's entry differs or is missing. */
 function committedElsewhere(
   { index, log_term, entries, reject, reject_hint }: Message,
   log: Pick<RaftLog, 'committed' | 'term'>,

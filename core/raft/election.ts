@@ -1,6 +1,6 @@
 /**
- * Terms, votes and roles (paper 5.1, 5.2, 5.4.1; figure 4): when a node campaigns, which candidate it votes for, which
- * leader it follows. What a node does as leader is in leadership.ts.
+ * Terms, votes and roles (paper 5.1, 5.2, 5.4.1; figure 4): when a node campaigns, which candidate it votes for, and
+ * which leader it follows. Leader behavior is in leadership.ts.
  */
 import { assert } from '../util/assert.ts';
 import type { HardState } from '../wire/stored.ts';
@@ -37,7 +37,7 @@ export class Election {
   /** Ticks since the last message from a leader or the last vote granted; on a leader, since the last quorum check. */
   #elapsed = 0;
   #timeout = 0;
-  /** The leader has asked this node to campaign, but a configuration change was not applied yet. */
+  /** True if the leader asked this node to campaign while a configuration change was still unapplied. */
   #askedByLeader = false;
 
   constructor(
@@ -55,8 +55,8 @@ export class Election {
     this.#outbox = outbox;
     this.#leadership = leadership;
     this.#refill = refill;
-    // A crash may keep entries of a term and lose the hard state written after them. The node had not sent anything in
-    // that term.
+    // A crash can persist a term's entries but lose the hard state written after them. In that case, the node has not
+    // sent anything in that term.
     const torn = log.lastTerm > hardState.term;
     this.#term = torn ? log.lastTerm : hardState.term;
     this.#vote = torn ? NO_NODE : hardState.vote;
@@ -78,7 +78,9 @@ export class Election {
 
   // ---- time
 
-  /** One tick: a follower or candidate may campaign, and a leader without a majority steps down. */
+  /**
+   * Advances time by one tick. A follower or candidate may start a campaign, and a leader without quorum steps down.
+   */
   tick(): void {
     this.#elapsed++;
     if (this.#role === 'leader') {
@@ -95,33 +97,30 @@ export class Election {
     if (this.#config.checkQuorum && !this.#tracker.takeQuorumActive()) this.stepDown();
   }
 
-  /** Starts an election now, if this node may campaign. */
+  /** Starts an election immediately, if this node is eligible to campaign. */
   campaign(): void {
     if (this.#role === 'leader' || !this.#mayCampaign) return;
     if (this.#config.preVote) this.#becomePreCandidate();
     else this.#becomeCandidate(false);
   }
 
-  /**
-   * Dissertation 3.10: campaigns as if the election timeout had passed, without PreVote, because the leader asked for
-   * it.
-   */
+  /** Dissertation 3.10: campaigns at the leader's request, skipping PreVote, as if the election timeout had elapsed. */
   campaignForLeader(): void {
     if (this.#refill.isOn) return;
     this.#askedByLeader = !this.#mayCampaign;
     if (!this.#askedByLeader) this.#becomeCandidate(true);
   }
 
-  /** More entries are applied: a campaign that the leader asked for may be possible now. */
+  /** Called after entries are applied. Retries a deferred campaign that the leader requested. */
   applied(): void {
     if (this.#askedByLeader) this.campaignForLeader();
   }
 
   /**
-   * A node may campaign if it is a voter in the configuration in force or in the latest one in its log: a voter that is
-   * being removed may have the only complete log (dissertation 4.2.2). It may not campaign while a snapshot replaces
-   * its state, while a committed configuration change is not applied (a later one may exist), or while it refills its
-   * log and does not know its earlier votes.
+   * A node may campaign if it is a voter in either the active configuration or the latest one in its log, because a
+   * voter that is being removed may have the only complete log (dissertation 4.2.2). It may not campaign while a
+   * snapshot is replacing its state, while a committed configuration change is unapplied (a later one may exist), or
+   * while it is refilling its log and does not know its earlier votes.
    */
   get #mayCampaign(): boolean {
     if (this.#refill.isOn) return false;
@@ -152,7 +151,7 @@ export class Election {
     this.#tracker.reset(this.#log.lastIndex, this.#log.committed);
   }
 
-  /** Becomes a follower without a leader for the rest of the term. */
+  /** Becomes a follower in the current term, with no known leader. */
   stepDown(): void {
     this.#becomeFollower(this.#term, NO_NODE);
   }
@@ -164,7 +163,9 @@ export class Election {
     this.#leader = leader;
   }
 
-  /** Dissertation 9.6: asks whether it could win an election, without a new term and without voting for itself. */
+  /**
+   * Dissertation 9.6: checks whether this node could win an election, without starting a new term or casting its vote.
+   */
   #becomePreCandidate(): void {
     this.#role = 'preCandidate';
     this.#leader = NO_NODE;
@@ -221,8 +222,8 @@ export class Election {
   }
 
   /**
-   * The leader confirms that the refill is complete (refill.ts). Any vote of this node's in this term was for that
-   * leader.
+   * Called when the leader confirms that the refill is complete (refill.ts). Records this node's vote in the current
+   * term as cast for that leader.
    */
   refilled(): void {
     assert(this.#role === 'follower' && this.#leader !== NO_NODE, 'raft: a refill ended by nobody');
@@ -232,7 +233,7 @@ export class Election {
 
   // ---- terms (5.1)
 
-  /** Handles a message of a higher term (5.1). Returns false if the message must be ignored. */
+  /** Handles a message from a higher term (5.1). Returns false if the message must be ignored. */
   enterTerm(message: Message): boolean {
     const { type, term } = message;
     if (type === T.VOTE || type === T.PRE_VOTE) {
@@ -240,30 +241,30 @@ export class Election {
       const heardLeader = this.#leader !== NO_NODE && this.#elapsed < this.#config.electionTicks;
       if (this.#config.checkQuorum && heardLeader && !message.transfer) return false;
     }
-    // A PreVote names a term that no node has entered yet.
+    // A PreVote carries a term that no node has entered yet.
     if (type === T.PRE_VOTE || (type === T.PRE_VOTE_RESPONSE && !message.reject)) return true;
     const { role } = this;
     const [elapsed, timeout] = [this.#elapsed, this.#timeout];
     this.#becomeFollower(term, isFromLeader(type) ? message.from : NO_NODE);
     if (!isFromLeader(type) && role !== 'leader') {
-      // Only a message from a leader or a granted vote resets the election timer (figure 2). Otherwise a node whose log
-      // is too short to win could hold up the ones that can, as long as its timer is faster.
+      // Only a message from a leader or a granted vote resets the election timer (figure 2). Otherwise, a node with a
+      // faster timer but a log too short to win could keep blocking the nodes that can win.
       [this.#elapsed, this.#timeout] = [elapsed, timeout];
     }
     return true;
   }
 
-  /** Handles a message of a lower term: rejects or ignores it (5.1). */
+  /** Rejects or ignores a message from a lower term (5.1). */
   answerOldTerm(message: Message): void {
     if (isFromLeader(message.type) && (this.#config.checkQuorum || this.#config.preVote)) {
-      // That leader never receives our vote requests, and we never accept its entries. Our term makes it step down;
-      // otherwise this node would stay excluded.
+      // That leader never accepts our vote requests, and we never accept its entries. Sending our term forces it to
+      // step down; otherwise this node would stay locked out.
       const response = newMessage(T.APPEND_RESPONSE, message.from, this.#term);
       response.refill = this.#refill.life;
       this.#outbox.send(response);
     } else if (message.type === T.PRE_VOTE || message.type === T.VOTE) {
-      // RequestVote receiver, rule 1: the candidate learns the current term. Without an answer it would campaign in old
-      // terms for ever, while a node with a shorter log, which cannot win, raises the term each time before it.
+      // RequestVote receiver, rule 1: the candidate learns the current term. Without a response, it could campaign in
+      // stale terms forever, while a node with a shorter log, which cannot win, keeps raising the term ahead of it.
       const type = message.type === T.PRE_VOTE ? T.PRE_VOTE_RESPONSE : T.VOTE_RESPONSE;
       const response = newMessage(type, message.from, this.#term);
       response.reject = true;
@@ -274,9 +275,9 @@ export class Election {
   // ---- votes
 
   /**
-   * RequestVote receiver (figure 2; 5.4.1 for the log), and the same check without a vote for PreVote. Every request is
-   * answered, by learners and whatever the local configuration says (4.1): either side may be one configuration change
-   * behind, and only the candidate's configuration decides which votes count.
+   * RequestVote receiver (figure 2; 5.4.1 for the log check). PreVote runs the same check without casting a vote. Every
+   * request gets a response, even from a learner and regardless of the local configuration (4.1): either side may be
+   * one configuration change behind, and only the candidate's configuration decides which votes count.
    */
   handleVoteRequest(message: Message): void {
     const pre = message.type === T.PRE_VOTE;
@@ -292,8 +293,8 @@ export class Election {
       this.#elapsed = 0;
       this.#vote = message.from;
     } else if (!pre && this.#role === 'candidate' && this.#log.isBehind(message.index, message.log_term)) {
-      // The other candidate has a better chance, so let it go first. Otherwise a returning member that knows only
-      // former members could start each term just before the one that can win.
+      // The other candidate has a better chance, so let it go first. Otherwise, a rejoining member that knows only
+      // former members could start each term just ahead of the candidate that can win.
       this.#elapsed = 0;
     }
     this.#outbox.send(response);
@@ -302,12 +303,12 @@ export class Election {
   handleVoteResponse(message: Message): void {
     const pre = message.type === T.PRE_VOTE_RESPONSE;
     if (this.#role !== (pre ? 'preCandidate' : 'candidate')) return;
-    // A granted PreVote carries the term that would follow, a rejection the voter's own.
+    // A granted PreVote carries the next term, while a rejection carries the voter's own term.
     if (pre && !message.reject && message.term !== this.#term + 1) return;
     this.#countVote(message.from, !message.reject);
   }
 
-  /** A write is durable: it may include this node's vote for itself. */
+  /** Called when a write becomes durable, since it may include this node's vote for itself. */
   persisted(): void {
     if (this.#role !== 'candidate') return;
     const { term, vote } = this.#outbox.durable;

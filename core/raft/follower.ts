@@ -1,6 +1,6 @@
 /**
- * The follower's side of log replication: how APPEND, HEARTBEAT and SNAPSHOT change this node's log, and the responses
- * (paper, figures 2 and 13). raft.ts has already checked the term and the sender.
+ * The follower's side of log replication: applies APPEND, HEARTBEAT and SNAPSHOT messages to this node's log and
+ * responds to them (paper, figures 2 and 13). raft.ts has already checked the term and the sender.
  */
 import type { RaftLog } from './log.ts';
 import { type Message, MessageType, newMessage, type Snapshot } from './messages.ts';
@@ -67,8 +67,8 @@ export class Follower {
   }
 
   /**
-   * InstallSnapshot receiver (figure 13), called when the whole content has arrived. The response waits until the
-   * snapshot is installed, and says how far this log is known to match the leader's.
+   * InstallSnapshot receiver (figure 13), called once the full content has arrived. The response is withheld until the
+   * snapshot is installed, and reports how far this log is known to match the leader's.
    */
   handleSnapshot(message: Message): void {
     const { snapshot } = message;
@@ -86,7 +86,7 @@ export class Follower {
       this.#log.commitTo(index);
       return;
     }
-    // The snapshot's configuration may lack this node. The change that adds it then follows in the log.
+    // The snapshot's configuration may not include this node, in which case the change that adds it follows in the log.
     this.#log.restore(snapshot);
     this.#tracker.switchTo(conf, index);
   }

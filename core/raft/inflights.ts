@@ -1,11 +1,11 @@
 /**
- * The unacknowledged APPEND messages to one follower, oldest first, limited in number and bytes (pipelining,
+ * Tracks the unacknowledged APPEND messages to one follower, oldest first, bounded by count and size (pipelining,
  * dissertation 10.2.1).
  */
 import { assert } from '../util/assert.ts';
 
 interface Inflight {
-  /** Last entry of the message. */
+  /** Index of the last entry in the message. */
   index: number;
   bytes: number;
 }
@@ -37,7 +37,7 @@ export class Inflights {
     this.#bytes += bytes;
   }
 
-  /** The follower holds everything up to `index`. */
+  /** Frees the messages covered by the follower's acknowledgment of `index`. */
   freeUpTo(index: number): void {
     let freed = 0;
     while (freed < this.#queue.length && this.#queue[freed]!.index <= index) this.#bytes -= this.#queue[freed++]!.bytes;

@@ -1,6 +1,6 @@
 /**
- * What a node does as leader: takes proposals, replicates, commits, confirms reads, changes the configuration one entry
- * at a time, transfers leadership. Lives for one term, which election.ts has won; never votes.
+ * Leader behavior: accepts proposals, replicates and commits entries, confirms reads, changes the configuration one
+ * entry at a time, and transfers leadership. Active for a single term won in election.ts. Plays no part in voting.
  */
 import { GrpcStatus, otherError, RosterError, rosterError } from '../errors.ts';
 import { encode } from '../wire/binary.ts';
@@ -37,7 +37,7 @@ export class Leadership {
   /** Index of the empty entry that began the term. */
   #termStart = 0;
   #heartbeatElapsed = 0;
-  /** Bytes of the uncommitted entries. */
+  /** Total size of the uncommitted entries. */
   #uncommittedBytes = 0;
   /** No configuration change may be proposed before this entry is applied. */
   #pendingConfIndex = 0;
@@ -72,7 +72,7 @@ export class Leadership {
     return states;
   }
 
-  // ---- the term
+  // ---- term start and end
 
   /** Section 8: appends an empty entry of the new term, so that the leader soon learns which entries are committed. */
   begin(term: number): void {
@@ -80,14 +80,14 @@ export class Leadership {
     this.#uncommittedBytes = this.#log.bytesBetween(this.#log.committed + 1, this.#log.lastIndex);
     this.#tracker.self.acknowledged(this.#log.stable);
     this.#termStart = this.#log.lastIndex + 1;
-    // Ongaro, "bug in single-server membership changes" (raft-dev, 2015): no change before a commit in this leader's
-    // own term.
+    // Ongaro, "bug in single-server membership changes" (raft-dev, 2015): allow no configuration change until this
+    // leader has committed an entry in its own term.
     this.#pendingConfIndex = this.#termStart;
     this.#append(NO_DATA);
     this.#replication.broadcast(this.#term);
   }
 
-  /** The term or the leadership is over: pending reads must be requested again. */
+  /** Called when the term or leadership ends. Pending reads must be requested again. */
   end(): void {
     this.#heartbeatElapsed = 0;
     this.#uncommittedBytes = 0;
@@ -120,7 +120,7 @@ export class Leadership {
   }
 
   #refusal(bytes: number): RosterError | undefined {
-    // Dissertation 3.10, step 1: with new proposals, the target would never catch up.
+    // Dissertation 3.10, step 1: stop accepting proposals, or the target might never catch up.
     if (this.#transfer.to !== NO_NODE) return rosterError('LeaderChanged');
     if (this.#uncommittedBytes > 0 && this.#uncommittedBytes + bytes > this.#config.uncommittedBytesMax)
       return rosterError('RequestTooManyRequests');
@@ -132,7 +132,7 @@ export class Leadership {
     this.#uncommittedBytes += data.length + ENTRY_OVERHEAD_BYTES;
   }
 
-  // ---- the configuration
+  // ---- configuration changes
 
   get mayChangeConf(): boolean {
     return this.#log.applied >= this.#pendingConfIndex && this.#transfer.to === NO_NODE;
@@ -161,24 +161,24 @@ export class Leadership {
     this.#replication.broadcast(this.#term);
   }
 
-  /** Another configuration is in force: the entry that changed it is applied. */
+  /** Called after a configuration change is applied. */
   confChanged(): void {
     if (!this.#tracker.conf.voters.includes(this.#transfer.to)) this.#transfer.end();
-    // The new voters may already hold enough for a majority, and new members start to receive entries at once.
+    // The new voters may already form a quorum for more entries, and new members start receiving entries immediately.
     if (!this.#advanceCommit()) this.#replication.broadcast(this.#term);
     this.#confirmReads();
     if (!this.#tracker.isVoter(this.#config.id)) this.#depart();
     else this.#leaveJointIfDue();
   }
 
-  /** More entries are applied. */
+  /** Called after entries are applied. */
   applied(): void {
     this.#leaveJointIfDue();
   }
 
   /**
-   * Paper section 6: when the joint configuration is committed, the leader appends the new one. Any leader in a joint
-   * configuration does so, and only once: its own entry is then the pending change.
+   * Paper section 6: once the joint configuration is committed, the leader appends the new configuration. Any leader in
+   * a joint configuration does this, but only once, because its own entry then becomes the pending change.
    */
   #leaveJointIfDue(): void {
     const { conf } = this.#tracker;
@@ -189,7 +189,7 @@ export class Leadership {
 
   /**
    * Dissertation 4.2.2: a leader that is no longer a voter steps down once that change is committed. Every majority of
-   * the new configuration has a member whose log includes the change, so the cluster continues at once.
+   * the new configuration includes a member whose log has the change, so the cluster can continue immediately.
    */
   #depart(): void {
     let heir: Progress | undefined;
@@ -199,7 +199,7 @@ export class Leadership {
     this.#stepDown();
   }
 
-  // ---- handing over (dissertation 3.10)
+  // ---- leadership transfer (dissertation 3.10)
 
   /** See Raft.transferLeadership. */
   transfer(to: bigint): RosterError | undefined {
@@ -227,7 +227,7 @@ export class Leadership {
     return this.#log.committed >= this.#termStart;
   }
 
-  /** The leader's own entries are durable. */
+  /** Called when the leader's own entries become durable. */
   persisted(): void {
     if (this.#tracker.self.acknowledged(this.#log.stable)) this.#advanceCommit();
   }
@@ -269,9 +269,9 @@ export class Leadership {
     if (open > 0) this.#readStates.push(...this.#reads.confirmed(this.#tracker.majorityReadRound(open)));
   }
 
-  // ---- what followers say
+  // ---- follower responses
 
-  /** Handles an APPEND_RESPONSE or HEARTBEAT_RESPONSE of this term. */
+  /** Handles an APPEND_RESPONSE or HEARTBEAT_RESPONSE from the current term. */
   step(message: Message): void {
     const peer = this.#tracker.peer(message.from);
     if (peer === undefined) return;
@@ -287,8 +287,9 @@ export class Leadership {
   }
 
   /**
-   * The leader's part in a refill (refill.ts). Returns true when a refill begins and its fence must be sent. A message
-   * without a life may be an old one, which is harmless. Only an acknowledgement proves that the member has a log.
+   * The leader's side of a refill (refill.ts). Returns true if a refill has just started and its fence must be sent. A
+   * message without an incarnation may be stale, which is harmless. Only an acknowledgment proves that the member has a
+   * log.
    */
   #followRefill(peer: Progress, { type, refill, reject, index }: Message): boolean {
     if (refill === peer.refilling) return false;
@@ -305,7 +306,7 @@ export class Leadership {
 
   #handleHeartbeatResponse(peer: Progress, message: Message): void {
     this.#replication.handleHeartbeatResponse(peer, this.#term);
-    // The first TIMEOUT_NOW may have been lost; a second one in this term does no harm.
+    // The first TIMEOUT_NOW may have been lost, and a duplicate in the same term is harmless.
     this.#transferIfReady(peer);
     if (message.refill !== NO_LIFE || message.context <= peer.readRound) return;
     peer.readRound = message.context;

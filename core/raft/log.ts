@@ -1,15 +1,15 @@
 /**
- * The part of the Raft log held in memory, firstIndex..lastIndex, and its positions: applied <= applying <=
+ * The in-memory part of the Raft log, firstIndex..lastIndex, and its cursors. Invariants: applied <= applying <=
  * min(committed, stable), except while a snapshot is being written; stable <= accepted <= lastIndex. "Accepted" entries
- * have been handed to the driver for writing, "stable" ones are durable on this node. Implements the log rules of
- * figure 2; does no I/O.
+ * have been handed to the driver for writing, and "stable" entries are durable on this node. Implements the log rules
+ * of figure 2 and performs no I/O.
  */
 import { assert } from '../util/assert.ts';
 import { type Entry, EntryType } from '../wire/stored.ts';
 import type { Restored } from './config.ts';
 import type { Snapshot } from './messages.ts';
 
-/** The overhead of an entry beyond its data, in every limit on bytes of entries. */
+/** Per-entry overhead, counted on top of the entry's data in every size limit. */
 export const ENTRY_OVERHEAD_BYTES = 32;
 
 export function entryBytes(entry: Entry): number {
@@ -40,9 +40,9 @@ export class RaftLog {
   #accepted: number;
   #stable: number;
   #writes: LogWrite[] = [];
-  /** Indexes of the configuration changes that are not applied yet. */
+  /** Indexes of the unapplied configuration changes. */
   #confChanges: number[] = [];
-  /** A received snapshot that is not durable yet. `sequence` 0: not handed to the driver yet. */
+  /** A received snapshot that is not durable yet. `sequence` is 0 until it is handed to the driver. */
   #snapshot: { snapshot: Snapshot; sequence: number } | undefined;
 
   constructor(restored: Restored) {
@@ -76,7 +76,7 @@ export class RaftLog {
   get stable(): number {
     return this.#stable;
   }
-  /** Bytes of the entries in memory. */
+  /** Total size of the in-memory entries. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -97,7 +97,7 @@ export class RaftLog {
     return entry;
   }
 
-  /** Entries `from`..`to` inclusive, limited to `bytesMax` but at least one. */
+  /** Returns entries `from`..`to` inclusive, up to `bytesMax` but always at least one entry. */
   slice(from: number, to: number, bytesMax: number): Entry[] {
     if (from > to) return [];
     assert(from > this.#prevIndex && to <= this.lastIndex, 'raft log: slice outside the log');
@@ -111,7 +111,7 @@ export class RaftLog {
     return this.#entries.slice(start, end);
   }
 
-  /** Bytes of entries `from`..`to` inclusive. */
+  /** Total size of entries `from`..`to` inclusive. */
   bytesBetween(from: number, to: number): number {
     let bytes = 0;
     for (let index = from; index <= to; index++) bytes += entryBytes(this.entry(index));
@@ -128,7 +128,7 @@ export class RaftLog {
     return this.isUpToDate(index, term) && (term > this.lastTerm || index > this.lastIndex);
   }
 
-  // ---- growing
+  // ---- appending
 
   /** Appends entries of this node's own term (leader only; 5.3: a leader never overwrites its log). */
   append(entry: Entry): void {
@@ -153,7 +153,9 @@ export class RaftLog {
     return prevIndex + entries.length;
   }
 
-  /** Drops entry `index` and all after it. Pending writes still reach the disk, where later writes replace them. */
+  /**
+   * Drops entry `index` and all later entries. Pending writes still reach the disk, where later writes replace them.
+   */
   #truncate(index: number): void {
     if (index > this.lastIndex) return;
     assert(index > this.#committed, 'raft log: a committed entry must never be overwritten');
@@ -165,8 +167,8 @@ export class RaftLog {
   }
 
   /**
-   * The last entry at or before `index` whose term is at most `term`: two logs cannot agree on any later entry (5.3,
-   * "the protocol can be optimized"). Term 0 stands for unknown.
+   * Finds the last entry at or before `index` whose term is at most `term`. The two logs cannot agree on any later
+   * entry (5.3, "the protocol can be optimized"). Term 0 means unknown.
    */
   conflictByTerm(index: number, term: number): { index: number; term: number } {
     for (let at = Math.min(index, this.lastIndex); at > 0; at--) {
@@ -190,7 +192,7 @@ export class RaftLog {
     return this.#confChanges.map((index) => this.entry(index));
   }
 
-  /** The last of them, if any. */
+  /** The last unapplied configuration change, if any. */
   get pendingConfChange(): Entry | undefined {
     const index = this.#confChanges.at(-1);
     return index === undefined ? undefined : this.entry(index);
@@ -205,12 +207,15 @@ export class RaftLog {
     return this.hasConfChangeUpTo(this.#committed);
   }
 
-  /** Whether there are entries to apply: committed, durable on this node, and the previous batch is applied. */
+  /**
+   * Whether any entries are ready to apply. They must be committed and locally durable, and the previous batch must
+   * have been applied.
+   */
   get hasNextToApply(): boolean {
     return this.#applying === this.#applied && Math.min(this.#committed, this.#stable) > this.#applied;
   }
 
-  /** Returns the next batch to apply. `appliedTo` must confirm it before the next one. */
+  /** Returns the next batch to apply. The caller must confirm it with `appliedTo` before requesting another. */
   nextToApply(entriesMax: number, bytesMax: number): Entry[] {
     if (!this.hasNextToApply) return [];
     const last = Math.min(this.#committed, this.#stable, this.#applied + entriesMax);
@@ -233,7 +238,7 @@ export class RaftLog {
     return this.#accepted < this.lastIndex || this.#snapshot?.sequence === 0;
   }
 
-  /** Hands out the entries that are not being written yet, as part of write `sequence`. */
+  /** Returns the entries not yet handed to the driver, and assigns them to write `sequence`. */
   accept(sequence: number): Entry[] {
     const entries = this.slice(this.#accepted + 1, this.lastIndex, Infinity);
     if (entries.length > 0) {
@@ -243,14 +248,14 @@ export class RaftLog {
     return entries;
   }
 
-  /** Hands out the received snapshot, once, as part of write `sequence`. Call before `accept`. */
+  /** Returns the received snapshot, at most once, and assigns it to write `sequence`. Call before `accept`. */
   acceptSnapshot(sequence: number): Snapshot | undefined {
     if (this.#snapshot?.sequence !== 0) return undefined;
     this.#snapshot.sequence = sequence;
     return this.#snapshot.snapshot;
   }
 
-  /** Writes up to `sequence` are durable. */
+  /** Marks writes up to `sequence` as durable. */
   persisted(sequence: number): void {
     if (this.#snapshot !== undefined && this.#snapshot.sequence > 0 && this.#snapshot.sequence <= sequence) {
       const { index } = this.#snapshot.snapshot;
@@ -276,14 +281,14 @@ export class RaftLog {
     this.#prevTerm = term;
   }
 
-  /** A snapshot is being installed, and the state machine has not reached its index yet. */
+  /** Whether a snapshot is being installed and the state machine has not yet reached its index. */
   get hasPendingSnapshot(): boolean {
     return this.#snapshot !== undefined;
   }
 
   /**
-   * InstallSnapshot receiver (figure 13, step 7): the log is now empty after `snapshot`. Pending writes no longer
-   * count.
+   * InstallSnapshot receiver (figure 13, step 7): discards the log so that it continues after `snapshot`. Pending
+   * writes no longer count.
    */
   restore(snapshot: Snapshot): void {
     const { index, term } = snapshot;

@@ -1,6 +1,6 @@
 /**
- * What Raft nodes say to each other, as one schema message. Owns names and numbers only; when a message is sent and
- * what it does is in raft.ts, replication.ts and follower.ts.
+ * The wire format of messages between Raft nodes, as a single schema message. Defines only names and field numbers; see
+ * raft.ts, replication.ts and follower.ts for when each message is sent and how it is handled.
  */
 
 import {
@@ -37,20 +37,23 @@ export const MessageType = {
 } as const satisfies EnumType;
 export type MessageType = (typeof MessageType.values)[keyof typeof MessageType.values];
 
-/** The configuration after an entry: who votes, who only listens. With `voters_outgoing` it is joint (paper section 6). */
+/**
+ * The voters and learners as of a given entry. The configuration is joint if `voters_outgoing` is not empty (paper
+ * section 6).
+ */
 export const ConfState = message('roster.raft.ConfState', {
   voters: repeated(uint64(1)),
   learners: repeated(uint64(2)),
-  /** The voters before the change, whose majority is needed as well until the joint configuration is left. */
+  /** The voters before the change. Their majority is also required until the cluster leaves the joint configuration. */
   voters_outgoing: repeated(uint64(3)),
-  /** Of the outgoing voters, those that become learners when the joint configuration is left. */
+  /** The outgoing voters that become learners when the cluster leaves the joint configuration. */
   learners_next: repeated(uint64(4)),
-  /** Whether the leader leaves the joint configuration by itself. */
+  /** Whether the leader leaves the joint configuration automatically. */
   auto_leave: bool(5),
 });
 export type ConfState = Decoded<typeof ConfState>;
 
-/** What Raft knows of a snapshot: the last entry it includes, and the configuration there. Its content is the driver's. */
+/** Snapshot metadata: the last included entry and the configuration at that entry. The driver owns the content. */
 export const Snapshot = message('roster.raft.Snapshot', {
   index: counter(1),
   term: counter(2),
@@ -59,11 +62,15 @@ export const Snapshot = message('roster.raft.Snapshot', {
 export type Snapshot = Decoded<typeof Snapshot>;
 
 /**
- * `index` and `log_term` name a place in the log: the sender's last entry (votes), the entry before `entries` (APPEND),
- * the last entry now equal to the leader's (APPEND_RESPONSE), or the entry that was refused (the same with `reject`;
- * then `reject_hint` and `log_term` say from where the leader should try next). An APPEND with `reject` answers a member that
- * has acknowledged entry `reject_hint`, which the leader does not have: one of them has lost something. `context` is the ReadIndex round that a
- * heartbeat carries and its response repeats; 0 for none.
+ * `index` and `log_term` identify a log position:
+ * - vote requests: the sender's last entry
+ * - APPEND: the entry preceding `entries`
+ * - APPEND_RESPONSE: the last entry that now matches the leader's log
+ * - APPEND_RESPONSE with `reject`: the rejected entry; `reject_hint` and `log_term` indicate where to retry
+ *
+ * An APPEND with `reject` is sent to a member that acknowledged entry `reject_hint`, which the leader does not have,
+ * meaning that one of them has lost data. `context` is the ReadIndex round that a heartbeat carries and its response
+ * echoes, or 0 for none.
  */
 export const Message = message('roster.raft.Message', {
   type: enumeration(1, MessageType),
@@ -77,20 +84,28 @@ export const Message = message('roster.raft.Message', {
   reject: bool(9),
   reject_hint: counter(10),
   context: counter(11),
-  /** SNAPSHOT. The driver that streams a later state than this one says here what it really sends. */
+  /** Set on SNAPSHOT. A driver that streams a later state must update this field to describe what it actually sends. */
   snapshot: sub(12, () => Snapshot),
-  /** VOTE of a node that was told to by the leader (dissertation 4.2.3: who hears that leader grants it all the same). */
+  /**
+   * Set on a VOTE for a leadership transfer. Voters grant it even if they are in contact with the leader (dissertation
+   * 4.2.3).
+   */
   transfer: bool(13),
-  /** APPEND without entries, which only tells the commit index: to be answered only if it is refused. */
+  /**
+   * Set on an empty APPEND that only carries the commit index. The follower responds only if it rejects the message.
+   */
   quiet: bool(16),
-  /** APPEND_RESPONSE of a node without a configuration: it can begin only with a snapshot. */
+  /** Set on an APPEND_RESPONSE from a node that has no configuration and can only start from a snapshot. */
   needs_snapshot: bool(14),
-  /** Responses: the life in which the sender refills its lost log. APPEND: that refill is complete. See refill.ts. */
+  /**
+   * On a response, the incarnation under which the sender is refilling its lost log. On an APPEND, confirms that this
+   * refill is complete. See refill.ts.
+   */
   refill: uint64(15),
 });
 export type Message = Decoded<typeof Message>;
 
-/** A message with nothing set but its kind and the term it speaks for; the outbox fills in `from`. */
+/** Creates a message with only its type, recipient and term set. The outbox fills in `from`. */
 export function newMessage(type: MessageType, to: bigint, term: number): Message {
   return {
     type,

@@ -1,7 +1,7 @@
 /**
- * The order between disk and network: numbers the writes, tracks the durable hard state, and holds back each message
- * until the state it promises is on this node's disk (paper, figure 2: "updated on stable storage before responding to
- * RPCs").
+ * Orders network sends after disk writes: numbers the writes, tracks the durable hard state, and withholds each message
+ * until the state it depends on is on this node's disk (paper, figure 2: "updated on stable storage before responding
+ * to RPCs").
  */
 import { assert } from '../util/assert.ts';
 import type { HardState } from '../wire/stored.ts';
@@ -16,9 +16,9 @@ interface Write {
 }
 
 /**
- * A leader's term is durable before it leads, so its messages may overtake its own writes (dissertation 10.2.1: the
- * leader writes to its disk in parallel). All other messages wait, vote requests too: they quote the end of a log that
- * a crash may still shorten.
+ * A leader's term is durable before it takes office, so its messages may go out ahead of its own writes (dissertation
+ * 10.2.1: the leader writes to its disk in parallel). All other messages must wait. That includes vote requests, which
+ * refer to the end of a log that a crash could still truncate.
  */
 function mayLeaveAtOnce(message: Message): boolean {
   switch (message.type) {
@@ -35,7 +35,7 @@ function mayLeaveAtOnce(message: Message): boolean {
 export class Outbox {
   readonly #id: bigint;
   #now: Message[] = [];
-  /** Messages since the last numbered write; they wait for the next one. */
+  /** Messages queued since the last numbered write. They wait for the next write. */
   #next: Message[] = [];
   #writes: Write[] = [];
   #sequence = 0;
@@ -59,7 +59,7 @@ export class Outbox {
     return this.#durable;
   }
 
-  /** The hard state of the last write handed out. */
+  /** The hard state of the last write handed to the driver. */
   get accepted(): HardState {
     return this.#accepted;
   }
@@ -69,8 +69,8 @@ export class Outbox {
   }
 
   /**
-   * Whether the hard state needs a write: for a new term or vote, or the end of a refill. A new commit index alone does
-   * not: the node can learn it again.
+   * Whether the hard state must be written because the term or vote changed or a refill ended. A new commit index alone
+   * does not require a write, since the node can relearn it.
    */
   mustWrite(term: number, vote: bigint, life: bigint): boolean {
     const { term: acceptedTerm, vote: acceptedVote, refilling = NO_LIFE } = this.#accepted;
@@ -78,8 +78,9 @@ export class Outbox {
   }
 
   /**
-   * Numbers a write if there is something to write: entries or a snapshot (`withLog`), or a hard state that needs it. A
-   * new commit index is written along. Returns the number, or 0, and the hard state if it changed.
+   * Assigns a sequence number if there is anything to write: entries or a snapshot (`withLog`), or a hard state that
+   * must be persisted. A new commit index is piggybacked on the write. Returns the sequence number (0 if none) and the
+   * hard state if it changed.
    */
   accept(current: HardState, withLog: boolean): { sequence: number; hardState: HardState | undefined } {
     let sequence = 0;
@@ -107,7 +108,7 @@ export class Outbox {
     return messages;
   }
 
-  /** Writes up to `sequence` are durable: releases their messages. */
+  /** Marks writes up to `sequence` as durable and releases their messages. */
   persisted(sequence: number): void {
     assert(sequence > this.#persisted && sequence <= this.#sequence, 'raft: persisted() names no write under way');
     this.#persisted = sequence;

@@ -1,7 +1,8 @@
 /**
- * What a leader knows of one member's log (paper figure 2, nextIndex and matchIndex; etcd's tracker.Progress), and
- * whether it may send to it now. `probe`: one APPEND at a time finds where the logs match. `replicate`: entries are
- * sent ahead of their acknowledgements. `snapshotting`: the driver streams a snapshot.
+ * The leader's view of one member's log (paper figure 2, nextIndex and matchIndex; etcd's tracker.Progress), and
+ * whether the leader may currently send to it. `probe`: sends one APPEND at a time to find where the logs match.
+ * `replicate`: pipelines entries without waiting for acknowledgments. `snapshotting`: the driver is streaming a
+ * snapshot.
  */
 import { Inflights } from './inflights.ts';
 import { NO_LIFE } from './refill.ts';
@@ -15,25 +16,25 @@ export class Progress {
   /** The member's log durably matches the leader's up to this index. */
   match = 0;
   /**
-   * The last committed entry that the member has ever acknowledged to this node. Unlike `match`, it is kept across
-   * terms: a member that has less has lost part of its log.
+   * The last committed entry that the member has ever acknowledged to this node. Unlike `match`, it survives term
+   * changes: a member whose log ends earlier has lost data.
    */
   held = 0;
   /** The next entry to send. */
   next = 1;
   /** The commit index last sent with entries. */
   sentCommit = 0;
-  /** Sending waits for a response, to this message or to the next heartbeat. */
+  /** Whether sending is paused until the member responds to the last message or the next heartbeat. */
   paused = false;
   /** Whether the member has responded since the last quorum check. */
   recentActive = false;
-  /** The last ReadIndex round that this member has answered. */
+  /** The last ReadIndex round that the member has acknowledged. */
   readRound = 0;
   /** In `snapshotting`: the last entry included in the snapshot being sent. */
   snapshotIndex = 0;
   /**
-   * The life in which the member refills its log (refill.ts), or NO_LIFE. Until the refill is complete the member
-   * counts for no quorum.
+   * The incarnation under which the member is refilling its log (refill.ts), or NO_INCARNATION. The member does not
+   * count toward any quorum until the refill is complete.
    */
   refilling = NO_LIFE;
   /** While refilling: the index of the fence. */
@@ -56,12 +57,15 @@ export class Progress {
     this.#enter('probe');
   }
 
-  /** `match` as it counts for commits and for the choice of the next leader: 0 during a refill. */
+  /** The match index used for commits and for choosing a successor: `match`, or 0 during a refill. */
   get counted(): number {
     return this.refilling === NO_LIFE ? this.match : 0;
   }
 
-  /** The member has lost its log and refills it in `life`. Only the next index to try is known. */
+  /**
+   * Resets progress for a member that has lost its log and is refilling it under `incarnation`. Only the next index to
+   * try is known.
+   */
   beginRefill(life: bigint, fence: number, next: number): void {
     this.refilling = life;
     this.fence = fence;
@@ -72,7 +76,7 @@ export class Progress {
     this.#enter('probe');
   }
 
-  /** The refill is complete: responses count from now on. */
+  /** Ends the refill. The member's responses count again from now on. */
   endRefill(): void {
     this.refilling = NO_LIFE;
     this.match = 0;
@@ -88,7 +92,7 @@ export class Progress {
     this.#enter('replicate');
   }
 
-  /** A snapshot is being sent. Nothing else is sent until the driver reports its result. */
+  /** Marks a snapshot as in flight. Nothing else is sent until the driver reports the result. */
   becomeSnapshotting(index: number): void {
     this.#enter('snapshotting');
     this.snapshotIndex = index;
@@ -96,8 +100,8 @@ export class Progress {
   }
 
   /**
-   * The driver has sent the snapshot, or failed to. The member's next response, or that to the next heartbeat, decides
-   * how to continue.
+   * Called when the driver has sent the snapshot or failed to. Sending stays paused until the member responds to the
+   * snapshot or to the next heartbeat.
    */
   snapshotSent(ok: boolean): void {
     const { snapshotIndex } = this;
@@ -113,7 +117,7 @@ export class Progress {
     this.inflights.reset();
   }
 
-  /** An APPEND with `count` entries of `bytes` bytes has been sent. */
+  /** Records a sent APPEND with `count` entries totaling `bytes`. */
   sent(count: number, bytes: number): void {
     if (count === 0) return;
     if (this.state === 'probe') {
@@ -125,7 +129,7 @@ export class Progress {
     this.paused = this.inflights.full;
   }
 
-  /** The member holds everything up to `index`. Returns false if that was known. */
+  /** Records that the member has every entry up to `index`. Returns false if that was already known. */
   acknowledged(index: number): boolean {
     if (index <= this.match) return false;
     this.match = index;
@@ -135,8 +139,8 @@ export class Progress {
   }
 
   /**
-   * The member rejected entries after `index`; `hint` is the last index where its log may match (5.3: nextIndex goes
-   * back). Returns false if the rejection answers an older message and brings nothing new.
+   * Records that the member rejected the entries after `index`. `hint` is the last index at which its log may match
+   * (5.3: nextIndex is decremented). Returns false if the rejection is stale.
    */
   refused(index: number, hint: number): boolean {
     if (this.state === 'snapshotting') return false;

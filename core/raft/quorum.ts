@@ -1,4 +1,4 @@
-/** The arithmetic of majorities (paper 5.2 and 5.3). */
+/** Quorum arithmetic (paper 5.2 and 5.3). */
 import { assert } from '../util/assert.ts';
 
 export type VoteResult = 'won' | 'lost' | 'pending';
@@ -11,7 +11,7 @@ export function majority(voters: number): number {
 /** The largest value that a majority has reached, given one value per voter. Sorts `values` in place. */
 export function reachedByMajority(values: number[]): number {
   assert(values.length > 0, 'quorum: a configuration has at least one voter');
-  // Insertion sort, descending: there are few values, and every acknowledgement gets here.
+  // Descending insertion sort: there are only a few values, and this runs on every acknowledgment.
   for (let i = 1; i < values.length; i++) {
     const value = values[i]!;
     let j = i;

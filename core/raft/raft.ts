@@ -1,10 +1,10 @@
 /**
- * Raft as a pure state machine: its input is tick, step and propose, its output is Ready; the caller provides disk,
- * network and time. This file has the contract with the driver; the algorithm is in election.ts, leadership.ts and
- * follower.ts. Proposals are not forwarded to the leader.
+ * Raft as a pure state machine. Its inputs are tick, step and propose, and its output is Ready; the caller provides
+ * disk, network and time. This file defines the contract with the driver, while the algorithm lives in election.ts,
+ * leadership.ts and follower.ts. Proposals are not forwarded to the leader.
  *
- * "Paper" is Ongaro and Ousterhout, In Search of an Understandable Consensus Algorithm (extended version);
- * "dissertation" is Ongaro, Consensus: Bridging Theory and Practice.
+ * "Paper" refers to Ongaro and Ousterhout, In Search of an Understandable Consensus Algorithm (extended version);
+ * "dissertation" refers to Ongaro, Consensus: Bridging Theory and Practice.
  */
 import { type RosterError, rosterError } from '../errors.ts';
 import { assert } from '../util/assert.ts';
@@ -25,18 +25,18 @@ import { Tracker } from './tracker.ts';
 
 const T = MessageType.values;
 
-/** What a leader knows of a member. */
+/** The leader's view of a member's replication progress. */
 export type MemberProgress = Readonly<Pick<Progress, 'id' | 'state' | 'match' | 'recentActive' | 'refilling'>>;
 
 /**
- * One Raft node. The driver's loop: while `hasReady()`, take `ready()`; start its write; send its messages; apply its
- * committed entries and call `applied` (`applyConfChange` for a configuration change). Whenever a write is durable,
- * call `persisted` with its number. The loop continues while writes are pending: this class holds back whatever depends
- * on them.
+ * A Raft node. The driver loops while `hasReady()`: it calls `ready()`, starts the write, sends the messages, applies
+ * the committed entries and calls `applied` (or `applyConfChange` for a configuration change). Whenever a write becomes
+ * durable, it calls `persisted` with the write's sequence number. The loop keeps running while writes are pending,
+ * because this class withholds anything that depends on them.
  *
- * Snapshots: a SNAPSHOT among the messages to send has no content. The driver streams its state machine as of
- * `message.snapshot.index` or later (and sets that index in the message), then calls `reportSnapshot`. The receiving
- * driver collects the content and only then passes the message to `step`; `Ready.snapshot` says when to install it.
+ * Snapshots: an outgoing SNAPSHOT message has no content. The driver streams its state machine as of
+ * `message.snapshot.index` or later (setting that index in the message), then calls `reportSnapshot`. The receiving
+ * driver collects the content before passing the message to `step`, and installs it when `Ready.snapshot` is set.
  */
 export class Raft {
   readonly id: bigint;
@@ -51,8 +51,8 @@ export class Raft {
   #contradiction: Contradiction | undefined;
 
   /**
-   * Throws a RosterError DATA_LOSS when committed entries are missing from `restored`, or when a sole voter has lost
-   * its log.
+   * Throws a DATA_LOSS RosterError if committed entries are missing from `restored`, or if a sole voter has lost its
+   * log.
    */
   constructor(config: RaftConfig, restored: Restored) {
     assert(config.id !== NO_NODE, 'raft: a node needs an id');
@@ -82,16 +82,16 @@ export class Raft {
   }
 
   /**
-   * Commits those configuration changes in the restored log that must have been committed, even if a crash lost the
-   * commit index. Voting or leading by an older configuration could split the cluster, or wait for a new voter that was
-   * never informed.
+   * Commits the configuration changes in the restored log that must have been committed, even if a crash lost the
+   * commit index. Voting or leading under an older configuration could split the cluster, or leave it waiting for a new
+   * voter that was never informed.
    */
   #commitConfChanges(): void {
     let { conf } = this.#tracker;
     const changes = this.#log.unappliedConfChanges;
     for (const change of changes) {
-      // Changes are appended one at a time, so all but the last are committed. The log of a sole voter is committed as
-      // a whole, since no other node could have led.
+      // Changes are appended one at a time, so all but the last are committed. A sole voter's entire log is committed,
+      // since no other node could have been the leader.
       if (change === changes.at(-1) && !isSoleVoter(conf, this.id)) return;
       this.#log.commitTo(change.index);
       conf = confAfter(conf, change);
@@ -107,7 +107,7 @@ export class Raft {
   get role(): Role {
     return this.#election.role;
   }
-  /** The leader of this term as far as known, or NO_NODE. */
+  /** The known leader of the current term, or NO_NODE. */
   get leader(): bigint {
     return this.#election.leader;
   }
@@ -115,27 +115,29 @@ export class Raft {
     return this.#log.committed;
   }
   /**
-   * Whether this node has lost its log and refills it from the others. It must not vote until the leader confirms that
-   * the refill is complete (refill.ts).
+   * Whether this node has lost its log and is refilling it from its peers. It must not vote until the leader confirms
+   * that the refill is complete (refill.ts).
    */
   get refilling(): boolean {
     return this.#refill.isOn;
   }
   /**
-   * Set when a message has contradicted this member's disk: the driver must stop the member. Further messages are
-   * ignored.
+   * Set when a message is inconsistent with this member's on-disk state. The driver must then stop the member.
+   * Subsequent messages are ignored.
    */
   get contradiction(): Contradiction | undefined {
     return this.#contradiction;
   }
   /**
-   * Leader: index of the empty entry that began its term. Once it is committed, the leader knows everything that is
-   * committed.
+   * Leader only: the index of the empty entry that began its term. Once that entry is committed, the leader knows every
+   * committed entry.
    */
   get termStart(): number {
     return this.#leadership.termStart;
   }
-  /** The configuration after entry `log.applied`. The driver stores it with its state, for `Restored.confState`. */
+  /**
+   * The configuration as of entry `log.applied`. The driver stores it with its state, for `RestoredState.confState`.
+   */
   get confState(): ConfState {
     return this.#tracker.conf;
   }
@@ -143,15 +145,15 @@ export class Raft {
   get isAlone(): boolean {
     return this.#tracker.peers.length === 0;
   }
-  /** Leader: the target of a leadership transfer, or NO_NODE. Proposals are rejected meanwhile. */
+  /** Leader only: the target of a leadership transfer, or NO_NODE. Proposals are rejected during a transfer. */
   get transferee(): bigint {
     return this.#leadership.transferee;
   }
-  /** Leader: whether a configuration change may be proposed now. */
+  /** Leader only: whether a configuration change may be proposed now. */
   get mayChangeConf(): boolean {
     return this.role === 'leader' && this.#leadership.mayChangeConf;
   }
-  /** Leader: what it knows of a member; `undefined` for other ids and on other nodes. */
+  /** Returns a member's replication progress, or `undefined` if the ID is unknown or this node is not the leader. */
   progress(id: bigint): MemberProgress | undefined {
     if (this.role !== 'leader') return undefined;
     return id === this.id ? this.#tracker.self : this.#tracker.peer(id);
@@ -176,7 +178,7 @@ export class Raft {
     return this.#leadership.uncommittedBytes;
   }
 
-  // ---- the driver's side
+  // ---- driver interface
 
   hasReady(): boolean {
     return (
@@ -188,7 +190,7 @@ export class Raft {
     );
   }
 
-  /** Returns all pending work, and hands out each item once. */
+  /** Returns all pending work. Each item is returned only once. */
   ready(): Ready {
     const { sequence, hardState } = this.#outbox.accept(this.#hardState(), this.#log.hasUnaccepted);
     return {
@@ -205,7 +207,9 @@ export class Raft {
     };
   }
 
-  /** Write `sequence` and all before it are durable, and a snapshot among them is installed. */
+  /**
+   * Reports that write `sequence` and all earlier writes are durable, and that any snapshot among them is installed.
+   */
   persisted(sequence: number): void {
     this.#outbox.persisted(sequence);
     this.#log.persisted(sequence);
@@ -213,7 +217,7 @@ export class Raft {
     if (this.role === 'leader') this.#leadership.persisted();
   }
 
-  /** The state machine has applied every entry up to `index`. */
+  /** Reports that the state machine has applied every entry up to `index`. */
   applied(index: number): void {
     assert(!this.#log.hasConfChangeUpTo(index), 'raft: a change of the configuration goes through applyConfChange');
     this.#log.appliedTo(index);
@@ -250,43 +254,44 @@ export class Raft {
   // ---- requests
 
   /**
-   * Appends one entry per item to the leader's log, all or none. Rejected with NoLeader or NotLeader on other nodes,
-   * LeaderChanged during a leadership transfer (see `transferee`), RequestTooManyRequests when too many bytes are
-   * uncommitted. (When nothing is uncommitted, a batch of any size is accepted.)
+   * Appends one entry per payload to the leader's log, atomically. Fails with NoLeader or NotLeader on other nodes,
+   * LeaderChanged during a leadership transfer (see `transferee`), or RequestTooManyRequests if too many bytes are
+   * uncommitted. When nothing is uncommitted, a batch of any size is accepted.
    */
   propose(datas: readonly Uint8Array[]): RosterError | undefined {
     return this.role === 'leader' ? this.#leadership.propose(datas) : this.#notLeader();
   }
 
   /**
-   * Appends a configuration change (paper section 6, dissertation 4), which takes effect once it is applied. Rejected
-   * for the same reasons as `propose`, and with FAILED_PRECONDITION while another change is pending, before the leader
-   * has applied an entry of its own term, or when the change does not fit the current configuration. A leader that
-   * loses its vote by the change transfers leadership and steps down.
+   * Appends a configuration change (paper section 6, dissertation 4), which takes effect once it is applied. Fails for
+   * the same reasons as `propose`, and with FAILED_PRECONDITION while another change is pending, before the leader has
+   * applied an entry from its own term, or if the change is invalid for the current configuration. If the change
+   * removes the leader's vote, the leader transfers leadership and steps down.
    */
   proposeConfChange(change: ConfChange): RosterError | undefined {
     return this.role === 'leader' ? this.#leadership.proposeConfChange(change) : this.#notLeader();
   }
 
   /**
-   * Transfers leadership to voter `to` as soon as its log is complete (dissertation 3.10). BadLeaderTransferee when
-   * `to` is not a voter. The transfer is abandoned after an election timeout; on success, `leader` changes.
+   * Transfers leadership to voter `to` as soon as its log has caught up (dissertation 3.10). Fails with
+   * BadLeaderTransferee if `to` is not a voter. The transfer is abandoned after an election timeout; on success,
+   * `leader` changes.
    */
   transferLeadership(to: bigint): RosterError | undefined {
     return this.role === 'leader' ? this.#leadership.transfer(to) : this.#notLeader();
   }
 
   /**
-   * Requests the index that the state machine must have applied to answer a linearizable read that starts now. The
-   * response is a ReadState with the same `context`. There is none if leadership is lost before.
+   * Requests the index that the state machine must apply before serving a linearizable read that starts now. The
+   * response is a ReadState with the same `context`. No response arrives if leadership is lost first.
    */
   readIndex(context: bigint): RosterError | undefined {
     return this.role === 'leader' ? this.#leadership.readIndex(context) : this.#notLeader();
   }
 
   /**
-   * The result of `readIndex` when no other member needs to confirm it: on a sole voter, once an entry of its term is
-   * committed.
+   * Fast path for `readIndex` that needs no confirmation from other members. Only available on a sole voter, once an
+   * entry from its term is committed.
    */
   localReadIndex(): number | undefined {
     return this.role === 'leader' && this.#tracker.isSoleVoter && this.#leadership.termCommitted
@@ -299,12 +304,12 @@ export class Raft {
     if (this.role === 'leader') this.#leadership.snapshotSent(id, ok);
   }
 
-  /** Messages to `id` may have been lost: the leader sends one at a time until `id` responds. */
+  /** Reports that messages to `id` may have been lost. The leader then sends one at a time until `id` responds. */
   reportUnreachable(id: bigint): void {
     if (this.role === 'leader') this.#leadership.unreachable(id);
   }
 
-  /** Starts an election now, as if the election timeout had passed, if this node may campaign. */
+  /** Starts an election immediately, as if the election timeout had elapsed, if this node is eligible to campaign. */
   campaign(): void {
     this.#election.campaign();
   }
@@ -368,7 +373,7 @@ export class Raft {
         if (election.role === 'leader') this.#leadership.step(message);
         break;
       default:
-        // A message type of a newer version: ignored.
+        // Ignore message types from newer versions.
         break;
     }
   }

@@ -1,7 +1,7 @@
 /**
- * ReadIndex (dissertation 6.4): linearizable reads without a log entry. A leader records its commit index, confirms
- * with a majority that it still leads, and then releases the read. Each request has a round of its own, and rounds are
- * never reused within a term, so a response to an old heartbeat cannot confirm a newer read.
+ * ReadIndex (dissertation 6.4): linearizable reads without a log entry. The leader records its commit index, confirms
+ * with a quorum that it is still the leader, and then releases the read. Each request gets its own round, and rounds
+ * are never reused within a term, so a response to an old heartbeat cannot confirm a newer read.
  */
 import { assert } from '../util/assert.ts';
 import type { ReadState } from './ready.ts';
@@ -12,13 +12,14 @@ interface PendingRead extends ReadState {
 
 export class ReadOnly {
   /**
-   * Requests from before this term's first commit: until then the leader does not know what is committed (6.4, step 1).
+   * Requests received before this term's first commit, when the leader does not yet know what is committed (6.4, step
+   * 1).
    */
   #early: bigint[] = [];
   #pending: PendingRead[] = [];
   #round = 0;
 
-  /** A new term or role: pending reads must be requested again. */
+  /** Called on a term or role change. Pending reads must be requested again. */
   reset(): void {
     this.#early = [];
     this.#pending = [];
@@ -30,8 +31,8 @@ export class ReadOnly {
   }
 
   /**
-   * The round that heartbeats carry while reads are pending, else 0. Every heartbeat repeats it, so a lost one does no
-   * harm.
+   * The round that heartbeats carry while reads are pending, or 0. Every heartbeat repeats it, so a lost heartbeat is
+   * harmless.
    */
   get openRound(): number {
     return this.#pending.length === 0 ? 0 : this.#round;
@@ -53,7 +54,7 @@ export class ReadOnly {
     this.#pending.push({ context, index, round: ++this.#round });
   }
 
-  /** A majority has answered `round` and thereby every earlier one: returns the confirmed reads. */
+  /** Returns the reads confirmed by a quorum's acknowledgment of `round`, which also covers every earlier round. */
   confirmed(round: number): ReadState[] {
     let done = 0;
     while (done < this.#pending.length && this.#pending[done]!.round <= round) done++;

@@ -2,7 +2,7 @@
 import type { Entry, HardState } from '../wire/stored.ts';
 import type { Message, Snapshot } from './messages.ts';
 
-/** The response to one ReadIndex request: a state machine that has applied entry `index` may answer it. */
+/** The response to a ReadIndex request. The read can be served once the state machine has applied entry `index`. */
 export interface ReadState {
   context: bigint;
   index: number;
@@ -10,32 +10,33 @@ export interface ReadState {
 
 export interface Ready {
   /**
-   * The number of this Ready's write, one more than the last one's; 0 when there is nothing to write. When its entries
-   * and hard state are durable, and those of every earlier write, the driver calls `persisted(sequence)`.
+   * The sequence number of this Ready's write, or 0 if there is nothing to write. Increases by one with each write.
+   * Once this write and all earlier ones are durable, the driver calls `persisted(sequence)`.
    */
   sequence: number;
   /**
-   * A snapshot to install before `entries` and `hardState`. The driver has its content, which replaces the state
-   * machine's, and the log on disk begins after it. When all of that is durable and installed, the driver calls
-   * `persisted(sequence)`.
+   * A snapshot to install before `entries` and `hardState`. The driver already has its content, which replaces the
+   * state machine's state; the on-disk log then continues after the snapshot. Once all of this is durable and
+   * installed, the driver calls `persisted(sequence)`.
    */
   snapshot: Snapshot | undefined;
   /**
-   * Entries to append to the log on disk, before `hardState`. They replace whatever the disk has from entries[0].index
-   * on.
+   * Entries to append to the on-disk log, before `hardState`. They replace any stored entries from entries[0].index
+   * onward.
    */
   entries: readonly Entry[];
   /** The hard state to write after `entries`, if it changed. */
   hardState: HardState | undefined;
   /**
-   * Messages to send at once. Messages that promise something not yet durable come in a later Ready, after `persisted`.
+   * Messages to send immediately. Messages that depend on state that is not yet durable appear in a later Ready, after
+   * `persisted`.
    */
   messages: readonly Message[];
   /**
-   * Entries to apply in this order, committed and durable on this node. The driver confirms them with `applied`, and
-   * with `applyConfChange` for those of type CONF_CHANGE.
+   * Committed, locally durable entries to apply in order. The driver confirms them with `applied`, or with
+   * `applyConfChange` for CONF_CHANGE entries.
    */
   committedEntries: readonly Entry[];
-  /** Responses to ReadIndex requests, in the order of the requests. */
+  /** Responses to ReadIndex requests, in request order. */
   readStates: readonly ReadState[];
 }

@@ -1,6 +1,6 @@
 /**
- * The leader's side of log replication (paper 5.3; section 7 for snapshots): what to send to which follower, and what a
- * response says about its log. Does not advance the commit index.
+ * The leader's side of log replication (paper 5.3; section 7 for snapshots): decides what to send to each follower and
+ * updates its progress from the responses. Does not advance the commit index.
  */
 import type { RaftConfig } from './config.ts';
 import { entryBytes, type RaftLog } from './log.ts';
@@ -26,21 +26,22 @@ export class Replication {
   }
 
   /**
-   * Sends every follower the new commit index, with missing entries or alone. A message with the commit index alone
-   * needs no response: if it is lost, the next heartbeat makes up for it.
+   * Sends every follower the new commit index, along with any missing entries. A message with only the commit index
+   * needs no response: if it is lost, the next heartbeat carries the index.
    */
   broadcastCommit(term: number): void {
     for (const peer of this.#tracker.peers) this.send(peer, term, true, true);
   }
 
-  /** Sends every follower its missing entries, or the commit index alone. */
+  /** Sends every follower its missing entries, or just the commit index if none are missing. */
   broadcast(term: number): void {
     for (const peer of this.#tracker.peers) this.send(peer, term, true);
   }
 
   /**
-   * Sends one APPEND if flow control allows it; one without entries only if `evenIfEmpty`, and marked `quiet` if no
-   * response is needed. Sends a snapshot if the entries are compacted. Returns false when nothing was sent.
+   * Sends one APPEND if flow control allows it. An empty APPEND is sent only if `evenIfEmpty` is set, and is marked
+   * `quiet` if no response is needed. Falls back to a snapshot if the entries are compacted. Returns false if nothing
+   * was sent.
    */
   send(peer: Progress, term: number, evenIfEmpty: boolean, quiet = false): boolean {
     if (peer.paused) return false;
@@ -58,7 +59,7 @@ export class Replication {
     message.log_term = prevTerm;
     message.entries = entries;
     message.commit = this.#log.committed;
-    // The response of a refilled member matters, even to an empty message (refill.ts).
+    // A refilled member must respond, even to an empty message (refill.ts).
     message.quiet = quiet && entries.length === 0 && peer.state === 'replicate' && !this.isRefilled(peer);
     if (this.isRefilled(peer)) message.refill = peer.refilling;
     this.#outbox.send(message);
@@ -82,29 +83,31 @@ export class Replication {
     return true;
   }
 
-  /** Whether the member's refill is complete: the others have committed the fence, and the member holds it. */
+  /**
+   * Whether the member's refill is complete: the other members have committed the fence, and the member has stored it.
+   */
   isRefilled({ refilling, fence, match }: Progress): boolean {
     return refilling !== NO_LIFE && match >= fence && this.#log.committed >= fence;
   }
 
-  /** Tells the follower that this leader's log lacks entry `index`, which the follower holds (contradiction.ts). */
+  /** Notifies the follower that it has entry `index` but this leader's log does not (inconsistency.ts). */
   sendContradiction(peer: Progress, term: number, index: number): void {
     const message = newMessage(T.APPEND, peer.id, term);
     message.reject = true;
     message.reject_hint = index;
-    // An older release takes this for an outdated message and does not respond.
+    // Older versions treat this as a stale message and do not respond.
     message.quiet = true;
     this.#outbox.send(message);
   }
 
-  /** Dissertation 3.10: allows the follower to start an election at once. */
+  /** Dissertation 3.10: instructs the follower to start an election immediately. */
   sendTimeoutNow(to: bigint, term: number): void {
     this.#outbox.send(newMessage(T.TIMEOUT_NOW, to, term));
   }
 
   /**
-   * Sends heartbeats to all followers. The commit index is limited to what the follower is known to hold, so that it
-   * can use it unchecked.
+   * Sends heartbeats to all followers. The commit index is capped at what each follower is known to have, so that the
+   * follower can use it without checking.
    */
   broadcastHeartbeat(term: number, readRound: number): void {
     for (const peer of this.#tracker.peers) {
@@ -115,20 +118,20 @@ export class Replication {
     }
   }
 
-  /** The follower is alive. If it lacks entries, or a response was lost, sending resumes. */
+  /** Resumes sending to a live follower if it is missing entries or a response was lost. */
   handleHeartbeatResponse(peer: Progress, term: number): void {
     if (peer.state === 'snapshotting') return;
     peer.paused = false;
     if (peer.match < this.#log.lastIndex || peer.state === 'probe') this.send(peer, term, true);
   }
 
-  /** The follower rejected an APPEND: steps back in its log, skipping whole terms (5.3), and tries again. */
+  /** Handles a rejected APPEND: backs up in the follower's log, skipping whole terms (5.3), and retries. */
   handleRefusal(peer: Progress, message: Message, term: number): void {
     if (message.needs_snapshot) {
       if (peer.match === 0 && peer.state !== 'snapshotting') this.sendSnapshot(peer, term);
       return;
     }
-    // If the follower sent the term at its hint, none of our entries of a later term can match.
+    // If the follower included the term at its hint, none of our entries from a later term can match.
     const hint =
       message.log_term > 0
         ? this.#log.conflictByTerm(message.reject_hint, message.log_term).index
@@ -136,19 +139,19 @@ export class Replication {
     if (peer.refused(message.index, hint)) this.send(peer, term, true);
   }
 
-  /** The follower holds everything up to `message.index`. Returns false if that was known. */
+  /** Records that the follower has every entry up to `message.index`. Returns false if that was already known. */
   handleAcknowledgement(peer: Progress, message: Message): boolean {
     const news = peer.acknowledged(message.index);
     if (!news && !(peer.state === 'probe' && peer.match === message.index)) return false;
     if (peer.state === 'probe') peer.becomeReplicate();
     else if (peer.state === 'snapshotting') {
-      // The follower has enough to continue with the log, whichever snapshot or entries it got that from.
+      // The follower can now catch up from the log, regardless of whether a snapshot or entries got it there.
       if (peer.match + 1 >= this.#log.firstIndex) peer.becomeReplicate();
     } else peer.inflights.freeUpTo(message.index);
     return true;
   }
 
-  /** Sends all that flow control allows. */
+  /** Sends as many entries as flow control allows. */
   sendAll(peer: Progress, term: number): void {
     while (this.send(peer, term, false)) {}
   }

@@ -1,7 +1,7 @@
 /**
- * The configuration and the progress of its members, the votes of the current election, and the questions about
- * majorities. In a joint configuration a majority means one of the old voters and one of the new (paper section 6);
- * learners never count.
+ * Tracks the configuration, each member's progress and the votes in the current election, and computes quorums. In a
+ * joint configuration, a quorum requires a majority of both the old and the new voters (paper section 6). Learners
+ * never count.
  */
 import { confStateOf, hasVote } from './conf-change.ts';
 import type { RaftConfig } from './config.ts';
@@ -11,14 +11,14 @@ import { majority, reachedByMajority, type VoteResult, voteResult } from './quor
 import { NO_LIFE } from './refill.ts';
 
 export class Tracker {
-  /** This node, whether or not it is a member. */
+  /** This node's own progress, whether or not it is a member. */
   readonly self: Progress;
   readonly #config: RaftConfig;
   readonly #votes = new Map<bigint, boolean>();
   readonly #scratch: number[] = [];
   #conf: ConfState;
   #peers: readonly Progress[] = [];
-  /** A majority of each of these elects a leader, commits entries, confirms reads and passes the quorum check. */
+  /** The voter sets. Elections, commits, read confirmations and quorum checks require a majority of each set. */
   #quorums: readonly (readonly Progress[])[] = [];
 
   constructor(config: RaftConfig, conf: ConfState | undefined) {
@@ -32,7 +32,7 @@ export class Tracker {
     return new Progress(id, this.#config.inflightAppendsMax, this.#config.inflightBytesMax);
   }
 
-  // ---- the configuration
+  // ---- configuration
 
   get conf(): ConfState {
     return this.#conf;
@@ -44,8 +44,7 @@ export class Tracker {
   }
 
   /**
-   * Puts `conf` in force. Keeps the progress of members that stay, and assumes that a new member's log matches the
-   * leader's.
+   * Activates `conf`. Keeps the progress of existing members, and assumes that a new member's log matches the leader's.
    */
   switchTo(conf: ConfState, lastIndex: number): void {
     this.#conf = conf;
@@ -53,12 +52,13 @@ export class Tracker {
   }
 
   /**
-   * Before an election. `latest` is the last configuration in the log, at most one change ahead of the one in force.
+   * Called before an election. `latest` is the last configuration in the log, at most one change ahead of the active
+   * one.
    *
-   * A candidate uses `latest`, committed or not, and keeps using it as leader (dissertation 4.1): the members that know
-   * that the change is committed may be the very ones that it removed. For a change that the leader appended itself, it
-   * waits until the change is applied, as etcd does: a member that was just added has not been started yet. That is
-   * safe, since no other member can be further ahead before this leader has applied the change or lost its majority.
+   * A candidate uses `latest`, committed or not, and keeps using it as leader (dissertation 4.1), because the members
+   * that know the change is committed may be the very ones it removed. A change that the leader appended itself takes
+   * effect only once it is applied, as in etcd, because a newly added member has not been started yet. This is safe,
+   * since no other member can get further ahead before this leader has applied the change or lost its majority.
    */
   lookAhead(latest: ConfState, lastIndex: number): void {
     this.#arrange(latest, lastIndex);
@@ -89,7 +89,7 @@ export class Tracker {
     this.#peers = [...members];
   }
 
-  /** Whether there is no configuration yet: the node was just created to join a cluster. */
+  /** Whether the node has no configuration yet because it was just created to join a cluster. */
   get isBlank(): boolean {
     return this.#quorums.length === 0;
   }
@@ -99,7 +99,7 @@ export class Tracker {
     return this.#quorums.length === 1 && this.#quorums[0]!.length === 1 && this.#quorums[0]![0] === this.self;
   }
 
-  /** Whether `id` is a voter in the configuration in force. */
+  /** Whether `id` is a voter in the active configuration. */
   isVoter(id: bigint): boolean {
     return hasVote(this.#conf, id);
   }
@@ -132,7 +132,7 @@ export class Tracker {
     return this.#votes.has(id);
   }
 
-  /** Counts a vote. A second response of the same voter changes nothing. */
+  /** Records a vote. Repeated responses from the same voter are ignored. */
   vote(id: bigint, granted: boolean): VoteResult {
     if (!this.#votes.has(id)) this.#votes.set(id, granted);
     let result: VoteResult = 'won';
@@ -157,13 +157,13 @@ export class Tracker {
 
   // ---- leadership
 
-  /** The last entry that a majority holds durably (5.3). Whether that commits it is for the leader to decide. */
+  /** The last index that is durable on a majority (5.3). The leader decides whether that commits the entry. */
   majorityMatch(): number {
     if (this.isSoleVoter) return this.self.match;
     return this.#majority((progress) => progress.counted);
   }
 
-  /** The last ReadIndex round that a majority has answered, including this node. */
+  /** The last ReadIndex round acknowledged by a majority, counting this node. */
   majorityReadRound(current: number): number {
     this.self.readRound = current;
     return this.#majority((progress) => progress.readRound);

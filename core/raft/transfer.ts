@@ -1,6 +1,6 @@
 /**
  * The target of a leadership transfer and its age in ticks (dissertation 3.10). After an election timeout, the leader
- * abandons the transfer and continues to lead.
+ * abandons the transfer and remains the leader.
  */
 import { NO_NODE } from './config.ts';
 
@@ -18,7 +18,7 @@ export class Transfer {
     return this.#to;
   }
 
-  /** A second request for the same target does not extend the first. */
+  /** A repeated request for the same target does not extend the deadline. */
   begin(to: bigint): void {
     if (to === this.#to) return;
     this.#to = to;
@@ -29,7 +29,7 @@ export class Transfer {
     this.#to = NO_NODE;
   }
 
-  /** Returns true on the last tick of the transfer. */
+  /** Returns true if the transfer timed out on this tick. */
   tick(): boolean {
     if (this.#to === NO_NODE || ++this.#ticks < this.#ticksMax) return false;
     this.end();

@@ -1,4 +1,4 @@
-/** What an RPC requires of its caller while auth is enabled. The guard and the handlers enforce it. */
+/** Per-RPC authorization rules, which apply while auth is enabled. The guard and the handlers enforce them. */
 import type { Refusal } from '../auth/auth-store.ts';
 import {
   deniedUnless,
@@ -20,9 +20,9 @@ import type { V2Request } from '../wire/stored.ts';
  * When the permission is checked:
  * - `never`: no check
  * - `local`: before the call, against this member's state; for RPCs that must work without a leader
- * - `confirmed`: like `local`, but refuses only after a ReadIndex, because this member may lag behind
+ * - `confirmed`: like `local`, but denies only after a ReadIndex, because this member may be lagging
  * - `fresh`: before the call, after a ReadIndex
- * - `handler`: by the handler, at the time of its read or where its entry is applied
+ * - `handler`: in the handler, at read time or when the entry is applied
  *
  * On a stream, each message is checked.
  */
@@ -30,22 +30,24 @@ export type When = 'never' | 'local' | 'confirmed' | 'fresh' | 'handler';
 
 export interface Access<Req extends object = object, Res extends object = object> {
   readonly when: When;
-  /** Returns why the user may not make `request`. Called only for existing users. */
+  /** Returns an error if the user is not allowed to make `request`. Only called for existing users. */
   need(permit: Permit, request: Req, leases: LeaseKeys): Refusal;
-  /** The token is checked once per stream; afterwards the user must only still exist with the same password. */
+  /**
+   * If set, the token is checked once per stream. After that, the user only has to still exist with the same password.
+   */
   readonly bound?: true;
-  /** A further check that depends on the response, made before it is sent. */
+  /** An additional check on the response, run before it is sent. */
   answer?(permit: Permit, response: Res, leases: LeaseKeys): Refusal;
 }
 
-/** For everyone, with or without a user. */
+/** Allows all callers, authenticated or not. */
 export const ANYONE: Access = { when: 'never', need: needsUser };
-/** For every user. */
+/** Allows any authenticated user. */
 export const USER = {
   local: { when: 'local', need: needsUser },
   handler: { when: 'handler', need: needsUser },
 } as const satisfies Record<string, Access>;
-/** For users with the root role. */
+/** Allows users with the root role. */
 export const ROOT = {
   local: { when: 'local', need: needsRoot },
   confirmed: { when: 'confirmed', need: needsRoot },

@@ -1,13 +1,14 @@
 /**
- * The bytes that a request may add to the store, as etcd estimates them for its quota (etcdserver/storage/quota.go). 0
- * for requests that add nothing: they are the way out when the store is full.
+ * Estimates how many bytes a request may add to the store, the same way etcd does for its quota
+ * (etcdserver/storage/quota.go). Requests that add nothing cost 0, so that they can still be used to free space when
+ * the store is full.
  */
 import type { PutRequest, RequestOp, TxnRequest } from '../wire/messages.ts';
 import { type InternalRequest, V2Op, type V2Request } from '../wire/stored.ts';
 
 /** Overhead of a put beyond its key and value. */
 const PUT_OVERHEAD_BYTES = 256;
-/** Cost of a lease, whatever its keys. */
+/** The cost of a lease, regardless of its attached keys. */
 export const LEASE_BYTES = 64;
 
 export function entryCost({
@@ -26,7 +27,7 @@ export function putCost({ key, value }: PutRequest): number {
   return PUT_OVERHEAD_BYTES + key.length + value.length;
 }
 
-/** The request may add a record and a lease along with the pair. */
+/** A v2 request may add a record and a lease along with the key-value pair. */
 export function v2Cost({ op, path, value, has_ttl }: V2Request): number {
   if (op === V2Op.values.DELETE || op === V2Op.values.COMPARE_AND_DELETE) return 0;
   return PUT_OVERHEAD_BYTES + path.length + value.length + (has_ttl ? LEASE_BYTES : 0);

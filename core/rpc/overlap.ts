@@ -1,7 +1,7 @@
 /**
- * Detects operations of one list that change a key twice: two puts, or a put and a delete. The rule is exactly etcd's,
- * with its two gaps, which clients rely on: a delete without an end ("from key") is ignored, and puts in a nested
- * transaction are not checked against deletes in a later one beside it.
+ * Detects operation lists that modify a key twice: two puts, or a put and a delete. The rule matches etcd's exactly,
+ * including two loopholes that clients rely on: open-ended ("from key") deletes are ignored, and puts in a nested
+ * transaction are not checked against deletes in a later sibling transaction.
  */
 import type { ByteString } from '../util/bytes.ts';
 import type { RequestOp } from '../wire/messages.ts';
@@ -17,7 +17,10 @@ interface Level {
   weight: number;
 }
 
-/** Returns true if a key would be changed twice. Each of `ops` is valid by itself, and the nesting depth is limited. */
+/**
+ * Returns true if a key would be modified twice. Assumes that each operation is valid on its own and that the nesting
+ * depth is bounded.
+ */
 export function changesOverlap(ops: readonly RequestOp[]): boolean {
   const keys: ByteString[] = [];
   const level = readLevel(ops, keys);
@@ -46,7 +49,7 @@ function readLevel(ops: readonly RequestOp[], keys: ByteString[]): Level {
   return level;
 }
 
-/** A recorded change, as positions in the sorted list of all keys that are put anywhere. */
+/** A recorded change, as an index range into the sorted list of all put keys. */
 interface Change {
   put: boolean;
   first: number;
@@ -55,9 +58,10 @@ interface Change {
 }
 
 /**
- * Walks the tree so that each put is checked against exactly the changes that it must not overlap: deletes of its own
- * level and of nested levels first, puts of its own level last. While one branch of a nested transaction is walked, the
- * changes of the other are hidden. Hiding the lighter branch means that a change moves at most O(log n) times.
+ * Walks the tree so that each put is checked against exactly the changes that it must not overlap: first the deletes at
+ * its own level and nested levels, then the puts at its own level. While walking one branch of a nested transaction,
+ * the other branch's changes are hidden. Always hiding the smaller branch means that each change is toggled at most
+ * O(log n) times.
  */
 class OverlapCheck {
   readonly #keys: ByteString[];
@@ -73,7 +77,7 @@ class OverlapCheck {
     this.#cover = new Int32Array(this.#keys.length + 2);
   }
 
-  /** Returns true at the first key that is changed twice. */
+  /** Returns true as soon as it finds a key that is modified twice. */
   walk(level: Level): boolean {
     for (const { from, to } of level.deletes) {
       this.#record({ put: false, first: this.#placeOf(from), end: this.#placeOf(to) });

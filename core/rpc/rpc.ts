@@ -1,12 +1,12 @@
-/** What everybody has to know of an RPC: its callers, the handlers, and what stands between them. */
+/** The RPC descriptor shared by clients, handlers and middleware. */
 import type { MessageType } from '../wire/schema.ts';
 import type { Access } from './access.ts';
 
 /**
- * How many messages travel:
+ * The streaming mode:
  * - `none`: one request, one response
  * - `responses`: one request, any number of responses
- * - `both`: any number of both
+ * - `both`: any number of requests and responses
  */
 export type Streaming = 'none' | 'responses' | 'both';
 
@@ -16,33 +16,33 @@ export interface Rpc<Req extends object = object, Res extends object = object> {
   readonly request: MessageType<Req>;
   readonly response: MessageType<Res>;
   readonly streaming: Streaming;
-  /** What the caller needs while auth is enabled. */
+  /** The permissions required while auth is enabled. */
   readonly access: Access<Req, Res>;
   /** Whether the call may change the cluster or a member. */
   readonly writes: boolean;
   /**
-   * Whether the call may be repeated on another endpoint when its response was lost. False if a second call would have
-   * another effect.
+   * Whether the call can be retried on another endpoint if its response is lost. False if a second call would have an
+   * additional effect.
    */
   readonly repeatable: boolean;
-  /** Whether a learner answers: never, always, or if the request is `serializable`. */
+  /** Whether a learner serves the RPC: never, always, or only if the request is `serializable`. */
   readonly learner: 'never' | 'always' | 'serializable';
-  /** Whether the requests of this stream overtake all others while a member is overloaded. */
+  /** Whether this stream's requests take priority over all others while a member is overloaded. */
   readonly isUrgent?: boolean;
-  /** The bytes that a request may add to the store. Absent: none. */
+  /** Estimates how many bytes a request may add to the store. If absent, the cost is 0. */
   cost?(request: Req): number;
-  /** The paths of the JSON gateway, the current one first. */
+  /** The JSON gateway paths, with the current path first. */
   readonly http: readonly string[];
 }
 
-/** What a client needs to know of an RPC. */
+/** The subset of an RPC descriptor that a client needs. */
 export type Callable<Req extends object = object, Res extends object = object> = Pick<
   Rpc<Req, Res>,
   'path' | 'request' | 'response' | 'repeatable'
 > &
   Partial<Pick<Rpc<Req, Res>, 'writes'>>;
 
-/** An RPC that only reads may be repeated, unless `more` says otherwise. */
+/** Defines an RPC. Read-only RPCs are retryable unless `options` overrides that. */
 export function rpc<Req extends object, Res extends object>(
   path: string,
   request: MessageType<Req>,

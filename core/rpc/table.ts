@@ -1,6 +1,6 @@
 /**
- * Every RPC that Roster serves, and all that is known of it. Server, client, JSON gateway and proxy read this table. A
- * new RPC begins here; its handler is in server/api/rpc.
+ * Descriptors for every RPC that Roster serves. The server, client, JSON gateway and proxy all read this table. To add
+ * an RPC, start here, then add its handler in server/api/rpc.
  */
 import {
   deleteRangeNeeds,
@@ -69,7 +69,7 @@ export const rpcs = {
     http: ['/v3/watch'],
   }),
 
-  // ---- who changed what (Roster only)
+  // ---- change history (Roster only)
 
   changes: rpc('/roster.History/Changes', h.ChangesRequest, h.ChangesResponse, {
     access: { when: 'handler', need: rangeNeeds },
@@ -93,7 +93,7 @@ export const rpcs = {
 
   // ---- leases
 
-  /** Repeatable, as in etcd's clientv3: a lease granted twice expires by itself. */
+  /** Retryable, as in etcd's clientv3: a duplicate lease simply expires. */
   leaseGrant: rpc('/etcdserverpb.Lease/LeaseGrant', m.LeaseGrantRequest, m.LeaseGrantResponse, {
     writes: true,
     repeatable: true,
@@ -192,7 +192,8 @@ export const rpcs = {
     http: ['/v3/cluster/member/promote'],
   }),
 
-  // ---- maintenance. What concerns only this member is needed most while the cluster does not work: `local`.
+  // ---- maintenance. Member-local RPCs use `local` access checks, because they are needed most when the cluster is
+  // down.
 
   status: rpc('/etcdserverpb.Maintenance/Status', m.StatusRequest, m.StatusResponse, {
     access: USER.local,
@@ -257,7 +258,7 @@ export const rpcs = {
     access: ANYONE,
     http: ['/v3/auth/authenticate'],
   }),
-  /** Checked before the password is hashed, which is expensive. */
+  /** Permissions are checked before the expensive password hashing. */
   userAdd: rpc('/etcdserverpb.Auth/UserAdd', m.AuthUserAddRequest, m.AuthUserAddResponse, {
     writes: true,
     access: ROOT.confirmed,
@@ -323,7 +324,7 @@ export const rpcs = {
     { writes: true, access: ROOT.handler, http: ['/v3/auth/role/revoke'] },
   ),
 
-  // ---- gRPC's health checks
+  // ---- gRPC health checks
 
   healthCheck: rpc('/grpc.health.v1.Health/Check', m.HealthCheckRequest, m.HealthCheckResponse, { access: ANYONE }),
   healthWatch: rpc('/grpc.health.v1.Health/Watch', m.HealthCheckRequest, m.HealthCheckResponse, {
@@ -333,5 +334,5 @@ export const rpcs = {
   healthList: rpc('/grpc.health.v1.Health/List', m.HealthListRequest, m.HealthListResponse, { access: ANYONE }),
 };
 
-/** A transaction whose operations only read. */
+/** A transaction that contains only reads. */
 export const readOnlyTxn = { ...rpcs.txn, writes: false, repeatable: true };

@@ -1,6 +1,6 @@
 /**
- * Checks requests without looking at the state, once, on the member that received them and before replication. The
- * checks run in etcd's order, because a request may be invalid for several reasons.
+ * Stateless request validation, run once before replication on the member that received the request. The checks run in
+ * etcd's order, because a request may be invalid for several reasons.
  */
 import { type RosterError, rosterError } from '../errors.ts';
 import {
@@ -16,14 +16,16 @@ import { changesOverlap } from './overlap.ts';
 
 /** etcd's default for --max-txn-ops. */
 export const TXN_OPS_MAX = 128;
-/** Limit on nested transactions, whatever `maxTxnOps` allows, because the evaluation is recursive. */
+/** Maximum transaction nesting depth, regardless of `maxTxnOps`, because evaluation is recursive. */
 export const TXN_DEPTH_MAX = 256;
 
 const SORT_ORDER_MAX = Math.max(...Object.values(SortOrder.values));
 const SORT_TARGET_MAX = Math.max(...Object.values(SortTarget.values));
 
 export interface TxnLimits {
-  /** Limit on the compares, and on the operations of each branch. A nested transaction gets what its parent leaves. */
+  /**
+   * Maximum number of compares, and of operations per branch. A nested transaction gets its parent's remaining budget.
+   */
   maxTxnOps: number;
 }
 
@@ -48,8 +50,8 @@ export function checkDeleteRange(request: DeleteRangeRequest): RosterError | und
 }
 
 /**
- * Checks every operation, then the limits, then keys that a branch would change twice. O(n log n) in the number of
- * operations.
+ * Validates every operation and the limits, then checks for keys that a branch would modify twice. O(n log n) in the
+ * number of operations.
  */
 export function checkTxn(request: TxnRequest, limits: TxnLimits): RosterError | undefined {
   const refusal = checkTree(request, limits.maxTxnOps, 1);

@@ -1,13 +1,13 @@
 /**
- * A counted B+tree with byte strings as keys: an ordered map that also counts the keys of a range in O(log n). Must not
- * be changed while a cursor or scan is in use.
+ * A counted B+tree keyed by byte strings: an ordered map that can also count the keys in a range in O(log n). Must not
+ * be modified while a cursor or scan is in use.
  */
 import { assert } from './assert.ts';
 import type { ByteString } from './bytes.ts';
 
-/** Limit on the keys of a leaf and the children of an inner node. */
+/** Maximum number of keys in a leaf, or children in an inner node. */
 const NODE_MAX = 64;
-/** A smaller node is merged with a neighbour or refilled from it. */
+/** A node smaller than this is merged with a sibling or borrows from it. */
 const NODE_MIN = NODE_MAX / 4;
 
 class Leaf<V> {
@@ -36,7 +36,7 @@ class Inner<V> {
   /** `bounds[i]` separates child i (smaller keys) from child i + 1 (this key and greater ones). */
   bounds: ByteString[];
   children: Node<V>[];
-  /** The number of keys in all leaves below. */
+  /** The total number of keys in this subtree. */
   count: number;
 
   constructor(bounds: ByteString[], children: Node<V>[]) {
@@ -52,13 +52,13 @@ class Inner<V> {
 
 type Node<V> = Leaf<V> | Inner<V>;
 
-/** The result of splitting a full node: its right half, and the smallest key there. */
+/** The result of splitting a full node: its right half and that half's smallest key. */
 interface Split<V> {
   bound: ByteString;
   right: Node<V>;
 }
 
-/** A position in the tree that moves forward. */
+/** A forward-only cursor over the tree. */
 export class BTreeCursor<V> {
   #leaf: Leaf<V> | undefined;
   #index: number;
@@ -75,7 +75,7 @@ export class BTreeCursor<V> {
     return this.#leaf?.keys[this.#index];
   }
 
-  /** The current value. Must not be called past the last one. */
+  /** The current value. Must not be read past the end. */
   get value(): V {
     assert(this.#leaf !== undefined, 'the cursor is past the end');
     return this.#leaf.values[this.#index]!;
@@ -102,7 +102,7 @@ export class BTree<V> {
     return this.#root.count;
   }
 
-  /** Fast path for keys greater than all others. */
+  /** Returns without searching if `key` is greater than every key in the tree. */
   get(key: ByteString): V | undefined {
     const last = this.lastKey();
     if (last === undefined || key > last) return undefined;
@@ -150,7 +150,7 @@ export class BTree<V> {
     return rank + lowerBound(node.keys, key);
   }
 
-  /** The number of keys in [from, to); `to` undefined for no end. */
+  /** Counts the keys in [from, to). An undefined `to` means no upper bound. */
   countRange(from: ByteString, to: ByteString | undefined): number {
     const end = to === undefined ? this.size : this.rank(to);
     return Math.max(0, end - this.rank(from));
@@ -162,7 +162,7 @@ export class BTree<V> {
     return new BTreeCursor(leaf, lowerBound(leaf.keys, from));
   }
 
-  /** Visits [from, to) in order until `visit` returns false; `to` undefined for no end. */
+  /** Visits [from, to) in order until `visit` returns false. An undefined `to` means no upper bound. */
   scan(from: ByteString, to: ByteString | undefined, visit: (key: ByteString, value: V) => boolean): void {
     let leaf: Leaf<V> | undefined = this.#leafOf(from);
     let at = lowerBound(leaf.keys, from);
@@ -213,7 +213,7 @@ export class BTree<V> {
       insertAt(values, at, value);
     }
     if (keys.length <= NODE_MAX) return undefined;
-    // With ascending keys, full leaves stay behind instead of half-empty ones.
+    // When appending, split at the end so that ascending inserts leave full leaves rather than half-empty ones.
     const cut = append ? NODE_MAX : NODE_MAX >> 1;
     const right = new Leaf<V>(keys.splice(cut), values.splice(cut), leaf.next);
     leaf.next = right;
@@ -237,7 +237,7 @@ export class BTree<V> {
     return true;
   }
 
-  /** Merges children `at` and `at + 1`, or distributes their content evenly if it does not fit into one. */
+  /** Merges children `at` and `at + 1`, or redistributes their contents evenly if they do not fit in one node. */
   #refill(parent: Inner<V>, at: number): void {
     const left = parent.children[at]!;
     const right = parent.children[at + 1]!;
@@ -281,7 +281,7 @@ function setChildren<V>(node: Inner<V>, bounds: ByteString[], children: Node<V>[
 }
 
 function splitInner<V>(node: Inner<V>, append: boolean): Split<V> {
-  // Never leaves an inner node with one child: a leaf must always have a neighbour to merge with.
+  // Never leave an inner node with a single child: a leaf must always have a sibling to merge with.
   const cut = append ? NODE_MAX - 1 : (NODE_MAX + 1) >> 1;
   const bound = node.bounds[cut - 1]!;
   const right = new Inner<V>(node.bounds.splice(cut), node.children.splice(cut));

@@ -1,11 +1,11 @@
 /**
- * The two forms of binary data in Roster: `Uint8Array` for values and `ByteString` for keys. Text is converted only by
- * functions whose name says UTF-8.
+ * Roster's two representations of binary data: `Uint8Array` for values and `ByteString` for keys. Only functions with
+ * UTF-8 in their name convert to or from text.
  */
 
 /**
- * Bytes as a latin1 string, one UTF-16 code unit (0..255) per byte. Comparison with `<` is unsigned byte order, which
- * is etcd's key order, and it can be the key of a Map.
+ * Bytes as a latin1 string, one UTF-16 code unit (0..255) per byte. Comparing with `<` gives unsigned byte order, which
+ * is etcd's key order. Can be used as a Map key.
  */
 export type ByteString = string;
 
@@ -25,12 +25,12 @@ export function toByteString(bytes: Uint8Array, start = 0, end = bytes.length): 
   return latin1Slice.call(bytes, start, end);
 }
 
-/** The bytes of a byte string, in new memory. */
+/** Copies a byte string into a new byte array. */
 export function fromByteString(text: ByteString): Uint8Array {
   return Buffer.from(text, 'latin1');
 }
 
-/** Ordinary text as a byte string of its UTF-8 encoding, as clients encode keys. */
+/** Encodes a string as UTF-8, the way clients encode keys, and returns it as a byte string. */
 export function utf8ToByteString(text: string): ByteString {
   return Buffer.from(text, 'utf8').toString('latin1');
 }
@@ -44,14 +44,14 @@ export function bytesEqual(a: Uint8Array, b: Uint8Array): boolean {
   return a === b || (a.length === b.length && asBuffer(a).equals(b));
 }
 
-/** Unsigned lexicographic order: negative, 0 or positive. */
+/** Compares in unsigned lexicographic order. Returns a negative number, 0 or a positive number. */
 export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   return Buffer.compare(a, b);
 }
 
 /**
- * The end of the range that contains every key with `prefix` (etcd's client convention: last byte + 1, with a carry at
- * 0xff). `"\0"`, which means "no end", for the empty prefix and for a prefix of 0xff bytes only.
+ * Returns the range end that covers every key with `prefix` (etcd's client convention: last byte + 1, carrying at
+ * 0xff). Returns `"\0"`, meaning no upper bound, if the prefix is empty or consists only of 0xff bytes.
  */
 export function prefixEnd(prefix: ByteString): ByteString {
   for (let i = prefix.length - 1; i >= 0; i--) {
@@ -65,8 +65,8 @@ const SLAB_BYTES = 8192;
 const SLAB_PIECE_BYTES_MAX = SLAB_BYTES / 4;
 
 /**
- * Allocates uninitialized memory. Small pieces share a slab, at a tenth of the cost of an ArrayBuffer each, so a piece
- * that is kept keeps 8 KiB in memory. Pieces that live long should therefore have slabs of their own.
+ * Allocates uninitialized memory. Small allocations share a slab, at a tenth of the cost of separate ArrayBuffers, so
+ * retaining one pins 8 KiB. Long-lived allocations should therefore use a dedicated allocator.
  */
 export class Slabs {
   #slab = new ArrayBuffer(SLAB_BYTES);
@@ -86,7 +86,7 @@ export class Slabs {
 
 const shared = new Slabs();
 
-/** Allocates uninitialized memory for short use: see {@link Slabs}. */
+/** Allocates uninitialized, short-lived memory. See {@link SlabAllocator}. */
 export function allocateBytes(length: number): Uint8Array {
   return shared.allocate(length);
 }
@@ -99,13 +99,14 @@ export function viewBytes(bytes: Uint8Array, start: number, end: number): Uint8A
   return new Uint8Array(bytes.buffer, bytes.byteOffset + start, end - start);
 }
 
-/** The length of `text` in UTF-8. */
+/** The length of `text` in UTF-8 bytes. */
 export function utf8Length(text: string): number {
   return Buffer.byteLength(text, 'utf8');
 }
 
 /**
- * Writes `text` as UTF-8 at `at`; lone surrogates become U+FFFD. The target must have enough room: {@link utf8Length}.
+ * Writes `text` as UTF-8 at offset `at`; lone surrogates become U+FFFD. The target must have enough room; see {@link
+ * utf8Length}.
  */
 export function writeUtf8(target: Uint8Array, text: string, at: number): void {
   asBuffer(target).write(text, at, 'utf8');
@@ -116,7 +117,7 @@ const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 /** Decodes bytes `start..end` as UTF-8; `undefined` if they are not valid. */
 export function utf8ToText(bytes: Uint8Array, start = 0, end = bytes.length): string | undefined {
   const text = utf8Slice.call(bytes, start, end);
-  // The fast decoder replaces malformed sequences with U+FFFD, so a text without one is valid.
+  // The fast decoder replaces malformed sequences with U+FFFD, so a result without that character is valid.
   if (!text.includes('\ufffd')) return text;
   try {
     return strictUtf8.decode(bytes.subarray(start, end));
@@ -139,7 +140,7 @@ export function fromBase64(text: string): Uint8Array | undefined {
   return viewBytes(octets, 0, octets.length);
 }
 
-/** The exclusive end of a request's range; `undefined` for the end of the key space. */
+/** Returns the exclusive end of a request's range, or `undefined` for the end of the key space. */
 export function exclusiveEnd(key: ByteString, rangeEnd: ByteString): ByteString | undefined {
   if (rangeEnd === '\0') return undefined;
   return rangeEnd === '' ? `${key}\0` : rangeEnd;

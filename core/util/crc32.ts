@@ -1,15 +1,18 @@
 /**
  * CRC-32 (IEEE 802.3, reflected, as in zlib and gzip) and CRC-32C (Castagnoli, as in etcd's hashes) in plain
- * TypeScript, eight bytes per step. For CRC-32 the server injects node:zlib's, which is several times faster; a test
- * compares the two.
+ * TypeScript, eight bytes per step. For CRC-32, the server injects the node:zlib implementation, which is several times
+ * faster; a test compares the two.
  */
 
-/** The CRC-32 of `bytes` as an unsigned 32-bit number. `seed` is the result for the bytes before, 0 at the start. */
+/**
+ * Returns the CRC-32 of `bytes` as an unsigned 32-bit number. `seed` is the CRC of the preceding bytes, or 0 at the
+ * start.
+ */
 export type Crc32 = (bytes: Uint8Array, seed?: number) => number;
 
 const SLICES = 8;
 
-/** SLICES tables of 256 entries each: table k advances a byte by k further zero bytes. */
+/** SLICES tables of 256 entries each. Table k holds the CRC of a byte followed by k zero bytes. */
 const IEEE: Int32Array = makeTables(0xedb88320);
 const CASTAGNOLI: Int32Array = makeTables(0x82f63b78);
 

@@ -1,18 +1,18 @@
 /**
- * Decodes configuration files, which Windows editors also save as UTF-16 or in a code page. Reads UTF-8 and UTF-16,
- * with or without a byte-order mark, but no code pages.
+ * Decodes configuration files, which Windows editors may save as UTF-16 or in a legacy code page. Supports UTF-8 and
+ * UTF-16, with or without a byte order mark, but not code pages.
  */
 
 const LINE_FEED = 0x0a;
 const HASH = 0x23;
 
 /**
- * The text of a file whose comments begin with `#`. Throws an Error, to which the caller adds the file's name, when a
- * byte outside a comment is not UTF-8. In a comment it becomes U+FFFD.
+ * Decodes a file that uses `#` comments. Throws an Error if there is invalid UTF-8 outside a comment; the caller adds
+ * the file name. Invalid bytes inside a comment become U+FFFD.
  */
 export function decodeText(bytes: Uint8Array): string {
   const text = decode(bytes);
-  // With lines that end with a carriage return alone, a comment in the first line would swallow the whole file.
+  // Normalize CR-only line endings; otherwise a comment on the first line would swallow the whole file.
   return text.includes('\n') ? text : text.replaceAll('\r', '\n');
 }
 

@@ -1,7 +1,7 @@
-/** A binary heap whose items know their position, so that a changed item can be moved or removed in O(log n). */
+/** A binary heap whose items store their own index, so that an item can be updated or removed in O(log n). */
 import { assert } from './assert.ts';
 
-/** An item of a heap. `heapIndex` is managed by the heap; initialize it to {@link NOT_IN_HEAP}. */
+/** A heap item. `heapIndex` is managed by the heap; initialize it to {@link NOT_IN_HEAP}. */
 export interface HeapItem {
   heapIndex: number;
 }
@@ -12,7 +12,7 @@ export class Heap<T extends HeapItem> {
   readonly #items: T[] = [];
   readonly #before: (a: T, b: T) => boolean;
 
-  /** `before(a, b)`: whether `a` is removed before `b`; a strict weak order. */
+  /** `less(a, b)` returns whether `a` should be popped before `b`. It must be a strict weak ordering. */
   constructor(before: (a: T, b: T) => boolean) {
     this.#before = before;
   }
@@ -26,7 +26,7 @@ export class Heap<T extends HeapItem> {
     return this.#items[0];
   }
 
-  /** Adds an item that is in no heap. O(log n). */
+  /** Adds an item that is not already in a heap. O(log n). */
   push(item: T): void {
     assert(item.heapIndex === NOT_IN_HEAP, 'the item is in a heap already');
     item.heapIndex = this.#items.length;

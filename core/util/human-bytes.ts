@@ -2,7 +2,7 @@
 
 const UNITS = ['B', 'kB', 'MB', 'GB', 'TB', 'PB', 'EB'];
 
-/** Decimal units, with one digit after the point below ten: `20 kB`, `1.5 MB`. */
+/** Uses decimal units, with one decimal place for values below 10: `20 kB`, `1.5 MB`. */
 export function humanBytes(bytes: number): string {
   if (bytes < 10) return `${bytes} B`;
   const power = Math.min(Math.floor(Math.log10(bytes) / 3), UNITS.length - 1);

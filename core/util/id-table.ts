@@ -1,26 +1,23 @@
 /**
- * A hash table for items that come and go all the time, such as calls. A Map would replace its internal table again and
- * again, and V8 links each old table to the next: one that reaches the old generation keeps all later ones there, with
- * their items, until a full garbage collection. Here, removed items are collected young.
+ * A hash table for short-lived, high-churn items such as calls. A Map would repeatedly replace its internal table, and
+ * V8 links each old table to the next, so a table promoted to the old generation keeps all later tables and their items
+ * alive until a full garbage collection. With this table, removed items are collected in the young generation.
  */
 
 import { assert } from './assert.ts';
 
 const SLOTS_MIN = 16;
-/** 2^32 divided by the golden ratio: spreads ids that have a common difference. */
+/** 2^32 divided by the golden ratio (Fibonacci hashing). Distributes evenly spaced IDs across the table. */
 const SPREAD = 0x9e3779b1;
 
 export class IdTable<Id, Item extends { readonly id: Id }> {
   #size = 0;
   readonly #hash: (id: Id) => number;
-  /**
-   * Their number is a power of two, at least twice that of the items. An item is in the first slot from its own on that
-   * was free.
-   */
+  /** Open addressing with linear probing. The length is a power of two and at least twice the number of items. */
   #slots: (Item | undefined)[] = new Array(SLOTS_MIN).fill(undefined);
   #shift = 32 - Math.log2(SLOTS_MIN);
 
-  /** `hash` returns the low bits of an id, as an integer. */
+  /** `hash` returns the low bits of an ID as an integer. */
   constructor(hash: (id: Id) => number) {
     this.#hash = hash;
   }
@@ -33,7 +30,7 @@ export class IdTable<Id, Item extends { readonly id: Id }> {
     return this.#slots[this.#find(id)];
   }
 
-  /** The item's id must not be present. */
+  /** The item's ID must not already be in the table. */
   add(item: Item): void {
     if (++this.#size * 2 > this.#slots.length) this.#grow();
     const slot = this.#find(item.id);
@@ -49,7 +46,7 @@ export class IdTable<Id, Item extends { readonly id: Id }> {
     if (slots[free] === undefined) return false;
     this.#size--;
     slots[free] = undefined;
-    // Moves up the items that the removed one had pushed away from their own slots.
+    // Backward-shift deletion: move displaced items closer to their home slots.
     for (let at = (free + 1) & last; slots[at] !== undefined; at = (at + 1) & last) {
       const own = this.#slotOf(slots[at]!.id);
       if (((at - own) & last) < ((at - free) & last)) continue;
@@ -60,7 +57,7 @@ export class IdTable<Id, Item extends { readonly id: Id }> {
     return true;
   }
 
-  /** The items at this moment, in any order. */
+  /** Returns a copy of the current items, in no particular order. */
   all(): Item[] {
     return this.#slots.filter((item) => item !== undefined);
   }
@@ -69,7 +66,7 @@ export class IdTable<Id, Item extends { readonly id: Id }> {
     return Math.imul(this.#hash(id), SPREAD) >>> this.#shift;
   }
 
-  /** The slot of this id, or the free one where it belongs. */
+  /** Returns the slot that holds `id`, or the free slot where it would be inserted. */
   #find(id: Id): number {
     const slots = this.#slots;
     const last = slots.length - 1;

@@ -1,4 +1,4 @@
-/** Rows that a scan passes on without copying them. */
+/** Rows that a scan passes to its visitor without copying. */
 import { type ByteString, fromByteString } from './bytes.ts';
 
 /** A row in borrowed memory, valid until the visitor returns or reads something else from the backend. */
@@ -12,7 +12,7 @@ export interface LentRow {
   readonly valueEnd: number;
 }
 
-/** Wraps a row in memory for callers that take borrowed rows. */
+/** Wraps an in-memory row for callers that expect borrowed rows. */
 export function lentRow(key: ByteString, value: Uint8Array): LentRow {
   return { keyBytes: fromByteString(key), keyStart: 0, keyEnd: key.length, valueBytes: value, valueEnd: value.length };
 }

@@ -1,4 +1,4 @@
-/** The values of `--log-level` and `--log-format`, which the commands of `roster` share. */
+/** Valid values for `--log-level` and `--log-format`, shared by all `roster` commands. */
 
 export const LOG_LEVELS = ['panic', 'fatal', 'error', 'warn', 'info', 'debug'] as const;
 export const LOG_FORMATS = ['json', 'console'] as const;

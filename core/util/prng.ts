@@ -10,7 +10,7 @@ export class Prng {
   #c: number;
   #counter = 1;
 
-  /** Equal seeds give equal sequences. `seed` must be a safe integer. */
+  /** The same seed always produces the same sequence. `seed` must be a safe integer. */
   constructor(seed: number) {
     assert(Number.isSafeInteger(seed), 'a seed must be a safe integer');
     this.#a = 0;
@@ -29,7 +29,7 @@ export class Prng {
     return result >>> 0;
   }
 
-  /** Uniform integer in [0, n), without the bias of a modulo. `n` is an integer in 1..2^32. */
+  /** Uniform integer in [0, n), without modulo bias. `n` must be an integer in 1..2^32. */
   int(n: number): number {
     assert(Number.isInteger(n) && n > 0 && n <= TWO_32, 'int(n) needs an integer n in 1..2^32');
     const fair = TWO_32 - (TWO_32 % n);

@@ -1,2 +1,2 @@
-/** The version of Roster. A test compares it with package.json. */
+/** The Roster version. A test checks that it matches package.json. */
 export const ROSTER_VERSION = '0.4.0';

@@ -1,6 +1,6 @@
 const NONE: ReadonlySet<never> = new Set();
 
-/** Sets of items by key. An empty set takes no memory. */
+/** A multimap from keys to sets of items. Empty sets take no memory. */
 export class SetIndex<T> {
   readonly #sets = new Map<string, Set<T>>();
 

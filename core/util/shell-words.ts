@@ -5,7 +5,7 @@ const PLAIN = /^(?!=)[\w@%+=:,./-]+$/;
 /** Characters that a terminal interprets, hides or displays as a space, and lone surrogates. */
 const UNPRINTABLE = /[\p{Cc}\p{Cf}\p{Cs}]|[^\P{Z} ]/u;
 
-/** A lone surrogate from U+DC80 to U+DCFF stands for a byte that is not UTF-8. */
+/** Quotes one shell argument. A lone surrogate from U+DC80 to U+DCFF represents a byte that is not valid UTF-8. */
 export function shellWord(text: string): string {
   if (PLAIN.test(text)) return text;
   if (UNPRINTABLE.test(text)) return `$'${text.replace(/[^ -~]|['\\]/gu, escapeCharacter)}'`;
@@ -14,7 +14,8 @@ export function shellWord(text: string): string {
 }
 
 /**
- * Quotes each value in a command. A list is the operands at the end, which get a `--` if one of them looks like a flag.
+ * Template tag that quotes each interpolated value in a command. An array is treated as the trailing operands, and is
+ * preceded by `--` if any of them looks like a flag.
  */
 export function shell(
   parts: TemplateStringsArray,

@@ -1,10 +1,10 @@
-/** Finds what a mistyped word was probably meant to be. */
+/** Suggests corrections for a mistyped name. */
 
-/** Letters of a word for each typing error that is allowed in it, and how many there may be at most. */
+/** One typo is allowed per LETTERS_PER_TYPO letters, up to TYPOS_MAX. */
 const LETTERS_PER_ERROR = 4;
 const ERRORS_MAX = 3;
 
-/** Those of `known` that `word` is a mistyped form or the beginning of, the most similar first. */
+/** Returns the names in `known` that are close to `word` or start with it, most similar first. */
 export function similarNames(word: string, known: Iterable<string>): string[] {
   const allowed = Math.min(Math.ceil(word.length / LETTERS_PER_ERROR), ERRORS_MAX);
   const found: { name: string; distance: number }[] = [];
@@ -15,7 +15,7 @@ export function similarNames(word: string, known: Iterable<string>): string[] {
   return found.sort((a, b) => a.distance - b.distance).map(({ name }) => name);
 }
 
-/** Letters left out, added, replaced or exchanged with their neighbour (optimal string alignment). */
+/** Optimal string alignment distance: counts insertions, deletions, substitutions and adjacent transpositions. */
 function typingErrors(a: string, b: string): number {
   let [beforeLast, last]: [number[], number[]] = [[], Array.from({ length: b.length + 1 }, (_, j) => j)];
   for (let i = 1; i <= a.length; i++) {

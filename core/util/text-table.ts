@@ -1,9 +1,9 @@
-/** Tables of text, as etcdctl prints them with `-w table`: framed, with upper-case headings and right-aligned cells. */
+/** Text tables in the style of etcdctl's `-w table`: bordered, with uppercase headers and right-aligned cells. */
 
-/** Longer cells are wrapped between words. */
+/** Longer cells are word-wrapped. */
 const CELL_WIDTH_MAX = 30;
 
-/** The lines of a table. Cells must be single lines of text. */
+/** Formats a table as an array of lines. Cells must not contain line breaks. */
 export function tableLines(head: readonly string[], rows: readonly (readonly string[])[]): string[] {
   const titles = head.map((title) => title.replaceAll('_', ' ').toUpperCase());
   const cells = rows.map((row) => row.map(wrapped));

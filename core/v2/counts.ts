@@ -1,4 +1,4 @@
-/** Counts the v2 operations of this process, under the names of etcd's /v2/stats/store. */
+/** Counts this process's v2 operations, using the same names as etcd's /v2/stats/store. */
 import { V2Op } from '../wire/stored.ts';
 
 interface Count {
@@ -23,7 +23,7 @@ export class V2Counts {
     this.#of(op)[success ? 'success' : 'fail']++;
   }
 
-  /** Counts an answered read. */
+  /** Counts a completed read. */
   read(success: boolean): void {
     this.gets[success ? 'success' : 'fail']++;
   }

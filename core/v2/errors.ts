@@ -1,4 +1,4 @@
-/** The v2 errors that the store itself returns, by number. server/api/v2 renders them as HTTP responses. */
+/** The numeric v2 error codes that the store itself returns. server/api/v2 renders them as HTTP responses. */
 import type { ByteString } from '../util/bytes.ts';
 
 export const V2Code = {
@@ -12,10 +12,10 @@ export const V2Code = {
 } as const;
 export type V2Code = (typeof V2Code)[keyof typeof V2Code];
 
-/** An error as a value, the same on every replica. */
+/** A v2 error, returned as a value. Identical on every replica. */
 export class V2Refusal {
   readonly code: V2Code;
-  /** In UTF-8, usually the path. */
+  /** UTF-8 encoded; usually the path. */
   readonly cause: ByteString;
   /** The store's revision. */
   readonly index: number;

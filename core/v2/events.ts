@@ -1,6 +1,6 @@
 /**
- * Converts the changes of one revision into v2 events. A v2 write is reported as the original action, because its
- * record has the same revision. Puts and deletes of v3 clients are `set` and `delete`, one event per key.
+ * Converts one revision's changes into v2 events. A v2 write is reported with its original action, which is stored in a
+ * record at the same revision. Puts and deletes from v3 clients are reported as `set` and `delete`, one event per key.
  */
 import type { KvStore } from '../mvcc/kv-store.ts';
 import type { ByteString } from '../util/bytes.ts';
@@ -13,7 +13,7 @@ import { isWithin } from './tree.ts';
 
 const { NONE, SET, DELETE, UPDATE } = V2Action.values;
 
-/** A watched node, with or without everything below it. */
+/** A watched node, optionally including its subtree. */
 export interface V2Watched {
   readonly path: ByteString;
   readonly recursive: boolean;
@@ -21,14 +21,17 @@ export interface V2Watched {
 
 type At = Pick<KvStore, 'at'>;
 
-/** The key ranges with the events of `watched`: nodes, and directory markers. `to` is '' for one key. */
+/** Returns the node and directory marker key ranges to watch for `target`. `to` is '' for a single key. */
 export function watchedSpans({ path, recursive }: V2Watched): { nodes: Span; markers: Span } {
   if (!recursive) return { nodes: { from: path, to: '' }, markers: { from: markerKey(path), to: '' } };
   // Starts at the path itself. Siblings in between, such as `/a-b` for `/a`, are filtered out below.
   return { nodes: { from: path, to: below(path).to }, markers: markersAt(path) };
 }
 
-/** `events` are those of `revision` in {@link watchedSpans}, in order. Usually they give one event or none. */
+/**
+ * `events` must be the events at `revision` within {@link computeWatchSpans}, in order. They usually produce at most
+ * one v2 event.
+ */
 export function v2Events(store: At, revision: number, events: readonly Event[], watched: V2Watched): V2Answer[] {
   const answers: V2Answer[] = [];
   const deletes = events.some(({ type }) => type === EventType.values.DELETE);
@@ -49,7 +52,7 @@ function concerns(path: ByteString, watched: V2Watched): boolean {
   return watched.recursive && isBelow(path, watched.path) && !isHidden(path, watched.path) && isNodeKey(path);
 }
 
-/** Deleting a directory notifies watchers below it. */
+/** Deleting a directory also notifies watchers of its descendants. */
 function concernsEnd({ path, dir }: V2Record, events: readonly Event[], watched: V2Watched): boolean {
   if (concerns(path, watched)) return true;
   if (!dir || !isBelow(watched.path, path)) return false;
@@ -62,7 +65,7 @@ function ofFile(store: At, revision: number, event: Event, ended: V2Record | und
   const kv = event.kv!;
   if (event.type === EventType.values.DELETE) {
     if (ended !== undefined && isWithin(kv.key, ended.path)) return undefined;
-    // If a directory has replaced a file, the event comes from its marker.
+    // If a directory replaced the file, the event comes from the directory's marker instead.
     if (madeAt(store, revision, kv.key)) return undefined;
     const prevNode = fileBefore(store, revision, kv.key);
     return answer(DELETE, goneNode(kv.key, false, revision, prevNode?.created ?? revision), prevNode);

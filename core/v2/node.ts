@@ -1,4 +1,4 @@
-/** Files and directories as the v2 API shows them, and the form of its responses. */
+/** The v2 API's representation of files and directories, and the shape of its responses. */
 import type { ByteString } from '../util/bytes.ts';
 import type { V2Action } from '../wire/stored.ts';
 
@@ -9,11 +9,11 @@ export interface V2Node {
   readonly dir: boolean;
   /** Expiry time in wall-clock milliseconds; 0 for never, unless `lease` is set. */
   readonly expiresMs: number;
-  /** The lease, if a v3 client attached the node to one: its expiry time is known only to the lease. 0 for none. */
+  /** The lease that a v3 client attached the node to, or 0 for none. Only the lease itself tracks the expiry time. */
   readonly lease: bigint;
   readonly modified: number;
   readonly created: number;
-  /** The content of a directory, if requested. */
+  /** A directory's children, if requested. */
   nodes?: V2Node[];
 }
 

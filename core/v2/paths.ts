@@ -1,6 +1,6 @@
 /**
- * Paths of the v2 API and their keys. The node `/a/b` is the key `/a/b`. What a pair cannot express is stored in a
- * reserved range, outside of any prefix that clients use.
+ * Maps v2 API paths to keys. The node `/a/b` is stored at key `/a/b`. Metadata that a key-value pair cannot express is
+ * stored in a reserved range, outside any prefix that clients use.
  */
 import { type ByteString, byteStringToUtf8, utf8ToByteString } from '../util/bytes.ts';
 
@@ -8,26 +8,29 @@ import { type ByteString, byteStringToUtf8, utf8ToByteString } from '../util/byt
 export const RESERVED: ByteString = '\0roster/v2/';
 const DIR: ByteString = `${RESERVED}dir`;
 const FILE: ByteString = `${RESERVED}file`;
-/** How the last deleted node was deleted, where the pairs do not show it: see record.ts. */
+/** Records how the most recent node was deleted, when the key-value pairs alone do not show it. See record.ts. */
 export const ENDED_KEY: ByteString = `${RESERVED}ended`;
 
 export const ROOT: ByteString = '/';
 
-/** Limit on the components of a path. Deeper keys are not shown as nodes, which limits the recursion. */
+/** Maximum number of path components, which bounds recursion. Deeper keys are not exposed as nodes. */
 export const DEPTH_MAX = 500;
 
-/** The marker of directory `path`. Markers of its subtree follow it, as the keys of the subtree follow `path/`. */
+/**
+ * Returns the marker key for directory `path`. Its subdirectories' markers sort right after it, just as its
+ * descendants' keys sort after `path/`.
+ */
 export function markerKey(path: ByteString): ByteString {
   return path === ROOT ? `${DIR}/` : `${DIR}${path}/`;
 }
 
-/** The directory that belongs to marker `key`; `undefined` if `key` is not a marker. */
+/** Returns the directory path for marker `key`, or `undefined` if `key` is not a marker. */
 export function markedPath(key: ByteString): ByteString | undefined {
   if (!key.startsWith(`${DIR}/`)) return undefined;
   return key.length === DIR.length + 1 ? ROOT : key.slice(DIR.length, -1);
 }
 
-/** The key of the record for file `path`. */
+/** Returns the record key for file `path`. */
 export function fileKey(path: ByteString): ByteString {
   return FILE + path;
 }
@@ -38,24 +41,24 @@ export interface Span {
   readonly to: ByteString;
 }
 
-/** All keys below directory `path`, without the directory itself. */
+/** The range of all keys under directory `path`, excluding the directory itself. */
 export function below(path: ByteString): Span {
   return path === ROOT ? { from: ROOT, to: '0' } : { from: `${path}/`, to: `${path}0` };
 }
 
-/** The markers of directory `path` and of all directories below it. */
+/** The range of the markers for directory `path` and all its subdirectories. */
 export function markersAt(path: ByteString): Span {
   const { from, to } = below(path);
   return { from: DIR + from, to: DIR + to };
 }
 
-/** The records of all files below directory `path`. */
+/** The range of the records for all files under directory `path`. */
 export function recordsBelow(path: ByteString): Span {
   const { from, to } = below(path);
   return { from: FILE + from, to: FILE + to };
 }
 
-/** `path` without empty, `.` and `..` components, like Go's path.Clean, and always with a leading slash. */
+/** Removes empty, `.` and `..` components, like Go's path.Clean. The result always has a leading slash. */
 export function cleanPath(path: ByteString): ByteString {
   if (isClean(path)) return path;
   const names: string[] = [];
@@ -66,7 +69,7 @@ export function cleanPath(path: ByteString): ByteString {
   return `/${names.join('/')}`;
 }
 
-/** Whether `key` is shown as a node. */
+/** Whether `key` is exposed as a v2 node. */
 export function isNodeKey(key: ByteString): boolean {
   return key !== ROOT && isClean(key) && isUtf8(key) && !isTooDeep(key);
 }
@@ -97,17 +100,20 @@ export function parentOf(path: ByteString): ByteString {
   return at === 0 ? ROOT : path.slice(0, at);
 }
 
-/** Whether `path` is below directory `ancestor`, at any depth. */
+/** Whether `path` is under directory `ancestor`, at any depth. */
 export function isBelow(path: ByteString, ancestor: ByteString): boolean {
   return ancestor === ROOT ? path !== ROOT : path.startsWith(`${ancestor}/`);
 }
 
-/** Whether `path` is hidden when listed from `from`, its ancestor or itself: a component in between begins with `_`. */
+/**
+ * Whether `path` is hidden in a listing of `from` (an ancestor or `path` itself), because a component after `from`
+ * starts with `_`.
+ */
 export function isHidden(path: ByteString, from: ByteString): boolean {
   return path.includes('/_', from === ROOT ? 0 : from.length);
 }
 
-/** Calls `visit` for each directory above `path` except the root, outermost first, until it returns false. */
+/** Calls `visit` for each ancestor of `path` except the root, outermost first, until it returns false. */
 export function visitAncestors(path: ByteString, visit: (ancestor: ByteString) => boolean): void {
   for (let at = path.indexOf('/', 1); at > 0; at = path.indexOf('/', at + 1)) {
     if (!visit(path.slice(0, at))) return;

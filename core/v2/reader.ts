@@ -1,7 +1,7 @@
 /**
- * Reads a file or directory as a v2 GET shows it, all at one revision and in small steps. Most reads need one step; in
- * a large directory a step covers some hundred keys. The cost of a level depends on its own entries, not on what is
- * below them. Compaction removes nothing that an open reader needs.
+ * Incrementally reads a file or directory for a v2 GET, at a single revision. Most reads take one step; in a large
+ * directory, each step covers a few hundred keys. The cost of listing a directory depends on its direct children, not
+ * on their descendants. Compaction never removes data that an open reader needs.
  */
 import type { RosterError } from '../errors.ts';
 import { HeldStore, type StoreSource } from '../mvcc/held-store.ts';
@@ -27,30 +27,30 @@ import { dirNode, dirNodeOf, fileNode, fileRecord, type PairAt } from './record.
 import { dirAt, isDir, missing, newest } from './tree.ts';
 
 export interface V2Query {
-  /** A clean path. */
+  /** A path normalized by `cleanPath`. */
   readonly path: ByteString;
   readonly recursive: boolean;
   readonly sorted: boolean;
 }
 
-/** Limit on the keys examined in one step: well under a millisecond. */
+/** Maximum number of keys examined per step. A step takes well under a millisecond. */
 export const V2_STEP_LOOKS_MAX = 500;
 const SLICE_PAIRS_MAX = 128;
 const SLICE_BYTES_MAX = 256 * 1024;
-/** Memory of a node besides its path and value. */
+/** Per-node memory overhead, excluding the path and value. */
 const NODE_BYTES = 400;
 
 export class V2Reader {
   /** The revision at which everything is read. */
   readonly revision: number;
-  /** Memory of the nodes that have been read, about. */
+  /** Approximate memory used by the nodes read so far. */
   bytes = 0;
   readonly #held: HeldStore;
   readonly #store: KvStore;
   readonly #query: V2Query;
   readonly #at: PairAt;
   readonly #work: Iterator<void, void>;
-  /** By path; undefined if a file has that name. */
+  /** Directory nodes by path. The value is undefined if a file has that name. */
   readonly #dirs = new Map<ByteString, V2Node | undefined>();
   #node: V2Node | V2Refusal | undefined;
   #looks = 0;
@@ -75,7 +75,7 @@ export class V2Reader {
     return this.#node!;
   }
 
-  /** Runs one step. Fails when a snapshot has replaced the state being read. */
+  /** Runs one step. Fails if a snapshot has replaced the state being read. */
   step(): RosterError | undefined {
     if (this.#done) return undefined;
     const replaced = this.#held.replaced();
@@ -108,7 +108,7 @@ export class V2Reader {
     }
   }
 
-  // ---- directory content
+  // ---- directory listing
 
   *#readMarkers(): Generator<void, void> {
     const { path, recursive } = this.#query;
@@ -127,7 +127,7 @@ export class V2Reader {
         }
         const passed = recursive ? hidden! : childOn(path, marked);
         if (passed !== hidden) this.#dir(passed);
-        // Entries read past this point are read again from there.
+        // Seek past this directory. Any later entries in this slice are read again.
         const next = `${markerKey(passed).slice(0, -1)}0`;
         from = next < to ? next : undefined;
         break;
@@ -148,7 +148,7 @@ export class V2Reader {
       for (const pair of slice.kvs) {
         const jump = this.#key(pair);
         if (jump === undefined) continue;
-        // Entries read past this point are read again from there; skipping a directory takes one or two steps.
+        // Any later entries in this slice are read again after the seek. Skipping a directory takes one or two steps.
         from = jump < to ? jump : undefined;
         if (!recursive) pairs = 1;
         break;
@@ -157,11 +157,12 @@ export class V2Reader {
     }
   }
 
-  /** Handles one key. Returns where to continue, unless that is the next key. */
+  /** Handles one key. Returns the key to seek to, or undefined to continue with the next key. */
   #key(pair: KeyValue): ByteString | undefined {
     const { path, recursive } = this.#query;
     const { key } = pair;
-    // The part of the key that is a path: a key with empty components shows only the directories before them.
+    // Use only the part of the key that is a valid path. For a key with empty components, only the preceding
+    // directories are visible.
     const shown = shownPart(key, below(path).from.length);
     if (shown === undefined) return undefined;
     const hidden = hiddenOn(path, shown);
@@ -179,8 +180,8 @@ export class V2Reader {
   }
 
   /**
-   * Finds or creates directory `path` below the requested one, with the directories in between; undefined if one of
-   * them is a file.
+   * Finds or creates the node for directory `path` under the requested directory, including intermediate directories.
+   * Returns undefined if any of them is a file.
    */
   #dir(path: ByteString): V2Node | undefined {
     if (this.#dirs.has(path)) return this.#dirs.get(path);
@@ -211,7 +212,10 @@ export class V2Reader {
     return fileNode(pair, fileRecord(this.#at, pair));
   }
 
-  /** The store does not return compacted pairs, but the held compaction has removed nothing since the read began. */
+  /**
+   * `at` does not return compacted pairs, but compaction has been paused since the read began, so `slice` can still
+   * find them.
+   */
   #pair(key: ByteString): KeyValue | undefined {
     const { revision } = this;
     if (revision >= this.#store.compactRevision) return this.#store.at(key, revision);
@@ -221,19 +225,19 @@ export class V2Reader {
   #slice({ from, to }: Span, pairs: number): ReturnType<KvStore['slice']> {
     const looks = V2_STEP_LOOKS_MAX;
     const slice = this.#store.slice(from, to, this.revision, { pairs, bytes: SLICE_BYTES_MAX, looks });
-    // The store does not count keys that did not exist at the revision, but it has examined them.
+    // The store examines keys that did not exist at the revision but does not count them, so assume the worst case.
     this.#looks += slice.kvs.length < pairs && slice.next !== undefined ? looks : slice.kvs.length + 1;
     return slice;
   }
 }
 
-/** The child of directory `path` that is `descendant` or contains it. */
+/** Returns the direct child of `path` that is or contains `descendant`. */
 function childOn(path: ByteString, descendant: ByteString): ByteString {
   const at = descendant.indexOf('/', path === ROOT ? 1 : path.length + 1);
   return at < 0 ? descendant : descendant.slice(0, at);
 }
 
-/** The first hidden node on the way from `path` down to `descendant`. */
+/** Returns the first hidden node between `path` and `descendant`. */
 function hiddenOn(path: ByteString, descendant: ByteString): ByteString | undefined {
   const at = descendant.indexOf('/_', path === ROOT ? 0 : path.length);
   if (at < 0) return undefined;
@@ -241,7 +245,7 @@ function hiddenOn(path: ByteString, descendant: ByteString): ByteString | undefi
   return end < 0 ? descendant : descendant.slice(0, end);
 }
 
-/** The longest prefix of `key` that is a node's path; undefined if it ends before `start`. */
+/** Returns the longest prefix of `key` that is a valid node path, or undefined if it does not extend past `start`. */
 function shownPart(key: ByteString, start: number): ByteString | undefined {
   if (isNodeKey(key)) return key;
   let end = start;

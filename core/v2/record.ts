@@ -1,10 +1,10 @@
 /**
- * What v2 needs to know about a node beyond its pair, stored as ordinary pairs of the reserved range and written in the
- * same revision. History, snapshots, hashes and compaction therefore include it like everything else.
- * - A directory has a marker. Its value is the record, its create_revision the createdIndex of the directory.
- * - A file has a record only if its last write was more than a plain set. The record is valid while both pairs have the
- *   same mod_revision.
- * - One key records the last deletion, if it was more than a plain delete of a file.
+ * v2 node metadata that a key-value pair cannot hold. Records are stored as ordinary pairs in the reserved range and
+ * written in the same revision as the node, so history, snapshots, hashes and compaction cover them like any other key.
+ * - A directory has a marker. Its value is the record, and its create_revision is the directory's createdIndex.
+ * - A file has a record only if its last write was not a plain set. The record is valid while both pairs have the same
+ *   mod_revision.
+ * - A single key records the last deletion, unless it was a plain file delete.
  */
 import type { KvStore } from '../mvcc/kv-store.ts';
 import type { ByteString } from '../util/bytes.ts';
@@ -14,7 +14,7 @@ import { V2Action, V2Record } from '../wire/stored.ts';
 import type { V2Node } from './node.ts';
 import { ENDED_KEY, fileKey } from './paths.ts';
 
-/** Reads pairs, either the newest ones or those of a fixed revision. */
+/** Looks up a key-value pair, either at the latest revision or at a fixed one. */
 export type PairAt = (key: ByteString) => KeyValue | undefined;
 
 export function pairsAt(store: Pick<KvStore, 'at'>, revision: number): PairAt {
@@ -25,7 +25,7 @@ export function recordValue(record: V2Record): Uint8Array {
   return encode(V2Record, record);
 }
 
-/** The record in `pair`; `undefined` if another client has written something else there. */
+/** Decodes the record in `pair`. Returns `undefined` if another client has written something else there. */
 export function readRecord(pair: KeyValue | undefined): V2Record | undefined {
   if (pair === undefined) return undefined;
   try {
@@ -35,13 +35,13 @@ export function readRecord(pair: KeyValue | undefined): V2Record | undefined {
   }
 }
 
-/** The record of the write that created `pair`; `undefined` if it was a plain set, by v2 or v3. */
+/** Returns the record for the write that produced `pair`, or `undefined` if it was a plain v2 or v3 set. */
 export function fileRecord(at: PairAt, pair: KeyValue): V2Record | undefined {
   const record = at(fileKey(pair.key));
   return record?.mod_revision === pair.mod_revision ? readRecord(record) : undefined;
 }
 
-/** How a node was deleted at `revision`, if that was recorded. */
+/** Returns the record of a node deletion at `revision`, if there is one. */
 export function endedAt(store: Pick<KvStore, 'at'>, revision: number): V2Record | undefined {
   const pair = store.at(ENDED_KEY, revision);
   return pair?.mod_revision === revision ? readRecord(pair) : undefined;
@@ -60,19 +60,24 @@ export function fileNode(pair: KeyValue, record: V2Record | undefined): V2Node {
   };
 }
 
-/** `created` is both createdIndex and modifiedIndex: changes to the content or TTL of a directory do not modify it. */
+/**
+ * `created` is both the createdIndex and the modifiedIndex, because changing a directory's contents or TTL does not
+ * modify it.
+ */
 export function dirNode(path: ByteString, created: number, expiresMs = 0): V2Node {
   return { path, value: undefined, dir: true, expiresMs, lease: 0n, modified: created, created };
 }
 
-/** The directory of `marker`, or, without a marker, one that exists since `first`, the first pair below it. */
+/**
+ * Builds a directory node from `marker`. Without a marker, the directory dates from `first`, the first key-value pair
+ * under it.
+ */
 export function dirNodeOf(path: ByteString, marker: KeyValue | undefined, first: KeyValue | undefined): V2Node {
   if (marker === undefined) return dirNode(path, first?.create_revision ?? 0);
   const record = readRecord(marker);
   return dirNode(path, marker.create_revision, record?.lease === marker.lease ? record.expires_ms : 0);
 }
 
-/** An empty record. */
 export function emptyRecord(action: number = V2Action.values.NONE): V2Record {
   return {
     action,

@@ -1,6 +1,6 @@
 /**
- * The current keys as the tree that v2 shows. A key is a file; a directory exists while it has a marker or anything
- * below it. If v3 clients have created both under one name, the file is shown.
+ * Presents the current keys as the v2 tree. Each key is a file, and a directory exists while it has a marker or any
+ * descendants. If v3 clients have created both a file and a directory with the same name, the file wins.
  */
 import type { KvReader } from '../mvcc/kv-store.ts';
 import { assert } from '../util/assert.ts';
@@ -11,7 +11,7 @@ import type { V2Node } from './node.ts';
 import { below, isBelow, markerKey, markersAt, ROOT, visitAncestors } from './paths.ts';
 import { dirNode, dirNodeOf } from './record.ts';
 
-/** The newest pair of `key`. */
+/** Reads the latest key-value pair for `key`. */
 export function newest(reader: KvReader, key: ByteString): KeyValue | undefined {
   return reader.meta(key) === undefined ? undefined : first(reader, key, '');
 }
@@ -26,21 +26,21 @@ export function isFile(reader: KvReader, path: ByteString): boolean {
   return reader.meta(path) !== undefined;
 }
 
-/** Whether directory `path` exists, given that there is no such file. */
+/** Whether directory `path` exists, assuming that no file has that name. */
 export function isDir(reader: KvReader, path: ByteString): boolean {
   return path === ROOT || reader.meta(markerKey(path)) !== undefined || hasBelow(reader, path);
 }
 
-/** Whether there is anything below `path`. */
+/** Whether there is anything under `path`. */
 export function hasBelow(reader: KvReader, path: ByteString): boolean {
   const keys = below(path);
   if (first(reader, keys.from, keys.to) !== undefined) return true;
   const markers = markersAt(path);
-  // The first marker may be that of `path` itself.
+  // Skip the marker for `path` itself.
   return first(reader, `${markers.from}\0`, markers.to) !== undefined;
 }
 
-/** Directory `path`, which must exist. */
+/** Reads directory `path`, which must exist. */
 export function dirAt(reader: KvReader, path: ByteString): V2Node {
   if (path === ROOT) return dirNode(ROOT, 0);
   const marker = newest(reader, markerKey(path));
@@ -48,7 +48,7 @@ export function dirAt(reader: KvReader, path: ByteString): V2Node {
   return dirNodeOf(path, marker, marker === undefined ? first(reader, from, to) : undefined);
 }
 
-/** The error for a `path` that does not exist: names the first component that is missing or is a file. */
+/** Builds the error for a nonexistent `path`, naming the first component that is missing or is a file. */
 export function missing(reader: KvReader, path: ByteString, index: number): V2Refusal {
   let refusal: V2Refusal | undefined;
   visitAncestors(path, (ancestor) => {
@@ -59,7 +59,7 @@ export function missing(reader: KvReader, path: ByteString, index: number): V2Re
   return refusal ?? new V2Refusal(V2Code.KEY_NOT_FOUND, path, index);
 }
 
-/** The directories above `path` that have no marker, or an error if one of them is a file. */
+/** Returns the ancestors of `path` that have no marker, or an error if any ancestor is a file. */
 export function unmarkedAncestors(reader: KvReader, path: ByteString, index: number): ByteString[] | V2Refusal {
   const unmarked: ByteString[] = [];
   let refusal: V2Refusal | undefined;
@@ -71,7 +71,7 @@ export function unmarkedAncestors(reader: KvReader, path: ByteString, index: num
   return refusal ?? unmarked;
 }
 
-/** Whether `path` is `other` or below it. */
+/** Whether `path` is `other` or one of its descendants. */
 export function isWithin(path: ByteString, other: ByteString): boolean {
   return path === other || isBelow(path, other);
 }

@@ -1,6 +1,7 @@
 /**
- * The writes of the v2 API, each in at most one revision: the rules of etcd's v2store on the newest state of the keys.
- * Runs where an entry is applied, and uses the time that the receiving member put into the request, not a clock.
+ * Applies v2 API writes to the latest state, following the rules of etcd's v2store. Each write takes at most one
+ * revision. This runs at apply time, so it uses the timestamp that the receiving member put in the request rather than
+ * a clock.
  */
 
 import { RosterError } from '../errors.ts';
@@ -35,8 +36,8 @@ export interface V2State {
 }
 
 /**
- * `entryId` is the id of the request, from which the id of its lease is derived. May fail with LeaseTTLTooLarge besides
- * the errors of v2.
+ * `entryId` is the request ID, from which the lease ID is derived. In addition to v2 errors, this may fail with
+ * LeaseTTLTooLarge.
  */
 export function applyV2(state: V2State, request: V2Request, entryId: bigint): V2Answer | V2Refusal | RosterError {
   return new Write(state, request, entryId).run();
@@ -80,7 +81,7 @@ class Write {
   }
 
   #ofRoot(): V2Refusal {
-    // In this case, etcd checks the directory before it checks for the root.
+    // For compare-and-delete, etcd checks for a directory before it checks for the root.
     if (this.#request.op === V2Op.values.COMPARE_AND_DELETE) return this.#refuse(V2Code.NOT_FILE, ROOT);
     return this.#refuse(V2Code.ROOT_READ_ONLY, ROOT);
   }
@@ -166,7 +167,7 @@ class Write {
     return new V2Refusal(code, cause, this.#index);
   }
 
-  // ---- changes
+  // ---- mutations
 
   /** Writes file or directory `path`; `found` is the existing node. */
   #put(
@@ -208,7 +209,7 @@ class Write {
     return this.#answer(action, node, found?.node);
   }
 
-  /** Deletes the node, a directory with everything in it. */
+  /** Deletes the node. A directory is deleted recursively. */
   #end(action: typeof DELETE | typeof COMPARE_AND_DELETE, { node, lease }: Found): V2Answer {
     const { time_ms } = this.#request;
     const record = { ...endRecord(action, node), time_ms };
@@ -227,7 +228,7 @@ class Write {
     writer.deleteRange(fileKey(path), '');
   }
 
-  /** Creates a lease for the node; 0n if it has no TTL. */
+  /** Grants a lease for the node. Returns 0n if the node has no TTL. */
   #grant(): bigint | RosterError {
     const { has_ttl, ttl } = this.#request;
     if (!has_ttl) return 0n;
@@ -243,7 +244,7 @@ class Write {
   }
 }
 
-/** The marker value of a directory that was created implicitly. */
+/** The marker value for an implicitly created directory. */
 const MARKER: Uint8Array = recordValue(emptyRecord(NONE));
 
 function endRecord(action: number, { path, dir, created, modified, expiresMs }: V2Node): V2Record {
@@ -251,8 +252,8 @@ function endRecord(action: number, { path, dir, created, modified, expiresMs }: 
 }
 
 /**
- * Deletes a node, everything below it, all records of those, and `keys`, in one revision, and records `how`. Returns
- * the leases that v2 created for nodes below.
+ * In a single revision, deletes a node, its descendants, their records and `keys`, and stores the `deletion` record.
+ * Returns the leases that v2 created for the descendants.
  */
 function removeNode(
   store: KvStore,
@@ -289,8 +290,9 @@ function pairsIn(store: KvStore, from: ByteString, to: ByteString): KeyValue[] {
 // ---- expiry
 
 /**
- * The node for which v2 created lease `id`, if it still has that lease. Such a node expires as v2 clients expect: a
- * directory with its subtree. Other leases delete only their own keys: returns `undefined`.
+ * Finds the node for which v2 created lease `id`, if the node still has that lease. Such a node expires the way v2
+ * clients expect, with a directory taking its subtree with it. Returns `undefined` for any other lease, which deletes
+ * only its own keys.
  */
 export function leasedNode(store: KvStore, id: bigint, keys: Iterable<ByteString>): V2Node | undefined {
   for (const key of keys) {
@@ -306,13 +308,16 @@ export function leasedNode(store: KvStore, id: bigint, keys: Iterable<ByteString
   return undefined;
 }
 
-/** Deletes expired `node` and the other `keys` of its lease, which is already revoked, in one revision. */
+/**
+ * In a single revision, deletes the expired `node` and the other `keys` attached to its lease, which must already be
+ * revoked.
+ */
 export function expireNode({ store, lessor }: V2State, node: V2Node, keys: readonly ByteString[]): void {
   const record = { ...endRecord(EXPIRE, node), time_ms: node.expiresMs };
   for (const lease of removeNode(store, node, record, keys)) dropLease(lessor, lease);
 }
 
-/** The lease's node is gone or has another lease. The lease is kept if a v3 client has attached a key to it. */
+/** Revokes a lease whose node was deleted or given a new lease, unless a v3 client has attached a key to it. */
 function dropLease(lessor: Lessor, lease: bigint): void {
   if (lease === 0n || !lessor.has(lease)) return;
   for (const _key of lessor.keysOf(lease)) return;

@@ -1,11 +1,11 @@
 /**
- * Watchers that are behind in history, and how they catch up: one slice of revisions is read from the store for all
- * watchers within it. Slices alternate between the watcher furthest behind, so that none is left behind for ever, and
- * the one closest to the present, so that a watcher that missed little need not wait for one that missed much. Nothing
- * is sent to a blocked stream.
+ * Catches up unsynced watchers. Each slice of revisions is read from the store once for all watchers within it. Slices
+ * alternate between the watcher that is furthest behind, so that none starves, and the one closest to the current
+ * revision, so that a slightly lagging watcher does not wait for a badly lagging one. Nothing is sent to a blocked
+ * stream.
  *
- * A watcher whose keys have rarely changed skips that scan and gets its events through the key index. Otherwise every
- * client that returns from an outage would cost a scan of the changes of all others.
+ * A watcher whose keys have rarely changed skips the scan and gets its events from the key index. Otherwise, every
+ * client that reconnects after an outage would trigger a scan of all other clients' changes.
  */
 
 import type { KvStore, RevisionEvents } from '../mvcc/kv-store.ts';
@@ -17,13 +17,15 @@ import { eventBytes } from './responses.ts';
 import type { Watcher, WatcherStream } from './watcher.ts';
 import { WatcherIndex } from './watcher-index.ts';
 
-/** Size of the first slice: small, until the number of matching events is known. */
+/** The first slice is kept small, because the number of matching events is not known yet. */
 const FIRST_SLICE_REVISIONS = 64;
-/** Bytes of events that cost as much as one more event. */
+/** The number of event bytes that cost as much as one additional event. */
 const BYTES_PER_COST = 1024;
-/** Keys of the index that cost as much as one event. */
+/** The number of index keys that cost as much as one event. */
 const KEYS_PER_COST = 64;
-/** The index is used if it saves at least this factor, because watchers share a scan but not a lookup. */
+/**
+ * The index is only used if it is cheaper by at least this factor, because watchers can share a scan but not a lookup.
+ */
 const REVISIONS_PER_EVENT_MIN = 4;
 
 /** The source of past revisions. */
@@ -34,11 +36,11 @@ export class CatchUp {
   readonly #delivery: Delivery;
   readonly #limits: Readonly<WatchLimits>;
   readonly #onSynced: (watcher: Watcher) => void;
-  /** All watchers that are behind. */
+  /** All unsynced watchers. */
   readonly #index = new WatcherIndex();
-  /** Unblocked streams with a watcher that is behind. */
+  /** Unblocked streams that have an unsynced watcher. */
   readonly #ready = new Set<WatcherStream>();
-  /** Watchers for which the index has not been tried yet. */
+  /** Watchers for which an index lookup has not been attempted yet. */
   readonly #untried = new Set<Watcher>();
   readonly #matched: Watcher[] = [];
   #sliceRevisions: number;
@@ -53,13 +55,13 @@ export class CatchUp {
     this.#sliceRevisions = Math.min(FIRST_SLICE_REVISIONS, limits.sliceRevisionsMax);
   }
 
-  /** Reads history from another store from now on. It has the same history, perhaps compacted further, and more. */
+  /** Switches to a store whose history extends the current one, and may be compacted further. */
   replaceStore(store: History): void {
     this.#store = store;
     this.#delivery.replaceStore(store);
   }
 
-  /** The number of watchers that are behind. */
+  /** The number of unsynced watchers. */
   get size(): number {
     return this.#index.size;
   }
@@ -69,7 +71,7 @@ export class CatchUp {
     return this.#ready.size > 0;
   }
 
-  /** Adds `watcher`, which is in no index and has received everything before `revision`. */
+  /** Adds `watcher`, which must not be in any index and must have received everything before `revision`. */
   add(watcher: Watcher, revision: number): void {
     watcher.synced = false;
     watcher.nextRevision = revision;
@@ -86,13 +88,13 @@ export class CatchUp {
     this.streamChanged(watcher.stream);
   }
 
-  /** `stream` may have become blocked, unblocked, empty or closed. */
+  /** Call when `stream` may have become blocked, unblocked, empty or closed. */
   streamChanged(stream: WatcherStream): void {
     if (stream.blocked || stream.closed || stream.unsynced.size === 0) this.#ready.delete(stream);
     else this.#ready.add(stream);
   }
 
-  /** Advances some watchers by some revisions. Returns true if there is more to do. */
+  /** Runs one slice of catch-up. Returns true if more work remains. */
   slice(): boolean {
     this.#cost = 0;
     for (const watcher of this.#untried) {
@@ -111,7 +113,7 @@ export class CatchUp {
     return this.waiting;
   }
 
-  /** Sends everything that the watcher has missed, if that is little. */
+  /** Sends everything that the watcher has missed using an index lookup, provided that there are only a few events. */
   #lookUp(watcher: Watcher): void {
     const { key, rangeEnd, also, stream, nextRevision: since } = watcher;
     const { revision, compactRevision } = this.#store;
@@ -131,7 +133,7 @@ export class CatchUp {
 
   readonly #isWatched = (key: ByteString): boolean => this.#index.has(key);
 
-  /** Returns where the next slice begins, and cancels watchers whose history has been compacted. */
+  /** Returns the revision at which the next slice starts, and cancels watchers whose history has been compacted. */
   #choose(): number | undefined {
     const compacted = this.#store.compactRevision;
     const overtaken: Watcher[] = [];
@@ -156,7 +158,7 @@ export class CatchUp {
     return this.#furthestFirst ? lowest : highest;
   }
 
-  /** Passes the events of one revision to the watchers within the slice that have not received them. */
+  /** Queues one revision's events for the watchers in the slice that have not received them. */
   #collect({ revision, events }: RevisionEvents, from: number): void {
     const matched = this.#matched;
     for (const event of events) {
@@ -174,7 +176,7 @@ export class CatchUp {
     }
   }
 
-  /** The watchers that a slice of [from, next) advances. */
+  /** Returns the watchers that a slice over [from, next) advances. */
   #within(from: number, next: number): Watcher[] {
     const within: Watcher[] = [];
     for (const stream of this.#ready) {

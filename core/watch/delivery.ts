@@ -1,6 +1,6 @@
 /**
- * One delivery of events: those of a new revision, or of a slice of history during catch-up. First collects which
- * watcher gets which events, then each stream sends to its watchers.
+ * Fans out one batch of events, either from new revisions or from a slice of history during catch-up. It first collects
+ * the events for each watcher, then has each stream send them.
  */
 
 import type { KvStore } from '../mvcc/kv-store.ts';
@@ -14,23 +14,26 @@ export class Delivery {
   #store: Pick<KvStore, 'at'>;
   /** Streams with at least one event to send. */
   readonly #streams: WatcherStream[] = [];
-  /** The empty lists that watchers start with: without and with previous pairs. */
+  /** The empty lists that watchers start with: one without prev_kv and one with it. */
   #plain = EventList.empty();
   #previous = EventList.empty();
   #event: Event | undefined;
-  /** The current event with its previous pair, once a watcher has asked for it. */
+  /** The current event with prev_kv filled in. Computed when a watcher first needs it. */
   #withPrevious: Event | undefined;
 
   constructor(store: Pick<KvStore, 'at'>) {
     this.#store = store;
   }
 
-  /** Looks up previous pairs in another store from now on. */
+  /** Switches the store used for prev_kv lookups. */
   replaceStore(store: Pick<KvStore, 'at'>): void {
     this.#store = store;
   }
 
-  /** Sets the event that {@link give} passes on. Events come in order. Returns it with its encoding. */
+  /**
+   * Sets the event that {@link enqueueFor} queues, and returns it with its encoding attached. Events must be set in
+   * order.
+   */
   take(event: Event): Event {
     this.#withPrevious = undefined;
     this.#event = encodedEvent(event);
@@ -52,8 +55,8 @@ export class Delivery {
   }
 
   /**
-   * Sends the collected events, and calls `unsent` for watchers whose stream did not accept them. `revision` is for the
-   * headers.
+   * Sends the collected events, and calls `onUnsent` for each watcher whose stream did not accept them. `revision` goes
+   * in the response headers.
    */
   send(revision: number, unsent: Unsent): void {
     for (const stream of this.#streams) stream.deliver(revision, unsent);
@@ -64,14 +67,12 @@ export class Delivery {
     this.#withPrevious = undefined;
   }
 
-  /**
-   * Adds the pair of the previous revision to `event`, unless the event created the key or that revision is compacted.
-   */
+  /** Returns `event` with prev_kv filled in, unless the event created the key or the previous revision is compacted. */
   #lookUp(event: Event): Event {
     const kv = event.kv!;
     if (event.type === EventType.values.PUT && kv.create_revision === kv.mod_revision) return event;
     const previous = this.#store.at(kv.key, kv.mod_revision - 1);
-    // Builds a new object, because `event` carries an encoding without prev_kv.
+    // Build a new object, because the encoding attached to `event` lacks prev_kv.
     return previous === undefined ? event : { type: event.type, kv, prev_kv: previous };
   }
 }

@@ -1,6 +1,6 @@
 /**
- * The events of one delivery, in order. Watchers with the same events share one immutable list, so that its response is
- * encoded once for all of them. Adding an event gives another list.
+ * An immutable, ordered list of the events in one delivery. Watchers with the same events share a list, so that the
+ * response is encoded only once. Adding an event returns a new list.
  */
 import { assert } from '../util/assert.ts';
 import type { Event, WatchResponse } from '../wire/messages.ts';
@@ -14,7 +14,7 @@ export class EventList {
   holders = 0;
   readonly #before: EventList | undefined;
   readonly #last: Event | undefined;
-  /** The list that `with` returned last. Watchers get events in order, so earlier results are not needed again. */
+  /** The most recent result of `with`. Watchers receive events in order, so earlier results are never needed again. */
   #next: EventList | undefined;
   #array: Event[] | undefined;
   #response: WatchResponse | undefined;
@@ -31,7 +31,10 @@ export class EventList {
     return new EventList(undefined, undefined);
   }
 
-  /** This list plus `event`, which carries its encoding. Consecutive calls with the same event return the same list. */
+  /**
+   * Returns this list plus `event`, which must have its encoding attached. Consecutive calls with the same event return
+   * the same list.
+   */
   with(event: Event): EventList {
     const next = this.#next;
     if (next !== undefined && next.#last === event) return next;
@@ -40,13 +43,13 @@ export class EventList {
     return made;
   }
 
-  /** The events as an array, which is built once and must not be changed. */
+  /** Returns the events as a cached array, which must not be modified. */
   toArray(): Event[] {
     this.#array ??= EventList.#arrayOf(this);
     return this.#array;
   }
 
-  /** The response with these events and no watch id, built once. `revision` is for the header. */
+  /** Returns a cached response with these events and no watch ID. `revision` goes in the header. */
   response(revision: number): WatchResponse {
     this.#response ??= eventsResponse(revision, 0n, this.toArray());
     assert(this.#response.header!.revision === revision, 'a list is of one delivery');

@@ -1,17 +1,18 @@
 /**
- * An interval tree: half-open key ranges [start, end) with attached items. Finds all ranges that contain a key in O(log
- * n) plus the number of results. An AVL tree by start and end, in which each node has the greatest end of its subtree.
+ * An interval tree of half-open key ranges [start, end) with attached items. Finds all ranges that contain a key in
+ * O(log n) plus the number of results. Implemented as an AVL tree ordered by start and end, in which each node stores
+ * the greatest end in its subtree.
  */
 import { assert } from '../util/assert.ts';
 import type { ByteString } from '../util/bytes.ts';
 
-/** The end of an open-ended range; no other end equals it. */
+/** Sentinel end for an open-ended range. Never the end of a bounded range. */
 export const OPEN_END = '\0';
 
 class Node<T> {
   readonly start: ByteString;
   readonly end: ByteString;
-  /** Everything attached to exactly this range. */
+  /** The items attached to exactly this range. */
   readonly items = new Set<T>();
   /** The greatest `end` in this subtree. */
   endMax: ByteString;
@@ -30,7 +31,7 @@ type Child<T> = Node<T> | undefined;
 
 export class IntervalTree<T> {
   #root: Child<T>;
-  /** Temporary: the node that the current `add` or `delete` concerns. */
+  /** Scratch field: the node that the current `add` found or created. */
   #target: Child<T>;
   #ranges = 0;
 
@@ -62,7 +63,7 @@ export class IntervalTree<T> {
     this.#ranges--;
   }
 
-  /** Adds everything attached to a range that contains `key` to `into`. */
+  /** Appends the items of every range that contains `key` to `into`. */
   match(key: ByteString, into: T[]): void {
     if (this.#root !== undefined) collect(this.#root, key, into);
   }
@@ -105,7 +106,8 @@ function collect<T>(node: Node<T>, key: ByteString, into: T[]): void {
 }
 
 function covers<T>(node: Child<T>, key: ByteString): boolean {
-  // If a range in the left subtree ends after the key but starts after it too, all ranges on the right start after it.
+  // If a range in the left subtree ends after the key but also starts after it, then so do all ranges in the right
+  // subtree.
   let at = node;
   while (at !== undefined) {
     if (at.start <= key && isBelowEnd(key, at.end)) return true;
@@ -181,7 +183,7 @@ function remove<T>(root: Child<T>, gone: Node<T>): Child<T> {
   if (root === gone) {
     if (root.left === undefined) return root.right;
     if (root.right === undefined) return root.left;
-    // Moves the successor node itself, so that references to nodes stay valid.
+    // Move the successor node itself rather than its contents, so that node references stay valid.
     let heir = root.right;
     while (heir.left !== undefined) heir = heir.left;
     const right = remove(root.right, heir);

@@ -1,27 +1,27 @@
-/** The limits of watches, with their defaults. */
+/** Watch limits and their defaults. */
 
 export interface WatchLimits {
   /**
-   * Target size of a response in bytes. Past it, further revisions go into the next response, and fragments are cut.
+   * Target response size in bytes. Beyond it, additional revisions go into the next response, and fragments are split.
    */
   responseBytesMax: number;
-  /** Limit on the bytes of identical responses that one stream gets at once (at least one response). */
+  /** Maximum total size of identical responses sent to a stream in one call. At least one response is always sent. */
   copiesBytesMax: number;
-  /** Limit on the watches of one stream. */
+  /** Maximum number of watches per stream. */
   watchersPerStreamMax: number;
-  /** Limit on the memory of the watches of all streams together, about. */
+  /** Approximate memory limit for all watches across all streams. */
   watchersBytesMax: number;
-  /** Limit on unread answers to a client's requests. One more ends the stream. */
+  /** Maximum number of unread responses to a client's requests. Exceeding it closes the stream. */
   unreadAnswersMax: number;
-  /** Limit on the revisions read by one catch-up slice, and so on those in one catch-up response. etcd's value. */
+  /** Maximum number of revisions read per catch-up slice, and thus per catch-up response. Same value as in etcd. */
   sliceRevisionsMax: number;
-  /** Cost (see catch-up.ts) of a slice above which the next one is smaller. */
+  /** If a slice costs more than this (see catch-up.ts), the next slice is made smaller. */
   sliceCostMax: number;
-  /** Limit on the streams that get progress notifications in one tick; the rest follow in the next. */
+  /** Maximum number of streams sent progress notifications per tick. The rest are handled on the next tick. */
   progressStreamsPerTick: number;
 }
 
-/** etcd's default for --max-request-bytes, and its allowance for the overhead of a request. */
+/** etcd's default for --max-request-bytes, and its allowance for request overhead. */
 const REQUEST_BYTES = 1.5 * 1024 * 1024;
 const RESPONSE_SLACK_BYTES = 512 * 1024;
 

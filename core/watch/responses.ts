@@ -1,10 +1,13 @@
-/** Builds watch responses, and splits long runs of events into several. */
+/** Builds watch responses, and splits long runs of events across multiple responses. */
 import { assert } from '../util/assert.ts';
 import { encode } from '../wire/binary.ts';
 import { encodedOf, withEncoded } from '../wire/encoded.ts';
 import { Event, type WatchResponse } from '../wire/messages.ts';
 
-/** The watch id in responses about a whole stream or a watch that was never created (clientv3.InvalidWatchID). */
+/**
+ * The watch ID in responses that apply to the whole stream or to a watch that was never created
+ * (clientv3.InvalidWatchID).
+ */
 export const NO_WATCH = -1n;
 
 /** Upper bound on the size of a response without events: six varints of ten bytes, two flags, tags and lengths. */
@@ -12,7 +15,7 @@ export const ENVELOPE_BYTES = 80;
 /** Overhead per event: tag and length. */
 const EVENT_FRAME_BYTES = 6;
 
-/** A response without events. `revision` is for the header. */
+/** Creates a response with no events. `revision` goes in the header. */
 export function watchResponse(revision: number, watchId: bigint): WatchResponse {
   return {
     header: { cluster_id: 0n, member_id: 0n, revision, raft_term: 0 },
@@ -32,12 +35,12 @@ export function eventsResponse(revision: number, watchId: bigint, events: Event[
   return response;
 }
 
-/** Adds its encoding to `event`, so that it is encoded once for all watchers. */
+/** Attaches the event's encoding if it is missing, so that it is encoded only once for all watchers. */
 export function encodedEvent(event: Event): Event {
   return encodedOf(event) === undefined ? withEncoded(event, encode(Event, event)) : event;
 }
 
-/** The size in a response of `event`, which carries its encoding. */
+/** Returns the size of `event` within a response. The event must have its encoding attached. */
 export function eventBytes(event: Event): number {
   const bytes = encodedOf(event);
   assert(bytes !== undefined, 'events are encoded before they are sent');
@@ -50,7 +53,10 @@ export function revisionOf(event: Event): number {
   return event.kv.mod_revision;
 }
 
-/** The end of the longest run of whole revisions from `start` that fits into `bytesMax` (at least one revision). */
+/**
+ * Returns the end index of the longest run of whole revisions from `start` that fits in `bytesMax`. Always includes at
+ * least one revision.
+ */
 export function revisionsThatFit(events: readonly Event[], start: number, bytesMax: number): number {
   let bytes = ENVELOPE_BYTES;
   let end = start;
@@ -65,12 +71,15 @@ export function revisionsThatFit(events: readonly Event[], start: number, bytesM
   return end;
 }
 
-/** The number of responses of `responseBytes` to send at once (at least one). */
+/** Returns how many responses of size `responseBytes` to send in one call (at least one). */
 export function copiesThatFit(responseBytes: number, bytesMax: number): number {
   return Math.max(1, Math.floor(bytesMax / responseBytes));
 }
 
-/** The end of the longest run of events from `start`, below `limit`, that fits into `bytesMax` (at least one event). */
+/**
+ * Returns the end index, up to `limit`, of the longest run of events from `start` that fits in `bytesMax`. Always
+ * includes at least one event.
+ */
 export function eventsThatFit(events: readonly Event[], start: number, limit: number, bytesMax: number): number {
   let bytes = ENVELOPE_BYTES;
   let end = start;

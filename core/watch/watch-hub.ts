@@ -1,7 +1,7 @@
 /**
- * All watches of one store. Synced watchers get events as soon as they are written. A watcher that starts in the past,
- * or whose stream is blocked, catches up from the store's history in slices. So a slow client costs reads but no
- * memory: no events are queued for it. No event is dropped or sent twice.
+ * Manages all watches on a store. Synced watchers receive events as soon as they are written. A watcher that starts in
+ * the past, or whose stream is blocked, catches up from the store's history in slices. A slow client therefore costs
+ * reads but no memory, since no events are queued for it. Events are never dropped or duplicated.
  */
 
 import type { RevisionEvents } from '../mvcc/kv-store.ts';
@@ -18,10 +18,10 @@ export interface WatchHubOptions {
   store: History;
   /** Monotonic; only intervals matter. */
   clock: { nowMs(): number };
-  /** Interval of progress notifications for idle watches that ask for them; greater than 0. */
+  /** The progress notification interval for idle watches that request them. Must be greater than 0. */
   progressIntervalMs: number;
   limits?: Partial<WatchLimits>;
-  /** Called when {@link WatchHub.work} has work again. */
+  /** Called when new work becomes available for {@link WatchHub.work}. */
   onWork?: () => void;
 }
 
@@ -35,11 +35,11 @@ export class WatchHub implements StreamHub {
   readonly #synced = new WatcherIndex();
   readonly #catchUp: CatchUp;
   readonly #delivery: Delivery;
-  /** Streams with watchers that want progress notifications, the next one due first. */
+  /** Streams with watchers that requested progress notifications, ordered by due time. */
   readonly #progress = new Set<WatcherStream>();
-  /** The last revision with events that are collected but not sent; 0 if there are none. */
+  /** The last revision with collected but unsent events; 0 if there are none. */
   #collected = 0;
-  /** Temporary, for `#collect`. */
+  /** Scratch array for `#collect`. */
   readonly #matched: Watcher[] = [];
   #streams = 0;
 
@@ -59,21 +59,22 @@ export class WatchHub implements StreamHub {
     return this.#store.revision;
   }
 
-  /** The numbers of open streams, of watches, and of watches that are behind. */
+  /** Counts of open streams, watchers and unsynced watchers. */
   get counts(): { streams: number; watchers: number; unsynced: number } {
     const unsynced = this.#catchUp.size;
     return { streams: this.#streams, watchers: this.#synced.size + unsynced, unsynced };
   }
 
-  /** Opens a stream without watches. The caller must close it. */
+  /** Opens a stream with no watches. The caller must close it. */
   stream(sink: WatchSink): WatchStream {
     this.#streams++;
     return new WatchStream(this, sink);
   }
 
   /**
-   * A new revision was written. Called by the store's onRevision only, once per revision and in order. Watchers get its
-   * events with the next {@link deliver}: one response for many revisions costs little more than for one.
+   * Collects the events of a new revision. Called only by the store's onRevision, once per revision and in order.
+   * Watchers receive the events on the next {@link deliver}, because a response with many revisions costs little more
+   * than a response with one.
    */
   notify(batch: RevisionEvents): void {
     if (this.#synced.size === 0) return;
@@ -81,7 +82,7 @@ export class WatchHub implements StreamHub {
     this.#collected = batch.revision;
   }
 
-  /** Sends the events since the last call. */
+  /** Sends the events collected since the last call. */
   deliver(): void {
     const revision = this.#collected;
     if (revision === 0) return;
@@ -90,9 +91,9 @@ export class WatchHub implements StreamHub {
   }
 
   /**
-   * `store` replaces the previous one. It has the same history, perhaps compacted further, and more revisions. No
-   * watcher has received those, so all affected ones are now behind and catch up (etcd #15271: revisions never go back,
-   * and no event is lost or repeated).
+   * Switches to `store`, whose history extends the previous store's and may be compacted further. No watcher has seen
+   * the additional revisions, so all affected watchers become unsynced and catch up (etcd #15271: revisions never go
+   * backward, and no event is lost or repeated).
    */
   replaceStore(store: WatchHubOptions['store']): void {
     const told = this.#store.revision;
@@ -111,12 +112,12 @@ export class WatchHub implements StreamHub {
     return this.#catchUp.waiting;
   }
 
-  /** Runs one slice of catch-up, about 2 ms at most. Returns true if there is more. */
+  /** Runs one slice of catch-up, which takes at most about 2 ms. Returns true if more work remains. */
   work(): boolean {
     return this.#catchUp.slice();
   }
 
-  /** Must be called a few times per progress interval (at least 100 ms in etcd). */
+  /** Must be called a few times per progress interval, which is at least 100 ms in etcd. */
   tick(): void {
     const now = this.#clock.nowMs();
     let budget = this.limits.progressStreamsPerTick;

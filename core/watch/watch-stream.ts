@@ -1,7 +1,7 @@
 /**
- * One client's stream of watches: their ids, the responses, and backpressure. Sends in order and queues no events:
- * while the sink is blocked, its watchers fall behind and catch up later (watch-hub.ts). The only exception is the rest
- * of a response that was sent in fragments.
+ * A client's watch stream: manages watch IDs, responses and backpressure. Sends in order and queues no events. While
+ * the sink is blocked, the stream's watchers fall behind and catch up later (watch-hub.ts). The only thing queued is
+ * the remainder of a fragmented response.
  */
 
 import { GrpcStatus, otherError, type RosterError, rosterError } from '../errors.ts';
@@ -22,39 +22,42 @@ import {
 } from './responses.ts';
 import { type KeyRange, type Unsent, Watcher, type WatcherStream } from './watcher.ts';
 
-/** The outgoing side of the stream. A response's header has only a revision, and the receiver owns the response. */
+/**
+ * The outgoing side of the stream. Only the revision is set in a response's header, and the sink takes ownership of the
+ * response.
+ */
 export interface WatchSink {
   /**
-   * Sends a response. Returns false when the client is slow: no events follow until {@link WatchStream.drained} is
-   * called.
+   * Sends a response. Returns false to signal backpressure, after which no events are sent until {@link
+   * WatchStream.drained} is called.
    */
   send(response: WatchResponse): boolean;
   /**
-   * Sends `response` once for each of `ids`, as its watch id. The response is shared, so a sink must change all copies
-   * alike. Absent where this would be no cheaper than single responses.
+   * Sends one copy of `response` for each watch ID in `ids`. The response object is shared, so any change that the sink
+   * makes applies to every copy. Omit this method if it would be no cheaper than individual sends.
    */
   sendCopies?(response: WatchResponse, ids: readonly bigint[]): boolean;
 }
 
-/** Memory of a watch besides its keys. */
+/** Per-watch memory overhead, excluding its keys. */
 const WATCHER_BYTES = 600;
 
-/** The smallest possible key, which an empty key in a watch request stands for. */
+/** The smallest possible key. An empty key in a watch request maps to it. */
 const FIRST_KEY: ByteString = '\0';
 
-/** What a stream needs of the hub that opened it. */
+/** The hub interface that a stream depends on. */
 export interface StreamHub {
   readonly revision: number;
   readonly limits: WatchLimits;
-  /** Memory of the watches of all streams; each stream adds and subtracts its own. */
+  /** Memory used by watches across all streams. Each stream adds and subtracts its own share. */
   watchersBytes: number;
   /** Sends all collected events. */
   deliver(): void;
-  /** `watcher` was announced to its client, and gets events from now on. */
+  /** Starts delivering events to `watcher`, once its creation has been confirmed to the client. */
   begin(watcher: Watcher): void;
-  /** `watcher` has ended. */
+  /** Stops delivering events to `watcher`. */
   end(watcher: Watcher): void;
-  /** `stream` has become blocked or unblocked. */
+  /** Called when `stream` becomes blocked or unblocked. */
   streamChanged(stream: WatcherStream): void;
   streamClosed(stream: WatcherStream): void;
 }
@@ -63,9 +66,9 @@ export class WatchStream implements WatcherStream {
   readonly #hub: StreamHub;
   readonly #sink: WatchSink;
   readonly #watchers = new Map<bigint, Watcher>();
-  /** Ids of watches that compaction has ended. As in etcd, they stay reserved until the client cancels them. */
+  /** IDs of watches canceled by compaction. As in etcd, they stay reserved until the client cancels them. */
   readonly #ended = new Set<bigint>();
-  /** Watchers with a start revision in the future, as far as is known. */
+  /** Watchers whose start revision was still in the future when last checked. */
   readonly #future = new Set<Watcher>();
   /** The remaining fragments of the response that was being sent when the sink blocked. */
   #rest: WatchResponse[] = [];
@@ -85,7 +88,7 @@ export class WatchStream implements WatcherStream {
     this.#sink = sink;
   }
 
-  /** Whether the sink is blocked: only answers may be sent. */
+  /** Whether the sink is blocked. While it is, only replies to client requests may be sent. */
   get blocked(): boolean {
     return this.#blocked;
   }
@@ -100,9 +103,9 @@ export class WatchStream implements WatcherStream {
   }
 
   /**
-   * Creates a watch. The answer goes to the sink, also when the request is rejected (`created` and `canceled`). Returns
-   * an error when the client has left too many answers unread: the stream is then closed, and the caller must end the
-   * call. `also` adds keys beyond those of the request; the events of a revision stay together.
+   * Creates a watch. The reply goes to the sink even if the request is rejected (with both `created` and `canceled`
+   * set). Returns an error if the client has left too many replies unread; the stream is then closed, and the caller
+   * must end the call. `extraRange` adds keys beyond those in the request, keeping each revision's events together.
    */
   create(request: WatchCreateRequest, also?: KeyRange): RosterError | undefined {
     if (this.#closed) return undefined;
@@ -119,12 +122,12 @@ export class WatchStream implements WatcherStream {
     const created = watchResponse(revision, watcher.id);
     created.created = true;
     const error = this.#answer(created);
-    // The sink may have closed the stream or cancelled the watch in the meantime.
+    // The sink may have closed the stream or canceled the watch in the meantime.
     if (!watcher.gone) this.#hub.begin(watcher);
     return error;
   }
 
-  /** Rejects a watch request with `reason`. For the result see {@link create}. */
+  /** Rejects a watch request with `reason`. See {@link create} for the return value. */
   refuse(reason: string): RosterError | undefined {
     if (this.#closed) return undefined;
     const refused = watchResponse(this.#hub.revision, NO_WATCH);
@@ -140,10 +143,10 @@ export class WatchStream implements WatcherStream {
   }
 
   /**
-   * Ends a watch that its client has not cancelled, after the events until now. For the result see {@link create}.
+   * Cancels a watch from the server side, after delivering its events so far. See {@link create} for the return value.
    */
   revoke(id: bigint, reason: string): RosterError | undefined {
-    // An entry in the middle of a batch may have taken the permission away.
+    // Flush first, because an entry in the middle of a batch may have revoked the permission.
     this.#hub.deliver();
     const watcher = this.#watchers.get(id);
     if (watcher === undefined) return undefined;
@@ -154,7 +157,7 @@ export class WatchStream implements WatcherStream {
     return this.#answer(canceled);
   }
 
-  /** Ends a watch. An unknown id is ignored. For the result see {@link create}. */
+  /** Cancels a watch. Unknown IDs are ignored. See {@link create} for the return value. */
   cancel(id: bigint): RosterError | undefined {
     const watcher = this.#watchers.get(id);
     if (watcher !== undefined) this.#remove(watcher);
@@ -165,8 +168,9 @@ export class WatchStream implements WatcherStream {
   }
 
   /**
-   * Answers for the whole stream with the revision up to which everything has been sent. Sends nothing while a watcher
-   * is behind or not announced yet (as in etcd: the client asks again). For the result see {@link create}.
+   * Sends a stream-wide progress response with the revision up to which all events have been sent. Sends nothing while
+   * any watcher is unsynced or has not started yet; as in etcd, the client asks again. See {@link create} for the
+   * return value.
    */
   requestProgress(): RosterError | undefined {
     const revision = this.#hub.revision;
@@ -175,7 +179,7 @@ export class WatchStream implements WatcherStream {
     return this.#answer(watchResponse(revision, NO_WATCH));
   }
 
-  /** The blocked sink accepts responses again. */
+  /** Call when the blocked sink can accept responses again. */
   drained(): void {
     if (this.#closed || !this.#blocked) return;
     this.#blocked = false;
@@ -184,7 +188,7 @@ export class WatchStream implements WatcherStream {
     this.#hub.streamChanged(this);
   }
 
-  /** Ends every watch without a response. Further calls do nothing. */
+  /** Removes every watch without sending a response. Idempotent. */
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
@@ -196,7 +200,7 @@ export class WatchStream implements WatcherStream {
 
   // ---- called by the hub
 
-  /** Sends the pending events of its watchers, in whole revisions, as far as the sink accepts them. */
+  /** Sends the watchers' pending events, in whole revisions, until the sink blocks. */
   deliver(revision: number, unsent: Unsent): void {
     const { due } = this;
     const { responseBytesMax } = this.#hub.limits;
@@ -218,7 +222,7 @@ export class WatchStream implements WatcherStream {
     due.length = 0;
   }
 
-  /** Sends a progress notification to a synced watcher of this stream: everything up to `revision` has been sent. */
+  /** Notifies this stream's idle, synced watchers that everything up to `revision` has been sent. */
   notifyProgress(revision: number): void {
     for (const watcher of this.progress) {
       const due = watcher.quiet;
@@ -229,7 +233,7 @@ export class WatchStream implements WatcherStream {
     }
   }
 
-  /** Ends a watch whose history has been compacted. */
+  /** Cancels a watch whose history has been compacted. */
   cancelCompacted(watcher: Watcher, compactRevision: number): void {
     this.#remove(watcher);
     this.#ended.add(watcher.id);
@@ -256,7 +260,10 @@ export class WatchStream implements WatcherStream {
     return undefined;
   }
 
-  /** Whether the requested start revision is still in the future: such a watch gets no progress notifications. */
+  /**
+   * Whether the requested start revision is still in the future, in which case the watch gets no progress
+   * notifications.
+   */
   #isFuture(watcher: Watcher, revision: number): boolean {
     if (!this.#future.has(watcher)) return false;
     if (watcher.startRevision > revision) return true;
@@ -285,7 +292,7 @@ export class WatchStream implements WatcherStream {
   }
 
   /**
-   * Sends `list` to all watchers from `start` on that have the same events, up to a limit. Returns the next position.
+   * Sends `list` to the consecutive watchers from `start` that share it, up to a size limit. Returns the next index.
    */
   #deliverCopies(list: EventList, start: number, revision: number): number {
     const { due } = this;
@@ -308,7 +315,7 @@ export class WatchStream implements WatcherStream {
     this.#send(eventsResponse(revision, watcher.id, events));
   }
 
-  /** Sends events that are too large for one response, as far as the sink accepts them. */
+  /** Splits events that are too large for one response across several, until the sink blocks. */
   #deliverInParts(watcher: Watcher, events: Event[], revision: number, unsent: Unsent): void {
     const bytesMax = this.#hub.limits.responseBytesMax;
     for (let start = 0; start < events.length; ) {
@@ -357,7 +364,7 @@ export class WatchStream implements WatcherStream {
     this.#hub.streamChanged(this);
   }
 
-  /** Sends an answer even while blocked, up to a limit. */
+  /** Sends a reply to a client request even while the sink is blocked, up to a limit. */
   #answer(response: WatchResponse): RosterError | undefined {
     if (this.#closed) return undefined;
     if (this.#blocked && ++this.#unreadAnswers > this.#hub.limits.unreadAnswersMax) {

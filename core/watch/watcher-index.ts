@@ -1,6 +1,6 @@
 /**
- * Finds the watchers of a key: a map for single keys, an interval tree for ranges. The cost of a write depends on the
- * number of matching watchers, not on their total.
+ * Finds the watchers of a key, using a map for single keys and an interval tree for ranges. The cost of a write depends
+ * on the number of matching watchers, not on the total.
  */
 import { assert } from '../util/assert.ts';
 import type { ByteString } from '../util/bytes.ts';
@@ -62,7 +62,7 @@ export class WatcherIndex {
     const watchers: Watcher[] = [];
     for (const same of this.#ofKey.values()) for (const watcher of same) watchers.push(watcher);
     this.#ofRange.collectAll(watchers);
-    // Deduplicate watchers of several ranges.
+    // A watcher with multiple ranges appears more than once, so deduplicate.
     return [...new Set(watchers)];
   }
 

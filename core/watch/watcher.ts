@@ -1,33 +1,33 @@
-/** One watch: its request and its progress. It has no queue: events that it has not received are read from history. */
+/** A single watch: its request and its progress. It has no queue; missed events are read from history. */
 import type { ByteString } from '../util/bytes.ts';
 import { type Event, EventType, FilterType, type WatchCreateRequest } from '../wire/messages.ts';
 import type { EventList } from './event-list.ts';
 
-/** `rangeEnd` as in a request: '' for one key, '\0' for no end, else the exclusive end. */
+/** As in a request, `rangeEnd` is '' for a single key, '\0' for no upper bound, or otherwise the exclusive end. */
 export interface KeyRange {
   readonly key: ByteString;
   readonly rangeEnd: ByteString;
 }
 
-/** Called with a watcher that could not be sent to. `revision` is the first one that it has not received. */
+/** Called for a watcher whose events could not be sent. `revision` is the first revision that it has not received. */
 export type Unsent = (watcher: Watcher, revision: number) => void;
 
-/** The stream of a watcher, as far as the sending of events concerns it. Implemented by watch-stream.ts. */
+/** The part of a watcher's stream that event delivery depends on. Implemented by watch-stream.ts. */
 export interface WatcherStream {
-  /** Whether the sink is blocked: only answers may be sent. */
+  /** Whether the sink is blocked. While it is, only replies to client requests may be sent. */
   readonly blocked: boolean;
   readonly closed: boolean;
   /** Watchers with pending events. */
   readonly due: Watcher[];
-  /** Watchers that are behind. */
+  /** Watchers that are catching up. */
   readonly unsynced: Set<Watcher>;
-  /** Watchers that want progress notifications. */
+  /** Watchers that requested progress notifications. */
   readonly progress: Set<Watcher>;
   /** When the next notifications are due, on the hub's clock. */
   progressAtMs: number;
   /** Sends the pending events of one delivery. */
   deliver(revision: number, unsent: Unsent): void;
-  /** Ends a watch whose next revision has been compacted. */
+  /** Cancels a watch whose next revision has been compacted. */
   cancelCompacted(watcher: Watcher, compacted: number): void;
   notifyProgress(revision: number): void;
 }
@@ -36,11 +36,11 @@ export class Watcher {
   readonly stream: WatcherStream;
   readonly id: bigint;
   readonly key: ByteString;
-  /** '' for one key, '\0' for no end, else the exclusive end. */
+  /** '' for a single key, '\0' for no upper bound, or otherwise the exclusive end. */
   readonly rangeEnd: ByteString;
-  /** Additional keys, outside of the range. */
+  /** Additional keys to watch, outside the main range. */
   readonly also: KeyRange | undefined;
-  /** Events of earlier revisions are not sent. */
+  /** Events from earlier revisions are not sent. */
   readonly startRevision: number;
   readonly prevKv: boolean;
   readonly fragment: boolean;
@@ -48,17 +48,17 @@ export class Watcher {
   readonly #noPut: boolean;
   readonly #noDelete: boolean;
 
-  /** Whether the client has been told that the watch was created. Only then the hub indexes the watcher. */
+  /** Whether the watch's creation has been confirmed to the client. The hub only indexes the watcher after that. */
   begun = false;
-  /** If true, everything up to the store's revision was sent, and new events are sent at once. */
+  /** If true, everything up to the store's revision has been sent, and new events are sent immediately. */
   synced = true;
   /** While not synced: the first revision whose events are still to be sent. */
   nextRevision = 0;
-  /** Whether nothing was sent for one progress interval. */
+  /** Whether nothing has been sent for a full progress interval. */
   quiet = true;
-  /** Cancelled, or its stream is closed. */
+  /** Whether the watch was canceled or its stream was closed. */
   gone = false;
-  /** Temporary, during a delivery: the events to send. */
+  /** The events to send. Only set during a delivery. */
   pending: EventList | undefined = undefined;
 
   constructor(
@@ -82,7 +82,7 @@ export class Watcher {
     this.#noDelete = request.filters.includes(FilterType.values.NODELETE);
   }
 
-  /** Whether the filters accept `event`, whose key is in range. */
+  /** Whether the filters accept `event`. Assumes that its key is in range. */
   wants(event: Event): boolean {
     return event.type === EventType.values.PUT ? !this.#noPut : !this.#noDelete;
   }

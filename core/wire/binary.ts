@@ -1,6 +1,6 @@
 /**
- * Protobuf's binary format for the messages of messages.ts and stored.ts. Runs for every request, so it allocates
- * nothing per field.
+ * Protobuf binary encoding for the messages in messages.ts and stored.ts. This runs on every request, so it avoids
+ * per-field allocations.
  */
 import { assert } from '../util/assert.ts';
 import { encodedOf } from './encoded.ts';
@@ -9,7 +9,7 @@ import { Reader } from './reader.ts';
 import type { MessageType } from './schema.ts';
 import { BackwardWriter } from './writer.ts';
 
-/** A message with all fields at their defaults and new empty lists. */
+/** Creates a message with default field values and new empty lists. */
 export function defaults<T extends object>(type: MessageType<T>): T {
   return planOf(type).empty() as T;
 }
@@ -17,9 +17,9 @@ export function defaults<T extends object>(type: MessageType<T>): T {
 const writer = new BackwardWriter();
 
 /**
- * Encodes `message` in new memory. Missing fields count as unset, and zero values are omitted except in a oneof. A
- * message that carries its encoding (encoded.ts) is copied. `headroom` reserves that many bytes before the encoding,
- * for example for a frame header.
+ * Encodes `message` into a new buffer. Missing fields count as unset, and zero values are omitted except in a oneof. If
+ * the message has an attached encoding (encoded.ts), that is copied instead. `headroom` reserves that many bytes before
+ * the encoding, for example for a frame header.
  */
 export function encode<T extends object>(type: MessageType<T>, message: Partial<T>, headroom = 0): Uint8Array {
   writer.reset();
@@ -28,8 +28,8 @@ export function encode<T extends object>(type: MessageType<T>, message: Partial<
 }
 
 /**
- * Like {@link encode}, for callers that copy the result at once: the memory is reused for the next message. New memory
- * for each part of a long response would make V8 collect the whole heap every second.
+ * Like {@link encode}, for callers that copy the result immediately, because the buffer is reused for the next message.
+ * Allocating a new buffer for each part of a long response would trigger a full V8 garbage collection every second.
  */
 export function encodeLent<T extends object>(type: MessageType<T>, message: Partial<T>, headroom = 0): Uint8Array {
   writer.reset();
@@ -38,8 +38,8 @@ export function encodeLent<T extends object>(type: MessageType<T>, message: Part
 }
 
 /**
- * Decodes bytes `start..end`. Fields of kind `bytes` are views into `bytes`, whose memory must not be reused while they
- * are needed. Throws a RosterError INTERNAL when the bytes are invalid.
+ * Decodes bytes `start..end`. Fields of kind `bytes` are views into the input, so its memory must not be reused while
+ * they are in use. Throws an INTERNAL RosterError if the input is invalid.
  */
 export function decode<T extends object>(type: MessageType<T>, bytes: Uint8Array, start = 0, end = bytes.length): T {
   assert(0 <= start && start <= end && end <= bytes.length, 'decode: the range must lie within the bytes');
@@ -49,7 +49,7 @@ export function decode<T extends object>(type: MessageType<T>, bytes: Uint8Array
   return message as T;
 }
 
-// ---- encoding: writes everything backwards, so a value comes before its length and tag
+// ---- encoding: writes back to front, so a value is written before its length and tag
 
 function writeMessage(plan: Plan, message: Fielded): void {
   const ready = encodedOf(message);
@@ -141,7 +141,7 @@ function writeValue(field: FieldPlan, value: unknown): void {
 
 // ---- decoding
 
-/** `fresh`: no field of `message` is set yet. */
+/** `isFresh` is true if no field of `message` has been set yet. */
 function readMessage(reader: Reader, plan: Plan, message: Fielded, depthLeft: number, fresh: boolean): void {
   if (depthLeft === 0) throw reader.fail(`messages nested deeper than ${plan.depthMax}`);
   let mayHaveRivals = !fresh;

@@ -1,5 +1,6 @@
 /**
- * Messages that carry their own encoding, so that bytes encoded once (an event, a stored pair) can be sent many times.
+ * Attaches a cached encoding to a message, so that an event or a stored key-value pair can be encoded once and sent
+ * many times.
  */
 
 const encoded: unique symbol = Symbol('encoded');
@@ -8,7 +9,7 @@ interface Carrier {
   [encoded]?: Uint8Array;
 }
 
-/** Attaches `bytes` as the encoding of `message`, which must not change afterwards. Returns `message`. */
+/** Attaches `bytes` as the encoding of `message`, which must not be modified afterward. Returns `message`. */
 export function withEncoded<T extends object>(message: T, bytes: Uint8Array): T {
   (message as Carrier)[encoded] = bytes;
   return message;

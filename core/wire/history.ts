@@ -1,9 +1,9 @@
 /**
- * The messages of Roster's own service `roster.History`: who made a change, when, and why. etcd's clients never see any
- * of it, because etcd's messages have no field for it.
+ * Messages for the Roster-specific `roster.History` service, which reports the author, time and reason of each change.
+ * etcd clients never see this data, because etcd's messages have no fields for it.
  *
- * A client names itself and its reason in the metadata of a write, over gRPC and HTTP alike: AUTHOR_HEADER and
- * REASON_HEADER.
+ * Over both gRPC and HTTP, a client passes its name and reason in the AUTHOR_HEADER and REASON_HEADER metadata of a
+ * write.
  */
 import { EventType, ResponseHeader } from './messages.ts';
 import {
@@ -21,47 +21,50 @@ import {
 } from './schema.ts';
 
 /**
- * Metadata of a write. The value is UTF-8 text, in which `%` and two hexadecimal digits stand for a byte, as
- * encodeURIComponent writes it: other text than ASCII does not pass every client, proxy and browser.
+ * Write metadata headers. Values are percent-encoded UTF-8, as produced by encodeURIComponent, because not every
+ * client, proxy and browser passes non-ASCII text through.
  */
 export const AUTHOR_HEADER = 'x-roster-author';
 export const REASON_HEADER = 'x-roster-reason';
-/** The token of the user on whose behalf the caller writes. It names the author and grants no permissions. */
+/** The token of the user on whose behalf the caller writes. It identifies the author but grants no permissions. */
 export const AUTHOR_TOKEN_HEADER = 'x-roster-author-token';
-/** Limits in bytes of UTF-8. */
+/** Maximum lengths in UTF-8 bytes. */
 export const AUTHOR_BYTES_MAX = 128;
 export const REASON_BYTES_MAX = 512;
 
 export const AuthorKind = {
   name: 'roster.AuthorKind',
   values: {
-    /** Nobody gave a name, or nothing is known of the change. */
+    /** No name was given, or nothing is known about the change. */
     UNKNOWN: 0,
-    /** A user that has logged in, or the common name of a verified certificate. */
+    /** An authenticated user, or the common name of a verified certificate. */
     USER: 1,
-    /** The name that the client gave itself. Nothing proves it. */
+    /** A self-reported, unverified client name. */
     CLAIMED: 2,
-    /** The store itself, because the lease of the key has expired. */
+    /** The store itself, because the key's lease expired. */
     LEASE: 3,
   },
 } as const satisfies EnumType;
 
 export const Author = message('roster.Author', {
-  /** Wall-clock time of the leader in milliseconds since 1970; 0 if nothing is known of the change. */
+  /** The leader's wall-clock time in milliseconds since the Unix epoch; 0 if nothing is known about the change. */
   time_ms: counter(1),
   name: string(2),
   kind: enumeration(3, AuthorKind),
   /** The reason given for the change; '' for none. */
   reason: string(4),
-  /** An agent or renderer made the change, under whichever login. Not recorded before 0.3.0. */
+  /**
+   * Whether an agent or renderer made the change, regardless of which user it authenticated as. Not recorded before
+   * version 0.3.0.
+   */
   automated: bool(5),
 });
 export type Author = Decoded<typeof Author>;
 
-/** The latest time that can be stored: in the year 2109. */
+/** The latest timestamp that can be stored, which falls in the year 2109. */
 export const TIME_MS_MAX: number = 2 ** 42 - 1;
 
-/** A change of one key. */
+/** A change to one key. */
 export const Change = message('roster.Change', {
   type: enumeration(1, EventType),
   key: key(2),
@@ -73,18 +76,18 @@ export const Change = message('roster.Change', {
 export type Change = Decoded<typeof Change>;
 
 /**
- * Lists the changes of a range of keys, newest first: those that a read at some revision can still see, and the last
- * change of every living key, however old it is.
+ * Lists the changes to a key range, newest first. Includes every change that is still readable at some revision, plus
+ * the last change to each live key, regardless of age.
  */
 export const ChangesRequest = message('roster.ChangesRequest', {
   key: key(1),
   /** As in etcd's RangeRequest. */
   range_end: key(2),
-  /** Limit on the changes in one response: CHANGES_DEFAULT if 0, and never more than CHANGES_MAX. */
+  /** Maximum number of changes per response. Defaults to CHANGES_DEFAULT if 0, and is capped at CHANGES_MAX. */
   limit: revision(3),
   /** Only changes at this revision or later. */
   min_revision: revision(4),
-  /** Continues where a response with `next` ended. */
+  /** The `next` value from a previous response, to fetch the following page. */
   cursor: string(5),
 });
 export type ChangesRequest = Decoded<typeof ChangesRequest>;
@@ -100,11 +103,14 @@ export const ChangesResponse = message('roster.ChangesResponse', {
 });
 export type ChangesResponse = Decoded<typeof ChangesResponse>;
 
-/** A key and the revision of one of its changes: `mod_revision` of a pair or an event; 0 for the newest change. */
+/**
+ * A key and the revision of one of its changes: the `mod_revision` of a key-value pair or event, or 0 for the latest
+ * change.
+ */
 export const KeyRevision = message('roster.KeyRevision', { key: key(1), revision: revision(2) });
 export type KeyRevision = Decoded<typeof KeyRevision>;
 
-/** Asks for the authors of pairs or events that the caller already has, at most CHANGES_MAX. */
+/** Requests the authors of up to CHANGES_MAX key-value pairs or events that the caller already has. */
 export const AuthorsRequest = message('roster.AuthorsRequest', { changes: repeated(sub(1, () => KeyRevision)) });
 export type AuthorsRequest = Decoded<typeof AuthorsRequest>;
 
@@ -115,17 +121,19 @@ export const AuthorsResponse = message('roster.AuthorsResponse', {
 });
 export type AuthorsResponse = Decoded<typeof AuthorsResponse>;
 
-/** Asks for the revision that the store had at a time. */
+/** Requests the store's revision at a given time. */
 export const RevisionAtRequest = message('roster.RevisionAtRequest', { time_ms: counter(1) });
 export type RevisionAtRequest = Decoded<typeof RevisionAtRequest>;
 
 export const RevisionAtResponse = message('roster.RevisionAtResponse', {
   header: sub(1, () => ResponseHeader),
-  /** Can be read until the next compaction. 0 if the time is before `first_time_ms`, or in a gap without times. */
+  /**
+   * Readable until the next compaction. 0 if the time is before `first_time_ms` or falls in a gap with no timestamps.
+   */
   revision: revision(2),
   /** When that revision was written. */
   time_ms: counter(3),
-  /** The earliest time for which there is an answer; 0 if there is none. */
+  /** The earliest time that can be resolved to a revision; 0 if there is none. */
   first_time_ms: counter(4),
 });
 export type RevisionAtResponse = Decoded<typeof RevisionAtResponse>;

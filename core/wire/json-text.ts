@@ -1,11 +1,11 @@
 /**
- * Finds the end of a JSON value, or describes its syntax error in the words of Go's encoding/json, as etcd's gateway
- * does when it splits a body into requests. Creates no values.
+ * Finds the end of a JSON value without building it. Syntax errors use the same messages as Go's encoding/json, which
+ * etcd's gateway uses to split a body into requests.
  */
 import { GrpcStatus, otherError, type RosterError } from '../errors.ts';
 import { utf8ToByteString } from '../util/bytes.ts';
 
-/** Limit on the nesting depth, as in Go. */
+/** Maximum nesting depth, as in Go. */
 export const JSON_DEPTH_MAX = 10_000;
 
 const SPACE = /[ \t\r\n]*/y;
@@ -13,14 +13,14 @@ const SPACE = /[ \t\r\n]*/y;
 const STRING_BODY = /[ !#-[\]-\uffff]*/y;
 const DIGITS = /[0-9]*/y;
 
-/** The first position at or after `at` without white space. */
+/** Returns the first non-whitespace position at or after `at`. */
 export function skipSpace(text: string, at: number): number {
   return matchEnd(SPACE, text, at);
 }
 
-/** Returns the end of the value that begins at `at`. Throws INVALID_ARGUMENT when it is invalid or incomplete. */
+/** Returns the end of the value that starts at `at`. Throws INVALID_ARGUMENT if the value is invalid or incomplete. */
 export function endOfValue(text: string, at: number): number {
-  /** For each open object or list, whether it is an object. */
+  /** Stack of open containers: true for an object, false for an array. */
   const open: boolean[] = [];
   for (let wanted: 'value' | 'key' | 'first value' | 'first key' = 'value'; ; ) {
     at = skipSpace(text, at);
@@ -42,7 +42,7 @@ export function endOfValue(text: string, at: number): number {
       wanted = c === '{' ? 'first key' : 'first value';
       continue;
     } else at = endOfScalar(text, at);
-    // A value is complete, and perhaps those around it.
+    // A value just ended. Close any enclosing containers that end here too.
     let inObject = open.at(-1);
     for (; inObject !== undefined; inObject = open.at(-1)) {
       at = skipSpace(text, at);
@@ -59,7 +59,7 @@ export function endOfValue(text: string, at: number): number {
   }
 }
 
-/** The end of the scalar that begins at `at`. */
+/** Returns the end of the scalar that starts at `at`. */
 export function endOfScalar(text: string, at: number): number {
   const c = text[at];
   if (c === '"') return endOfString(text, at);
@@ -122,7 +122,7 @@ function matchEnd(pattern: RegExp, text: string, at: number): number {
 function unexpected(text: string, at: number, where: string): RosterError {
   const code = text.codePointAt(at);
   if (code === undefined) return refusal('unexpected EOF');
-  // Go reads bytes, and shows the first byte of a character.
+  // Go scans bytes, so it reports only the first byte of a multibyte character.
   return refusal(`invalid character ${quoted(utf8ToByteString(String.fromCodePoint(code)).charCodeAt(0))} ${where}`);
 }
 

@@ -1,6 +1,7 @@
 /**
- * Protobuf's JSON mapping in the dialect of etcd's HTTP gateway: proto names, 64-bit integers as strings, bytes as
- * base64, enums by name, zero values omitted. Accepts what Go's protojson accepts, with the same error messages.
+ * The protobuf JSON mapping as used by etcd's HTTP gateway: proto field names, 64-bit integers as strings, bytes as
+ * base64, enums by name, and zero values omitted. Accepts the same input as Go's protojson, with the same error
+ * messages.
  */
 import { GrpcStatus, otherError, type RosterError } from '../errors.ts';
 import { type ByteString, fromBase64, fromByteString, toBase64, toByteString } from '../util/bytes.ts';
@@ -14,8 +15,8 @@ export function toJson<T extends object>(type: MessageType<T>, message: Partial<
 }
 
 /**
- * Decodes the first value in `text`; the rest is ignored. Unknown fields and enum names are ignored, `null` is the
- * default. Throws a RosterError INVALID_ARGUMENT with reason and position.
+ * Decodes the first value in `text` and ignores the rest. Unknown fields and enum names are ignored, and `null` leaves
+ * a field at its default. Throws an INVALID_ARGUMENT RosterError with the reason and position.
  */
 export function fromJson<T extends object>(type: MessageType<T>, text: string): T {
   const plan = planOf(type);
@@ -72,7 +73,7 @@ function nameOf(type: EnumType, number: number): string | undefined {
 
 const camelNames = new WeakMap<FieldPlan, string>();
 
-/** The JSON name of a field in protobuf. */
+/** Returns a field's protobuf JSON name (lowerCamelCase). */
 function jsonName(field: FieldPlan): string {
   let name = camelNames.get(field);
   if (name === undefined) {
@@ -84,7 +85,7 @@ function jsonName(field: FieldPlan): string {
 
 const names = new WeakMap<Plan, ReadonlyMap<string, FieldPlan>>();
 
-/** Fields by proto name and by lowerCamelCase name. */
+/** Indexes a message's fields by both proto name and lowerCamelCase name. */
 function namesOf(plan: Plan): ReadonlyMap<string, FieldPlan> {
   let map = names.get(plan);
   if (map === undefined) {
@@ -94,7 +95,7 @@ function namesOf(plan: Plan): ReadonlyMap<string, FieldPlan> {
   return map;
 }
 
-/** The names of scalar kinds in protobuf's descriptors. */
+/** Scalar type names as they appear in protobuf descriptors. */
 const KIND_NAMES: Readonly<Record<Exclude<Kind, 'message'>, string>> = {
   int64: 'int64',
   uint64: 'uint64',
@@ -109,7 +110,7 @@ const KIND_NAMES: Readonly<Record<Exclude<Kind, 'message'>, string>> = {
   string: 'string',
 };
 
-/** Decodes a text that is known to be one valid JSON value. */
+/** Decodes a string that is already known to be a single valid JSON value. */
 class Reader {
   readonly #text: string;
   #at = 0;
@@ -176,7 +177,7 @@ class Reader {
     throw this.#refusal(at, `invalid value for ${kind} field ${jsonName(field)}: ${shortened(raw)}`);
   }
 
-  /** Reads `bracket`, or throws. */
+  /** Consumes `bracket`, or throws if the next token is anything else. */
   #open(bracket: '{' | '['): void {
     const at = this.#at;
     if (this.#text[at] !== bracket) {
@@ -187,7 +188,7 @@ class Reader {
     this.#at++;
   }
 
-  /** Advances to the next member, or past the closing bracket. */
+  /** Advances to the next member and returns true, or consumes the closing bracket and returns false. */
   #more(closing: '}' | ']'): boolean {
     this.#space();
     if (this.#text[this.#at] === ',') {
@@ -213,7 +214,7 @@ class Reader {
     return refusal(`${this.#position(at)}: ${what}`);
   }
 
-  /** Line and column, in characters and counted from 1. */
+  /** Formats the 1-based line and column, counting characters. */
   #position(at: number): string {
     const before = this.#text.slice(0, at);
     const line = before.split('\n').length;
@@ -222,7 +223,7 @@ class Reader {
   }
 }
 
-/** Limit on the characters of an invalid value that an error message shows. */
+/** Maximum number of characters of an invalid value to include in an error message. */
 const SHOWN_CHARS_MAX = 256;
 
 function shortened(raw: string): string {
@@ -237,7 +238,7 @@ function unquoted(raw: string): string {
   return raw.includes('\\') ? (JSON.parse(raw) as string) : raw.slice(1, -1);
 }
 
-/** Decodes `raw`; undefined if it is no value of that kind. */
+/** Returns undefined if `raw` is not a valid value of that kind. */
 function scalarOf(kind: Exclude<Kind, 'message' | 'enum'>, raw: string): unknown {
   switch (kind) {
     case 'int64':
@@ -281,11 +282,11 @@ const MAX_INT32 = 2n ** 31n - 1n;
 const MAX_UINT32 = 2n ** 32n - 1n;
 const MAX_SAFE = BigInt(Number.MAX_SAFE_INTEGER);
 
-/** No 64-bit integer has more digits, and BigInt would need seconds for a megabyte of them. */
+/** No 64-bit integer has more digits, and BigInt would take seconds to parse a megabyte of them. */
 const DIGITS_MAX = 20;
 const NUMBER = /^(-?)(0|[1-9][0-9]*)(?:\.([0-9]+))?(?:[eE]([+-]?[0-9]+))?$/;
 
-/** Decodes an integer, quoted or not and in any notation. */
+/** Parses a quoted or unquoted integer in any JSON number notation. */
 function integerOf(raw: string, min: bigint, max: bigint): bigint | undefined {
   const match = NUMBER.exec(raw[0] === '"' ? unquoted(raw) : raw);
   if (match === null) return undefined;
@@ -299,7 +300,7 @@ function integerOf(raw: string, min: bigint, max: bigint): bigint | undefined {
   return integer < min || integer > max ? undefined : integer;
 }
 
-/** Half of a surrogate pair is not a character, and would come back as another one. */
+/** Rejects lone surrogates, which are not valid characters and would not round-trip. */
 function wellFormed(text: string): string | undefined {
   return /\p{Surrogate}/u.test(text) ? undefined : text;
 }
@@ -313,7 +314,7 @@ function saturated(value: bigint | undefined): number | undefined {
   return Number(value > MAX_SAFE ? MAX_SAFE : value < -MAX_SAFE ? -MAX_SAFE : value);
 }
 
-/** Decodes base64 of either alphabet, with or without padding and line breaks. */
+/** Decodes standard or URL-safe base64, with or without padding and line breaks. */
 function octetsOf(raw: string): Uint8Array | undefined {
   if (raw[0] !== '"') return undefined;
   const text = unquoted(raw);

@@ -1,6 +1,6 @@
 /**
- * Every message of etcd's v3 API, as data: names, numbers and types of mvccpb, etcdserverpb and grpc.health.v1 (API
- * level 3.7). Field names are the proto names.
+ * Declarative schema for etcd's v3 API (API level 3.7): the field names, numbers and types of every message in mvccpb,
+ * etcdserverpb and grpc.health.v1. Field names match the proto definitions.
  */
 import {
   bool,
@@ -89,7 +89,7 @@ export const RangeResponse = message('etcdserverpb.RangeResponse', {
 });
 export type RangeResponse = Decoded<typeof RangeResponse>;
 
-/** A piece of a RangeResponse. Only the last one has header, `more` and `count`. */
+/** One chunk of a RangeResponse. Only the last chunk carries the header, `more` and `count`. */
 export const RangeStreamResponse = message('etcdserverpb.RangeStreamResponse', {
   range_response: sub(1, () => RangeResponse),
 });
@@ -403,12 +403,12 @@ export type StatusRequest = Decoded<typeof StatusRequest>;
 export const DowngradeInfo = message('etcdserverpb.DowngradeInfo', { enabled: bool(1), targetVersion: string(2) });
 export type DowngradeInfo = Decoded<typeof DowngradeInfo>;
 
-/** What a member of Roster adds to its status; absent from etcd and from Roster 0.1.0. */
+/** Roster's extension to the status response. Not sent by etcd or by Roster 0.1.0. */
 export const RosterStatus = message('roster.Status', {
   release: string(1),
-  /** '' if it is unknown. */
+  /** Empty if unknown. */
   commit: string(2),
-  /** The release that every member has at least; '' while one is older than 0.2.0. */
+  /** The minimum Roster version across all members. Empty while any member is older than 0.2.0. */
   clusterRelease: string(3),
 });
 export type RosterStatus = Decoded<typeof RosterStatus>;
@@ -427,7 +427,7 @@ export const StatusResponse = message('etcdserverpb.StatusResponse', {
   storageVersion: string(11),
   dbSizeQuota: revision(12),
   downgradeInfo: sub(13, () => DowngradeInfo),
-  // Far from the numbers that etcd will use next.
+  // Numbered well above etcd's fields to avoid future collisions.
   roster: sub(1000, () => RosterStatus),
 });
 export type StatusResponse = Decoded<typeof StatusResponse>;
@@ -489,7 +489,7 @@ export const HashKVResponse = message('etcdserverpb.HashKVResponse', {
 });
 export type HashKVResponse = Decoded<typeof HashKVResponse>;
 
-// `etcdctl endpoint health` requests the list of alarms after its read.
+// `etcdctl endpoint health` lists the alarms after its read check.
 export const AlarmType = {
   name: 'etcdserverpb.AlarmType',
   values: { NONE: 0, NOSPACE: 1, CORRUPT: 2 },
@@ -523,7 +523,7 @@ export type AlarmResponse = Decoded<typeof AlarmResponse>;
 export const UserAddOptions = message('authpb.UserAddOptions', { no_password: bool(1) });
 export type UserAddOptions = Decoded<typeof UserAddOptions>;
 
-/** The stored form of a user. `password` is a bcrypt hash, empty for a user without one. */
+/** The stored form of a user. `password` is a bcrypt hash, or empty if the user has no password. */
 export const User = message('authpb.User', {
   name: string(1),
   password: bytes(2),
@@ -756,7 +756,7 @@ export const HealthCheckResponse = message('grpc.health.v1.HealthCheckResponse',
 export type HealthCheckResponse = Decoded<typeof HealthCheckResponse>;
 export const HealthListRequest = message('grpc.health.v1.HealthListRequest', {});
 export type HealthListRequest = Decoded<typeof HealthListRequest>;
-/** An entry of the map in its wire format. */
+/** Wire representation of an entry in the `statuses` map. */
 export const HealthListEntry = message('grpc.health.v1.HealthListResponse.StatusesEntry', {
   key: string(1),
   value: sub(2, () => HealthCheckResponse),

@@ -1,27 +1,30 @@
 /**
- * A message type prepared for the codecs: its fields with their tags, in order for the encoder and by number for the
- * decoder, and a factory for decoded messages. Created once per type.
+ * Precomputed codec plans, built once per message type. A plan holds the fields and their tags (ordered for the
+ * encoder, indexed by number for the decoder) and a factory for decoded messages.
  */
 import { assert } from '../util/assert.ts';
 import { EMPTY_BYTES } from '../util/bytes.ts';
 import type { EnumType, Kind, MessageType } from './schema.ts';
 
-/** Limit on the nesting depth. Deeper messages are rejected, because they can only be meant to exhaust the stack. */
+/** Maximum nesting depth. Deeper messages are rejected because their only purpose would be to exhaust the stack. */
 export const MESSAGE_DEPTH_MAX = 100;
 
 /**
- * Limit on the oneof members that are part of every message's shape. With a wider oneof (the request in a log entry),
- * most of the object would be empty, and beyond some 16 fields V8 stores an object as a hash table, which took a
- * quarter of the CPU time of three members under load.
+ * Maximum size of a oneof whose members are all included in the message's object shape. A wider oneof (such as the
+ * request in a log entry) would leave most of the object empty, and V8 stores objects with more than about 16 fields as
+ * hash tables. That accounted for a quarter of the CPU time of a three-member cluster under load.
  */
 const SHAPED_ONEOF_MAX = 8;
 
-/** Roster's own envelopes (package `roster`) may contain requests that are already at the limit. */
+/**
+ * Extra depth allowed for Roster's own envelopes (package `roster`), which may wrap requests that are already at the
+ * limit.
+ */
 const ENVELOPE_DEPTH = 4;
 
 export const WireType = { VARINT: 0, FIXED64: 1, LENGTH: 2, FIXED32: 5 } as const;
 
-/** A message as the codecs see it: fields by name. */
+/** An untyped message: field values keyed by name. */
 export type Fielded = Record<string, unknown>;
 
 export interface FieldPlan {
@@ -29,18 +32,18 @@ export interface FieldPlan {
   readonly number: number;
   readonly kind: Kind;
   readonly repeated: boolean;
-  /** Written even with the default value: a oneof member that is set. */
+  /** Encoded even when it holds the default value, as required for a oneof member that is set. */
   readonly optional: boolean;
   readonly oneof: string | undefined;
   /** Names of the other members of the same oneof. */
   readonly rivals: readonly string[];
   readonly enumType: EnumType | undefined;
   readonly type: (() => MessageType<object>) | undefined;
-  /** Tag of one value: number and wire type. */
+  /** Tag for a single value: field number and wire type. */
   readonly tag: number;
-  /** Tag of a packed list of numbers. */
+  /** Tag for a packed repeated field. */
   readonly packedTag: number;
-  /** False for numbers, whose lists are packed. */
+  /** Whether the field is length-delimited. False for numeric fields, which are packed when repeated. */
   readonly delimited: boolean;
   /** Set on first use, because types can refer to each other. */
   nested: Plan | undefined;
@@ -49,14 +52,14 @@ export interface FieldPlan {
 export interface Plan {
   readonly name: string;
   readonly depthMax: number;
-  /** By ascending number, the order in which they are encoded. */
+  /** Sorted by field number, which is the encoding order. */
   readonly fields: readonly FieldPlan[];
-  /** With a wide oneof: for each of its members, `fields` without the other members. */
+  /** For messages with a wide oneof: maps each oneof member to `fields` minus the other members. */
   readonly fieldsWith: ReadonlyMap<string, readonly FieldPlan[]> | undefined;
   readonly byNumber: readonly (FieldPlan | undefined)[];
   /**
-   * Makes a message with all fields unset, in the order of the table, so that all messages of a type have the same
-   * shape. Members of a wide oneof are added only when set.
+   * Creates a message with all fields unset. Fields are added in schema order so that all messages of a type share one
+   * object shape. Members of a wide oneof are added only when set.
    */
   readonly empty: () => Fielded;
 }
@@ -67,13 +70,15 @@ export function planOf(type: MessageType<object>): Plan {
   return plans.get(type) ?? makePlan(type);
 }
 
-/** The plan of a nested message field. */
 export function nestedPlan(field: FieldPlan): Plan {
   field.nested ??= planOf(field.type!());
   return field.nested;
 }
 
-/** The fields that can be set in `message`. Looking up 30 absent members of a oneof costs more than the encoding. */
+/**
+ * Returns the fields that may be set in `message`. Looking up 30 absent oneof members would cost more than the encoding
+ * itself.
+ */
 export function fieldsOf({ fields, fieldsWith }: Plan, message: Fielded): readonly FieldPlan[] {
   if (fieldsWith === undefined) return fields;
   for (const name in message) {
@@ -84,8 +89,8 @@ export function fieldsOf({ fields, fieldsWith }: Plan, message: Fielded): readon
 }
 
 /**
- * One function that copied the templates of all types would add each field by itself, because V8 remembers only four
- * shapes at one place in the code. So each type gets an object literal of its own.
+ * Compiles a dedicated object literal for each message type. A shared function that copied templates would fall back to
+ * adding fields one at a time, because V8's inline caches hold only four shapes per call site.
  */
 function factoryOf(template: Readonly<Fielded>, lists: readonly string[]): () => Fielded {
   const names = Object.keys(template);
@@ -95,12 +100,12 @@ function factoryOf(template: Readonly<Fielded>, lists: readonly string[]): () =>
     const compiled = new Function('values', `return () => ({ ${fields.join(', ')} });`);
     return (compiled as (values: unknown[]) => () => Fielded)(Object.values(template));
   } catch {
-    // --disallow-code-generation-from-strings
+    // Fallback for --disallow-code-generation-from-strings.
     return () => Object.fromEntries(names.map((name) => [name, lists.includes(name) ? [] : template[name]]));
   }
 }
 
-/** The value of a field that was not sent. */
+/** Returns the value of a field that is absent on the wire. */
 function defaultOf(kind: Kind): unknown {
   switch (kind) {
     case 'int64':

@@ -1,6 +1,6 @@
 /**
- * Reads tags, varints and lengths of a binary message, and rejects anything past its end. Every failure is a
- * RosterError INTERNAL, grpc-go's status for malformed requests.
+ * Reads tags, varints and lengths from a binary message, with bounds checking. Every failure is a RosterError with
+ * status INTERNAL, which is what grpc-go returns for malformed requests.
  */
 import { GrpcStatus, otherError, type RosterError } from '../errors.ts';
 import { type ByteString, EMPTY_BYTES, toByteString, utf8ToText, viewBytes } from '../util/bytes.ts';
@@ -8,6 +8,7 @@ import { WireType } from './plan.ts';
 
 const TWO_32 = 2 ** 32;
 
+/** Views of one shared buffer, used to assemble a 64-bit integer from two 32-bit halves. */
 const whole = new BigUint64Array(1);
 const signed = new BigInt64Array(whole.buffer);
 const halves = new Uint32Array(whole.buffer);
@@ -16,9 +17,9 @@ const LOW = new Uint8Array(new Uint32Array([1]).buffer)[0] === 1 ? 0 : 1;
 export class Reader {
   readonly bytes: Uint8Array;
   at: number;
-  /** The end of the innermost message. */
+  /** End offset of the innermost message. */
   end: number;
-  /** The two halves of the last varint, unsigned. */
+  /** The low and high 32 bits of the last varint read, unsigned. */
   low = 0;
   high = 0;
 
@@ -73,7 +74,7 @@ export class Reader {
     return this.low;
   }
 
-  /** Reads a varint as int64, which must be a safe integer. */
+  /** Reads an int64 varint, clamped to the safe integer range. */
   signedInteger(): number {
     this.varint();
     if (this.high === 0) return this.low;
@@ -81,7 +82,7 @@ export class Reader {
     return Math.max(Number.MIN_SAFE_INTEGER, Math.min(value, Number.MAX_SAFE_INTEGER));
   }
 
-  /** Reads a varint as uint64, which must be a safe integer. */
+  /** Reads a uint64 varint, clamped to the safe integer range. */
   unsignedInteger(): number {
     this.varint();
     if (this.high === 0) return this.low;
@@ -119,7 +120,7 @@ export class Reader {
     return this.low !== 0 || this.high !== 0;
   }
 
-  /** Reads a length, and returns where that block ends. */
+  /** Reads a length prefix and returns the end offset of the block. */
   block(): number {
     this.varint();
     if (this.high !== 0 || this.low > this.end - this.at) throw this.fail('length exceeds the message size');

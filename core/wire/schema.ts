@@ -1,16 +1,16 @@
 /**
- * The schema language of the wire format: a message is a table of fields, each with number, kind and cardinality. The
- * TypeScript types (here), the binary codec (binary.ts) and the JSON codec (json.ts) all come from the same table. The
- * messages are in messages.ts and stored.ts.
+ * The wire format's schema language. A message is a table of fields, each with a number, kind and cardinality. The
+ * TypeScript types (here), the binary codec (binary.ts) and the JSON codec (json.ts) are all derived from that table.
+ * The messages are defined in messages.ts and stored.ts.
  */
 import type { ByteString } from '../util/bytes.ts';
 
 /**
- * The kinds of a field: its wire format and its form in memory.
+ * A field's kind determines its wire format and in-memory representation.
  * - `int64` / `uint64`: 64-bit identifiers (lease, member, cluster), as `bigint`
  * - `revision`: int64 for a revision, version, count or number of seconds, as a safe-integer `number`
- * - `counter`: the same for uint64
- * - `int32`, `uint32`, `bool`, `enum`: varints; an enum is its number
+ * - `counter`: like `revision`, but uint64
+ * - `int32`, `uint32`, `bool`, `enum`: varints; an enum is represented by its number
  * - `bytes`: `Uint8Array`, a view into the received message; `key`: bytes as a latin1 ByteString
  * - `string`: UTF-8 text
  * - `message`: a nested message, `undefined` when absent
@@ -43,13 +43,12 @@ interface KindValues {
   string: string;
 }
 
-/** An enum with its names and values. */
 export interface EnumType {
   readonly name: string;
   readonly values: Readonly<Record<string, number>>;
 }
 
-/** One field. `T` exists only for the type checker: the type of the decoded value. */
+/** A field definition. `T` is a phantom type parameter that carries the type of the decoded value. */
 export interface Field<T = unknown> {
   readonly number: number;
   readonly kind: Kind;
@@ -59,7 +58,7 @@ export interface Field<T = unknown> {
   /** The name of the field's oneof, if any. */
   readonly oneof?: string;
   readonly enumType?: EnumType;
-  /** The type of a nested message; a function, because messages can refer to each other. */
+  /** The nested message type. Resolved lazily because messages can refer to each other. */
   readonly type?: () => MessageType<object>;
   readonly _value?: T;
 }
@@ -109,7 +108,7 @@ export function enumeration(number: number, enumType: EnumType): Field<number> {
   return { number, kind: 'enum', repeated: false, optional: false, enumType };
 }
 
-/** A nested message. The type is given as a function: `sub(1, () => ResponseHeader)`. */
+/** Declares a nested message field. The type is passed as a thunk: `sub(1, () => ResponseHeader)`. */
 export function sub<T extends object>(number: number, type: () => MessageType<T>): Field<T | undefined> {
   return { number, kind: 'message', repeated: false, optional: true, type: type as () => MessageType<object> };
 }
@@ -118,7 +117,7 @@ export function repeated<T>(field: Field<T>): Field<Exclude<T, undefined>[]> {
   return { ...field, repeated: true, optional: false } as Field<Exclude<T, undefined>[]>;
 }
 
-/** A member of a oneof: `undefined` unless it was sent. */
+/** Declares a oneof member, which is `undefined` unless it was sent. */
 export function oneof<T>(name: string, field: Field<T>): Field<T | undefined> {
   return { ...field, optional: true, oneof: name } as Field<T | undefined>;
 }

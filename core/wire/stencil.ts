@@ -1,17 +1,17 @@
 /**
- * Writes one message many times with different values of one 64-bit field. The message is encoded once; after that each
- * copy is a memory move and a varint. The result equals that of `encode`.
+ * Writes many copies of a message that differ in a single 64-bit field. The message is encoded once, so each copy costs
+ * only a memory copy and a varint write. The output is identical to that of `encode`.
  */
 import { assert } from '../util/assert.ts';
 import { encode } from './binary.ts';
 import type { MessageType } from './schema.ts';
 
-// A 64-bit integer as a bigint and as two halves.
+// Views of one 64-bit integer as a bigint and as two 32-bit halves.
 const whole = new BigUint64Array(1);
 const halves = new Uint32Array(whole.buffer);
 const LOW = new Uint8Array(new Uint32Array([1]).buffer)[0] === 1 ? 0 : 1;
 
-/** The length of the varint for `halves`; 0 for zero, which is omitted. */
+/** Returns the varint length of the value in `halves`, or 0 for zero, which is not encoded. */
 function varintBytes(): number {
   const high = halves[1 - LOW]!;
   const bits = high === 0 ? 32 - Math.clz32(halves[LOW]!) : 64 - Math.clz32(high);
@@ -19,17 +19,20 @@ function varintBytes(): number {
 }
 
 export class Stencil<T extends object> {
-  /** The encoding before the value, with the field's tag, and after it. */
+  /**
+   * The encoded bytes that precede the variable field. `#tag` is the field's tag and `#after` holds the bytes that
+   * follow it.
+   */
   readonly #before: Uint8Array;
   readonly #tag: Uint8Array;
   readonly #after: Uint8Array;
   readonly #frame: (bytes: Uint8Array) => void;
-  /** Everything but the value, by the length of the value. */
+  /** Encoded messages with the value left blank, indexed by value length. */
   readonly #forms: (Uint8Array | undefined)[] = [];
 
   /**
-   * `headroom` bytes before each message are filled in by `frame`, which gets the memory of a whole message. What it
-   * writes must depend on the length alone.
+   * Reserves `headroom` bytes before each message for `frame` to fill in. `frame` receives the buffer for a whole
+   * message, and its output must depend only on the length.
    */
   constructor(
     type: MessageType<T>,
@@ -55,7 +58,7 @@ export class Stencil<T extends object> {
     this.#frame = frame;
   }
 
-  /** The total length of the messages for `values`. */
+  /** Returns the total encoded length of the messages for `values`. */
   bytesFor(values: readonly bigint[]): number {
     let bytes = 0;
     for (let i = 0; i < values.length; i++) {
@@ -65,7 +68,7 @@ export class Stencil<T extends object> {
     return bytes;
   }
 
-  /** Writes the messages for `values` one after the other into `into`. */
+  /** Writes the messages for `values` back to back into `target`. */
   write(values: readonly bigint[], into: Uint8Array): void {
     const valueAt = this.#before.length + this.#tag.length;
     let at = 0;

@@ -1,6 +1,6 @@
 /**
- * The messages that Roster stores in its log and database. Later versions, and members that run other versions, read
- * them: a field number must never be reused.
+ * Messages that Roster persists in its log and database. Field numbers must never be reused, because later versions and
+ * members running other versions read this data.
  */
 import { AuthorKind } from './history.ts';
 import {
@@ -42,13 +42,13 @@ import {
   uint64,
 } from './schema.ts';
 
-/** A replicated request. `id` matches the entry with its waiting caller. Exactly one other field is set. */
+/** A replicated request. `id` correlates the entry with the waiting caller. Exactly one other field is set. */
 export const InternalRequest = message('roster.InternalRequest', {
   id: uint64(1),
-  /** The user that makes the request; checked while auth is enabled. */
+  /** The requesting user, checked when auth is enabled. */
   requester: sub(2, () => Requester),
   /**
-   * Wall-clock time in milliseconds at which the leader proposed the entry (core/node/entry-time.ts). Absent while a
+   * Wall-clock time in milliseconds at which the leader proposed the entry (core/node/entry-time.ts). Absent while any
    * member is older than 0.2.0.
    */
   time_ms: oneof('time', counter(3)),
@@ -173,7 +173,7 @@ export const V2Op = {
 /** A v2 write, evaluated when it is applied. */
 export const V2Request = message('roster.V2Request', {
   op: enumeration(1, V2Op),
-  /** A clean path: `/` or `/a/b` (core/v2/paths.ts). */
+  /** A normalized path: `/` or `/a/b` (core/v2/paths.ts). */
   path: key(2),
   value: bytes(3),
   dir: bool(4),
@@ -182,20 +182,22 @@ export const V2Request = message('roster.V2Request', {
   /** In seconds; used only with `has_ttl`. */
   ttl: counter(7),
   has_ttl: bool(8),
-  /** Empty for any value. */
+  /** Empty matches any value. */
   prev_value: bytes(9),
-  /** 0 for any index. */
+  /** 0 matches any index. */
   prev_index: uint64(10),
   /** Wall-clock time in milliseconds on the member that received the request; `expiration` is based on it. */
   time_ms: counter(11),
 });
 export type V2Request = Decoded<typeof V2Request>;
 
-/** The last v2 write of a node, where the pairs alone do not show it: see core/v2/record.ts. */
+/**
+ * The last v2 write to a node, for cases where it cannot be inferred from the key-value pairs. See core/v2/record.ts.
+ */
 export const V2Action = {
   name: 'roster.V2Action',
   values: {
-    /** A directory that was created implicitly, by putting something into it. */
+    /** A directory that was created implicitly by a write to a path under it. */
     NONE: 0,
     SET: 1,
     CREATE: 2,
@@ -209,11 +211,11 @@ export const V2Action = {
 
 export const V2Record = message('roster.V2Record', {
   action: enumeration(1, V2Action),
-  /** The createdIndex of the node. */
+  /** The node's createdIndex. */
   created: revision(2),
-  /** Wall-clock time in milliseconds; 0 for never. */
+  /** Wall-clock expiration time in milliseconds, or 0 if the node never expires. */
   expires_ms: counter(3),
-  /** The lease that deletes the node at that time; 0 for none. */
+  /** The lease that deletes the node on expiration, or 0 if there is none. */
   lease: int64(4),
   /** Wall-clock time of the write. */
   time_ms: counter(5),
@@ -229,16 +231,18 @@ export type V2Record = Decoded<typeof V2Record>;
 /** The user on whose behalf a request was proposed. */
 export const Requester = message('roster.Requester', {
   user: string(1),
-  /** The auth revision at which the receiving member checked the user. An outdated one is rejected. */
+  /**
+   * The auth revision at which the receiving member verified the user. Requests with an outdated revision are rejected.
+   */
   auth_revision: counter(2),
-  /** The request comes from the cluster itself and needs no permission. */
+  /** The request originates from the cluster itself and skips permission checks. */
   internal: bool(3),
 });
 export type Requester = Decoded<typeof Requester>;
 
-/** What the client of a write says about itself. Only stored, never checked. */
+/** Author metadata supplied by the client with a write. It is stored but never validated. */
 export const Signature = message('roster.Signature', {
-  /** While auth is enabled, empty unless the requester writes on behalf of this user. */
+  /** When auth is enabled, this is empty unless the requester is writing on behalf of the named user. */
   name: string(1),
   /** The name comes from a verified certificate or author token. */
   verified: bool(2),
@@ -248,7 +252,7 @@ export const Signature = message('roster.Signature', {
 });
 export type Signature = Decoded<typeof Signature>;
 
-/** Who made some revisions, and why. */
+/** The author and reason shared by one or more revisions. */
 export const StoredNote = message('roster.StoredNote', {
   name: string(1),
   kind: enumeration(2, AuthorKind),
@@ -257,30 +261,32 @@ export const StoredNote = message('roster.StoredNote', {
 });
 export type StoredNote = Decoded<typeof StoredNote>;
 
-/** The authors of neighbouring revisions (core/mvcc/author-block.ts). The lists of numbers have the same length. */
+/** The authors of adjacent revisions (core/mvcc/author-block.ts). The numeric lists are parallel arrays. */
 export const StoredAuthors = message('roster.StoredAuthors', {
-  /** The earliest time. */
+  /** The earliest timestamp in the block. */
   since_ms: counter(1),
-  /** Each revision, counted from the first one that the row could describe. */
+  /** Each revision, as an offset from the first revision that the row can cover. */
   revisions: repeated(counter(2)),
-  /** Time of each revision after `since_ms`. */
+  /** Each revision's timestamp, as an offset from `since_ms`. */
   after_ms: repeated(counter(3)),
-  /** Twice the place in `notes`, plus one if the revision has changed several keys. */
+  /** Twice the index into `notes`, plus one if the revision changed multiple keys. */
   marks: repeated(counter(4)),
   notes: repeated(sub(5, () => StoredNote)),
 });
 export type StoredAuthors = Decoded<typeof StoredAuthors>;
 
-/** A user and its password hash: the log never contains a password. */
+/** A user and their password hash. The log never contains plaintext passwords. */
 export const UserCredentials = message('roster.UserCredentials', {
   name: string(1),
-  /** A bcrypt hash as text; empty with `no_password`. */
+  /** A bcrypt hash string, or empty if `no_password` is set. */
   password_hash: bytes(2),
   no_password: bool(3),
 });
 export type UserCredentials = Decoded<typeof UserCredentials>;
 
-/** A member has checked the user's password and issues a token. The log contains only the token's SHA-256. */
+/**
+ * Records a token issued after a member verified the user's password. The log contains only the token's SHA-256 hash.
+ */
 export const Login = message('roster.Login', {
   user: string(1),
   token_hash: key(2),
@@ -295,15 +301,18 @@ export type TokenHashes = Decoded<typeof TokenHashes>;
 /** The stored form of an issued token. */
 export const StoredToken = message('roster.StoredToken', {
   user: string(1),
-  /** Index of the entry that created it. */
+  /** Index of the log entry that created the token. */
   index: counter(2),
-  /** Index of the entry that last renewed it, and its position among the tokens renewed by that entry. */
+  /**
+   * Index of the log entry that last renewed the token. `place` is the token's position among those renewed by that
+   * entry.
+   */
   renewed: counter(3),
   place: counter(4),
 });
 export type StoredToken = Decoded<typeof StoredToken>;
 
-/** What a member publishes when it has started. Its peer URLs were set when it was added. */
+/** Attributes that a member publishes at startup. Peer URLs are set earlier, when the member is added. */
 export const MemberAttributes = message('roster.MemberAttributes', {
   ID: uint64(1),
   name: string(2),
@@ -311,17 +320,18 @@ export const MemberAttributes = message('roster.MemberAttributes', {
 });
 export type MemberAttributes = Decoded<typeof MemberAttributes>;
 
-/** What all members support. */
+/** The versions that all members support. */
 export const ClusterVersion = message('roster.ClusterVersion', {
-  /** The lowest version of etcd's API among the members: `3.7.0`. */
+  /** The lowest etcd API version among the members, e.g. `3.7.0`. */
   version: string(1),
-  /** The lowest release of Roster among the members: `0.2.0`; '' if one of them is older than that. */
+  /** The lowest Roster version among the members, e.g. `0.2.0`. Empty if any member is older than 0.2.0. */
   release: string(2),
 });
 export type ClusterVersion = Decoded<typeof ClusterVersion>;
 
 /**
- * Raises or clears an alarm. `automatic`: by the member itself, which cannot clear an alarm that was raised by hand.
+ * Raises or clears an alarm. `automatic` marks a change made by the member itself, which cannot clear a manually raised
+ * alarm.
  */
 export const AlarmChange = message('roster.AlarmChange', {
   action: enumeration(1, AlarmAction),
@@ -339,11 +349,13 @@ export const StoredAlarm = message('roster.StoredAlarm', {
 });
 export type StoredAlarm = Decoded<typeof StoredAlarm>;
 
-/** The version of etcd's API or the release of Roster to downgrade to: `3.6.0`, `0.1.0`; '' cancels the downgrade. */
+/**
+ * The etcd API version (`3.6.0`) or Roster version (`0.1.0`) to downgrade to. An empty string cancels the downgrade.
+ */
 export const DowngradeTarget = message('roster.DowngradeTarget', { version: string(1) });
 export type DowngradeTarget = Decoded<typeof DowngradeTarget>;
 
-/** The remaining time of a lease on the leader's clock; 0 for the full time. */
+/** A lease's remaining TTL as measured by the leader. 0 means the full TTL. */
 export const LeaseCheckpoint = message('roster.LeaseCheckpoint', { ID: int64(1), remaining_TTL: revision(2) });
 export type LeaseCheckpoint = Decoded<typeof LeaseCheckpoint>;
 export const LeaseCheckpointRequest = message('roster.LeaseCheckpointRequest', {
@@ -352,12 +364,12 @@ export const LeaseCheckpointRequest = message('roster.LeaseCheckpointRequest', {
 export type LeaseCheckpointRequest = Decoded<typeof LeaseCheckpointRequest>;
 
 /**
- * The content of a membership change, in its log entry. `id` matches the entry with its waiting caller. Exactly one
- * other field is set.
+ * Log entry payload for a membership change. `id` correlates the entry with the waiting caller. Exactly one other field
+ * is set.
  */
 export const MemberChange = message('roster.MemberChange', {
   id: uint64(1),
-  /** A new member with its id, as learner or voter. */
+  /** A learner or voter to add, including its ID. */
   add: oneof(
     'change',
     sub(2, () => Member),
@@ -376,12 +388,12 @@ export const StoredLease = message('roster.StoredLease', {
 });
 export type StoredLease = Decoded<typeof StoredLease>;
 
-/** The hard state of the Raft paper, figure 2: what must be on disk before messages are sent. */
+/** Raft's persistent state (figure 2 of the Raft paper), which must be on disk before any messages are sent. */
 export const HardState = message('roster.HardState', { term: counter(1), vote: uint64(2), commit: counter(3) });
 export type HardState = Decoded<typeof HardState> & {
   /**
-   * Set while this log replaces a damaged one and lacks its content (core/raft/refill.ts): a random number. In a hard
-   * state to write, absence means no change, and 0n that the refill is complete.
+   * A random number, set while this log is being refilled to replace a damaged log (core/raft/refill.ts). When writing
+   * a hard state, omit it to leave it unchanged, or pass 0n to mark the refill complete.
    */
   refilling?: bigint;
 };

@@ -1,20 +1,21 @@
 /**
- * The encoder's buffer. It is filled from the end to the start, so that the length of a nested message is known when it
- * must be written.
+ * The encoder's buffer. It is filled back to front so that a nested message's length is known by the time its length
+ * prefix is written.
  */
 import { assert } from '../util/assert.ts';
 import { allocateBytes, type ByteString, utf8Length, writeUtf8 } from '../util/bytes.ts';
 
-/** A larger scratch buffer is released after the message. */
+/** A scratch buffer that grows beyond this size is released once the message is encoded. */
 const SCRATCH_KEPT_BYTES = 1 << 20;
 const SCRATCH_BYTES = 1 << 16;
 
-/** For fewer bytes, a loop is faster than a call to `set`. */
+/** Up to this size, a loop is faster than calling `set`. */
 const SHORT_COPY_BYTES = 16;
 
 const TWO_32 = 2 ** 32;
 
-// A 64-bit integer as a bigint and as two halves: the only way to split a bigint without allocating others.
+// Views of one 64-bit integer as a bigint and as two 32-bit halves. This is the only way to split a bigint without
+// allocating.
 const whole = new BigUint64Array(1);
 const halves = new Uint32Array(whole.buffer);
 const LOW = new Uint8Array(new Uint32Array([1]).buffer)[0] === 1 ? 0 : 1;
@@ -33,20 +34,20 @@ export class BackwardWriter {
     this.#at = this.#bytes.length;
   }
 
-  /** A copy of the written bytes, after `headroom` bytes for the caller to fill. */
+  /** Returns a copy of the written bytes, preceded by `headroom` bytes for the caller to fill. */
   finish(headroom: number): Uint8Array {
     const result = allocateBytes(headroom + this.length);
     result.set(this.#bytes.subarray(this.#at), headroom);
     return result;
   }
 
-  /** The written bytes after `headroom` bytes for the caller to fill, valid until the next reset. */
+  /** Like `finish`, but returns a view that is valid only until the next reset. */
   lend(headroom: number): Uint8Array {
     this.#take(headroom);
     return this.#bytes.subarray(this.#at);
   }
 
-  /** An unsigned integer below 2^32. */
+  /** Writes an unsigned integer below 2^32. */
   uint32(value: number): void {
     if (value < 0x80) {
       this.#take(1);
@@ -65,7 +66,7 @@ export class BackwardWriter {
     bytes[at] = rest;
   }
 
-  /** A 64-bit integer as two unsigned halves. */
+  /** Writes a 64-bit integer given as two unsigned 32-bit halves. */
   uint64Halves(low: number, high: number): void {
     if (high === 0) {
       this.uint32(low);
@@ -90,7 +91,7 @@ export class BackwardWriter {
     }
   }
 
-  /** A safe integer as int64; negative ones take ten bytes. */
+  /** Writes a safe integer as an int64. Negative values take ten bytes. */
   integer(value: number): void {
     if (value >= 0 && value < TWO_32) {
       assert(value === Math.trunc(value), 'an integer field must hold an integer');
@@ -101,7 +102,7 @@ export class BackwardWriter {
     this.uint64Halves(value >>> 0, Math.floor(value / TWO_32) >>> 0);
   }
 
-  /** The low 64 bits of a bigint, signed or unsigned. */
+  /** Writes the low 64 bits of a signed or unsigned bigint. */
   big(value: bigint): void {
     whole[0] = value;
     this.uint64Halves(halves[LOW]!, halves[1 - LOW]!);
@@ -133,7 +134,7 @@ export class BackwardWriter {
     assert(seen < 0x100, 'a key must be a byte string');
   }
 
-  /** Writes text as UTF-8, and returns its length in bytes. */
+  /** Writes a string as UTF-8 and returns its length in bytes. */
   text(text: string): number {
     const size = utf8Length(text);
     this.#take(size);

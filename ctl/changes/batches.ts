@@ -1,6 +1,6 @@
 /**
- * Splits work into transactions that the store accepts, limited in operations and bytes. Learns both limits from
- * rejections, so the configuration of the servers need not be known.
+ * Splits work into transactions that fit the store's operation and size limits. Both limits are learned from
+ * rejections, so the caller does not need to know the server configuration.
  */
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import { type ByteString, fromByteString } from '../../core/util/bytes.ts';
@@ -10,15 +10,15 @@ import { humanBytes } from '../output/text.ts';
 
 export interface Sized {
   key: ByteString;
-  /** The size of the item in a request. */
+  /** The item's size within a request. */
   bytes: number;
-  /** Why the item is written, if that is not the same for all. A transaction has one reason. */
+  /** The reason for the write, if it varies between items. A transaction carries a single reason. */
   reason?: string | undefined;
 }
 
-/** Overhead of an operation besides keys and values. */
+/** Per-operation overhead, excluding keys and values. */
 export const OP_BYTES = 64;
-/** Limit on the size of a transaction. etcd's default is 1.5 MiB. */
+/** Maximum transaction size. etcd's default limit is 1.5 MiB. */
 export const BATCH_BYTES = 1024 * 1024;
 
 export class Batches<T extends Sized> {
@@ -30,20 +30,20 @@ export class Batches<T extends Sized> {
   readonly #send: (batch: readonly T[]) => Promise<void>;
   #failure: { error: unknown } | undefined;
 
-  /** `send` may reject with the store's error: a batch that is too large is halved and sent again. */
+  /** If `send` rejects because the store considers a batch too large, the batch is split in half and retried. */
   constructor(opsMax: number, atOnce: number, send: (batch: readonly T[]) => Promise<void>) {
     this.#opsMax = Math.max(opsMax, 1);
     this.#atOnce = atOnce;
     this.#send = send;
   }
 
-  /** Sends full batches and keeps the rest. Rejects when a batch has failed. */
+  /** Sends full batches and buffers the remainder. Rejects if any batch has failed. */
   async add(items: readonly T[]): Promise<void> {
     this.#waiting.push(...items);
     await this.#sendWaiting(false);
   }
 
-  /** Sends the rest, and waits for all responses. */
+  /** Sends the buffered items and waits for all responses. */
   async flush(): Promise<void> {
     await this.#sendWaiting(true);
     await Promise.all(this.#underWay);
@@ -71,7 +71,7 @@ export class Batches<T extends Sized> {
     if (this.#failure !== undefined) throw this.#failure.error;
   }
 
-  /** The end of the batch that begins at `at`. */
+  /** Returns the end index of the batch that starts at `start`. */
   #endOf(at: number): number {
     let bytes = 0;
     let end = at;

@@ -1,6 +1,6 @@
 /**
- * Formats changes for people: a sign, the key, the old and the new value, within the width of the screen. Of values
- * with several lines, only the differing lines are shown.
+ * Formats changes for display: a sign, the key, and the old and new values, fitted to the terminal width. For multiline
+ * values, only the lines that differ are shown.
  */
 
 import { utf8ToText } from '../../core/util/bytes.ts';
@@ -10,12 +10,12 @@ import { goQuote } from '../input/go-text.ts';
 import { keyJson, shortHexId, valueJson } from '../output/text.ts';
 import type { Change } from './changes.ts';
 
-/** Limit on the lines shown of each version. */
+/** Maximum number of lines shown for each side of a diff. */
 const LINES_MAX = 5;
-/** Bytes shown before the difference in a long value. */
+/** Bytes of context shown before the first difference in a long value. */
 const CONTEXT_BYTES = 12;
 
-/** `keysOnly`: without values, which may be secrets. */
+/** Set `keysOnly` to omit values, which may contain secrets. */
 export function changeLines(change: Change, width: number, keysOnly = false): string[] {
   const { key, before, after } = change;
   const head = cut(`${signOf(change)} ${shownKey(key)}`, width);
@@ -38,7 +38,7 @@ export function signOf({ before, after }: Change): '+' | '-' | '~' {
   return after === undefined ? '-' : '~';
 }
 
-/** A change as scripts read it. */
+/** Converts a change to its machine-readable form. */
 export function changeJson(change: Change, keysOnly = false): object {
   const { key, before, after } = change;
   const [from, to] = [before, after].map((pair) => (pair === undefined ? null : valueJson(pair.value)));
@@ -47,30 +47,30 @@ export function changeJson(change: Change, keysOnly = false): object {
 
 const leaseName = (id: bigint): string => (id === 0n ? 'none' : shortHexId(id));
 
-/** Quoted like in Go if it contains special characters. */
+/** Formats a key, with Go-style quoting if it contains special characters. */
 export function shownKey(key: string): string {
   const text = utf8ToText(Buffer.from(key, 'latin1')) ?? '';
   const quoted = goQuote(Buffer.from(key, 'latin1'));
   return quoted === `"${text}"` && text !== '' && !text.includes(' ') ? text : quoted;
 }
 
-/** A key as an argument of a suggested command. */
+/** Quotes a key for use as an argument in a suggested shell command. */
 export const shellKey = (key: string): string => shellWord(byteStringToText(key));
 
 function cut(text: string, width: number): string {
   return text.length <= width ? text : `${text.slice(0, Math.max(width - 3, 1))}...`;
 }
 
-/** The start of a value that fits into `width` characters, quoted. */
+/** Quotes a value and truncates it to `width` characters. */
 export function shownValue(value: Uint8Array, width: number): string {
-  // Only what fits is quoted.
+  // Quote only the prefix that could fit.
   const start = goQuote(wholeCharacters(value, width * 4));
   if (value.length <= width * 4 && start.length <= width) return start;
   const rest = `... (${value.length} bytes)`;
   return `${start.slice(0, Math.max(width - rest.length, 1))}${rest}`;
 }
 
-/** The first `bytes` bytes, or fewer to avoid cutting a UTF-8 character. */
+/** Returns the first `bytes` bytes, or fewer to avoid splitting a UTF-8 character. */
 function wholeCharacters(value: Uint8Array, bytes: number): Uint8Array {
   if (value.length <= bytes) return value;
   let end = bytes;
@@ -89,7 +89,7 @@ function valueLines(before: Uint8Array, after: Uint8Array, width: number): strin
   return from.length + to.length + 4 <= width ? [`${from} -> ${to}`] : [from, `-> ${to}`];
 }
 
-/** Long values from shortly before the first difference. */
+/** Shows two long values starting just before their first difference. */
 function differingParts(before: Uint8Array, after: Uint8Array, width: number): string[] {
   let start = 0;
   while (start < before.length && before[start] === after[start]) start++;
@@ -102,7 +102,7 @@ function differingParts(before: Uint8Array, after: Uint8Array, width: number): s
   ];
 }
 
-/** The lines between the common first and the common last ones. */
+/** Shows the lines that remain after trimming the common prefix and suffix. */
 function differingLines(old: readonly string[], now: readonly string[], width: number): string[] {
   let start = 0;
   while (start < old.length && start < now.length && old[start] === now[start]) start++;

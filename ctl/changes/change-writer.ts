@@ -1,6 +1,6 @@
 /**
- * Writes changes in transactions that compare first: a key that has changed since the plan was made is not overwritten.
- * Counts written and skipped keys.
+ * Writes changes in compare-and-swap transactions, so a key that was modified after the plan was made is never
+ * overwritten. Counts written and skipped keys.
  */
 import type { Client, RequestOp } from '../../client/index.ts';
 import { del, get, put, unchanged } from '../../client/kv/txn.ts';
@@ -9,10 +9,10 @@ import type { ByteString } from '../../core/util/bytes.ts';
 import { BATCH_BYTES, Batches, OP_BYTES, type Sized } from './batches.ts';
 import type { Change } from './changes.ts';
 
-/** Limit on the skipped keys that are named. */
+/** Maximum number of skipped keys to report by name. */
 const NAMED_MAX = 10;
 
-/** Changes concern different keys, so their order does not matter. */
+/** Each change affects a different key, so transactions can run in any order. */
 const TRANSACTIONS_AT_ONCE = 4;
 
 type Item = Sized & { change: Change };
@@ -26,11 +26,11 @@ interface Written {
 export class ChangeWriter {
   written = 0;
   transactions = 0;
-  /** Keys skipped because another client has changed them. */
+  /** Number of keys skipped because another client modified them. */
   overtaken = 0;
-  /** The first few of them. */
+  /** The first few conflicting keys. */
   readonly overtakenKeys: ByteString[] = [];
-  /** Keys skipped because their lease has ended. */
+  /** Number of keys skipped because their lease no longer exists. */
   leaseEnded = 0;
   readonly #client: Client;
   readonly #call: { signal: AbortSignal };
@@ -39,7 +39,7 @@ export class ChangeWriter {
   readonly #batches: Batches<Item>;
   #whole = false;
 
-  /** `alongside` returns a further operation for the transaction of a change. */
+  /** `extraOp` returns an additional operation to run in the same transaction as a change. */
   constructor(
     client: Client,
     call: { signal: AbortSignal },
@@ -54,14 +54,14 @@ export class ChangeWriter {
     this.#batches = new Batches(this.#changesMax, transactionsAtOnce, (batch) => this.#send(batch));
   }
 
-  /** Whether a transaction is written completely or not at all. */
+  /** Whether the changes are written all-or-nothing. */
   get whole(): boolean {
     return this.#whole;
   }
 
   /**
-   * Makes `changes`, which are all that will be written, one transaction that is written completely or not at all.
-   * Returns false if they are too many or too large for that.
+   * Switches to a single all-or-nothing transaction. `changes` must be the complete set of changes to write. Returns
+   * false if they exceed the operation or size limit.
    */
   joinAll(changes: readonly Change[]): boolean {
     const bytes = changes.reduce((sum, change) => sum + this.#bytesOf(change), 0);
@@ -73,7 +73,7 @@ export class ChangeWriter {
     const items = changes.map((change) => {
       return { key: change.key, change, bytes: this.#bytesOf(change), reason: change.after?.reason };
     });
-    // Those with the same reason can share a transaction.
+    // Group by reason, because only changes with the same reason can share a transaction.
     await this.#batches.add(items.sort(({ reason: a = '' }, { reason: b = '' }) => (a < b ? -1 : a > b ? 1 : 0)));
   }
 
@@ -83,7 +83,7 @@ export class ChangeWriter {
     return times * (key.length + OP_BYTES) + (after?.value.length ?? 0);
   }
 
-  /** Must be called at the end: writes everything that is pending. */
+  /** Flushes all pending changes. Must be called after the last write. */
   async finish(): Promise<void> {
     await this.#batches.flush();
   }
@@ -91,7 +91,7 @@ export class ChangeWriter {
   /** Rejects if the store would reject any of the changes. Writes nothing. */
   async validate(steps: Steps): Promise<void> {
     const batches = new Batches<Item>(this.#changesMax, TRANSACTIONS_AT_ONCE, async (batch) => {
-      // The store checks both branches, and without conditions this one never runs.
+      // The store validates both branches, but the failure branch never runs when there are no comparisons.
       const failure = batch.flatMap(({ change }) => [toOperation(change), ...this.#along(change)]);
       await this.#client.txn({ failure }, this.#call);
     });
@@ -116,7 +116,7 @@ export class ChangeWriter {
     }
   }
 
-  /** Returns the keys that have changed; none if all was written. Undefined if a lease no longer exists. */
+  /** Returns the conflicting keys (empty if the write succeeded), or undefined if a lease no longer exists. */
   async #attempt(changes: readonly Change[]): Promise<Set<ByteString> | undefined> {
     const request = {
       compare: changes.map(({ key, before }) => unchanged({ key }, before?.mod_revision ?? 0)),

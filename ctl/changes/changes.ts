@@ -1,38 +1,38 @@
 /**
- * Computes the changes that turn the content of a store into the wanted pairs. Reads two sorted sources side by side,
- * so that neither must fit into memory.
+ * Computes the changes that bring a store to the desired state. Merges two sorted streams, so neither has to fit in
+ * memory.
  */
 import type { KeyValue } from '../../client/index.ts';
 import { type ByteString, bytesEqual } from '../../core/util/bytes.ts';
 
-/** A wanted pair. */
+/** The desired state of one key. */
 export interface Wanted {
   key: ByteString;
   value: Uint8Array;
-  /** 0 for none. Undefined to keep the key's current lease. */
+  /** Lease ID: 0 for no lease, or undefined to keep the key's current lease. */
   lease: bigint | undefined;
-  /** Leave the key as it is. */
+  /** Leave the key unchanged. */
   untouched?: boolean;
-  /** Why it is written, if that is not the same for all. */
+  /** The reason for the write, if it varies between keys. */
   reason?: string;
 }
 
 export interface Change {
   key: ByteString;
-  /** The current pair; undefined if the key does not exist. */
+  /** The current key-value pair, or undefined if the key does not exist. */
   before: KeyValue | undefined;
   /** Undefined to delete the key. */
   after: Wanted | undefined;
 }
 
-/** A part of the comparison. */
+/** One batch of comparison results. */
 export interface Step {
   changes: Change[];
   /** The number of keys that need no change. */
   unchanged: number;
 }
 
-/** Iterates over pages of items in the order of their keys. */
+/** Iterates over paginated items in key order. */
 class Cursor<T extends { key: ByteString }> {
   readonly #pages: AsyncIterator<readonly T[]>;
   #page: readonly T[] = [];
@@ -43,7 +43,7 @@ class Cursor<T extends { key: ByteString }> {
     this.#pages = pages[Symbol.asyncIterator]();
   }
 
-  /** The current item; undefined at the end, or if `load` must be called first. */
+  /** The current item. Undefined if the source is exhausted or `load` must be called first. */
   get item(): T | undefined {
     return this.#page[this.#at];
   }
@@ -52,7 +52,7 @@ class Cursor<T extends { key: ByteString }> {
     this.#at++;
   }
 
-  /** Loads the next page if this one is used up. */
+  /** Loads the next page if the current page is exhausted. */
   async load(): Promise<void> {
     while (this.#at >= this.#page.length && !this.#ended) {
       const { value, done } = await this.#pages.next();
@@ -72,7 +72,7 @@ export interface Met<A, B> {
   b: B | undefined;
 }
 
-/** Pairs up the items of two sorted sources by key. Yields one array per page read. */
+/** Joins two sorted sources by key, keeping unmatched items from both. Yields one array per page read. */
 export async function* sideBySide<A extends { key: ByteString }, B extends { key: ByteString }>(
   left: AsyncIterable<readonly A[]>,
   right: AsyncIterable<readonly B[]>,
@@ -89,7 +89,7 @@ export async function* sideBySide<A extends { key: ByteString }, B extends { key
       for (;;) {
         const a = as.item;
         const b = bs.item;
-        // Only a source that has really ended counts as past all keys, not one at the end of a page.
+        // Only an exhausted source sorts after all keys. A source at the end of a page must load its next page first.
         if ((a === undefined && !aEnded) || (b === undefined && !bEnded) || (a === undefined && b === undefined)) break;
         const first = b === undefined || (a !== undefined && a.key <= b.key);
         const second = a === undefined || (b !== undefined && b.key <= a.key);
@@ -105,7 +105,7 @@ export async function* sideBySide<A extends { key: ByteString }, B extends { key
   }
 }
 
-/** The change from `before` to the wanted pair; undefined if they are equal. */
+/** Returns the change from `before` to `after`, or undefined if they are equal. */
 export function changeOf(before: KeyValue | undefined, after: Wanted | undefined): Change | undefined {
   if (after === undefined) return before === undefined ? undefined : { key: before.key, before, after };
   if (before !== undefined) {
@@ -116,7 +116,8 @@ export function changeOf(before: KeyValue | undefined, after: Wanted | undefined
 }
 
 /**
- * The differences between wanted and existing pairs, both in key order. Existing keys that are not wanted are deleted.
+ * Diffs the desired entries against the current ones. Both must be sorted by key. Existing keys with no desired entry
+ * become deletes.
  */
 export async function* changesBetween(
   wanted: AsyncIterable<readonly Wanted[]>,

@@ -1,4 +1,4 @@
-/** Changes that a command does not make, because they would undo what somebody else has done. */
+/** Conflicts: changes that a command skips because they would overwrite another client's changes. */
 import type { Context } from '../context/context.ts';
 import { changeLines } from './change-text.ts';
 import type { Change } from './changes.ts';

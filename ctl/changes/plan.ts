@@ -1,6 +1,6 @@
 /**
- * Shows what a command would change, asks for confirmation, and carries it out, with progress and totals. If there are
- * too many changes to keep, they are computed twice, so that even a million changes need little memory.
+ * Shows what a command would change, asks for confirmation, then applies the changes and reports progress and totals.
+ * Plans that are too large to cache are computed twice, so even a million changes need little memory.
  */
 import { CommandError, type Context } from '../context/context.ts';
 import { confirm } from '../input/prompt.ts';
@@ -33,11 +33,11 @@ export interface ShowFlags {
   keysOnly?: boolean;
 }
 
-/** Limit on the memory of changes kept for writing, in bytes of keys and values. */
+/** Memory limit for changes cached between planning and writing, in bytes of keys and values. */
 const KEPT_BYTES_MAX = 16 * 1024 * 1024;
 
 interface Totals {
-  /** All changes, if they fit into the limit. */
+  /** All changes, or undefined if they exceed the cache limit. */
   kept: Change[] | undefined;
   created: number;
   changed: number;
@@ -45,16 +45,16 @@ interface Totals {
   unchanged: number;
 }
 
-/** Limit on the changes shown without --all. */
+/** Maximum number of changes shown without --all. */
 const SHOWN_MAX = 50;
 const WIDTH = 80;
-/** Exit code of --plan if there would be changes. */
+/** Exit code for --plan when there are pending changes. */
 export const DIFFERS = 2;
 
 export const plural = (count: number, noun: string): string =>
   `${count.toLocaleString('en-US')} ${noun}${count === 1 ? '' : 's'}`;
 
-/** Shows the plan and carries it out, unless there is nothing to do or the user declines. */
+/** Shows and applies the plan, unless there is nothing to do or the user declines. */
 export async function carryOut(context: Context, plan: Plan, flags: PlanFlags): Promise<void> {
   const totals = await showPlan(context, plan, flags);
   const { created, changed, deleted } = totals;
@@ -96,10 +96,10 @@ async function agreed(context: Context, changes: number): Promise<boolean> {
   throw failure;
 }
 
-/** The width of the screen, in characters. */
+/** Returns the terminal width in columns. */
 export const widthOf = ({ io }: Context): number => (io.stdout as { columns?: number }).columns ?? WIDTH;
 
-/** Prints the changes and their number. Without `all`, only the first ones. */
+/** Prints the changes and a summary. The list is truncated unless `all` is set. */
 export async function showPlan(context: Context, plan: Plan, { all, keysOnly }: ShowFlags): Promise<Totals> {
   const width = widthOf(context);
   const bar = new ProgressBar(context.io.stderr, 'comparing');
@@ -134,7 +134,7 @@ export async function showPlan(context: Context, plan: Plan, { all, keysOnly }: 
   return totals;
 }
 
-/** Writes `total` changes and reports the result. Throws a CommandError if some were left out. */
+/** Writes `total` changes and reports the result. Throws a CommandError if any were skipped because of conflicts. */
 export async function writeChanges(context: Context, steps: Steps, writer: ChangeWriter, total: number): Promise<void> {
   const bar = new ProgressBar(context.io.stderr, 'writing');
   try {

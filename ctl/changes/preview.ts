@@ -1,7 +1,10 @@
 import { isDenial } from '../../client/kv/denial.ts';
 import type { Context } from '../context/context.ts';
 
-/** Awaits the cluster's validation of planned writes. A user with read access may still preview them. */
+/**
+ * Waits for the cluster to validate the planned writes. Permission errors become warnings, so read-only users can still
+ * preview a plan.
+ */
 export async function warnIfDenied(context: Context, validation: Promise<unknown>): Promise<void> {
   await validation.catch((error: unknown) => {
     if (!isDenial(error)) throw error;

@@ -1,4 +1,4 @@
-/** version, options and completion. These commands need no server. */
+/** The `version`, `options` and `completion` commands, which work without a server. */
 import type { Command } from 'commander';
 import { ROSTER_COMMIT, ROSTER_VERSION } from '../../server/config/version.ts';
 import { CommandError, type Context, Exit } from '../context/context.ts';

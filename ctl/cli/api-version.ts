@@ -1,6 +1,6 @@
 /**
- * Decides whether a command line means etcdctl's API 2 or 3: by --api, else ETCDCTL_API, else 3. A command that exists
- * in only one of them needs neither.
+ * Selects etcdctl API version 2 or 3 for a command line, from --api, then ETCDCTL_API, defaulting to 3. A command that
+ * exists in only one version needs neither setting.
  */
 import { similarNames } from '../../core/util/similar-names.ts';
 import { CommandError, Exit, type Io } from '../context/context.ts';
@@ -11,7 +11,7 @@ import { unknownText } from './unknown.ts';
 
 const GROUPS: Readonly<Record<Generation, readonly Group[]>> = { 2: version2, 3: [...version3, ...beyond] };
 
-/** Global flags whose value is the next word. */
+/** Global flags that take the next argument as their value. */
 const VALUED = new Set(
   (
     '--endpoints -w --write-out --dial-timeout --command-timeout --keepalive-time --keepalive-timeout ' +
@@ -21,7 +21,7 @@ const VALUED = new Set(
   ).split(' '),
 );
 
-/** Flags of v2 commands that have the name of a newer one. */
+/** Flags that identify a v2 command whose name is shared with a newer command. */
 const OLDER_FLAGS: Readonly<Record<string, RegExp>> = {
   import: /^--snap(?:=|$)/,
   backup: /^--(?:data-dir|backup-dir|with-v3)(?:=|$)/,
@@ -36,7 +36,7 @@ export function chosen(line: readonly string[], env: Io['env']): Choice {
     args.splice(at, 1);
     args.push('--help');
   }
-  // As `roster --version`.
+  // Accept --version for consistency with `roster --version`.
   const asked = args.indexOf('--version');
   if (args[at] === undefined && asked !== -1) return chosen(args.with(asked, 'version'), env);
   const word = args[at];
@@ -45,7 +45,7 @@ export function chosen(line: readonly string[], env: Io['env']): Choice {
   }
   let found = lookUp(word, wanted);
   if (found === undefined) throw unknown(word, wanted, args[at - 1]);
-  // With these flags, it is the v2 command, which had the name first.
+  // These flags select the v2 command of the same name, which predates the newer command.
   const older = OLDER_FLAGS[found.name];
   if (older !== undefined && args.some((arg) => older.test(arg))) found = { ...found, generation: 2 };
   args[at] = found.name;
@@ -85,7 +85,7 @@ function lookUp(word: string, wanted: Generation): { generation: Generation; nam
   return undefined;
 }
 
-/** etcdctl's exit codes for this error: 1 with API 3, 3 with API 2. `before` is the preceding word. */
+/** Uses etcdctl's exit codes: 1 for API 3, and 3 for API 2. `previous` is the preceding argument. */
 function unknown(word: string, wanted: Generation, before: string | undefined): CommandError {
   const code = wanted === 2 ? Exit.INVALID_INPUT : Exit.ERROR;
   // The value of a misspelled flag looks like a command.

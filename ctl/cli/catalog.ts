@@ -1,10 +1,10 @@
 /**
- * All commands with their description and module, so that a command line loads only the file it needs, and help loads
- * none. `load` returns the function that adds a group's commands with their flags to the program.
+ * Catalog of all commands with their descriptions and modules. Each invocation loads only the module it needs, and
+ * top-level help loads none. `load` returns a function that registers the group's commands and flags.
  */
 import type { Group } from './command-group.ts';
 
-/** Commands of etcdctl (API 3) and etcdutl. */
+/** Commands compatible with etcdctl (API 3) and etcdutl. */
 export const version3: readonly Group[] = [
   {
     commands: {
@@ -92,7 +92,7 @@ export const version3: readonly Group[] = [
   },
 ];
 
-/** Commands that etcdctl does not have. */
+/** Roster-specific commands with no etcdctl equivalent. */
 export const beyond: readonly Group[] = [
   {
     commands: { history: 'Shows the change history of a key or prefix' },
@@ -154,7 +154,7 @@ export const beyond: readonly Group[] = [
   },
 ];
 
-/** Commands of etcdctl with ETCDCTL_API=2. */
+/** Commands compatible with etcdctl under ETCDCTL_API=2. */
 export const version2: readonly Group[] = [
   {
     commands: {
@@ -203,5 +203,5 @@ export const version2: readonly Group[] = [
 
 export const namesOf = (groups: readonly Group[]): string[] => groups.flatMap(({ commands }) => Object.keys(commands));
 
-/** The commands of API 3, then those of API 2. */
+/** Returns the command groups for API 3 and API 2, in that order. */
 export const listApis = (): (readonly Group[])[] => [[...version3, ...beyond], version2];

@@ -4,9 +4,9 @@ import type { Context } from '../context/context.ts';
 export interface Group {
   commands: Readonly<Record<string, string>>;
   load: () => Promise<(program: Command, context: Context) => void>;
-  /** Does not use gRPC. */
+  /** Set if the commands do not use gRPC. */
   offline?: boolean;
-  /** Exit code of all errors, if the usual ones have another meaning in these commands. */
+  /** Exit code for all errors, for commands in which the usual codes have a different meaning. */
   failure?: number;
 }
 
@@ -14,10 +14,10 @@ export type Generation = 2 | 3;
 
 export interface Choice {
   generation: Generation;
-  /** The commands of this API. */
+  /** The command groups for the selected API version. */
   groups: readonly Group[];
-  /** The full name of the command; undefined if there is none. */
+  /** The full command name, or undefined if no command was given. */
   name: string | undefined;
-  /** The command line without --api, and with the full name of the command. */
+  /** The arguments with --api removed and the command name expanded. */
   args: string[];
 }

@@ -1,17 +1,20 @@
-/** Formats completion scripts for bash, zsh and fish, which contain all commands and flags and need no server. */
+/**
+ * Generates completion scripts for bash, zsh and fish. The scripts embed all commands and flags, so they work without a
+ * server.
+ */
 
 export const SHELLS = ['bash', 'zsh', 'fish'] as const;
 export type Shell = (typeof SHELLS)[number];
 
-/** A position on the command line, and the words that may follow. */
+/** A command path and the subcommands and flags that may follow it. */
 export interface Place {
-  /** The commands up to here, separated by spaces; '' at the start. */
+  /** The space-separated command path, or an empty string for the root. */
   path: string;
   words: { word: string; text: string }[];
   flags: { word: string; text: string }[];
 }
 
-/** The flags of the first place are offered everywhere. */
+/** The first node's flags are global and are offered after every command. */
 export function completionScript(shell: Shell, program: string, places: readonly Place[]): string {
   if (shell === 'fish') return fish(program, places);
   return shell === 'bash' ? bash(program, places) : zsh(program, places);
@@ -23,7 +26,7 @@ function cases(places: readonly Place[], variable: string): string {
   return places.map((place) => `    '${place.path}') ${variable}='${wordsOf(place)}' ;;`).join('\n');
 }
 
-/** Shell code that collects the commands before the word being completed into `path`. */
+/** Renders shell code that collects the commands preceding the current word into `path`. */
 const pathLoop = (first: string, last: string, array: string, path: string) => `  local ${path}='' next word
   local i
   for ((i = ${first}; i < ${last}; i++)); do
@@ -52,7 +55,7 @@ complete -o default -F _${program} ${program}
 `;
 }
 
-/** In zsh, `path` and `words` are reserved. */
+/** Uses different variable names than the bash script, because zsh reserves `path` and `words`. */
 function zsh(program: string, places: readonly Place[]): string {
   return `#compdef ${program}
 # zsh completion for ${program}

@@ -1,4 +1,4 @@
-/** Collects all commands, subcommands and flags of rosterctl for its completion scripts. */
+/** Collects all rosterctl commands, subcommands and flags for the completion scripts. */
 import type { Command } from 'commander';
 import type { Context } from '../context/context.ts';
 import type { Group } from './command-group.ts';
@@ -9,7 +9,7 @@ export async function completion(shell: Shell, context: Context, apis: readonly 
   return completionScript(shell, 'rosterctl', await placesOf(context, apis));
 }
 
-/** Covers both APIs: for a name with two meanings, the flags of both are offered. */
+/** Covers both API versions. A command that exists in both is offered the flags of both. */
 async function placesOf(context: Context, apis: readonly (readonly Group[])[]): Promise<Place[]> {
   const places = new Map<string, Place>();
   for (const groups of apis) collect(await fullProgram(groups, context), '', places);

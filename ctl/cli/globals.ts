@@ -1,4 +1,7 @@
-/** The global flags of the v3 commands. Each can also be set as a variable ETCDCTL_<NAME>; a flag takes precedence. */
+/**
+ * Global flags for the v3 commands. Each can also be set with an ETCDCTL_<NAME> environment variable; the flag takes
+ * precedence.
+ */
 import { type Command, Option } from 'commander';
 import { parseBooleanVariable } from '../../lib/flags/boolean.ts';
 import { DEFAULT_ENDPOINT, splitEndpoints } from '../../lib/flags/connection.ts';
@@ -38,7 +41,7 @@ interface Flags {
   message: string;
 }
 
-/** The flags in the order of `rosterctl options`. */
+/** Creates the global options in the order that `rosterctl options` lists them. */
 export function globalOptions(): Option[] {
   const text = (flags: string, description: string, value = '') => new Option(flags, description).default(value);
   return [
@@ -73,7 +76,7 @@ export function globalOptions(): Option[] {
   ];
 }
 
-/** Rejects with a CommandError when a flag or variable is invalid. */
+/** Rejects with a CommandError if a flag or environment variable is invalid. */
 export async function readGlobals(program: Command, io: Io, action = program): Promise<Globals> {
   const flags = withVariables(program, io);
   const endpoints = await endpointsOf(flags);

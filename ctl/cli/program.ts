@@ -1,6 +1,6 @@
 /**
- * The commander program for one command line: global flags, the group with the given command in full, and only the
- * names of all others. Also formats the help.
+ * Builds the commander program for one invocation: the global flags, the fully loaded group for the selected command,
+ * and name-only stubs for all other commands. Also formats the help output.
  */
 import { Command } from 'commander';
 import type { Context } from '../context/context.ts';
@@ -11,7 +11,7 @@ import { globalOptions, readGlobals } from './globals.ts';
 
 export interface Program {
   program: Command;
-  /** The arguments for commander. */
+  /** The normalized arguments to pass to commander. */
   parsable: string[];
 }
 
@@ -27,12 +27,12 @@ export async function programOf(choice: Choice, context: Context): Promise<Progr
   return { program, parsable: normalised(program, choice.args) };
 }
 
-/** The group of the given command; undefined if there is none. */
+/** Returns the selected command's group, or undefined if no command was given. */
 export function groupOf({ groups, name }: Choice): Group | undefined {
   return groups.find(({ commands }) => name !== undefined && name in commands);
 }
 
-/** All commands in full, for the completion scripts. */
+/** Builds a program with every command loaded, for the completion scripts. */
 export async function fullProgram(groups: readonly Group[], context: Context): Promise<Command> {
   const program = bareProgram(context);
   for (const option of globalOptions()) program.addOption(option);
@@ -48,7 +48,7 @@ function bareProgram({ io }: Context): Command {
     .configureHelp({ showGlobalOptions: false })
     .configureOutput({
       writeOut: (text) => io.stdout.write(text),
-      // Prints only the help of a group without a command; run.ts reports errors.
+      // Print only the help for a group invoked without a subcommand; run.ts reports errors.
       writeErr: (text) => {
         if (!text.startsWith('error:')) io.stdout.write(text);
       },
@@ -70,7 +70,7 @@ async function addGlobals(program: Command, context: Context, choice: Choice, gr
   });
 }
 
-/** Only added below the list of all commands. */
+/** Subcommand help gets only the hint about global flags; top-level help also gets examples. */
 function topHelp({ command }: { command: Command }): string {
   if (command.parent !== null) return '\nRun "rosterctl options" to list the global flags.';
   return `

@@ -1,6 +1,6 @@
 /**
- * rosterctl as a function: takes arguments and streams, returns the exit code. Does not touch the process; main.ts
- * does.
+ * Runs rosterctl as a function that takes arguments and streams and returns the exit code. Process-level side effects
+ * are left to main.ts.
  */
 import { CommanderError } from 'commander';
 import { RosterError } from '../../core/errors.ts';
@@ -10,7 +10,7 @@ import type { Choice, Generation } from './command-group.ts';
 import { groupOf, type Program, programOf } from './program.ts';
 import { usageText } from './unknown.ts';
 
-/** Runs one command line, given without node and script. */
+/** Runs one command line. `args` excludes the node executable and script path. */
 export async function run(args: readonly string[], io: Io): Promise<number> {
   const dashes = args.indexOf('--');
   const context = new Context(io, dashes === -1 ? undefined : args.slice(dashes + 1));
@@ -34,7 +34,7 @@ export async function run(args: readonly string[], io: Io): Promise<number> {
 }
 
 function usageCodeOf(error: CommanderError, context: Context, { program, parsable }: Program): number {
-  // A command group without a command prints its help.
+  // A command group invoked without a subcommand prints its help.
   if (error.code === 'commander.help' || error.exitCode === 0) return Exit.OK;
   context.warn(`Error: ${usageText(error, program, parsable)}`);
   return Exit.ERROR;
@@ -51,6 +51,6 @@ function exitCodeOf(error: unknown, context: Context, generation: Generation): n
   if (!(error instanceof RosterError)) throw error;
   context.warn(`Error: ${error.message}`);
   context.hint(error);
-  // In etcdctl, a failed login prevents the client from being created.
+  // Match etcdctl, where an authentication failure occurs while creating the client and counts as a connection error.
   return error.code === 'AuthFailed' ? Exit.BAD_CONNECTION : Exit.ERROR;
 }

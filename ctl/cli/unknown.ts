@@ -2,14 +2,14 @@
 import type { Command, CommanderError } from 'commander';
 import { similarNames } from '../../core/util/similar-names.ts';
 
-/** `complaint` names `word`; `usage` is the command whose help lists the alternatives. */
+/** Appends suggestions for `word` to `message`. `usage` is the command whose help lists the valid choices. */
 export function unknownText(complaint: string, word: string, known: Iterable<string>, usage: string): string {
   const names = similarNames(word, known);
   const guess = names.length === 0 ? '' : `\n\nDid you mean this?\n${names.map((name) => `\t${name}\n`).join('')}`;
   return `${complaint}${guess}\nRun '${usage} --help' for usage.`;
 }
 
-/** Commands that users of other programs expect, and what does it here. */
+/** Maps `config` subcommands that users may expect from other tools to their rosterctl equivalents. */
 const ELSEWHERE: Readonly<Record<string, string>> = {
   rollback: 'config rollback',
   revert: 'config rollback',
@@ -25,7 +25,7 @@ const ELSEWHERE: Readonly<Record<string, string>> = {
   list: 'config status',
 };
 
-/** The message for an error of commander. `args` is the command line that it has parsed. */
+/** Formats a commander error. `args` is the command line that commander parsed. */
 export function usageText({ code, message }: CommanderError, program: Command, args: readonly string[]): string {
   const path = commandsIn(program, args);
   const command = path.at(-1)!;

@@ -1,4 +1,4 @@
-/** Turns connection settings into client options, with rosterctl's exit codes and password prompt. */
+/** Converts connection settings to client options, using rosterctl's exit codes and password prompt. */
 import type { Credentials } from '../../client/transport/login.ts';
 import type { TlsOptions } from '../../client/transport/tls.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
@@ -13,14 +13,14 @@ import {
 import { messageOf } from '../../lib/host/log.ts';
 import { CommandError, Exit, type Io } from '../context/context.ts';
 
-/** Asks `question` on the terminal if the user has no password. */
+/** Prompts on the terminal with `question` if no password was provided. */
 export async function readCredentials(io: Io, settings: LoginSettings, question: string): Promise<Credentials> {
   const login = asCommandError(() => chooseLogin(settings));
   if (login.kind === 'password-missing') return readUserAndPassword(io, login.user, question);
   return asCommandError(() => loadCredentials(login));
 }
 
-/** Splits `NAME:PASSWORD`, and asks `question` if there is no password. */
+/** Splits `NAME:PASSWORD`, prompting with `question` if the password is omitted. */
 export async function readUserAndPassword(
   io: Io,
   text: string,
@@ -32,7 +32,7 @@ export async function readUserAndPassword(
   return { user: text, password: await askSecret(io, question) };
 }
 
-/** `prefix` begins the names of the flags, as in `--dest-cert`. */
+/** `prefix` is prepended to the flag names in error messages, as in `--dest-cert`. */
 export function readTls(settings: ConnectionSettings, { prefix = '', forceTls = false } = {}): TlsOptions | undefined {
   const labels = { ca: `--${prefix}cacert`, cert: `--${prefix}cert`, key: `--${prefix}key` };
   return asCommandError(() => loadTls(settings, { labels, forceTls }));

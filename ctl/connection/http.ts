@@ -1,13 +1,16 @@
-/** Plain HTTP requests to an endpoint, for metrics, health and the time. */
+/** Plain HTTP requests to an endpoint for metrics, health and server time. */
 import { type HttpResponse, httpGet } from '../../client/transport/http-get.ts';
 import type { Context } from '../context/context.ts';
 
-/** The body of a 200 response. Rejects with an Error that describes any other response. */
+/** Returns the body of a 200 response. Rejects with a descriptive Error for any other response. */
 export async function getText(context: Context, endpoint: string, path: string): Promise<string> {
   return (await get(context, endpoint, path)).text;
 }
 
-/** The server's time (epoch, ms, in whole seconds); undefined if the response has none. */
+/**
+ * Returns the server time in epoch milliseconds (one-second resolution), or undefined if the response has no valid Date
+ * header.
+ */
 export async function getDate(context: Context, endpoint: string, path: string): Promise<number | undefined> {
   const { date } = (await get(context, endpoint, path)).headers;
   const ms = Date.parse(date ?? '');

@@ -1,4 +1,4 @@
-/** Reports the freshness of a command that runs for days: on standard error, and with `--listen` over HTTP. */
+/** Reports the freshness of a long-running command on standard error and, with `--listen`, over HTTP. */
 import { FreshnessTracker } from '../../client/mirror/freshness.ts';
 import { describeFreshness, formatFreshnessMetrics, reportHealth } from '../../client/mirror/report.ts';
 import { messageOf } from '../../lib/host/log.ts';

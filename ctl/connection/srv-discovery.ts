@@ -1,8 +1,11 @@
-/** Finds endpoints through the SRV records of a domain, like etcd's clients. */
+/** Discovers endpoints from a domain's SRV records, as etcd clients do. */
 import { resolveSrv } from 'node:dns/promises';
 import { CommandError } from '../context/context.ts';
 
-/** The URLs of the servers, those with TLS first; only those unless `insecure`. Rejects when there are none. */
+/**
+ * Returns the server URLs, with TLS URLs first. Non-TLS URLs are included only if `insecure` is set. Rejects if none
+ * are found.
+ */
 export async function discovered(domain: string, name: string, insecure: boolean): Promise<string[]> {
   const suffix = name === '' ? '' : `-${name}`;
   const [secure, plain] = await Promise.all([

@@ -1,7 +1,4 @@
-/**
- * What every command uses: streams, global flags, exit codes and one client, whose module is loaded only when a command
- * needs it.
- */
+/** Shared command context: streams, global flags, exit codes and a client whose module is loaded on demand. */
 import type { Readable, Writable } from 'node:stream';
 import type { Client, TlsOptions } from '../../client/index.ts';
 import type { ConnectionOptions } from '../../client/transport/endpoint.ts';
@@ -24,12 +21,13 @@ export const Exit = {
 } as const;
 
 /**
- * Ends the command with `Error: <message>` on stderr and this exit code. Without a message, nothing more is printed.
+ * Terminates the command with `exitCode` and prints `Error: <message>` to stderr. An empty message prints no error
+ * line.
  */
 export class CommandError extends Error {
   override name = 'CommandError';
   readonly exitCode: number;
-  /** What the user can do about it. */
+  /** A suggested fix to show the user. */
   hint: string | undefined;
 
   constructor(message: string, exitCode: number = Exit.ERROR) {
@@ -38,25 +36,29 @@ export class CommandError extends Error {
   }
 }
 
-/** Like CommandError, without the prefix `Error:`, as etcdctl's v2 commands report errors about users and members. */
+/**
+ * A CommandError printed without the `Error:` prefix, matching how etcdctl's v2 commands report user and member errors.
+ */
 export class PlainError extends CommandError {
   override name = 'PlainError';
 }
 
-/** Ends a command that has printed its errors itself: prints only the hint for `last`. */
+/**
+ * Creates the error for a command that has already printed its own errors. Only the hint for `lastError` is printed.
+ */
 export function toldAlready(last: Error): CommandError {
   const error = new CommandError('');
   error.cause = last;
   return error;
 }
 
-/** The environment of a command; tests replace it. */
+/** A command's process environment, injected so that tests can replace it. */
 export interface Io {
   stdin: Readable;
   stdout: Writable;
   stderr: Writable;
   env: Readonly<Record<string, string | undefined>>;
-  /** Fires when the user interrupts the command. */
+  /** Aborted when the user interrupts the command. */
   signal: AbortSignal;
 }
 
@@ -71,27 +73,29 @@ export interface Globals {
   tls: TlsOptions | undefined;
   credentials: Credentials;
   connection: ConnectionOptions;
-  /** The name given with writes; the client's default if undefined. */
+  /** The author recorded with writes, or undefined for the client's default. */
   author: string | undefined;
-  /** Why the user writes; '' if not given. */
+  /** The user's reason for the change, or empty if none was given. */
   message: string;
 }
 
-/** Settings of an additional client that differ from the global flags. */
+/** Overrides of the global flags for an additional client. */
 export interface ClientChoice {
   endpoints?: readonly string[];
   tls?: TlsOptions | undefined;
   credentials?: Credentials;
 }
 
-/** Characters of a reason that a command gives itself: at most 4 bytes each, within the store's 512. */
+/** Maximum length of a generated reason, in characters. At up to 4 bytes each, this fits the store's 512-byte limit. */
 const REASON_MAX = 128;
 
 export class Context {
   readonly io: Io;
   /** Arguments after `--`; undefined when there is no `--`. */
   readonly afterDashes: readonly string[] | undefined;
-  /** The exit code of a command that ends normally although the user interrupted it. */
+  /**
+   * Explicit exit code for a command that returns normally. Takes precedence even if the user interrupted the command.
+   */
   exitCode: number | undefined;
   #globals: Globals | undefined;
   #Client: typeof Client | undefined;
@@ -113,7 +117,10 @@ export class Context {
     this.#globals = globals;
   }
 
-  /** Must be called before `client` and `clientOf`: loading the gRPC package takes a while. */
+  /**
+   * Must be called before `client` or `createClient`. The client is loaded lazily because the gRPC package is slow to
+   * import.
+   */
   async loadClient(): Promise<void> {
     this.#Client = (await import('../../client/etcd/client.ts')).Client;
   }
@@ -123,7 +130,7 @@ export class Context {
     return this.#client;
   }
 
-  /** An additional client, which the caller must close. */
+  /** Creates an additional client, which the caller must close. */
   clientOf(choice: ClientChoice = {}): Client {
     assert(this.#Client !== undefined, 'the client is loaded before a command runs');
     const {
@@ -147,19 +154,19 @@ export class Context {
     });
   }
 
-  /** Options for calls: aborts them when the user interrupts the command, and says why it writes. */
+  /** Per-call options: a signal that aborts on user interrupt, and the reason to record with writes. */
   get call(): { signal: AbortSignal; reason?: string } {
     const reason = this.#globals?.message || this.#reason;
     return { signal: this.io.signal, ...(reason !== '' && { reason }) };
   }
 
-  /** The reason of the following writes, unless the user has given one. */
+  /** Sets the reason recorded with subsequent writes, unless the user supplied a message. */
   because(reason: string): void {
     const line = reason.replace(/[\p{Cc}\p{Surrogate}\u2028\u2029]/gu, '?');
     this.#reason = line.length > REASON_MAX ? `${line.slice(0, REASON_MAX - 3)}...` : line;
   }
 
-  /** Prints a line on stdout. A string may hold bytes that are not UTF-8 (input.ts). */
+  /** Prints a line to stdout. Strings may encode non-UTF-8 bytes (see input.ts). */
   print(line: string | Uint8Array): void {
     this.io.stdout.write(
       typeof line === 'string' ? textToBytes(`${line}\n`) : Buffer.concat([line, Buffer.from('\n')]),
@@ -170,13 +177,13 @@ export class Context {
     this.io.stderr.write(textToBytes(`${line}\n`));
   }
 
-  /** For commands that read the same keys repeatedly. */
+  /** Suppresses duplicate warnings, for commands that read the same keys repeatedly. */
   warnOnce(line: string): void {
     if (!this.#warned.has(line)) this.warn(line);
     this.#warned.add(line);
   }
 
-  /** What to do about `error`, if there is anything. */
+  /** Prints a suggested fix for `error`, if there is one. */
   hint(error: RosterError): void {
     const text = remedy(error);
     if (text !== undefined) this.warn(`hint: ${text}`);

@@ -1,8 +1,8 @@
-/** The values of --write-out. */
+/** Valid values for --write-out. */
 
 export const FORMATS = ['simple', 'fields', 'json', 'table', 'protobuf'] as const;
 
-/** Only for `config show`. */
+/** Additional formats supported only by `config show`. */
 const EXPORT_FORMATS = ['env', 'yaml', 'properties'] as const;
 
 type ExportFormat = (typeof EXPORT_FORMATS)[number];

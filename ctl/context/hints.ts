@@ -1,4 +1,4 @@
-/** One-sentence hints for errors that the user can do something about. */
+/** One-sentence hints for actionable errors. */
 
 import { type ErrorCode, GrpcStatus, type RosterError } from '../../core/errors.ts';
 import { shell } from '../../core/util/shell-words.ts';
@@ -25,7 +25,7 @@ const HINTS: Partial<Record<ErrorCode, string>> = {
   RootUserNotExist: 'run rosterctl user add root, then rosterctl user grant-role root root',
 };
 
-/** Hints by message text, for errors without a code of their own. The first match is used. */
+/** Hints matched by message text, for errors that have no specific code. The first match wins. */
 const BY_TEXT: readonly (readonly [RegExp, string])[] = [
   [/expects TLS/, 'use an https:// endpoint; for a private CA, also pass --cacert'],
   [/does not use TLS/, 'use an http:// endpoint'],
@@ -71,7 +71,7 @@ const BY_TEXT: readonly (readonly [RegExp, string])[] = [
   ],
 ];
 
-/** The hint for `error`; undefined if there is none. */
+/** Returns the hint for `error`, or undefined if there is none. */
 export function remedy(error: RosterError): string | undefined {
   const known = error.code === 'Other' ? undefined : HINTS[error.code];
   if (known !== undefined) return known;

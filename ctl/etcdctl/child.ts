@@ -1,4 +1,4 @@
-/** Runs the commands that users give to watch, exec-watch and lock, with variables in their environment. */
+/** Runs the user-supplied commands for watch, exec-watch and lock, with additional environment variables. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { textToBytes } from '../../lib/text/byte-text.ts';
 import type { Context } from '../context/context.ts';
@@ -7,19 +7,19 @@ import { humanBytes } from '../output/text.ts';
 export type Variables = Readonly<Record<string, string>>;
 
 export interface Ended {
-  /** Null if a signal ended it. */
+  /** Null if the process was terminated by a signal. */
   code: number | null;
   signal: NodeJS.Signals | null;
 }
 
-/** Strings may hold bytes that are not UTF-8 (input.ts). Rejects if the command cannot be started. */
+/** Strings may encode non-UTF-8 bytes (see input.ts). Rejects if the command cannot be started. */
 export async function runCommand(context: Context, command: readonly string[], variables: Variables): Promise<Ended> {
   return ended(context, start(context, command, variables));
 }
 
 /**
- * The same for a change of a key. The system limits the length of a variable, and a variable cannot hold zero bytes: the
- * command gets such a value on standard input.
+ * Like `runCommand`, but for a key change. Environment variables are limited in length and cannot contain NUL bytes, so
+ * a value that violates either limit is passed on standard input instead.
  */
 export async function runForChange(
   context: Context,
@@ -55,7 +55,7 @@ function start({ io }: Context, command: readonly string[], variables: Variables
     env,
     signal: io.signal,
   });
-  // The command need not read it.
+  // Ignore write errors, because the command may not read its input.
   child.stdin?.on('error', () => {}).end(input);
   child.stdout?.on('data', (chunk: Buffer) => io.stdout.write(chunk));
   child.stderr?.on('data', (chunk: Buffer) => io.stderr.write(chunk));
@@ -64,18 +64,18 @@ function start({ io }: Context, command: readonly string[], variables: Variables
 
 const isText = (text: string): boolean => !/\p{Surrogate}/u.test(text);
 
-/** Node.js passes on only UTF-8, so a shell makes the other bytes from their octal numbers. */
+/** Node.js can pass only UTF-8 to a child process, so a shell rebuilds the raw bytes from octal escapes. */
 function byShell(words: readonly string[]): string[] {
   const octal = (text: string) =>
     Array.from(textToBytes(text), (byte) => `\\${byte.toString(8).padStart(3, '0')}`).join('');
-  // The point protects line ends, which $( ) removes.
+  // The trailing dot preserves trailing newlines, which $( ) would strip.
   const lines = words.map((word) => `w=$(printf '${octal(word)}.'); set -- "$@" "\${w%.}"`);
   return ['sh', '-c', `${lines.join('\n')}\nexec "$@"`];
 }
 
 function ended({ io }: Context, child: ChildProcess): Promise<Ended> {
   return new Promise((resolve, reject) => {
-    // After an interrupt, it is not an error that the command ends.
+    // An interrupt kills the child, which is not an error.
     child.once('error', (error) => (io.signal.aborted ? resolve({ code: null, signal: null }) : reject(error)));
     child.once('close', (code, signal) => resolve({ code, signal }));
   });

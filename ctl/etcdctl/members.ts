@@ -1,6 +1,6 @@
 /**
- * What is checked before the members of a cluster change: afterwards, there may be no majority left that could take the
- * change back. Also tells how to start a new member. Both APIs use it.
+ * Safety checks for membership changes, which may be irreversible if they cost the cluster its quorum. Also builds the
+ * settings for starting a new member. Used by both API versions.
  */
 
 import { lookup } from 'node:dns/promises';
@@ -8,7 +8,7 @@ import { shell } from '../../core/util/shell-words.ts';
 import { sleep } from '../../lib/host/wait.ts';
 import { CommandError, type Context, Exit } from '../context/context.ts';
 
-/** A member as the cluster lists it. The name is empty until its first start. */
+/** An entry in the cluster's member list. The name is empty until the member first starts. */
 export interface Listed {
   id: string;
   name: string;
@@ -29,9 +29,9 @@ export interface AddFlags {
 }
 
 /**
- * Throws a CommandError if the new member could not start with the variables that it gets, or if it and the others could
- * not reach each other. Returns false if it can be added, but others must get another address before it can start: a
- * learner has no vote, so the cluster goes on without it.
+ * Throws a CommandError if the new member could not start with the generated environment variables, or if it and the
+ * existing members could not reach each other. Returns false if it can be added but cannot start until other members
+ * change their addresses. That is allowed for a learner, which has no vote and so does not affect quorum.
  */
 export async function checkNewMember(
   context: Context,
@@ -69,7 +69,7 @@ function checkIdentity(members: readonly Listed[], { name, urls }: Candidate): v
   if (twin !== undefined) {
     throw refused(`member ${twin.id} is already named ${name}`, 'choose a different name, or remove that member first');
   }
-  // The cluster itself refuses the same text.
+  // The cluster rejects identical URLs itself, so only equivalent spellings are checked here.
   const taken = new Map(members.flatMap((one) => one.peerURLs.map((url) => [plain(url), { one, url }] as const)));
   for (const url of urls) {
     const other = taken.get(plain(url));
@@ -83,9 +83,9 @@ function checkIdentity(members: readonly Listed[], { name, urls }: Candidate): v
 
 const plain = (url: string): string => url.replace('//127.0.0.1:', '//localhost:');
 
-/** The reason why the members and one with other addresses cannot reach each other; undefined if there is none. */
+/** Returns an error if the candidate and the existing members could not reach each other, or undefined otherwise. */
 function separation(members: readonly Listed[], { name, urls }: Candidate): CommandError | undefined {
-  // The server says what is wrong with other URLs.
+  // Leave it to the server to report malformed URLs.
   if (!urls.every((url) => /^(?:https?|unixs?):\/\/./i.test(url))) return undefined;
   const near = urls.every(isLocal);
   const apart = members.filter(({ peerURLs }) => peerURLs.every(isLocal) !== near);
@@ -118,7 +118,7 @@ function separation(members: readonly Listed[], { name, urls }: Candidate): Comm
 
 const ONE_MACHINE = 'If all members run on the same host, pass --force.';
 
-/** Only the same machine reaches these. */
+/** Whether the URL is reachable only from the same host. */
 function isLocal(url: string): boolean {
   if (/^unixs?:/.test(url)) return true;
   return /^(?:.*\.)?localhost$|^127\.|^0\.0\.0\.0$|^\[::1?\]$/.test(hostOf(url));
@@ -126,14 +126,14 @@ function isLocal(url: string): boolean {
 
 const hostOf = (url: string): string => (URL.canParse(url) ? new URL(url).hostname : '');
 
-/** The peer URL of a member with the host at which clients reach it, if that is known. */
+/** Suggests a reachable peer URL for a member, using the host from its client URLs if possible. */
 function reachable({ peerURLs, clientURLs }: Listed): string {
   const host = clientURLs.filter((url) => !isLocal(url)).map(hostOf)[0] ?? 'ADDRESS';
   const [, scheme = 'http', port = '2380'] = /^(https?):.*:(\d+)$/.exec(peerURLs[0] ?? '') ?? [];
   return `${scheme}://${host}:${port}`;
 }
 
-/** Warns of host names that are unknown here, and so perhaps to the other members. */
+/** Warns about hostnames that do not resolve locally, since other members may not resolve them either. */
 async function warnOfUnknownHosts(context: Context, urls: readonly string[]): Promise<void> {
   const hosts = new Set(urls.map(hostOf).filter((host) => /[a-z]/i.test(host) && !host.startsWith('[')));
   const unknown = async (host: string) =>
@@ -145,8 +145,8 @@ async function warnOfUnknownHosts(context: Context, urls: readonly string[]): Pr
 }
 
 /**
- * The value of --initial-cluster with which the new member starts. A member without a name appears under its id. Unless
- * all `reached`, members have the addresses that the hint of {@link checkNewMember} gives them.
+ * Builds the --initial-cluster value for the new member. Unnamed members are listed by ID. If `allReachable` is false,
+ * loopback URLs are replaced with the addresses that {@link checkNewMember} suggests in its hint.
  */
 export function initialCluster(members: readonly Listed[], id: string, name: string, reached = true): string {
   const named = (one: Listed) => (one.id === id ? name : one.name || one.id);
@@ -154,7 +154,10 @@ export function initialCluster(members: readonly Listed[], id: string, name: str
   return members.flatMap((one) => urlsOf(one).map((url) => `${named(one)}=${url}`)).join(',');
 }
 
-/** The --listen-peer-urls for advertised URLs. A host name is no address to listen on. */
+/**
+ * Derives --listen-peer-urls from the advertised URLs. Hostnames are replaced with 0.0.0.0 because a server cannot bind
+ * to a name.
+ */
 export function listenUrls(urls: readonly string[]): string {
   return urls
     .map((url) => {

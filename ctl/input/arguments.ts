@@ -1,25 +1,25 @@
 /**
- * Converts an etcdctl command line to one that commander accepts: completes abbreviated commands, and handles
- * `--flag=true|false` and `-f=value`.
+ * Normalizes an etcdctl command line for Commander: expands abbreviated commands and handles `--flag=true|false` and
+ * `-f=value`.
  */
 import { type Command, Option } from 'commander';
 import { parseBoolean } from '../../lib/flags/boolean.ts';
 import { CommandError, Exit } from '../context/context.ts';
 import { goQuote } from './go-text.ts';
 
-/** A boolean flag that is true unless `--flag=false` is given. */
+/** Creates a boolean flag that is true unless `--flag=false` is passed. */
 export function onByDefault(flag: string, description: string): Option {
   return new Option(`${flag} [bool]`, description).default(true).argParser((text) => parseBoolean(text) ?? text);
 }
 
-/** The entry of `names` that equals `word`, or the only one that begins with it. */
+/** Returns the name that matches `word` exactly, or else the only name that starts with it. */
 export function named(names: readonly string[], word: string): string | undefined {
   if (names.includes(word)) return word;
   const fitting = names.filter((name) => name.startsWith(word));
   return word !== '' && fitting.length === 1 ? fitting[0] : undefined;
 }
 
-/** The arguments for `program.parse(..., { from: 'user' })`. */
+/** Returns the arguments to pass to `program.parse(..., { from: 'user' })`. */
 export function normalised(program: Command, args: readonly string[]): string[] {
   const result: string[] = [];
   let command = program;

@@ -1,12 +1,12 @@
 /**
- * Reads and writes integers, durations, quoted strings and command lines in Go's formats, which etcdctl uses for input
+ * Parses and formats integers, durations, quoted strings and command lines the way Go does, to match etcdctl's input
  * and output.
  */
 
 import type { ByteString } from '../../core/util/bytes.ts';
 import { byteStringToText, bytesToText, textToByteString } from '../../lib/text/byte-text.ts';
 
-/** A duration in Go's format: `1.234567ms`, `2.5s`. */
+/** Formats a duration like Go: `1.234567ms`, `2.5s`. */
 export function goDuration(ms: number): string {
   if (ms >= 60_000) {
     const minutes = Math.floor(ms / 60_000);
@@ -22,12 +22,12 @@ function trimmed(value: number, digits: number): string {
   return value.toFixed(digits).replace(/\.?0+$/, '');
 }
 
-/** Parses an integer like Go's strconv.ParseInt. Returns its error text if `text` is invalid. */
+/** Parses an integer like Go's strconv.ParseInt. Returns Go's error message if `text` is invalid. */
 export function parseInteger(text: string, base: 10 | 16 = 10): bigint | { complaint: string } {
   return parse(text, base, 'ParseInt', (value) => BigInt.asIntN(64, value) === value);
 }
 
-/** The same for strconv.ParseUint. */
+/** Like {@link parseInteger}, but mirrors strconv.ParseUint. */
 export function parseUnsigned(text: string, base: 10 | 16 = 10): bigint | { complaint: string } {
   if (/^[+-]/.test(text)) return { complaint: complaint('ParseUint', text, 'invalid syntax') };
   return parse(text, base, 'ParseUint', (value) => BigInt.asUintN(64, value) === value);
@@ -56,7 +56,7 @@ const ESCAPES: Readonly<Record<string, string>> = {
   '\\': '\\\\',
 };
 
-/** Go's %q: a quoted string, with bytes that are not UTF-8 as `\x..`. */
+/** Quotes a string like Go's %q. Bytes that are not valid UTF-8 are escaped as `\x..`. */
 export function goQuote(value: string | Uint8Array): string {
   const text = typeof value === 'string' ? value : bytesToText(value);
   return `"${Array.from(text, quotedCharacter).join('')}"`;
@@ -67,13 +67,16 @@ function quotedCharacter(character: string): string {
   if (short !== undefined) return short;
   if (character === ' ' || /[\p{L}\p{M}\p{N}\p{P}\p{S}]/u.test(character)) return character;
   const point = character.codePointAt(0)!;
-  // The byte that a lone surrogate stands for.
+  // A lone surrogate encodes a raw byte.
   if (point >= 0xdc80 && point <= 0xdcff) return `\\x${(point - 0xdc00).toString(16)}`;
   if (point < 0x80) return `\\x${point.toString(16).padStart(2, '0')}`;
   return point < 0x10000 ? `\\u${point.toString(16).padStart(4, '0')}` : `\\U${point.toString(16).padStart(8, '0')}`;
 }
 
-/** Parses a Go string literal at the start of `text`: returns its bytes and the rest; undefined if there is none. */
+/**
+ * Parses a Go string literal at the start of `text`. Returns its bytes and the remaining text, or undefined if there is
+ * no valid literal.
+ */
 export function goUnquote(text: string): { value: ByteString; rest: string } | undefined {
   const raw = /^`([^`]*)`/.exec(text);
   if (raw !== null) return { value: textToByteString(raw[1]!), rest: text.slice(raw[0].length) };
@@ -97,7 +100,7 @@ export function goUnquote(text: string): { value: ByteString; rest: string } | u
   return { value, rest: text.slice(quoted[0].length) };
 }
 
-/** Splits a line like etcdctl: at spaces of ASCII outside of '...' and "...". */
+/** Splits a line like etcdctl: on ASCII whitespace outside single or double quotes. */
 export function argify(line: string): string[] {
   const words = line.match(/"(?:[^"\\]|\\.)*"|'[^']*'|[^'"\t\n\f\r ][^\t\n\f\r ]*[^'"\t\n\f\r ]?/g) ?? [];
   return words.map((word) => {

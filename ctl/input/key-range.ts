@@ -1,4 +1,4 @@
-/** The key range of a command: KEY, KEY END, --prefix, --from-key. Shared by get, del and watch. */
+/** Parses a command's key range: KEY, KEY END, --prefix or --from-key. Shared by get, del and watch. */
 import { prefixRange } from '../../client/kv/key.ts';
 import type { ByteString } from '../../core/util/bytes.ts';
 import { textToByteString, textToBytes } from '../../lib/text/byte-text.ts';
@@ -9,11 +9,11 @@ export interface RangeFlags {
   fromKey?: boolean;
 }
 
-/** The range of all keys with a prefix from the command line. */
+/** Returns the key range for a prefix given on the command line. */
 export const textPrefix = (prefix: string): { key: ByteString; range_end: ByteString } =>
   prefixRange(textToBytes(prefix));
 
-/** The end of a range without an upper bound. */
+/** The `range_end` value for a range with no upper bound. */
 const OPEN_END = '\0';
 
 export function keyRange(args: readonly string[], flags: RangeFlags): { key: string; range_end: string } {

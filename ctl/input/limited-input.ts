@@ -1,7 +1,7 @@
-/** Reads a stream to its end, up to a limit. */
+/** Reads an entire stream, up to a size limit. */
 import type { Readable } from 'node:stream';
 
-/** Returns undefined if the stream has more than `bytesMax`. */
+/** Returns undefined if the stream exceeds `bytesMax`. */
 export async function readLimited(stream: Readable, bytesMax: number): Promise<Buffer | undefined> {
   const chunks: Buffer[] = [];
   let length = 0;

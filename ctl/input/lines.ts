@@ -5,14 +5,14 @@ import { byteStringToText } from '../../lib/text/byte-text.ts';
 
 export interface LineSource {
   /**
-   * The next line without its line end; undefined at the end of the input. It may hold bytes that are not UTF-8
-   * (input.ts).
+   * Returns the next line without its line terminator, or undefined at EOF. The line may contain non-UTF-8 bytes (see
+   * raw-input.ts).
    */
   next(): Promise<string | undefined>;
   close(): void;
 }
 
-/** A last line without a line end counts, too. */
+/** A final line without a trailing newline is also returned. */
 export function linesOf(input: Readable): LineSource {
   const lines = byteLines(input);
   return {

@@ -1,8 +1,8 @@
-/** Parses numbers and ids on the command line, with etcdctl's error messages. */
+/** Parses numeric and ID arguments, with etcdctl's error messages. */
 import { CommandError, Exit } from '../context/context.ts';
 import { parseInteger } from './go-text.ts';
 
-/** A parser for an integer flag. Revisions never exceed 2^53, so a number is enough. */
+/** Returns a parser for an integer flag. Revisions never exceed 2^53, so a JavaScript number is sufficient. */
 export function integer(flag: string): (text: string) => number {
   return (text) => {
     const value = parseInteger(text);
@@ -16,14 +16,14 @@ export function clamped(value: bigint): number {
   return Number(value > max ? max : value < -max ? -max : value);
 }
 
-/** Parses a hexadecimal lease id. `what` is its name in etcdctl's error message. */
+/** Parses a hexadecimal lease ID. `label` names the argument in etcdctl's error message. */
 export function parseLeaseId(text: string, what: string): bigint {
   const id = parseInteger(text, 16);
   if (typeof id === 'bigint') return id;
   throw new CommandError(`bad ${what} (${id.complaint}), expecting ID in Hex`, Exit.BAD_ARGUMENTS);
 }
 
-/** Fails unless there are exactly `count` arguments. */
+/** Throws unless there are exactly `count` arguments. */
 export function expectArguments(args: readonly string[], count: number, complaint: string): void {
   if (args.length !== count) throw new CommandError(complaint, Exit.BAD_ARGUMENTS);
 }

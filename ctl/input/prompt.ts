@@ -1,10 +1,10 @@
-/** Asks questions on the terminal, with hidden input for passwords. Fails without a terminal instead of waiting. */
+/** Terminal prompts, with hidden input for passwords. Without a terminal, prompts fail instead of blocking. */
 import { createInterface } from 'node:readline';
 import { readHiddenLine } from '../../lib/host/hidden-input.ts';
 import { REPLACEMENT } from '../../lib/host/raw-process.ts';
 import { CommandError, Exit, type Io } from '../context/context.ts';
 
-/** Reads a hidden line. Rejects with a CommandError if there is no terminal. */
+/** Reads a line without echoing it. Rejects with a CommandError if there is no terminal. */
 export async function askSecret(io: Io, question: string): Promise<string> {
   if ((io.stdin as { isTTY?: boolean }).isTTY !== true) {
     const why = 'failed to ask password: standard input is not a terminal (pass user:password or --interactive=false)';
@@ -16,7 +16,7 @@ export async function askSecret(io: Io, question: string): Promise<string> {
   return line;
 }
 
-/** Asks twice for a new password. */
+/** Prompts for a new password and its confirmation. */
 export async function askNewPassword(io: Io, user: string): Promise<string> {
   const first = await askSecret(io, `Password of ${user}: `);
   if (first === '') throw new CommandError('empty password', Exit.BAD_ARGUMENTS);
@@ -25,13 +25,13 @@ export async function askNewPassword(io: Io, user: string): Promise<string> {
   return first;
 }
 
-/** Returns whether the user types y or yes; undefined if there is no terminal. */
+/** Returns whether the user typed y or yes, or undefined if there is no terminal. */
 export async function confirm(io: Io, question: string): Promise<boolean | undefined> {
   const line = await askLine(io, question);
   return line === undefined ? undefined : /^\s*y(?:es)?\s*$/i.test(line);
 }
 
-/** Reads a line; '' if the user gives none, and undefined if there is no terminal. */
+/** Reads a line. Returns '' if the user enters nothing, or undefined if there is no terminal. */
 export function askLine(io: Io, question: string): Promise<string | undefined> {
   if ((io.stdin as { isTTY?: boolean }).isTTY !== true) return Promise.resolve(undefined);
   const reader = createInterface({ input: io.stdin, output: io.stderr, terminal: true });

@@ -1,7 +1,7 @@
 /**
- * The command line and the variables of rosterctl without loss. Keys and values are bytes, so a string may hold bytes
- * that are not UTF-8, each as a lone surrogate (lib/text/byte-text.ts). Commands name the arguments that they turn into
- * bytes again; everything else must be text.
+ * Lossless access to rosterctl's arguments and environment variables. Keys and values are bytes, so a string may
+ * contain non-UTF-8 bytes, each encoded as a lone surrogate (see lib/text/byte-text.ts). Commands declare which
+ * arguments they convert back to bytes. All other arguments must be valid text.
  */
 import type { Command } from 'commander';
 import { argumentBytes, REPLACEMENT, variableBytes } from '../../lib/host/raw-process.ts';
@@ -14,9 +14,9 @@ export interface Input {
   env: Io['env'];
 }
 
-/** Throws a CommandError if a replaced byte cannot be told from a typed U+FFFD. */
+/** Throws a CommandError if a replaced byte cannot be distinguished from a literal U+FFFD. */
 export function exactInput(args: readonly string[], env: Io['env'], platform = process.platform): Input {
-  // There, command lines are UTF-16, and no byte is replaced.
+  // Windows command lines are UTF-16, so no bytes are replaced.
   if (platform === 'win32') return { args, env };
   const damaged = args.find((arg) => arg.includes(REPLACEMENT));
   const exact = damaged === undefined ? args : (argumentBytes(args)?.map(bytesToText) ?? refused(damaged));
@@ -24,7 +24,7 @@ export function exactInput(args: readonly string[], env: Io['env'], platform = p
   if (variables.length === 0) return { args: exact, env };
   const texts = variables.map(([name, value]) => {
     const bytes = variableBytes(name, value!);
-    // The others only concern the commands that rosterctl starts.
+    // Variables other than ETCDCTL_* only affect rosterctl's child processes.
     if (bytes === undefined) return [name, name.startsWith('ETCDCTL_') ? refused(value!) : value];
     return [name, bytesToText(bytes)];
   });
@@ -40,24 +40,24 @@ function refused(text: string): never {
   throw failure;
 }
 
-/** The arguments (first and end index) and the options of a command that are keys or values. */
+/** Identifies the positional arguments (start and end index) and options that hold keys or values. */
 export interface BytePlaces {
   args?: readonly [first: number, end: number];
   options?: readonly string[];
 }
 
-/** Limit on the characters of an argument in a message. */
+/** Maximum number of characters of an argument to show in an error message. */
 const SHOWN_MAX = 60;
 
 const places = new WeakMap<Command, BytePlaces>();
 
-/** Allows bytes that are not UTF-8 in these places; by default in all arguments. */
+/** Allows non-UTF-8 bytes in the specified arguments and options. Defaults to all positional arguments. */
 export function takesBytes(command: Command, where: BytePlaces = { args: [0, Number.POSITIVE_INFINITY] }): Command {
   places.set(command, where);
   return command;
 }
 
-/** Throws a CommandError if the command was given bytes where it needs text. */
+/** Throws a CommandError if an argument or option that must be text contains non-UTF-8 bytes. */
 export function expectTexts(command: Command): void {
   const { args: [first, end] = [0, 0], options = [] } = places.get(command) ?? {};
   command.args.forEach((arg, i) => {
@@ -68,7 +68,7 @@ export function expectTexts(command: Command): void {
   }
 }
 
-/** Returns `text`. Throws a CommandError if it has bytes that are not UTF-8. */
+/** Returns `text`. Throws a CommandError if it contains non-UTF-8 bytes. */
 export function expectText(text: string): string {
   if (!/\p{Surrogate}/u.test(text)) return text;
   const shown = goQuote(text.length > SHOWN_MAX ? `${text.slice(0, SHOWN_MAX)}...` : text);

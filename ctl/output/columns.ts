@@ -1,9 +1,9 @@
-/** Tables without frames that fit the terminal. In a pipe, each row stays on one line for grep. */
+/** Borderless tables that fit the terminal width. When output is piped, each row stays on one line for grep. */
 import type { Context } from '../context/context.ts';
 import { wrapped } from './wrap.ts';
 
 const GAP = '  ';
-/** A narrower last column moves to a line of its own. */
+/** If less width than this remains, the last column moves to its own line. */
 const WRAP_WIDTH_MIN = 20;
 
 export interface Column<Row> {
@@ -20,7 +20,10 @@ interface Filled {
   readonly width: number;
 }
 
-/** Anybody with write permission could have written the text, and a terminal obeys control characters. */
+/**
+ * Neutralizes control characters. Any user with write access could have supplied the text, and terminals interpret
+ * them.
+ */
 export function printable(text: string): string {
   return text
     .replace(/[\p{Cc}\p{Zl}\p{Zp}]/gu, ' ')
@@ -31,7 +34,7 @@ export function printable(text: string): string {
 export const terminalWidth = ({ io }: Context): number =>
   (io.stdout as { columns?: number }).columns || Number.POSITIVE_INFINITY;
 
-/** Prints a sentence. Its leading spaces also indent the lines onto which it wraps. */
+/** Prints text wrapped to the terminal width. Leading spaces also indent the continuation lines. */
 export function printText(context: Context, text: string): void {
   const line = printable(text);
   const width = terminalWidth(context);
@@ -40,7 +43,7 @@ export function printText(context: Context, text: string): void {
   context.print(line.length <= width ? line : indent + wrapped(line.trimStart(), room).join(`\n${indent}${GAP}`));
 }
 
-/** The last column is free text, which wraps. Other cells are never cut, because users copy them. */
+/** The last column is free text and wraps. Other cells are never truncated, because users copy them. */
 export function formatColumns<Row>(columns: readonly Column<Row>[], rows: readonly Row[], width: number): string[] {
   const filled = columns.map((column) => fill(column, rows));
   const last = filled.pop()!;

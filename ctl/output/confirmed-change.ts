@@ -4,7 +4,7 @@ import type { Context } from '../context/context.ts';
 import { headerLines } from './fields.ts';
 import { printAnswer } from './print.ts';
 
-/** Makes a call whose response has only a header, and confirms its success. */
+/** Calls an RPC whose response contains only a header, and prints a confirmation. */
 export async function change<Req extends object, Res extends { header?: ResponseHeader | undefined }>(
   context: Context,
   method: Callable<Req, Res>,

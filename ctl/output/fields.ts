@@ -1,4 +1,4 @@
-/** The format `-w fields`: lines of `"Name" : value`, beginning with the header. */
+/** The `-w fields` format: `"Name" : value` lines, starting with the response header. */
 
 import type { Author } from '../../client/index.ts';
 import { type ByteString, fromByteString } from '../../core/util/bytes.ts';
@@ -9,9 +9,9 @@ import { goQuote } from '../input/go-text.ts';
 type Header = Decoded<typeof ResponseHeader>;
 type Pair = Decoded<typeof KeyValue>;
 
-/** A line `"Name" : value`. */
+/** Formats a `"Name" : value` line. */
 export const fieldLine = (name: string, value: unknown): string => `"${name}" : ${value}`;
-/** The same with a quoted value. */
+/** Like {@link formatField}, but quotes the value. */
 export const quotedLine = (name: string, value: string | Uint8Array): string => fieldLine(name, goQuote(value));
 export const keyLine = (name: string, key: ByteString): string => quotedLine(name, fromByteString(key));
 
@@ -41,7 +41,10 @@ export function pairLines(pair: Pair, prefix = ''): string[] {
   ];
 }
 
-/** Fields that etcd does not have, behind those that it has. None if nothing is known, as of any other store. */
+/**
+ * Formats the Roster-specific fields, which follow etcd's. Returns no lines if the author is unknown, as with any
+ * server other than Roster.
+ */
 export function authorLines(author: Author | undefined): string[] {
   if (author?.time === undefined) return [];
   const { time, name, kind, reason } = author;

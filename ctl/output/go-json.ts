@@ -1,7 +1,7 @@
 /**
- * The format `-w json`: messages as Go's encoding/json writes etcd's structs, with 64-bit integers as plain numbers,
- * bytes as base64, enums as numbers, and empty fields omitted. The HTTP gateway uses another dialect
- * (core/wire/json.ts).
+ * The `-w json` format. Encodes messages the way Go's encoding/json marshals etcd's structs: 64-bit integers as plain
+ * numbers, bytes as base64, enums as numbers, and empty fields omitted. The HTTP gateway uses a different dialect (see
+ * core/wire/json.ts).
  */
 import { type ByteString, fromByteString, toBase64 } from '../../core/util/bytes.ts';
 import type { ResponseHeader } from '../../core/wire/messages.ts';
@@ -11,7 +11,7 @@ import type { Field, MessageType } from '../../core/wire/schema.ts';
 type Decoded<M> = M extends MessageType<infer T> ? T : never;
 export type Header = Decoded<typeof ResponseHeader>;
 
-/** --hex: writes the ids of cluster, members and headers as hexadecimal strings. */
+/** With --hex, cluster and member IDs, including those in headers, are written as hexadecimal strings. */
 export interface JsonOptions {
   hexIds?: boolean;
 }
@@ -23,12 +23,12 @@ export function goJson<T extends object>(type: MessageType<T>, message: T, optio
   return `{${members(type, message as Record<string, unknown>, options).join(',')}}`;
 }
 
-/** The fields of a header, for responses that have them at the top level (those about leases). */
+/** Encodes the header fields for lease responses, which embed them at the top level. */
 export function headerMembers(header: Header | undefined): string[] {
   return header === undefined ? [] : members(HeaderType, header, {});
 }
 
-/** A string in Go's format, which escapes HTML characters. */
+/** Encodes a JSON string like Go, which escapes HTML characters. */
 export function goString(text: string): string {
   return JSON.stringify(text).replace(/[<>&\u2028\u2029]/g, (sign) => {
     return `\\u${sign.charCodeAt(0).toString(16).padStart(4, '0')}`;
@@ -47,7 +47,7 @@ function members(type: MessageType<object>, message: Record<string, unknown>, op
     const text = hex ? `"${BigInt.asUintN(64, value).toString(16)}"` : written(field, value, options);
     (field.oneof === undefined ? result : choice).push(`"${name}":${text}`);
   }
-  // Go has an additional field with the name of the oneof.
+  // Go wraps a oneof in an additional field named after it.
   if (union !== undefined) {
     const name = union[0]!.toUpperCase() + union.slice(1);
     result.push(`"${name}":${choice.length === 0 ? 'null' : `{${choice.join(',')}}`}`);

@@ -1,6 +1,6 @@
 /**
- * Prints a response in the format of --write-out, or reports that the command does not support it. Each format has its
- * own file.
+ * Prints a response in the --write-out format, or reports that the command does not support that format. Each format is
+ * implemented in its own file.
  */
 
 import { tableLines } from '../../core/util/text-table.ts';
@@ -9,13 +9,13 @@ import type { MessageType } from '../../core/wire/schema.ts';
 import { CommandError, type Context, Exit } from '../context/context.ts';
 import { goJson } from './go-json.ts';
 
-/** A response and its formats. Missing formats are not supported. */
+/** A response and its formatters. A format with no formatter is unsupported. */
 export interface Answer<T extends object> {
   type: MessageType<T>;
   message: T;
   simple: () => void;
   fields?: () => string[];
-  /** Set where etcdctl's JSON is not the message itself. */
+  /** Set if etcdctl's JSON output differs from the message itself. */
   json?: () => string;
 }
 
@@ -30,7 +30,7 @@ export function printAnswer<T extends object>(context: Context, answer: Answer<T
   else throw unsupported(format);
 }
 
-/** Several rows of the same kind, for example one per endpoint. */
+/** Tabular output, such as one row per endpoint. */
 export interface Listing {
   head: readonly string[];
   rows: readonly (readonly string[])[];
@@ -50,7 +50,6 @@ export function printListing(context: Context, listing: Listing): void {
   else for (const row of listing.rows) context.print(row.join(', '));
 }
 
-/** The error for a format that the command does not support. */
 export function unsupported(format: string): CommandError {
   return new CommandError(`${format} not supported as output format`, Exit.BAD_FEATURE);
 }

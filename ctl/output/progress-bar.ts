@@ -1,4 +1,4 @@
-/** A progress bar that redraws itself on standard error. Prints nothing if that is no terminal. */
+/** A progress bar that redraws in place on standard error. Prints nothing unless standard error is a terminal. */
 import type { Writable } from 'node:stream';
 import { humanBytes } from './text.ts';
 
@@ -16,7 +16,7 @@ export class ProgressBar {
     this.#label = label;
   }
 
-  /** Shows `done` of `total`, as bytes unless `unit` formats them. */
+  /** Shows progress as `done` out of `total`. Values are formatted as bytes unless `unit` is provided. */
   show(done: number, total: number, unit: (value: number) => string = humanBytes): void {
     const now = performance.now();
     if (this.#out === undefined || (done < total && now - this.#drawnAt < REDRAW_MS)) return;

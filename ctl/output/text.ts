@@ -1,4 +1,4 @@
-/** Formats ids, pairs and sizes as etcdctl does in its plain output. */
+/** Formats IDs, key-value pairs and sizes like etcdctl's simple output format. */
 
 import { fromByteString, toBase64, utf8ToText } from '../../core/util/bytes.ts';
 import { textToBytes } from '../../lib/text/byte-text.ts';
@@ -8,17 +8,17 @@ export { humanBytes } from '../../core/util/human-bytes.ts';
 import type { Context } from '../context/context.ts';
 import { goQuote } from '../input/go-text.ts';
 
-/** A lease id as 16 hexadecimal digits (Go's %016x of an int64, so a negative id has a sign). */
+/** Formats a lease ID as 16 hexadecimal digits, like Go's %016x. Negative IDs are printed as unsigned. */
 export function hexId(id: bigint): string {
   return BigInt.asUintN(64, id).toString(16).padStart(16, '0');
 }
 
-/** An id without leading zeros (Go's %x). */
+/** Formats an ID without leading zeros, like Go's %x. */
 export function shortHexId(id: bigint): string {
   return BigInt.asUintN(64, id).toString(16);
 }
 
-/** Prints a line with the key and one with the value, as bytes or, with --hex, as `\x..` escapes. */
+/** Prints the key and the value on separate lines, as raw bytes or, with --hex, as `\x..` escapes. */
 export function printPair(context: Context, pair: { key: string; value: Uint8Array }, valueOnly = false): void {
   if (!valueOnly) printOctets(context, fromByteString(pair.key));
   printOctets(context, pair.value);
@@ -32,23 +32,23 @@ function escaped(octets: Uint8Array): string {
   return Array.from(octets, (octet) => `\\x${octet.toString(16).padStart(2, '0')}`).join('');
 }
 
-/** In JSON, the prefix of a key that is not UTF-8, or that begins with this prefix itself. */
+/** Marks a base64-encoded key in JSON output. Used for keys that are not valid UTF-8 or that start with this prefix. */
 export const BASE64_KEY = 'base64:';
 
-/** A key in JSON, from a text that may hold bytes that are not UTF-8 (input.ts). */
+/** Encodes a key for JSON output. The string may contain non-UTF-8 bytes (see raw-input.ts). */
 export function keyJson(key: string): string {
   const isText = !/\p{Surrogate}/u.test(key) && !key.startsWith(BASE64_KEY);
   return isText ? key : BASE64_KEY + toBase64(textToBytes(key));
 }
 
-/** A value in JSON: text, or `{"base64": ...}` if it is not UTF-8. */
+/** Encodes a value for JSON output: a string, or `{"base64": ...}` if it is not valid UTF-8. */
 export function valueJson(value: Uint8Array): string | { base64: string } {
   return utf8ToText(value) ?? { base64: toBase64(value) };
 }
 
 const PREVIEW_CHARACTERS = 60;
 
-/** The start of a value, quoted. */
+/** Quotes a value and truncates it for display. */
 export function preview(value: Uint8Array): string {
   const text = goQuote(value);
   return text.length <= PREVIEW_CHARACTERS ? text : `${text.slice(0, PREVIEW_CHARACTERS)}... (${value.length} bytes)`;

@@ -1,8 +1,14 @@
-/** Times as people write them (`yesterday 18:00`, `2h ago`) in the local time zone, and in exact forms for scripts. */
+/**
+ * Parses and formats times, both in human-friendly local forms (`yesterday 18:00`, `2h ago`) and in exact forms for
+ * scripts.
+ */
 
 export interface Moment {
   readonly time: Date;
-  /** The text means the same time everywhere and always: a date with a time zone, or `@SECONDS`. */
+  /**
+   * Whether the input is independent of the local time zone and the current time: a date with a time zone, or
+   * `@SECONDS`.
+   */
   readonly exact: boolean;
 }
 
@@ -16,7 +22,7 @@ const CLOCK = /^(?:([a-z]+)\s+)?(?:at\s+)?(\d{1,2})(?::(\d\d)(?::(\d\d))?)?\s*(a
 const DAYS = ['sunday', 'monday', 'tuesday', 'wednesday', 'thursday', 'friday', 'saturday'];
 const HOURS_A_DAY = 24;
 
-/** Returns undefined if `text` is no time. */
+/** Returns undefined if `text` is not a valid time. */
 export function parseTime(text: string, now = new Date()): Moment | undefined {
   const words = text.trim().toLowerCase().replace(/\s+/g, ' ');
   const seconds = /^@(\d{1,11}(?:\.\d{1,9})?)$/.exec(words);
@@ -34,7 +40,7 @@ function ago(words: string, now: Date): Date {
   return new Date(now.getTime() - ms);
 }
 
-/** A date with or without a time and a zone. */
+/** Parses a date with an optional time and time zone. */
 function dateOf(words: string): Date | undefined {
   const found = DATE.exec(words);
   if (found === null) return undefined;
@@ -57,12 +63,15 @@ function dateOf(words: string): Date | undefined {
   return new Date(time.getTime() - (sign === '+' ? offset : -offset));
 }
 
-/** `18:00`, `6pm`, `yesterday 18:00`, `monday 18:00`: without a day, the last time that the clock showed this. */
+/**
+ * Parses `18:00`, `6pm`, `yesterday 18:00` or `monday 18:00`. Without a day, returns the most recent occurrence of that
+ * time.
+ */
 function clockOf(words: string, now: Date): Date | undefined {
   const found = CLOCK.exec(words);
   if (found === null) return undefined;
   const [, day, hourText, minute, second = '0', half] = found;
-  // "18" alone may be anything.
+  // A bare number such as "18" is ambiguous.
   if (minute === undefined && half === undefined) return undefined;
   let hour = Number(hourText);
   if (half !== undefined) {
@@ -85,14 +94,14 @@ const two = (value: number): string => String(value).padStart(2, '0');
 const clock = (time: Date): string => [time.getHours(), time.getMinutes(), time.getSeconds()].map(two).join(':');
 const date = (time: Date): string => [time.getFullYear(), two(time.getMonth() + 1), two(time.getDate())].join('-');
 
-/** `2026-12-24 18:00:00 +01:00` */
+/** Formats a time as `2026-12-24 18:00:00 +01:00`. */
 export function longTime(time: Date): string {
   const offset = -time.getTimezoneOffset();
   const [hours, minutes] = [Math.floor(Math.abs(offset) / 60), Math.abs(offset) % 60];
   return `${date(time)} ${clock(time)} ${offset < 0 ? '-' : '+'}${two(hours)}:${two(minutes)}`;
 }
 
-/** As short as it is still clear, and in a form that parseTime reads. */
+/** Formats a time in the shortest unambiguous form that parseTime accepts. */
 export function shortTime(time: Date, now = new Date()): string {
   const yesterday = new Date(now.getFullYear(), now.getMonth(), now.getDate() - 1);
   if (date(time) === date(now)) return clock(time);

@@ -1,11 +1,11 @@
-/** Breaks text into lines that fit the terminal. */
+/** Wraps text to fit the terminal. */
 
-/** Keys are shown whole: people copy them. */
+/** Splits text into fixed-width chunks. Keys are never truncated, because users copy them. */
 export function chunks(text: string, width: number): string[] {
   return text.match(new RegExp(`.{1,${width}}`, 'gsu')) ?? [''];
 }
 
-/** Lines of whole words. */
+/** Wraps text at word boundaries. */
 export function wrapped(text: string, width: number): string[] {
   const lines: string[] = [];
   for (const word of text.split(' ')) {

@@ -1,4 +1,4 @@
-/** `--at TIME`: the revision that the store had at a time. */
+/** `--at TIME`: resolves a point in time to a store revision. */
 import { keepsNoHistory } from '../../client/history/authors.ts';
 import { CommandError, type Context, Exit } from '../context/context.ts';
 import { goQuote } from '../input/go-text.ts';
@@ -11,7 +11,7 @@ Times use the local time zone: "18:00" (its most recent occurrence),
 
 export const AT_TEXT = 'read as of this time, such as "yesterday 18:00" or "2h ago"';
 
-/** The time of a flag. Rejects text that is no time, and times in the future. */
+/** Parses a time flag. Throws if the time is invalid or in the future. */
 export function timeOf(flag: string, text: string): Moment {
   const moment = parseTime(text);
   if (moment !== undefined && moment.time.getTime() <= Date.now()) return moment;
@@ -22,8 +22,8 @@ export function timeOf(flag: string, text: string): Moment {
 }
 
 /**
- * The revision for `--at`, or `revision` without it. Says on standard error how a time was understood, unless it is
- * exact.
+ * Returns the revision for `--at`, or `revision` if the flag is not set. Unless the time is exact, prints how it was
+ * interpreted to standard error.
  */
 export async function revisionFor(context: Context, at: string | undefined, revision: number): Promise<number> {
   if (at === undefined) return revision;
@@ -49,7 +49,7 @@ export async function revisionFor(context: Context, at: string | undefined, revi
   throw failure;
 }
 
-/** The error of a flag that needs times, for a store that has none. */
+/** Creates the error for a flag that requires timestamps when the cluster does not record them. */
 export function withoutTimes(flag: string): CommandError {
   const failure = new CommandError(`${flag}: this cluster does not record revision timestamps`);
   failure.hint = 'timestamps require Roster 0.2.0 or later; use a revision from rosterctl history KEY instead';

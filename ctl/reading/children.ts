@@ -1,6 +1,6 @@
 /**
- * Lists the children directly below a prefix by skipping: each read asks for the first key after everything below the
- * previous child. Works with any etcd, and needs one read per child, not per key.
+ * Lists the direct children of a prefix with a skip scan: each read requests the first key after the previous child's
+ * subtree. Works with any etcd version and takes one read per child rather than one per key.
  */
 import { prefixRange } from '../../client/kv/key.ts';
 import { type ByteString, prefixEnd } from '../../core/util/bytes.ts';
@@ -10,7 +10,7 @@ import { unsupported } from '../output/print.ts';
 import { keyJson } from '../output/text.ts';
 
 export interface ChildQuery {
-  /** A separator is appended if it has none at its end. */
+  /** The separator is appended if the prefix does not already end with it. */
   prefix: string;
   separator: string;
   /** 0 for the current revision. */
@@ -18,12 +18,12 @@ export interface ChildQuery {
 }
 
 export interface Child {
-  /** The whole key, or the common prefix of a branch, including the separator. */
+  /** The full key, or a branch's common prefix including the trailing separator. */
   key: ByteString;
   branch: boolean;
 }
 
-/** The children at one revision, in the order of their keys. */
+/** Yields the children in key order, all at the same revision. */
 export async function* childrenOf(context: Context, query: ChildQuery): AsyncGenerator<Child & { revision: number }> {
   const separator = textToByteString(query.separator);
   const prefix = folderOf(query);
@@ -47,7 +47,7 @@ export async function* childrenOf(context: Context, query: ChildQuery): AsyncGen
   }
 }
 
-/** The prefix with a separator at its end, so that /app does not match /apple. */
+/** Appends the separator to the prefix if it is missing, so that /app does not match /apple. */
 export function folderOf({ prefix, separator }: Pick<ChildQuery, 'prefix' | 'separator'>): ByteString {
   return textToByteString(prefix === '' || prefix.endsWith(separator) ? prefix : prefix + separator);
 }

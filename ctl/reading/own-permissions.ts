@@ -1,4 +1,6 @@
-/** What the current user may read, so that a command can list that part of a prefix instead of failing. */
+/**
+ * Determines which prefixes the current user can read, so that a command can return partial results instead of failing.
+ */
 import { X509Certificate } from 'node:crypto';
 import { ignoreDenial } from '../../client/kv/denial.ts';
 import { readJwtUser } from '../../client/transport/jwt.ts';
@@ -9,7 +11,7 @@ import type { Context, Globals } from '../context/context.ts';
 
 const granted = new WeakMap<Context, Promise<ByteString[]>>();
 
-/** The granted prefixes under `prefix`, sorted and without overlaps. Empty if the user's name is unknown. */
+/** Returns the granted prefixes under `prefix`, sorted and non-overlapping. Empty if the username is unknown. */
 export async function listReadable(context: Context, prefix: ByteString): Promise<ByteString[]> {
   if (!granted.has(context)) granted.set(context, readGrantedPrefixes(context));
   const under = (await granted.get(context)!).filter((each) => each.startsWith(prefix));
@@ -32,7 +34,7 @@ async function readGrantedPrefixes({ client, call, globals }: Context): Promise<
   return [...new Set(prefixes)].sort();
 }
 
-/** No RPC returns the caller's name. A simple token does not contain it. */
+/** No RPC returns the caller's username, and simple tokens do not contain it. */
 function findUserName({ credentials: { user, token }, tls }: Globals): string | undefined {
   if (user !== undefined) return user;
   if (token !== undefined) return readJwtUser(token);

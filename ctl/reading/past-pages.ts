@@ -1,4 +1,6 @@
-/** Reads a range at an older revision. If that is not available, the error says which revisions are. */
+/**
+ * Reads a range at a past revision. If that revision is unavailable, the error reports which revisions are available.
+ */
 
 import type { KeyRange } from '../../client/kv/key.ts';
 import { type RangePage, readPages } from '../../client/kv/pages.ts';
@@ -6,7 +8,7 @@ import { RosterError } from '../../core/errors.ts';
 import { fromByteString } from '../../core/util/bytes.ts';
 import { CommandError, type Context, Exit } from '../context/context.ts';
 
-/** `now` is the current revision. */
+/** Yields the pages of `range` at `revision`. `currentRevision` is used only in error messages. */
 export async function* explainedPages(
   context: Context,
   range: KeyRange,
@@ -20,7 +22,7 @@ export async function* explainedPages(
   }
 }
 
-/** Adds the range of available revisions to an error about the revision. */
+/** Adds the available revision range to a compacted-revision or future-revision error. */
 export async function explained(
   context: Context,
   range: KeyRange,
@@ -39,7 +41,10 @@ export async function explained(
   return failure;
 }
 
-/** The revision up to which nothing is known but the last changes of living keys; 0 if all is known. */
+/**
+ * Returns the compaction revision, or 0 if the history is complete. Up to that revision, only the latest version of
+ * each live key remains.
+ */
 export async function compactRevisionOf(context: Context, range: KeyRange): Promise<number> {
   try {
     await context.client.range({ ...range, count_only: true, revision: 1 }, context.call);
@@ -52,7 +57,7 @@ export async function compactRevisionOf(context: Context, range: KeyRange): Prom
   }
 }
 
-/** A watch from a compacted revision returns the oldest revision that can be read. */
+/** Watching from a compacted revision reports the oldest readable revision. */
 async function oldestRevision({ client, call }: Context, { key, range_end }: KeyRange, at: number): Promise<number> {
   const rangeEnd = fromByteString(range_end);
   for await (const item of client.watch(fromByteString(key), { rangeEnd, start_revision: at, ...call })) {

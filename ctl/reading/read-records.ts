@@ -1,4 +1,7 @@
-/** Reads the records that agents, renderers and applications keep under a prefix. Anybody may have written them. */
+/**
+ * Reads the records that agents, renderers and applications store under a prefix. The records are untrusted, since any
+ * client could have written them.
+ */
 import { prefixRange } from '../../client/kv/key.ts';
 import { readPages } from '../../client/kv/pages.ts';
 import { type ByteString, byteStringToUtf8 } from '../../core/util/bytes.ts';

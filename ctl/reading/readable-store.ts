@@ -5,9 +5,9 @@ import type { Entry, ListOptions } from '../../model/store.ts';
 import type { Context } from '../context/context.ts';
 import { listReadable } from './own-permissions.ts';
 
-/** Lists the readable part of a prefix, and fails only if there is none. */
+/** Lists the readable part of a prefix. Fails only if no part is readable. */
 export class ReadableStore extends ClientStore {
-  /** The prefixes of which only a part was listed. */
+  /** Prefixes that were only partially listed. */
   readonly narrowed = new Set<ByteString>();
   readonly #context: Context;
 

@@ -1,4 +1,4 @@
-/** Flags for the health checks of a wrapped command, which `roster exec` and `roster registrator exec` share. */
+/** Health check flags for a wrapped command, shared by `roster exec` and `roster registrator exec`. */
 import { type Command, InvalidArgumentError } from 'commander';
 import { CHECK_DEFAULTS, CHECK_INTERVAL_MIN_MS } from '../../health-checks/check.ts';
 import type { CheckDefinition } from '../../health-checks/definition.ts';

@@ -1,4 +1,4 @@
-/** The command line of `roster exec`, which configures a command without loading the agent. */
+/** The `roster exec` CLI, which supplies configuration to a command without loading the agent. */
 import { hostname } from 'node:os';
 import { Command } from 'commander';
 import { addStoreFlags, openStore, type StoreFlags, storeSettings } from '../../client/flags/store-flags.ts';

@@ -1,4 +1,4 @@
-/** Flags for the configuration of a wrapped command, which `roster exec` and `roster registrator exec` share. */
+/** Configuration flags for a wrapped command, shared by `roster exec` and `roster registrator exec`. */
 import { constants } from 'node:os';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { keyPart } from '../../client/flags/key-part.ts';
@@ -119,7 +119,7 @@ interface Wrapper extends Pick<CommandConfigSettings, 'inherited' | 'fixed'> {
   readonly log: Logger;
 }
 
-/** Undefined without `--config`. `client` is undefined for a Redis registry. */
+/** Returns undefined if `--config` is not set. `client` is undefined for a Redis registry. */
 export async function openUpdater(
   client: KeyCalls | undefined,
   flags: ConfigFlags,
@@ -128,7 +128,7 @@ export async function openUpdater(
   const { config: prefixes, instance = defaultInstance, label: labels = {}, snapshot, secretKeyFile } = flags;
   if (prefixes === undefined) return undefined;
   if (client === undefined) throw new UsageError('--config requires a Roster or etcd cluster');
-  // Loaded on demand, so that the agent starts without it.
+  // Loaded lazily to keep it out of the agent's startup path.
   const { CommandConfig } = await import('../config/command-config.ts');
   const options = {
     ...(flags.onChange !== 'ignore' && { instance, labels, ...(service !== undefined && { service }) }),
@@ -143,7 +143,7 @@ export async function openUpdater(
   return new PacedUpdater(client, config, { instance, group: flags.rolloutGroup ?? service, policy, log });
 }
 
-/** Undefined if changes apply at once. */
+/** Returns undefined if changes apply immediately, without a rollout. */
 function readPolicy({ onChange, maxParallel, minHealthy, healthyDeadline }: ConfigFlags): RolloutPolicy | undefined {
   if (onChange === 'ignore' || (maxParallel === undefined ? onChange !== 'restart' : isUnlimited(maxParallel)))
     return undefined;
@@ -171,7 +171,7 @@ function requireConfig(command: Command): void {
   if (given !== undefined) throw new UsageError(`${given.long} requires --config`);
 }
 
-/** An unset shell variable must not select the whole store. */
+/** Rejects the empty and root prefixes, so that an unset shell variable cannot select the whole store. */
 function parsePrefix(text: string): string {
   if (text === '' || text === '/') throw new InvalidArgumentError('Expected a prefix such as /config/web/.');
   return text;

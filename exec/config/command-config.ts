@@ -1,4 +1,4 @@
-/** `client.config` for a wrapped command: its value is the command's environment. */
+/** A `client.config` variant for wrapped commands. Its value is the command's environment. */
 import { Config, type ConfigOptions, type Evaluation } from '../../client/config/config.ts';
 import type { KeyCalls } from '../../client/kv/key-calls.ts';
 import type { Snapshot } from '../../client/live/snapshot-file.ts';
@@ -12,7 +12,7 @@ export type ChangeAction = 'restart' | 'ignore' | NodeJS.Signals;
 export interface CommandConfigSettings extends EnvironmentRules {
   readonly prefixes: readonly string[];
   readonly onChange: ChangeAction;
-  /** Whether restarts take turns. The snapshot is then saved only for values that have worked. */
+  /** Whether restarts are coordinated by a rollout. If so, the snapshot is saved only for known-good values. */
   readonly isPaced?: boolean;
   readonly allowEmpty?: boolean;
   readonly inherited: Environment;
@@ -22,7 +22,7 @@ export interface CommandConfigSettings extends EnvironmentRules {
 
 export class CommandConfig extends Config<Environment> {
   readonly settings: CommandConfigSettings;
-  /** The layers without keys, which may be mistyped. */
+  /** Prefixes that contain no keys, which may indicate a typo. */
   emptyPrefixes: readonly string[] = [];
   /** Undefined until the store has been read. */
   evaluation: Evaluation | undefined;
@@ -65,7 +65,9 @@ export class CommandConfig extends Config<Environment> {
     return super.saveSnapshot(snapshot);
   }
 
-  /** The environment for other keys than the current ones. Rejects if they are invalid. */
+  /**
+   * Builds the environment for an arbitrary snapshot rather than the current keys. Rejects if the snapshot is invalid.
+   */
   async toEnvironment(snapshot: Snapshot): Promise<Environment> {
     const { inherited, fixed } = this.settings;
     return {
@@ -79,7 +81,7 @@ export class CommandConfig extends Config<Environment> {
   }
 
   protected override isWorthSaving(): boolean {
-    // The stable release must replace the keys that the command has failed to start with.
+    // When rejecting drift, the stable release must replace the keys that the command failed to start with.
     return !this.settings.isPaced || this.#isRejectingDrift;
   }
 

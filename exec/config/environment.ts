@@ -1,17 +1,17 @@
-/** Builds the environment of a wrapped command from its configuration. No error contains a value. */
+/** Builds a wrapped command's environment from its configuration. Error messages never include values. */
 
 import type { Environment } from '../../lib/flags/environment.ts';
 import { EnvironmentError, toEnvironment } from '../../model/config/environment.ts';
 import type { ConfigLayer } from '../../model/config/layers.ts';
 import { isSealed } from '../../model/config/sealed-text.ts';
 
-/** Linux's limit on `NAME=VALUE` with its terminator. */
+/** Linux's size limit for one `NAME=VALUE` string, including the NUL terminator. */
 const VARIABLE_BYTES_MAX = 128 * 1024;
 /** Half of Linux's usual limit, which also covers the arguments and the inherited variables. */
 const TOTAL_BYTES_MAX = 1024 * 1024;
 const POINTER_BYTES = 8;
 
-/** Well-known variables that select the code that a process runs. No such list can be complete. */
+/** Well-known variables that control which code a process runs. The list cannot be exhaustive. */
 const PROTECTED = [
   /^(?:PATH|HOME|SHELL|IFS|PS4|SHELLOPTS|BASHOPTS|BASH_ENV|ZDOTDIR)$/,
   /^(?:LD_\w+|DYLD_\w+|GCONV_PATH|GLIBC_TUNABLES|OPENSSL_(?:CONF|ENGINES|MODULES))$/,

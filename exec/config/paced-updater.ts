@@ -1,4 +1,7 @@
-/** Connects a wrapped command to its group's rollout, so that it gets a new environment only in its turn. */
+/**
+ * Connects a wrapped command to its group's rollout, so that the command receives a new environment only during its
+ * turn.
+ */
 import { createHash } from 'node:crypto';
 import { folderOf } from '../../client/config/config.ts';
 import type { EtcdClient } from '../../client/kv/api.ts';
@@ -21,9 +24,9 @@ export interface PacingOptions extends Pick<RolloutOptions, 'instance' | 'policy
 
 interface Configuration {
   readonly environment: Environment;
-  /** By prefix. Empty if they are unknown. */
+  /** Release numbers by prefix. Empty if unknown. */
   readonly releases: Readonly<Record<string, number>>;
-  /** Undefined if the snapshot must not keep these values. */
+  /** Undefined if these values must not be saved to the snapshot file. */
   readonly keys: Snapshot | undefined;
 }
 
@@ -54,7 +57,7 @@ export class PacedUpdater extends Updater {
   override get dueAction(): UpdateAction | undefined {
     const { startedMs, target, wanted } = this.#rollout.state;
     if (startedMs !== undefined) return undefined;
-    // A signal cannot take a failed command back to its previous environment.
+    // A signal cannot roll a failed command back to its previous environment.
     return target.id === wanted.id ? (this.config.settings.onChange as UpdateAction) : 'restart';
   }
 
@@ -86,7 +89,7 @@ export class PacedUpdater extends Updater {
   }
 
   override async recover(status: number, isFirst: boolean): Promise<boolean> {
-    // A server may answer the change signal with a clean exit.
+    // A server may exit cleanly in response to the change signal.
     if (!this.runs(this.environment)) return status !== 0 || this.config.settings.onChange !== 'restart';
     if (await this.#rollout.noteExit({ reason: `exited with status ${status}`, isClean: status === 0 })) return true;
     if (!this.runs(this.config.value) || !(await super.recover(status, isFirst))) return false;
@@ -110,7 +113,7 @@ export class PacedUpdater extends Updater {
     const isServing = this.isServing(target.payload.environment);
     if (failure === undefined && (!isServing || this.runs(config.value))) {
       if (isServing) config.evaluation?.report();
-      // An instance that stays unhealthy keeps the new values, so it no longer runs its previous release either.
+      // An instance that stays unhealthy keeps the new values, so it is no longer running its previous release either.
       else if (phase.kind === 'curing')
         for (const prefix of this.#prefixes) config.reportOutcome(prefix, { runs: 0, rejection: undefined });
       return;
@@ -121,7 +124,7 @@ export class PacedUpdater extends Updater {
       const rejection = isRejected ? { release, why: `the command ${failure.reason}` } : undefined;
       config.reportOutcome(prefix, { runs: target.payload.releases[prefix], rejection });
     }
-    // This adds why the newest keys are invalid.
+    // Also report why the latest keys are invalid.
     if (config.evaluation?.isCurrent === false) config.evaluation.report();
   }
 
@@ -139,7 +142,7 @@ export class PacedUpdater extends Updater {
     if (health.kind === 'healthy' && phase.kind !== 'restarting' && phase.kind !== 'curing') void this.#save();
     if (failure === undefined || failure.values === this.#rejected || failure.values.id !== wanted.id) return;
     this.#rejected = failure.values;
-    // As without a rollout, an instance never runs a canary again that it has failed with.
+    // As when there is no rollout, an instance never retries a canary that failed on it.
     if (isCanaryTrack(failure.values.change?.track ?? '') && failure.values.id !== this.#rollout.state.target.id)
       void this.config.rejectCanaries(new Error(`the command ${failure.reason}`));
   }

@@ -1,4 +1,7 @@
-/** Decides which environment a wrapped command runs with. This one applies every change at once; see paced-updater.ts. */
+/**
+ * Decides which environment a wrapped command runs with. This base class applies every change immediately; see
+ * paced-updater.ts for rolling restarts.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import type { Environment } from '../../lib/flags/environment.ts';
 import type { Logger } from '../../lib/host/log.ts';
@@ -10,7 +13,7 @@ export type UpdateAction = Exclude<ChangeAction, 'ignore'>;
 export class Updater {
   protected readonly config: CommandConfig;
   protected readonly log: Logger;
-  /** What the command was last started with. */
+  /** The environment that the command was last started with. */
   protected applied: Environment | undefined;
   protected isHealthy = false;
   /** Whether the command has been healthy since it was started. */
@@ -22,7 +25,7 @@ export class Updater {
     this.log = log;
   }
 
-  /** What the next start must use. */
+  /** The environment to use for the next start. */
   get environment(): Environment {
     return this.config.value;
   }
@@ -31,7 +34,7 @@ export class Updater {
     return this.config.revision;
   }
 
-  /** What to do with the running command after a call of `onChange`. */
+  /** The action to take on the running command after `onChange` fires. */
   get dueAction(): UpdateAction | undefined {
     const action = this.config.settings.onChange;
     return action === 'ignore' || (action === 'restart' && this.runs(this.environment)) ? undefined : action;
@@ -59,13 +62,13 @@ export class Updater {
     this.report();
   }
 
-  /** Resolves with true if a command that has exited by itself should start again with other values. */
+  /** Resolves to true if a command that exited on its own should be restarted with different values. */
   async recover(status: number, isFirst: boolean): Promise<boolean> {
     const { config } = this;
     const { onChange } = config.settings;
-    // A job that has finished must not run twice, but a server may answer the change signal with a clean exit.
+    // A completed job must not run twice, but a server may exit cleanly in response to the change signal.
     if (!this.runs(config.value)) return status !== 0 || onChange !== 'restart';
-    // A command that has been restarted is a server, for which any exit is a failure.
+    // A command that has been restarted is assumed to be a server, so any exit is a failure.
     if ((status === 0 && isFirst) || onChange === 'ignore') return false;
     const reason = new Error(`the command exited with status ${status}`);
     const hasFailedToStart = status !== 0 && performance.now() - this.#startedMs < PROBATION_MS;
@@ -75,7 +78,7 @@ export class Updater {
     return true;
   }
 
-  /** The wrapper has received a stop signal. */
+  /** Called when the wrapper receives a stop signal. */
   stop(): void {
     if (this.applied === undefined) this.config.close();
   }
@@ -98,7 +101,7 @@ export class Updater {
     return isDeepStrictEqual(this.applied, environment);
   }
 
-  /** An instance runs a release only once its command has been healthy with it. */
+  /** An instance counts as running a release only after its command has been healthy on that release. */
   protected isServing(environment: Environment): boolean {
     return this.#hasBeenHealthy && this.runs(environment);
   }

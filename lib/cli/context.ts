@@ -1,24 +1,27 @@
-/** Shared by the agent's commands and `roster exec`: the environment that callers and tests can replace, and usage errors. */
+/**
+ * Shared by the agent's commands and `roster exec`: dependencies that callers and tests can override, and usage error
+ * handling.
+ */
 import { type Command, CommanderError, Option } from 'commander';
 import { LOG_FORMATS, LOG_LEVELS, type LogFormat, type LogLevel } from '../../core/util/log-options.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
 import type { Environment } from '../flags/environment.ts';
 import { type Logger, silentLogger } from '../host/log.ts';
 
-/** The environment of a command. Every part is optional. */
+/** A command's injectable dependencies. All fields are optional. */
 export interface CliContext {
   env?: Environment;
   /** Source of signals; default: `process`. */
   signals?: Pick<NodeJS.EventEmitter, 'on' | 'off'>;
-  /** Opens the log with the level and format of the flags. If absent, nothing is logged. */
+  /** Creates a logger with the level and format from the flags. If omitted, nothing is logged. */
   openLog?: (options: { level: LogLevel; format: LogFormat }) => Logger;
-  /** Replaces `openLog`. */
+  /** Takes precedence over `openLog`. */
   log?: Logger;
   write?: (text: string) => void;
   writeError?: (text: string) => void;
   /** Standard streams of a wrapped command; default: `inherit`. */
   stdio?: 'inherit' | 'ignore';
-  /** Inherited file descriptors that a wrapped command also gets. */
+  /** Inherited file descriptors to pass on to a wrapped command. */
   descriptors?: readonly number[];
   /** Called when startup is complete: the services are registered, or the command is configured. */
   onReady?: () => void;
@@ -52,7 +55,7 @@ export function quiet(command: Command, context: CliContext): void {
   });
 }
 
-/** Returns the exit status. Rethrows other errors. */
+/** Reports a usage error and returns the exit status. Rethrows any other error. */
 export function reportUsageError(error: unknown, context: CliContext): number {
   if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : 2;
   if (!(error instanceof UsageError)) throw error;

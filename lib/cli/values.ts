@@ -1,4 +1,4 @@
-/** Commander parsers for flag values. Their errors say what was expected. */
+/** Commander parsers for flag values. Their error messages state the expected format. */
 
 import { InvalidArgumentError } from 'commander';
 import { parseDuration } from '../flags/duration.ts';
@@ -20,7 +20,7 @@ export function percentage(text: string): number {
   throw new InvalidArgumentError('Expected a percentage from 1% to 100%.');
 }
 
-/** Parses milliseconds, as a number or as a text like `2s`. */
+/** Parses a number of milliseconds or a duration string such as `2s`. Returns milliseconds. */
 export function duration(text: string): number {
   const ms = parseDuration(text, 'ms');
   if (ms !== undefined && ms <= 3_600_000) return ms;
@@ -33,7 +33,7 @@ export function attribute(text: string, before: Record<string, string>): Record<
   return { ...before, [text.slice(0, at).toLowerCase()]: text.slice(at + 1) };
 }
 
-/** Returns `read` as a parser for a flag: its errors are reported as an invalid value. */
+/** Wraps `read` as a flag parser that reports its errors as invalid values. */
 export function readWith<T>(read: (text: string) => T): (text: string) => T {
   return (text) => {
     try {
@@ -44,7 +44,7 @@ export function readWith<T>(read: (text: string) => T): (text: string) => T {
   };
 }
 
-/** Like {@link readWith}, for a flag that may be repeated. */
+/** Like {@link toFlagParser}, for a repeatable flag. */
 export function each<T>(read: (text: string) => T): (text: string, before: T[] | undefined) => T[] {
   const one = readWith(read);
   return (text, before) => [...(before ?? []), one(text)];

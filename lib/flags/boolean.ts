@@ -1,17 +1,17 @@
-/** Booleans in flags, environment variables and labels. */
+/** Parses booleans in flags, environment variables and labels. */
 import { UsageError } from '../../core/util/usage-error.ts';
 
 const TRUE = /^(?:1|t|true|y|yes|on)$/i;
 const FALSE = /^(?:0|f|false|n|no|off)$/i;
 
-/** Returns undefined for an unknown word. */
+/** Returns undefined for an unrecognized value. */
 export function parseBoolean(text: string): boolean | undefined {
   const word = text.trim();
   if (TRUE.test(word)) return true;
   return FALSE.test(word) ? false : undefined;
 }
 
-/** @throws UsageError for an unknown word, which must never pass for either value */
+/** @throws UsageError for an unrecognized value, which must never be treated as true or false */
 export function parseBooleanVariable(name: string, text: string): boolean {
   const value = parseBoolean(text);
   if (value !== undefined) return value;

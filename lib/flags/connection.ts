@@ -1,4 +1,4 @@
-/** Settings for a connection to the store, with etcdctl's names and environment variables. */
+/** Cluster connection settings, using etcdctl's flag names and environment variables. */
 import { UsageError } from '../../core/util/usage-error.ts';
 import { type ReloadOptions, readPasswordFile, readTlsFiles, type TlsFileOptions } from '../host/credential-files.ts';
 import type { Pem } from '../host/pem.ts';
@@ -7,7 +7,7 @@ import type { Environment } from './environment.ts';
 
 export const DEFAULT_ENDPOINT = '127.0.0.1:2379';
 
-/** Here and in {@link LoginSettings}, an empty string means "not set". */
+/** Here and in {@link AuthSettings}, an empty string means "not set". */
 export interface TlsSettings {
   readonly cacert?: string | undefined;
   readonly cert?: string | undefined;
@@ -35,7 +35,7 @@ export function splitEndpoints(text: string): string[] {
 }
 
 /**
- * Fills the undefined settings from the ETCDCTL_* variables. Empty variables are ignored.
+ * Fills in undefined settings from the ETCDCTL_* environment variables. Empty variables are ignored.
  * @throws UsageError
  */
 export function withEtcdctlVariables(given: ConnectionSettings, environment: Environment): ConnectionSettings {
@@ -113,8 +113,8 @@ export interface LoadTlsOptions extends TlsFileOptions {
 const FLAG_LABELS = { ca: '--cacert', cert: '--cert', key: '--key' };
 
 /**
- * Returns the TLS options of a client, or undefined if endpoints without a scheme use plaintext. Throws a UsageError for
- * half a key pair, and a RosterError if a file is unreadable.
+ * Returns the client TLS options, or undefined if endpoints without a scheme use plaintext. Throws a UsageError if only
+ * one of the certificate and key is set, and a RosterError if a file is unreadable.
  */
 export function loadTls(
   { cacert: ca, cert, key, insecureSkipTlsVerify, endpoints = [] }: Omit<ConnectionSettings, keyof LoginSettings>,

@@ -1,28 +1,31 @@
-/** Durations, in milliseconds. */
+/** Parses and formats durations. Values are in milliseconds. */
 
 const UNIT_MS = { ns: 1e-6, us: 1e-3, µs: 1e-3, ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
 const PART = /(\d+(?:\.\d*)?)(ns|us|µs|ms|s|m|h|d)/g;
 
 /**
- * Parses the duration of a setting: `300ms`, `1h30m`, `1d`, `10 s` or `0`. Any other bare number is invalid unless
- * `bareUnit` gives its unit. Returns undefined if `value` is not a duration.
+ * Parses a duration setting such as `300ms`, `1h30m`, `1d`, `10 s` or `0`. Any other bare number is invalid unless
+ * `bareUnit` specifies its unit. Returns undefined if `value` is not a duration.
  */
 export function parseDuration(value: string | number, bareUnit?: 'ms' | 's'): number | undefined {
   if (typeof value === 'number') {
     return bareUnit !== undefined && Number.isFinite(value) && value >= 0 ? value * UNIT_MS[bareUnit] : undefined;
   }
   const text = value.replace(/\s/g, '');
-  // Someone who writes 1.5 does not mean milliseconds.
+  // A fractional value such as 1.5 is unlikely to mean milliseconds.
   const isBare = bareUnit === 's' ? /^\d+(?:\.\d+)?$/.test(text) : bareUnit === 'ms' && /^\d+$/.test(text);
   return isBare ? parseDuration(Number(text), bareUnit) : sumParts(text);
 }
 
-/** Accepts only what Go's time.ParseDuration does, without a sign. For protocols that other implementations also read. */
+/**
+ * Accepts only Go's time.ParseDuration syntax, without a sign. Use this for protocols shared with other
+ * implementations.
+ */
 export function parseGoDuration(text: string): number | undefined {
   return text.includes('d') ? undefined : sumParts(text);
 }
 
-/** Uses the largest unit of Go's that leaves no fraction. */
+/** Uses the largest Go duration unit that divides the value evenly. */
 export function formatDuration(ms: number): string {
   if (ms === 0) return '0';
   const unit = (['h', 'm', 's'] as const).find((name) => ms % UNIT_MS[name] === 0) ?? 'ms';

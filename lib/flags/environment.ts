@@ -1,8 +1,8 @@
-/** Environment variables that stand in for flags. */
+/** Environment variables that correspond to flags. */
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** `data-dir` and `ETCD` give `ETCD_DATA_DIR`. */
+/** Converts a flag name to its environment variable: `data-dir` with the prefix `ETCD` becomes `ETCD_DATA_DIR`. */
 export function environmentName(flag: string, prefix = 'ETCD'): string {
   return `${prefix}_${flag.toUpperCase().replaceAll('-', '_')}`;
 }

@@ -2,21 +2,20 @@
 import { formatDuration } from './duration.ts';
 import type { Flag, FlagTable } from './table.ts';
 
-/** Default width of a terminal. */
+/** Default terminal width. */
 const LINE_LENGTH = 80;
 
-/** Explains how values are written, for `--help`. */
+/** Explains the value syntax in `--help`. */
 export const VALUES_HELP = `Defaults are shown in quotes. Specify durations as 300ms, 5s, 1h30m or 1d.
 `;
 
-/** Describes all flags, for `--help`. */
 export function describeFlags(table: FlagTable): string {
   return Object.entries(table)
     .map(([name, flag]) => describeFlag(name, flag))
     .join('\n');
 }
 
-/** Describes one flag: its default and its purpose. */
+/** Formats a flag's default value and description. */
 export function describeFlag(name: string, flag: Flag<unknown>): string {
   return `  --${name} '${valueText(flag, flag.initial)}'\n${wrapped(flag.help.split(' '), 8)}`;
 }

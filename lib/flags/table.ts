@@ -1,6 +1,6 @@
 /**
- * Reads the values of a table of flags from arguments, environment variables and defaults. Accepts Go's flag syntax, as
- * etcd does: `-name v`, `--name=v`, bare booleans. Knows no particular flag.
+ * Generic, table-driven flag parser that reads values from arguments, environment variables and defaults. Like etcd, it
+ * accepts Go's flag syntax: `-name v`, `--name=v` and bare booleans.
  */
 import { similarNames } from '../../core/util/similar-names.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
@@ -12,17 +12,17 @@ export interface Flag<T> {
   readonly help: string;
   /** A bare `--name` means true. */
   readonly boolean?: boolean;
-  /** The value if the flag is the last argument, or another flag follows it. */
+  /** The value to use if the flag is the last argument or is followed by another flag. */
   readonly bareValue?: string;
   /** The value is a list, and each occurrence on the command line adds to it. */
   readonly repeatable?: boolean;
-  /** This flag is another name of that one. */
+  /** The flag that this one is an alias for. */
   readonly aliasOf?: string;
-  /** A bare number in a config file is nanoseconds. */
+  /** A bare number in a config file is interpreted as nanoseconds. */
   readonly duration?: boolean;
-  /** Spaces around the value are part of it. */
+  /** Preserve leading and trailing whitespace. */
   readonly literal?: boolean;
-  /** Converts text to a value. Throws a UsageError whose text completes "invalid value ... : ". */
+  /** Parses a value. Throws a UsageError whose message is appended to "invalid value ... : ". */
   readonly parse: (text: string) => T;
 }
 
@@ -40,23 +40,23 @@ export interface ParsedFlags<Table extends FlagTable> {
 
 /** A value from one source. It is parsed on demand, so an overridden value may be invalid. */
 export interface GivenValue {
-  /** For messages, such as `--data-dir` or `ETCD_DATA_DIR`. */
+  /** The source to name in error messages, such as `--data-dir` or `ETCD_DATA_DIR`. */
   readonly source: string;
   readonly parse: () => unknown;
 }
 
-/** The values of one source, by flag name. */
+/** The values from one source, keyed by flag name. */
 export type FlagLayer = ReadonlyMap<string, GivenValue>;
 
-/** What is needed to read a flag from a command line. */
+/** The flag properties needed to parse a command line. */
 export type ArgumentKind = Pick<Flag<unknown>, 'boolean' | 'bareValue' | 'help'>;
 
-/** Returns the flag whose value an operand is, or undefined if the operand is not allowed. */
+/** Returns the flag that a positional argument maps to, or undefined if the argument is not allowed. */
 type OperandFlag = (operand: string, earlier: readonly { name: string }[]) => string | undefined;
 
 /**
- * Splits arguments into names and texts, in their order. `kind` describes a flag by its name, and throws a UsageError
- * if it does not exist.
+ * Splits arguments into flag names and raw values, preserving their order. `lookupFlag` returns a flag by name and
+ * throws a UsageError if there is no such flag.
  */
 export function readArguments(
   args: readonly string[],
@@ -80,7 +80,7 @@ export function readArguments(
   return given;
 }
 
-/** Throws a UsageError that contains `source`. */
+/** Throws a UsageError that names `source` if the value is invalid. */
 export function parseValue<T>(flag: Flag<T>, text: string, source: string): T {
   try {
     return flag.parse(flag.literal === true ? text : text.trim());
@@ -119,7 +119,7 @@ export function readArgumentLayer(table: FlagTable, args: readonly string[], ope
   return layer;
 }
 
-/** Ignores empty variables, and those that match no flag. */
+/** Ignores variables that are empty or match no flag. */
 export function readEnvironmentLayer(table: FlagTable, environment: Environment, prefix?: string): FlagLayer {
   const layer = new Map<string, GivenValue>();
   for (const [name, flag] of Object.entries(table)) {
@@ -132,7 +132,7 @@ export function readEnvironmentLayer(table: FlagTable, environment: Environment,
 }
 
 /**
- * Takes each value from the first layer that has it, or else the default.
+ * Takes each value from the first layer that sets it, falling back to the default.
  * @throws UsageError for an invalid value
  */
 export function mergeLayers<Table extends FlagTable>(table: Table, layers: readonly FlagLayer[]): ParsedFlags<Table> {
@@ -169,7 +169,7 @@ export function splitOperands(table: FlagTable, args: readonly string[]): { oper
   return { operands, flagArgs };
 }
 
-/** Returns `: did you mean --name?`, or a reference to --help. `prefix` is what the user types before such a name. */
+/** Returns `: did you mean --name?`, or a pointer to --help. `prefix` is prepended to the suggested name. */
 export function suggestion(name: string, known: Iterable<string>, prefix = '--'): string {
   const [best] = similarNames(name, known);
   return best === undefined ? ': see --help' : `: did you mean ${prefix}${best}?`;

@@ -1,6 +1,5 @@
 /**
- * Types of flag values: numbers with limits, durations, booleans, URLs. The error of each parser says what is
- * expected.
+ * Flag types: bounded numbers, durations, booleans and URLs. Each parser's error message states the expected format.
  */
 
 import { UsageError } from '../../core/util/usage-error.ts';
@@ -13,14 +12,14 @@ export function text(initial: string, help: string): Flag<string> {
 }
 
 /**
- * Like {@link text}, but keeps surrounding spaces: for passwords, key prefixes, and directories that may have been
- * created with them.
+ * Like {@link text}, but preserves surrounding whitespace. Use it for passwords, key prefixes, and directories whose
+ * names may include such whitespace.
  */
 export function literal(initial: string, help: string): Flag<string> {
   return { ...text(initial, help), literal: true };
 }
 
-/** One of several words, in upper or lower case: etcd also accepts `--log-level DEBUG`. */
+/** One of a fixed set of values. Case-insensitive, because etcd also accepts `--log-level DEBUG`. */
 export function choice<const T extends string>(initial: T, options: readonly T[], help: string): Flag<T> {
   return {
     initial,
@@ -46,11 +45,11 @@ export function flag(initial: boolean, help: string): Flag<boolean> {
   };
 }
 
-/** Comma-separated words. The default is an empty list. */
+/** A comma-separated list. Defaults to empty. */
 export function list(help: string): Flag<readonly string[]> {
   return {
     initial: [],
-    // Inserted before a remark in parentheses at the end.
+    // Insert the note before any trailing parenthetical.
     help: help.replace(/(?: \([^()]*\))?$/, ', comma-separated$&'),
     parse: (value) =>
       value
@@ -60,7 +59,7 @@ export function list(help: string): Flag<readonly string[]> {
   };
 }
 
-/** Comma-separated words, or `*` for any. An empty value means any as well. */
+/** A comma-separated list, or `*` to match anything. An empty value also matches anything. */
 export function wordSet(help: string): Flag<readonly string[]> {
   const { parse } = list('');
   return {
@@ -91,7 +90,7 @@ function checkOrigin(value: string): string {
   return origin;
 }
 
-/** A whole number from `min` to `max`. */
+/** An integer from `min` to `max`. */
 export function whole(initial: number, min: number, max: number, help: string): Flag<number> {
   return {
     initial,
@@ -125,7 +124,7 @@ export function duration(initialMs: number, minMs: number, help: string): Flag<n
   };
 }
 
-/** A duration that disables something if it is 0 or negative, as etcd accepts it. */
+/** A duration where 0 or a negative value disables the feature, as in etcd. */
 export function durationOrOff(initialMs: number, help: string): Flag<number> {
   const { parse, ...flag } = duration(initialMs, Number.NEGATIVE_INFINITY, help);
   return { ...flag, parse: (value) => Math.max(0, parse(value)) };
@@ -137,7 +136,7 @@ export function optionalUrls(help: string): Flag<readonly string[]> {
   return { initial: [], help, parse: (value) => (value === '' ? [] : parse(value)) };
 }
 
-/** Comma-separated URLs (see {@link checkUrl}), sorted as by etcd's types.NewURLs. */
+/** Comma-separated URLs (see {@link checkUrl}), sorted like etcd's types.NewURLs. */
 export function urls(initial: readonly string[], help: string): Flag<readonly string[]> {
   return {
     initial,
@@ -149,7 +148,9 @@ export function urls(initial: readonly string[], help: string): Flag<readonly st
   };
 }
 
-/** `http(s)://host:port` without a path, or `unix(s)://` and the path of a socket. Throws UsageError. */
+/**
+ * Accepts `http(s)://host:port` with no path, or `unix(s)://` followed by a socket path. Otherwise throws a UsageError.
+ */
 export function checkUrl(value: string): string {
   if (/^unixs?:\/\/[^\s?#]+$/.test(value)) return value;
   let url: URL;

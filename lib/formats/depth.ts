@@ -1,8 +1,8 @@
-/** Limit on nested maps and lists, in every format. What reads the result can then use recursion. */
+/** Maximum nesting depth of maps and lists in any format, so that consumers can safely recurse. */
 export const DEPTH_MAX = 100;
 export const TOO_DEEP = `more than ${DEPTH_MAX} levels of nested maps and lists`;
 
-/** Looks at one level after the other, because recursion could end the process. */
+/** Traverses breadth-first, because recursion could overflow the stack and crash the process. */
 export function isTooDeep(data: unknown): boolean {
   let level = containers([data]);
   for (let depth = 1; level.length > 0; depth++) {

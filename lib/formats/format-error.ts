@@ -1,18 +1,21 @@
 import { type Invisible, invisibleCharacters } from './invisible.ts';
 
-/** An invisible character this many lines from an error is probably the cause. */
+/** An invisible character within this many lines of an error is probably the cause. */
 const NEAR_LINES = 3;
-/** Comes with text that is copied from a chat. */
+/** A Markdown code fence, often included in text pasted from a chat. */
 const FENCE = /^(?:```|~~~)/;
 
-/** A file that its format does not allow. The caller adds the name of the file. */
+/** Thrown when a file is invalid for its format. The caller adds the filename. */
 export class FormatError extends Error {
   override name = 'FormatError';
-  /** What is wrong, without the place. Names an invisible character nearby, which no editor shows. */
+  /**
+   * The error description, without the position. Mentions any nearby invisible character, since editors do not show
+   * them.
+   */
   readonly reason: string;
   readonly line: number;
 
-  /** `offset`: where it is in `text`; undefined if the text as a whole is at fault. */
+  /** `offset` is the error's position in `text`, or undefined if the error applies to the whole text. */
   constructor(reason: string, text: string, offset?: number) {
     const hint = offset === undefined ? '' : hintAt(text, offset);
     super(`${reason}${offset === undefined ? '' : ` at ${placeAt(text, offset)}`}${hint}`);
@@ -26,7 +29,7 @@ function hintAt(text: string, offset: number): string {
   return invisibleHint(text, offset);
 }
 
-/** The number of the line that contains `offset`, from 1. */
+/** Returns the 1-based number of the line that contains `offset`. */
 export function lineAt(text: string, offset: number): number {
   let line = 1;
   for (let end = text.indexOf('\n'); end >= 0 && end < offset; end = text.indexOf('\n', end + 1)) line++;

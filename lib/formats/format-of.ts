@@ -1,4 +1,4 @@
-/** Tells the format of a file from its name. The letter case of the suffix does not matter: `WEB.YAML`. */
+/** Detects a file's format from its name. The extension is case-insensitive, so `WEB.YAML` matches. */
 
 const FORMATS = { '.toml': 'toml', '.yaml': 'yaml', '.yml': 'yaml', '.json': 'json' } as const;
 export type Format = (typeof FORMATS)[keyof typeof FORMATS];

@@ -94,7 +94,7 @@ export class HclScanner {
     if (simple !== undefined) return CONTROLS[simple] ?? simple;
     const unicode = this.#match(UNICODE_ESCAPE)?.[0];
     if (unicode !== undefined) return String.fromCodePoint(Number(`0x${unicode.slice(2)}`));
-    // As in Go, consecutive byte escapes spell UTF-8.
+    // As in Go, consecutive byte escapes form a UTF-8 sequence.
     const bytes: number[] = [];
     for (let byte = this.#match(BYTE_ESCAPE); byte !== null; byte = this.#match(BYTE_ESCAPE)) {
       bytes.push(Number(byte[1] === undefined ? `0o${byte[2]}` : `0x${byte[1]}`));
@@ -130,7 +130,7 @@ export class HclScanner {
   }
 }
 
-/** HCL 1 removes the closing marker's indentation, and only if every line has it. */
+/** HCL 1 strips the closing marker's indentation, but only if every line starts with it. */
 function unindent(lines: readonly string[], indent: string): string {
   const width = lines.every((line) => line.startsWith(indent)) ? indent.length : 0;
   return lines.map((line) => line.slice(width)).join('');

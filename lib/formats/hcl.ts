@@ -17,7 +17,7 @@ export function parseHcl(text: string): HclObject {
   // JSON is valid HCL 1.
   if (text.trimStart().startsWith('{')) return parseJson(text) as HclObject;
   const file = new Parser(text).body('end', 1);
-  // The arrays of repeated blocks add levels that the parser does not count.
+  // Repeated blocks become arrays, which add nesting levels that the parser does not count.
   if (isTooDeep(file)) throw new FormatError(TOO_DEEP, text);
   return file;
 }

@@ -1,4 +1,6 @@
-/** Finds characters that look like a space or like nothing. They come with text that is copied from web pages and chats. */
+/**
+ * Finds characters that are invisible or look like a space. They are common in text pasted from web pages and chats.
+ */
 
 const NAMES: Readonly<Record<string, string>> = {
   '\u00a0': 'no-break space',
@@ -14,7 +16,7 @@ const NAMES: Readonly<Record<string, string>> = {
   '\ufeff': 'byte-order mark',
 };
 
-/** All but the space, the tab and line ends. */
+/** Excludes spaces, tabs and line breaks. */
 const INVISIBLE = /(?![ \t\r\n])[\p{Zs}\p{Zl}\p{Zp}\p{Cf}\p{Cc}]/gu;
 
 export interface Invisible {

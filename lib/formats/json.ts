@@ -1,4 +1,4 @@
-/** Reads the JSON that people write, for all programs. */
+/** Shared parser for handwritten JSON. */
 import { isTooDeep, TOO_DEEP } from './depth.ts';
 import { FormatError } from './format-error.ts';
 
@@ -21,7 +21,10 @@ function commonMistake(text: string): string {
   return /,\s*[}\]]/.test(text) ? '; JSON does not allow a trailing comma before } or ]' : '';
 }
 
-/** The parser does not always tell the place. It is the end of the longest beginning that more text could complete. */
+/**
+ * JSON.parse does not always report a position, so binary-search for the longest prefix that could still be completed
+ * to valid JSON.
+ */
 function faultOffset(text: string): number {
   let good = 0;
   let bad = text.length + 1;

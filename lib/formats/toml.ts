@@ -1,4 +1,4 @@
-/** Reads the TOML that people write, for all programs. */
+/** Shared parser for handwritten TOML. */
 import { parse, TomlError, type TomlTable } from 'smol-toml';
 import { isTooDeep, TOO_DEEP } from './depth.ts';
 import { FormatError } from './format-error.ts';

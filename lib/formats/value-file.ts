@@ -1,6 +1,6 @@
 /**
- * Parses a file of values (YAML, JSON or TOML) into a tree, in which list items are numbered from 0. Scalars have the same
- * text as in confd, which follows YAML 1.1: `yes` is `true`, `0644` is `420`.
+ * Parses a YAML, JSON or TOML values file into a tree, with list items numbered from 0. Scalars are stringified as in
+ * confd, which follows YAML 1.1: `yes` becomes `true` and `0644` becomes `420`.
  */
 import { decodeText } from '../../core/util/decode-text.ts';
 import { messageOf } from '../host/log.ts';
@@ -49,7 +49,7 @@ function scalar(value: unknown): KeyValueText {
   return typeof value === 'number' ? formatPlain(value) : String(value);
 }
 
-/** A file that holds no values. The message begins with its path. */
+/** Thrown when a file cannot be parsed as values. The message starts with the file's path. */
 export class ValueFileError extends Error {
   override name = 'ValueFileError';
 }

@@ -1,4 +1,4 @@
 import { createRequire } from 'node:module';
 
-/** Loaded on demand, because most starts read no YAML. */
+/** Loaded lazily, because most invocations do not read YAML. */
 export const loadYaml = () => createRequire(import.meta.url)('yaml') as typeof import('yaml');

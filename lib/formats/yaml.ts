@@ -1,6 +1,6 @@
 /**
- * Reads the YAML that people write, for all programs. The package's parser is recursive, and Node cannot always recover
- * from the end of the stack. The depth is therefore checked before the recursive part.
+ * Shared parser for handwritten YAML. The `yaml` package's parser is recursive, and Node.js cannot always recover from
+ * a stack overflow, so the depth is checked before the recursive phase.
  */
 import type { Alias, CST, Document, Node, Pair, ParseOptions, Scalar, SchemaOptions, YAMLMap, YAMLSeq } from 'yaml';
 import { DEPTH_MAX, TOO_DEEP } from './depth.ts';
@@ -8,32 +8,35 @@ import { FormatError, lineAt } from './format-error.ts';
 import { invisibleCharacters } from './invisible.ts';
 import { loadYaml } from './yaml-package.ts';
 
-/** Limit on the maps, lists and values that the aliases of a document stand for. */
+/** Maximum number of maps, lists and scalars that a document's aliases can expand to. */
 export const ALIASED_MAX = 500_000;
 
 export interface YamlOptions extends SchemaOptions, Pick<ParseOptions, 'intAsBigInt'> {
   readonly version?: '1.1' | '1.2';
-  /** Which value a map has if a name appears twice; by default, that is an error. */
+  /** Which value wins if a key appears twice in a map. By default, duplicates are an error. */
   readonly duplicates?: 'last';
-  /** Rejects what JSON cannot express: custom tags, and keys that are not scalars. */
+  /** Rejects anything that JSON cannot express: custom tags and non-scalar keys. */
   readonly isPlainData?: boolean;
 }
 
 export interface YamlDocument {
-  /** Maps are objects, whose names keep the text of the file: `on` and `010` are no boolean and no number. */
+  /**
+   * Maps become objects whose keys keep their source text, so `on` and `010` are not converted to a boolean or a
+   * number.
+   */
   readonly data: unknown;
-  /** Where the content starts. */
+  /** The line on which the content starts. */
   readonly line: number;
-  /** The line of a name in the file. `path` has the names of the maps around it, and the name itself. */
+  /** Returns the line number of a key. `path` lists the keys of the enclosing maps, followed by the key itself. */
   lineOf(path: readonly string[]): number;
 }
 
 const offsetOf = (node: Node | null | undefined): number => node?.range?.[0] ?? 0;
 
-/** Reads the documents one by one; a text without content has none. Throws {@link FormatError}. */
+/** Yields the documents one at a time. Empty input yields none. Throws {@link FormatError}. */
 export function* parseYaml(text: string, options: YamlOptions = {}): Generator<YamlDocument, void> {
   const { duplicates, isPlainData = false, ...schema } = options;
-  // The package's own check for duplicates takes quadratic time.
+  // The package's own duplicate key check takes quadratic time.
   const composer = new (loadYaml().Composer)({ ...schema, uniqueKeys: false, logLevel: 'error' });
   for (const document of composer.compose(tokensOf(text))) {
     const [error] = document.errors;
@@ -51,15 +54,15 @@ export function* parseYaml(text: string, options: YamlOptions = {}): Generator<Y
 
 function dataOf(document: Document, text: string): unknown {
   try {
-    // The limit of the package would refuse an anchor that is used more than a hundred times.
+    // The package's default limit would reject an anchor that is used more than 100 times.
     return document.toJS({ maxAliasCount: -1 });
   } catch (error) {
-    // Such as `<<` with a value that is no map.
+    // For example, `<<` with a value that is not a map.
     throw new FormatError((error as Error).message, text, offsetOf(document.contents));
   }
 }
 
-/** The node of a name; `path` has the names of the maps around it, and the name itself. */
+/** Finds a key's node. `path` lists the keys of the enclosing maps, followed by the key itself. */
 function nameAt(node: Node | null, [name, ...rest]: readonly string[]): Node | undefined {
   const { isMap, isScalar } = loadYaml();
   if (!isMap<Node, Node | null>(node)) return undefined;
@@ -72,7 +75,7 @@ function* tokensOf(text: string): Generator<CST.Token, void> {
   const parser = new Parser();
   for (const lexeme of new Lexer().lex(text)) {
     yield* parser.next(lexeme);
-    // The document and an unfinished scalar are on the stack, too.
+    // The stack also holds the document and an unfinished scalar.
     if (parser.stack.length > DEPTH_MAX + 2) throw tooDeep(text, parser.offset - lexeme.length);
   }
   yield* parser.end();
@@ -81,7 +84,7 @@ function* tokensOf(text: string): Generator<CST.Token, void> {
 const tooDeep = (text: string, offset: number) => new FormatError(TOO_DEEP, text, offset);
 
 interface Extent {
-  /** An alias is as deep as what it stands for. */
+  /** An alias has the depth of the node it refers to. */
   readonly depth: number;
   /** Number of maps, lists and values. */
   readonly size: number;
@@ -91,13 +94,13 @@ type Anchored = NonNullable<ReturnType<Alias['resolve']>>;
 
 const SCALAR: Extent = { depth: 0, size: 1 };
 
-/** Checks what the package does not, or only in quadratic time, and lets names keep their text. */
+/** Performs the checks that the package omits or runs in quadratic time, and preserves the source text of keys. */
 class Checks {
   readonly #yaml = loadYaml();
   readonly #text: string;
   readonly #uniqueNames: boolean;
   readonly #isPlainData: boolean;
-  /** An anchor is missing until the end of its own content. */
+  /** An anchor is added only after its content has been fully visited. */
   readonly #anchors = new Map<string, { readonly node: Anchored; readonly extent: Extent }>();
   #aliased = 0;
 
@@ -138,7 +141,7 @@ class Checks {
       );
     this.#aliased += found.extent.size;
     if (this.#aliased > ALIASED_MAX) throw this.#fault(`aliases expand to more than ${ALIASED_MAX} values`, alias);
-    // The package searches the whole document for each alias.
+    // Otherwise the package would search the whole document for each alias.
     alias.resolve = () => found.node;
     return found.extent;
   }
@@ -164,13 +167,13 @@ class Checks {
     return { depth: depth + 1, size };
   }
 
-  /** `names`: those before it in the same map. */
+  /** `names` holds the preceding keys in the same map. */
   #name(key: Scalar, names: Set<string>): void {
     // The value is a symbol for `<<`, which merges another map and may be repeated.
     if (typeof key.value === 'symbol') return;
     const name = key.source ?? '';
     key.value = name;
-    // Somebody wanted to indent the name, or to write a space after it.
+    // The author probably meant to indent the key or to add a space after it.
     const hidden = key.type === 'PLAIN' ? invisibleCharacters(name) : [];
     if (hidden.some(({ offset }) => offset === 0 || offset === name.length - 1))
       throw this.#fault('a key starts or ends with an invisible character', key);

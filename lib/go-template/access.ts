@@ -1,9 +1,9 @@
-/** The functions `index`, `slice` and `len` of Go templates. */
+/** The `index`, `slice` and `len` template functions. */
 import { GoCallError } from './errors.ts';
 import type { GoFunction } from './function.ts';
 import { GoInteger, GoList, GoMap, type GoValue, typeName } from './values.ts';
 
-/** Converts an index for a list or string of `limit` items. The position after the last item is valid too. */
+/** Validates an index into a list or string of length `limit`. An index equal to the length is allowed. */
 function position(index: GoValue, limit: number): number {
   const value = index instanceof GoInteger ? index.value : index;
   if (typeof value !== 'bigint') {

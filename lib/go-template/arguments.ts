@@ -1,4 +1,4 @@
-/** Checks whether values match the Go types of parameters, with the implicit conversions that Go allows. */
+/** Checks values against Go parameter types, applying the implicit conversions that Go allows. */
 import { GoCallError } from './errors.ts';
 import type { Parameter } from './function.ts';
 import type { NumberLiteral } from './literals.ts';
@@ -20,7 +20,7 @@ function suits(value: GoValue, parameter: Parameter): boolean {
   return value.type === parameter || (value.type === 'memkv.KVPairs' && parameter === '[]memkv.KVPair');
 }
 
-/** Returns the value for the parameter. Throws GoCallError if its type does not match. */
+/** Converts a value to the parameter's type. Throws GoCallError on a type mismatch. */
 export function asParameter(value: GoValue, parameter: Parameter): GoValue {
   if (parameter === 'value' || (parameter === 'any' && value !== undefined)) return value;
   if (value === undefined) return nothingAs(parameter);
@@ -30,7 +30,7 @@ export function asParameter(value: GoValue, parameter: Parameter): GoValue {
   );
 }
 
-/** Returns the value of a number literal for a parameter without a type. The notation determines the type. */
+/** Evaluates a number literal for an untyped parameter. The literal's syntax determines its type. */
 export function numberValue({ text, int, float, complex }: NumberLiteral): GoValue {
   if (complex !== undefined) return new GoComplex(...complex);
   const isHexInteger = /^0[xX][^pP]*$/.test(text);

@@ -1,7 +1,4 @@
-/**
- * The predefined functions of Go templates. The evaluator runs `and` and `or` itself, because it must not evaluate all
- * of their arguments.
- */
+/** Built-in Go template functions. The evaluator implements `and` and `or` itself, because they short-circuit. */
 import type { ByteString } from '../../core/util/bytes.ts';
 import { accessFunctions } from './access.ts';
 import { comparisons } from './compare.ts';

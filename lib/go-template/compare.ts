@@ -1,4 +1,4 @@
-/** The comparisons of Go templates, `eq ne lt le gt ge`, with Go's rules on which types can be compared. */
+/** The `eq`, `ne`, `lt`, `le`, `gt` and `ge` template functions, with Go's comparability rules. */
 import { GoCallError } from './errors.ts';
 import type { GoFunction } from './function.ts';
 import { GoTime } from './time.ts';

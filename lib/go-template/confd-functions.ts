@@ -1,4 +1,7 @@
-/** The template functions of confd 0.16, of confd's latest source and of Calico's fork, besides Go's own. */
+/**
+ * The template functions that confd adds to Go's built-ins, covering confd 0.16, confd's latest source and Calico's
+ * fork.
+ */
 import { statSync } from 'node:fs';
 import type { ByteString } from '../../core/util/bytes.ts';
 import { byteStringToText, textToByteString } from '../text/byte-text.ts';
@@ -29,7 +32,7 @@ function sequence(first: bigint, last: bigint, { budget }: RenderContext): GoLis
   );
 }
 
-/** Creates a map from names and values in turn. */
+/** Creates a map from alternating keys and values. */
 export function createMap(args: readonly GoValue[]): GoMap {
   if (args.length % 2 !== 0) throw new GoCallError('names and values must come in pairs');
   const entries = new Map<ByteString, GoValue>();
@@ -118,5 +121,5 @@ export const confdFunctions: Readonly<Record<string, GoFunction>> = {
   },
 };
 
-/** Functions in confd 0.14 to 0.16 for values encrypted with PGP, which are not supported. */
+/** Functions from confd 0.14 to 0.16 that read PGP-encrypted values. Roster does not support them. */
 export const decryptingFunctions: ReadonlySet<string> = new Set(['cget', 'cgets', 'cgetv', 'cgetvs']);

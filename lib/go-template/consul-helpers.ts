@@ -15,7 +15,9 @@ function call(name: string, args: readonly GoValue[], context: RenderContext): G
   return shared[name]!.run(args, context);
 }
 
-/** confd's function with the arguments in another order. `order` has the position of each of confd's arguments. */
+/**
+ * Wraps a confd function with a different argument order. `order` gives the new position of each of confd's arguments.
+ */
 function reorder(name: string, ...order: number[]): GoFunction {
   return {
     parameters: order.map((_, position) => shared[name]!.parameters[order.indexOf(position)]!),
@@ -28,7 +30,9 @@ function reorder(name: string, ...order: number[]): GoFunction {
   };
 }
 
-/** consul-template parses the empty string, which is how it represents a missing key. */
+/**
+ * Defines a parse function. consul-template accepts the empty string, because that is how it represents a missing key.
+ */
 function parser(empty: GoValue, parse: (text: ByteString, context: RenderContext) => GoValue): GoFunction {
   return {
     parameters: ['string'],
@@ -98,7 +102,7 @@ function loop(args: readonly GoValue[], context: RenderContext): GoValue {
   return call('seq', [start, end - 1n], context);
 }
 
-/** The second argument is the left operand. One floating-point operand makes the result floating-point. */
+/** The second argument is the left operand. If either operand is a float, the result is a float. */
 function arithmetic(
   integer: (a: bigint, b: bigint, context: RenderContext) => GoValue,
   float?: (a: number, b: number) => number,
@@ -133,7 +137,7 @@ const has: GoFunction = {
 };
 const join = reorder('join', 1, 0);
 
-/** The functions whose names confd does not use. */
+/** Functions whose names do not conflict with confd's. */
 export const consulHelpers: Readonly<Record<string, GoFunction>> = {
   has,
   in: { parameters: ['any', 'any'], run: ([within, item], context) => includes(within, item, context) },
@@ -178,7 +182,7 @@ export const consulHelpers: Readonly<Record<string, GoFunction>> = {
   maximum: arithmetic((a, b) => (a - b > 0n ? a : b), Math.max),
 };
 
-/** consul-template's versions of functions that confd has too, with other arguments or results. */
+/** consul-template's variants of functions that confd also defines, with different arguments or results. */
 export const consulVariants: Readonly<Record<string, GoFunction>> = {
   contains: has,
   join,

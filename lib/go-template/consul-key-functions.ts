@@ -1,4 +1,4 @@
-/** consul-template's functions that read keys. Its keys have no leading slash. */
+/** consul-template's key-value functions. Consul keys have no leading slash. */
 import type { ByteString } from '../../core/util/bytes.ts';
 import { byteStringToText, textToByteString } from '../text/byte-text.ts';
 import { GoCallError } from './errors.ts';
@@ -33,7 +33,10 @@ function readPairs(prefix: GoValue, isRecursive: boolean, context: RenderContext
   );
 }
 
-/** Where consul-template would wait for keys, the render fails, which also leaves the file unchanged. */
+/**
+ * Where consul-template would block until keys exist, this fails the render instead, which also leaves the file
+ * unchanged.
+ */
 function defineList(isRecursive: boolean, mayBeEmpty: boolean): GoFunction {
   return {
     parameters: ['string'],
@@ -46,7 +49,7 @@ function defineList(isRecursive: boolean, mayBeEmpty: boolean): GoFunction {
   };
 }
 
-/** Returns the segments of each pair's key, and the pair's fields. */
+/** Returns each key-value pair's key segments and fields. */
 function splitPairs(pairs: GoValue, { budget }: RenderContext): [ByteString[], GoStruct['fields']][] {
   const items = pairs instanceof GoList ? pairs.toArray() : [pairs];
   budget.spend(items.length);
@@ -58,7 +61,7 @@ function splitPairs(pairs: GoValue, { budget }: RenderContext): [ByteString[], G
   });
 }
 
-/** Finds or adds the map with that name. */
+/** Returns the child map with the given name, creating it if necessary. */
 function childOf(parent: Map<ByteString, GoValue>, name: ByteString): Map<ByteString, GoValue> {
   const child = parent.get(name) ?? new GoMap(new Map());
   if (!(child instanceof GoMap)) throw new GoCallError('a key has both a value and keys under it');

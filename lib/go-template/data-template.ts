@@ -1,6 +1,6 @@
 /**
- * Renders short Go templates from untrusted sources with the data of one JSON object. They can call Go's predefined
- * functions and those for text, but cannot read keys, files, DNS names or the environment.
+ * Renders short, untrusted Go templates against a JSON object. Templates can call Go's built-ins and the string
+ * functions, but cannot read keys, files, DNS names or environment variables.
  */
 import { byteStringToUtf8, utf8ToByteString } from '../../core/util/bytes.ts';
 import { Budget } from './budget.ts';
@@ -22,8 +22,8 @@ const noKeys: KeySource = {
 const noNames: NameLookups = { addresses: () => [], services: () => [] };
 
 /**
- * Returns a function that renders `text` with data. A missing field prints `<no value>`. Both throw GoTemplateError, with
- * `name` in place of a file name.
+ * Returns a function that renders `text` with the given data. A missing field prints `<no value>`. Both compiling and
+ * rendering throw GoTemplateError, with `name` in place of a filename.
  */
 export function dataTemplate(name: string, text: string): (data: object) => string {
   const source = utf8ToByteString(text);

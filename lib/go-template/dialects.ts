@@ -1,6 +1,6 @@
 /**
- * The functions of a template. confd and consul-template give some names different meanings. A template that calls only
- * confd's functions keeps confd's meanings, whatever its file name.
+ * Selects the function set for a template. Some names mean different things in confd and consul-template. A template
+ * that calls only confd's functions keeps confd's semantics, regardless of its filename.
  */
 import { asParameter } from './arguments.ts';
 import { builtins } from './builtins.ts';
@@ -16,7 +16,7 @@ import { GoList, type GoValue } from './values.ts';
 
 type Functions = Readonly<Record<string, GoFunction>>;
 
-/** Calls the function that `choose` picks for the arguments, and otherwise `usual`. */
+/** Calls the overload that `choose` selects for the arguments, or `fallback` if there is none. */
 function overload(usual: GoFunction, choose: (args: readonly GoValue[]) => GoFunction | false): GoFunction {
   return {
     parameters: usual.parameters.map(() => 'value'),
@@ -34,7 +34,7 @@ const confd: Functions = { ...builtins, ...utilityFunctions, ...confdFunctions, 
 const added: Functions = { ...serviceFunctions, ...consulKeyFunctions, ...consulHelpers, scratch };
 const consul: Functions = { ...confd, ...added, ...consulVariants, service: consulService, ls: consulLs };
 
-/** Picks consul-template's version where confd's would reject the arguments or make no sense of them. */
+/** Uses consul-template's variant wherever the arguments would be invalid or meaningless for confd's. */
 const mixed: Functions = {
   ...confd,
   ...added,
@@ -60,7 +60,7 @@ const released: Functions = {
 const toMap = (functions: Functions): ReadonlyMap<string, GoFunction> => new Map(Object.entries(functions));
 const DIALECTS = {
   confd: toMap(released),
-  // confd finds nothing at a relative path.
+  // In confd, a relative path never matches anything.
   confdWithPairs: toMap({ ...released, ls: mixed.ls! }),
   mixed: toMap(mixed),
   consul: toMap(consul),
@@ -68,7 +68,7 @@ const DIALECTS = {
 
 export const isFunction = (name: string): boolean => DIALECTS.mixed.has(name);
 
-/** `called` are the names of the functions in the template. */
+/** `called` holds the names of the functions that the template calls. */
 export function chooseFunctions(file: string, called: ReadonlySet<string>): ReadonlyMap<string, GoFunction> {
   const readsLikeConfd = ['get', 'gets', 'getv', 'getvs', 'exists', 'lsdir'].some((name) => called.has(name));
   const isConsul = file.endsWith('.ctmpl') && !readsLikeConfd;

@@ -1,9 +1,9 @@
-/** Errors of Go templates, in the form `template:line:column: executing "name" at <expression>: cause`. */
+/** Go template errors, formatted as `template:line:column: executing "name" at <expression>: cause`. */
 
-/** A template cannot be parsed, or a render failed. The message contains the position and never a stored value. */
+/** Thrown when a template fails to parse or render. The message includes the position but never a stored value. */
 export class GoTemplateError extends Error {
   override name = 'GoTemplateError';
-  /** Where a render failed. Quotes only the template. */
+  /** The location of a render failure. Quotes only the template source. */
   readonly place: string | undefined;
 
   constructor(message: string, place?: string) {
@@ -17,17 +17,17 @@ export class GoCallError extends Error {
   override name = 'GoCallError';
 }
 
-/** Returns the line and column of an offset, both from 1. Columns count bytes. */
+/** Returns the 1-based line and column for an offset. Columns are counted in bytes. */
 export function positionAt(source: string, offset: number): { line: number; column: number } {
   const before = source.slice(0, offset);
   const lineStart = before.lastIndexOf('\n') + 1;
   return { line: before.split('\n').length, column: offset - lineStart + 1 };
 }
 
-/** Limit on the length of expressions in messages. */
+/** Maximum length of an expression in an error message. */
 const EXPRESSION_CHARS_MAX = 120;
 
-/** Converts a byte string to readable text, shortened for a message. */
+/** Decodes a byte string and truncates it for use in an error message. */
 export function excerpt(bytes: string): string {
   const text = Buffer.from(bytes, 'latin1').toString('utf8');
   return text.length > EXPRESSION_CHARS_MAX ? `${text.slice(0, EXPRESSION_CHARS_MAX)}...` : text;

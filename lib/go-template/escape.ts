@@ -1,4 +1,4 @@
-/** The functions `html`, `js` and `urlquery`, which escape the text of their arguments. */
+/** The `html`, `js` and `urlquery` escaping functions. */
 import type { ByteString } from '../../core/util/bytes.ts';
 import { isPrintable, runeAt } from '../text/runes.ts';
 import type { GoFunction } from './function.ts';

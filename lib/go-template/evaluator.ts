@@ -1,6 +1,4 @@
-/**
- * Evaluates the expressions of Go templates. Keeps the variables in scope and the current node, which errors refer to.
- */
+/** Evaluates Go template expressions. Tracks the variables in scope, and the current node for error reporting. */
 import type { ByteString } from '../../core/util/bytes.ts';
 import { asParameter, nothingAs, numberValue } from './arguments.ts';
 import { excerpt, GoCallError } from './errors.ts';
@@ -9,13 +7,13 @@ import type { GoFunction, Parameter, RenderContext } from './function.ts';
 import { type Command, nodeText, type Operand, type Pipeline, type Statement } from './nodes.ts';
 import { type GoValue, isTrue } from './values.ts';
 
-/** Means that no result was piped into a command. A piped nil is a result. */
+/** Sentinel for a command with no piped input. A piped nil still counts as input. */
 const NONE = Symbol('none');
 
-/** A call of a function or method with its arguments. */
+/** A function or method call and its arguments. */
 interface Call {
   readonly name: ByteString;
-  /** The node that an error of the function refers to. */
+  /** The node to report if the function fails. */
   readonly node: Operand | Command;
   readonly args: readonly Operand[];
   /** The result of the previous command in the pipeline, which becomes the last argument. */
@@ -29,7 +27,7 @@ export interface Variable {
 }
 
 export class Evaluator {
-  /** Variables in scope, newest last. */
+  /** Variables in scope, innermost last. */
   variables: Variable[] = [];
   node: Operand | Command | Statement | undefined;
   readonly #functions: ReadonlyMap<string, GoFunction>;
@@ -40,13 +38,13 @@ export class Evaluator {
     this.#context = context;
   }
 
-  /** Returns the value of a pipeline and sets its variables. */
+  /** Evaluates a pipeline and sets its variables. */
   pipeline(pipeline: Pipeline, dot: GoValue): GoValue {
     this.node = pipeline;
     let result: GoValue | typeof NONE = NONE;
     for (const command of pipeline.commands) {
       const value: GoValue = this.#command(command, dot, result);
-      // After a command, a nil inside an interface counts as no value.
+      // A command that returns a nil interface value produces no value.
       result = value === null ? undefined : value;
     }
     const value = result as GoValue;
@@ -57,7 +55,7 @@ export class Evaluator {
     return value;
   }
 
-  /** Sets the newest variable with that name. */
+  /** Assigns to the innermost variable with the given name. */
   assign(name: ByteString, value: GoValue): void {
     const variable = this.#variable(name);
     if (variable === undefined) throw new GoCallError(`variable ${excerpt(name)} is not defined here`);
@@ -85,7 +83,6 @@ export class Evaluator {
     throw new GoCallError(`${excerpt(nodeText(value))} is not a function and takes no arguments`);
   }
 
-  /** Returns the value of a single operand. */
   #operand(operand: Operand, dot: GoValue): GoValue {
     this.node = operand;
     this.#context.budget.spend(1);
@@ -156,8 +153,8 @@ export class Evaluator {
   }
 
   /**
-   * Evaluates `and` and `or`: returns the first argument that decides the result, or the last one. Arguments after it
-   * are not evaluated.
+   * Evaluates `and` and `or` with short-circuiting. Returns the first argument that determines the result, or else the
+   * last argument.
    */
   #logic(called: GoFunction, call: Call): GoValue {
     this.#countArguments(called, call);

@@ -1,5 +1,6 @@
 /**
- * Executes a parsed Go template, collects the output and adds the position to errors. Each render needs a new executor.
+ * Executes a parsed Go template, collecting its output and adding positions to errors. Each render needs a new
+ * executor.
  */
 import type { ByteString } from '../../core/util/bytes.ts';
 import { excerpt, GoCallError, GoTemplateError, positionAt } from './errors.ts';
@@ -10,15 +11,15 @@ import type { ParsedTemplates } from './parser.ts';
 import { print } from './printf.ts';
 import { GoInteger, GoList, GoMap, type GoValue, isTrue, typeName } from './values.ts';
 
-/** Limit on nested template calls. */
+/** Maximum depth of nested template calls. */
 export const TEMPLATE_DEPTH_MAX = 500;
 
-/** Whether execution continues with the next statement, or ends the loop or its current iteration. */
+/** Control flow after a statement: proceed to the next statement, exit the loop, or skip to the next iteration. */
 type Flow = 'next' | 'break' | 'continue';
 type Block = Statement & { kind: 'if' | 'with' | 'range' };
 
 export interface ExecutableTemplate {
-  /** The file name in error messages. */
+  /** The filename to use in error messages. */
   readonly file: string;
   readonly name: ByteString;
   readonly source: ByteString;
@@ -46,7 +47,7 @@ export class Executor {
   readonly #evaluator: Evaluator;
   #output: ByteString = '';
   #depth = 0;
-  /** Name of the template that is being executed. */
+  /** Name of the currently executing template. */
   #name: ByteString;
 
   constructor(template: ExecutableTemplate, context: RenderContext) {
@@ -56,7 +57,7 @@ export class Executor {
     this.#name = template.name;
   }
 
-  /** Returns the output for `data` as the initial dot. Throws {@link GoTemplateError}. */
+  /** Executes the template with `data` as the initial dot and returns the output. Throws {@link GoTemplateError}. */
   run(data?: GoValue): ByteString {
     try {
       this.#call(this.#template.name, data);

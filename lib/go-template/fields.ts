@@ -1,4 +1,4 @@
-/** Evaluates `.name`: fields of structs, entries of maps, and methods. */
+/** Evaluates `.name` on struct fields, map entries and methods. */
 import type { ByteString } from '../../core/util/bytes.ts';
 import { excerpt, GoCallError } from './errors.ts';
 import type { GoFunction } from './function.ts';
@@ -7,7 +7,7 @@ import { GoTime } from './time.ts';
 import { timeMethods } from './time-methods.ts';
 import { GoInteger, GoList, GoMap, GoStruct, type GoValue, typeName } from './values.ts';
 
-/** Returns the method with that name, bound to the value. */
+/** Returns the named method, bound to the value. */
 export function methodOf(value: GoValue, name: ByteString): GoFunction | undefined {
   if (value instanceof GoTime && Object.hasOwn(timeMethods, name)) {
     const method = timeMethods[name]!;
@@ -23,7 +23,7 @@ export function methodOf(value: GoValue, name: ByteString): GoFunction | undefin
   return undefined;
 }
 
-/** Returns the field with that name, or undefined if a map has no such entry. */
+/** Returns the named field, or undefined if a map has no such entry. */
 export function fieldOf(value: GoValue, name: ByteString): GoValue {
   if (value instanceof GoMap) return value.entries.has(name) ? value.entries.get(name) : (value.zero ?? undefined);
   if (value instanceof GoStruct && value.fields.has(name)) return value.fields.get(name);

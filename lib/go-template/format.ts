@@ -1,6 +1,6 @@
 /**
- * Formats a value of a basic type for a verb of Go's printf, with flags, width and precision. printer.ts decides which
- * verbs a type supports.
+ * Formats basic values for Go's printf verbs, applying flags, width and precision. printer.ts decides which verbs each
+ * type supports.
  */
 import type { ByteString } from '../../core/util/bytes.ts';
 import { formatFloat } from '../text/format-float.ts';
@@ -15,9 +15,9 @@ export interface Flags {
   sharp: boolean;
   space: boolean;
   zero: boolean;
-  /** `%+v`: with the names of fields. */
+  /** `%+v`: include field names. */
   plusV: boolean;
-  /** `%#v`: in Go syntax. */
+  /** `%#v`: use Go syntax. */
   sharpV: boolean;
 }
 
@@ -35,7 +35,7 @@ export function noFlags(): Flags {
   };
 }
 
-/** Pads text to the width, on the left or the right. Zeros are added on the left only. */
+/** Pads text to the field width on the left or right. Zero padding applies only on the left. */
 export function pad(text: ByteString, flags: Flags, zeros = flags.zero): ByteString {
   if (flags.width === undefined) return text;
   const missing = flags.width - runeCount(text);
@@ -52,7 +52,7 @@ export function formatQuoted(text: ByteString, flags: Flags): ByteString {
   return pad(flags.sharp && canBackquote(cut) ? `\`${cut}\`` : quoteString(cut, flags.plus), flags);
 }
 
-/** `%x` of a string: two digits per byte. */
+/** Formats a string for `%x`, with two hex digits per byte. */
 export function formatHexText(text: ByteString, flags: Flags, upper: boolean): ByteString {
   const bytes = flags.precision === undefined ? text : text.slice(0, flags.precision);
   let digits = Buffer.from(bytes, 'latin1').toString('hex');
@@ -62,13 +62,13 @@ export function formatHexText(text: ByteString, flags: Flags, upper: boolean): B
   return pad(upper ? written.toUpperCase() : written, flags);
 }
 
-/** Returns the sign for a number that is not negative. */
+/** Returns the sign prefix for a non-negative number. */
 function positiveSign(flags: Flags): string {
   if (flags.plus) return '+';
   return flags.space ? ' ' : '';
 }
 
-/** `%d %b %o %O %x %X`. */
+/** Formats an integer for `%d`, `%b`, `%o`, `%O`, `%x` or `%X`. */
 export function formatInteger(value: bigint, base: 2 | 8 | 10 | 16, verb: string, flags: Flags): ByteString {
   const { width, precision, minus, zero, sharp } = flags;
   if (precision === 0 && value === 0n) return pad('', flags, false);
@@ -94,7 +94,7 @@ export function formatQuotedCharacter(value: bigint, flags: Flags): ByteString {
   return pad(quoteRune(codePoint(value), flags.plus), flags);
 }
 
-/** `%U`: U+0078, followed by the character with the flag `#`. */
+/** Formats a code point for `%U`, such as U+0078. With the `#` flag, also appends the character. */
 export function formatUnicode(value: bigint, flags: Flags): ByteString {
   const unsigned = BigInt.asUintN(64, value);
   const digits = unsigned
@@ -106,7 +106,7 @@ export function formatUnicode(value: bigint, flags: Flags): ByteString {
 }
 
 /**
- * Applies the flag `#`, which keeps the decimal point and for some verbs the trailing zeros. `text` begins with a sign.
+ * Applies the `#` flag, which keeps the decimal point and, for some verbs, trailing zeros. `text` starts with a sign.
  */
 function withPoint(text: string, verb: string, precision: number | undefined): string {
   const isHex = verb === 'x' || verb === 'X';

@@ -1,19 +1,19 @@
-/** Types of the functions that templates can call, and of the context that they run in. */
+/** Types for template functions and the context they run in. */
 import type { ByteString } from '../../core/util/bytes.ts';
 import type { Budget } from './budget.ts';
 import type { ServiceSource } from './services.ts';
 import type { GoValue } from './values.ts';
 
-/** Go's types of parameters. A missing value becomes nil for `any`, and stays missing for `value`. */
+/** Go parameter types. A missing value becomes nil for `any` and stays missing for `value`. */
 export type Parameter = 'string' | 'int' | 'time.Duration' | 'any' | 'value' | '[]string' | '[]memkv.KVPair';
 
-/** The keys that a render can read. Text is encoded by byte-text.ts. */
+/** The keys that a render can read. Strings use the encoding in byte-text.ts. */
 export interface KeySource {
-  /** Number of keys and folders visited so far, which measures the cost of the calls. */
+  /** Number of keys and directories visited so far. Used to meter the cost of calls. */
   readonly visited: number;
   value(key: string): string | undefined;
   glob(pattern: string): readonly { key: string; value: string }[];
-  /** Returns the names below a path. With `self`, includes its own name if it is a key. */
+  /** Returns the names under a path. With `self`, also includes the path's own name if it is a key. */
   list(path: string, self: boolean): readonly string[];
   listDirectories(path: string): readonly string[];
 }
@@ -25,7 +25,7 @@ export interface ServiceRecord {
   readonly weight: number;
 }
 
-/** Results of DNS lookups. Empty for names that are not resolved yet; the render is then repeated. */
+/** DNS lookup results. A name that has not been resolved yet returns an empty list, and the render is retried later. */
 export interface NameLookups {
   addresses(name: string): readonly string[];
   services(name: string): readonly ServiceRecord[];
@@ -38,17 +38,17 @@ export interface RenderContext {
   readonly budget: Budget;
   /** The result of `datetime`. */
   readonly now: Date;
-  /** The initial value of the dot; none by default. */
+  /** The initial value of dot. Unset by default. */
   readonly item?: { readonly key: string; readonly value: string } | undefined;
-  /** Returns the output of another file for `dot`, or undefined if there is no such file. */
+  /** Renders another file with `dot` and returns its output, or undefined if there is no such file. */
   readonly include?: (name: string, dot: GoValue) => ByteString | undefined;
 }
 
 export interface GoFunction {
   readonly parameters: readonly Parameter[];
-  /** The type of all further arguments. If absent, there can be none. */
+  /** The type of any additional arguments. If omitted, the function is not variadic. */
   readonly variadic?: Parameter;
-  /** Replaces this function if its last argument is piped. */
+  /** The variant to call instead when the last argument is piped. */
   readonly piped?: GoFunction;
   /** Called with arguments of the declared types. Throws GoCallError. */
   run(args: readonly GoValue[], context: RenderContext): GoValue;

@@ -1,13 +1,13 @@
 /**
- * `include`, which confd's maintained fork adds: the output of another file in the templates folder. The files are read
- * before a render, which is synchronous, so their names must be literal.
+ * The `include` function from confd's maintained fork, which renders another file from the templates directory.
+ * Rendering is synchronous, so files are read in advance and their names must be string literals.
  */
 import type { ByteString } from '../../core/util/bytes.ts';
 import { byteStringToText } from '../text/byte-text.ts';
 import { GoCallError } from './errors.ts';
 import type { GoFunction } from './function.ts';
 
-/** Limit on includes within each other. */
+/** Maximum depth of nested includes. */
 export const INCLUDE_DEPTH_MAX = 10;
 
 const ACTION = /\{\{[\s\S]*?\}\}/g;

@@ -1,4 +1,4 @@
-/** Addresses of this machine's network interfaces. */
+/** Looks up the addresses of this host's network interfaces. */
 import { networkInterfaces } from 'node:os';
 
 /** Returns the first address of an interface such as `eth0`, or '' if it has none. */

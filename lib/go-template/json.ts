@@ -1,6 +1,6 @@
 /**
- * JSON from and to Go's values, as in encoding/json: numbers become float64, strings become byte strings. Errors never
- * quote the text, which may be a secret.
+ * Converts between JSON and Go values like encoding/json: numbers become float64 and strings become byte strings.
+ * Errors never quote the input, which may be secret.
  */
 import type { ByteString } from '../../core/util/bytes.ts';
 import type { Budget } from './budget.ts';
@@ -39,7 +39,7 @@ export function parseAnyJson(text: ByteString, budget: Budget): GoValue {
   return fromJson(parse(text), budget);
 }
 
-/** Parses an object or an array, as specified by `wanted`. JSON's null becomes a nil map or slice. */
+/** Parses an object or an array, as specified by `expected`. JSON null becomes a nil map or slice. */
 export function parseJson(text: ByteString, wanted: 'object' | 'array', budget: Budget): GoValue {
   const parsed = parse(text);
   if (parsed === null) return wanted === 'array' ? nilList('[]interface {}') : new GoMap(new Map(), true);
@@ -49,7 +49,7 @@ export function parseJson(text: ByteString, wanted: 'object' | 'array', budget: 
   return fromJson(parsed, budget);
 }
 
-/** Go escapes these, so that JSON can stand in HTML. */
+/** Go escapes these characters so that JSON is safe to embed in HTML. */
 const UNSAFE = /[<>&\u2028\u2029]/g;
 
 function quote(text: ByteString): ByteString {
@@ -60,14 +60,14 @@ function quote(text: ByteString): ByteString {
   return toBytes(escaped);
 }
 
-/** Returns the names and values of an object in Go's order, or undefined for other values. */
+/** Returns a struct's or map's entries in Go's order, or undefined for any other value. */
 function membersOf(value: GoValue): [ByteString, GoValue][] | undefined {
   if (value instanceof GoStruct) return [...value.fields];
   if (value instanceof GoMap && !value.isNil) return value.sortedKeys().map((key) => [key, value.entries.get(key)]);
   return undefined;
 }
 
-/** Writes a value as JSON. With `space`, each member has its own line, which begins with that much space per level. */
+/** Serializes a value as JSON. If `space` is set, each member goes on its own line, indented by `space` per level. */
 export function writeJson(value: GoValue, budget: Budget, space = ''): ByteString {
   const write = (item: GoValue, margin: string): ByteString => {
     budget.spend(1);

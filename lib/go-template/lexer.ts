@@ -1,6 +1,6 @@
 /**
- * Splits a Go template into tokens, without comments and with trim markers applied. A mistake becomes an `error` token,
- * so that the parser reports mistakes in the order of the text.
+ * Tokenizes a Go template, dropping comments and applying trim markers. A lexical error becomes an `error` token, so
+ * that the parser reports errors in source order.
  */
 import type { ByteString } from '../../core/util/bytes.ts';
 import { isNameRune, runeAt } from '../text/runes.ts';
@@ -31,7 +31,7 @@ export type TokenKind =
 
 export interface Token {
   readonly kind: TokenKind;
-  /** The text of the token; for an `error`, the message. */
+  /** The token's text, or the message for an `error` token. */
   readonly text: ByteString;
   /** Offset of the first byte. */
   readonly at: number;
@@ -188,7 +188,10 @@ class Lexer {
     return this.#take('number', length);
   }
 
-  /** Reads a word after `lead` signs ($ or .). Fails if the next character cannot follow a word. */
+  /**
+   * Reads an identifier after a prefix (`$` or `.`) of `prefixLength` characters. Fails if the next character is not a
+   * valid terminator.
+   */
   #name(kind: 'identifier' | 'field' | 'variable', lead: number): boolean {
     const source = this.#source;
     let end = this.#at + lead;

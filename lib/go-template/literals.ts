@@ -1,4 +1,6 @@
-/** Parses the literals of Go templates: strings, characters and numbers. Returns undefined for an invalid literal. */
+/**
+ * Parses Go template literals: strings, characters and numbers. The parsers return undefined for an invalid literal.
+ */
 import type { ByteString } from '../../core/util/bytes.ts';
 import { encodeRune, RUNE_MAX, runeAt } from '../text/runes.ts';
 
@@ -7,7 +9,7 @@ export interface NumberLiteral {
   readonly text: ByteString;
   readonly int: bigint | undefined;
   readonly float: number | undefined;
-  /** Real and imaginary part, only for literals with an `i`. */
+  /** Real and imaginary parts. Set only for literals that end in `i`. */
   readonly complex: readonly [number, number] | undefined;
 }
 
@@ -27,8 +29,8 @@ const SIMPLE_ESCAPES: Readonly<Record<string, number>> = {
 };
 
 /**
- * Decodes one character of a quoted literal. `byte` is true for an escape that stands for a byte instead of a rune, and
- * `next` is the offset after the character.
+ * Decodes one character of a quoted literal. `byte` is true if the escape denotes a byte rather than a rune, and `next`
+ * is the offset after the character.
  */
 function unquoteOne(
   text: ByteString,
@@ -55,7 +57,7 @@ function unquoteOne(
   return { code: Number.parseInt(octal, 8), byte: true, next: at + 4 };
 }
 
-/** Returns the text of a string literal. `literal` includes the quotes. */
+/** Returns the value of a string literal. `literal` includes the quotes. */
 export function unquoteString(literal: ByteString): ByteString | undefined {
   const inner = literal.slice(1, -1);
   if (literal[0] === '`') return inner.replaceAll('\r', '');
@@ -70,7 +72,7 @@ export function unquoteString(literal: ByteString): ByteString | undefined {
   return out;
 }
 
-/** Returns the number that a character literal stands for. */
+/** Returns the numeric value of a character literal. */
 export function parseCharacter(literal: ByteString): NumberLiteral | undefined {
   const inner = literal.slice(1, -1);
   const one = inner === '' || inner === "'" ? undefined : unquoteOne(inner, 0, "'");
@@ -79,7 +81,8 @@ export function parseCharacter(literal: ByteString): NumberLiteral | undefined {
 }
 
 /**
- * Removes underscores, which are valid between digits or after a prefix such as 0x. Returns undefined for any other.
+ * Removes underscores, which are valid between digits or after a prefix such as 0x. Returns undefined if an underscore
+ * appears anywhere else.
  */
 function withoutUnderscores(text: string): string | undefined {
   if (!text.includes('_')) return text;
@@ -115,7 +118,7 @@ function parseFloatText(text: string): number | undefined {
   return hex[1] === '-' ? -value : value;
 }
 
-/** Parses `1+2i`: two numbers, the second one with a sign. */
+/** Parses a complex literal such as `1+2i`: two numbers, the second with an explicit sign. */
 function parseComplex(text: string): readonly [number, number] | undefined {
   const split = /^([+-]?[^+-]*(?:[eEpP][+-][0-9_]+)?)([+-].*)i$/.exec(text);
   const real = split === null ? 0 : numberValue(split[1]!);

@@ -1,4 +1,4 @@
-/** The syntax tree of a Go template, and the text of its expressions for error messages. */
+/** The Go template syntax tree, and expression formatting for error messages. */
 import type { ByteString } from '../../core/util/bytes.ts';
 import type { NumberLiteral } from './literals.ts';
 
@@ -13,9 +13,9 @@ export type Operand =
   | (Placed & { readonly kind: 'number'; readonly literal: NumberLiteral })
   | (Placed & { readonly kind: 'string'; readonly written: ByteString; readonly value: ByteString })
   | (Placed & { readonly kind: 'function'; readonly name: ByteString })
-  /** `.a.b`: the names without dots. */
+  /** `.a.b`: the field names, without the dots. */
   | (Placed & { readonly kind: 'field'; readonly names: readonly ByteString[] })
-  /** `$x.a.b`: the variable with its dollar sign, then the names of fields. */
+  /** `$x.a.b`: the variable name, including the dollar sign, followed by field names. */
   | (Placed & { readonly kind: 'variable'; readonly name: ByteString; readonly names: readonly ByteString[] })
   /** `(pipeline).a.b` or `function.a`. */
   | (Placed & { readonly kind: 'chain'; readonly of: Operand; readonly names: readonly ByteString[] })
@@ -55,7 +55,7 @@ function operandText(operand: Operand): ByteString {
   return operand.kind === 'pipeline' ? `(${nodeText(operand)})` : nodeText(operand);
 }
 
-/** Formats an expression like Go in its messages: with one space between operands. */
+/** Formats an expression as Go's error messages do, with a single space between operands. */
 export function nodeText(node: Operand | Command | Statement): ByteString {
   switch (node.kind) {
     case 'text':

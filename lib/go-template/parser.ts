@@ -1,6 +1,6 @@
 /**
- * Parses a Go template and checks the names of its functions and variables. Throws {@link GoTemplateError} with the
- * line and column of the first mistake.
+ * Parses a Go template and validates its function and variable names. Throws {@link GoTemplateError} with the line and
+ * column of the first error.
  */
 import type { ByteString } from '../../core/util/bytes.ts';
 import { excerpt, GoTemplateError, positionAt } from './errors.ts';
@@ -8,18 +8,18 @@ import { lex, type Token, type TokenKind } from './lexer.ts';
 import { parseCharacter, parseNumber, unquoteString } from './literals.ts';
 import type { Command, Operand, Pipeline, Statement } from './nodes.ts';
 
-/** Limit on nested parentheses and blocks. */
+/** Maximum nesting depth of parentheses and blocks. */
 export const NESTING_MAX = 500;
 
 /** The main template and all `define` and `block` templates, by name. */
 export type ParsedTemplates = ReadonlyMap<ByteString, readonly Statement[]>;
 
 export interface ParserOptions {
-  /** The file name in error messages. */
+  /** The filename to use in error messages. */
   readonly file: string;
-  /** The name with which `{{template}}` can call the file itself. */
+  /** The name by which `{{template}}` can invoke the file itself. */
   readonly name: ByteString;
-  /** Returns undefined if the function exists, otherwise an addition to the error message, which may be ''. */
+  /** Returns undefined if the function exists. Otherwise returns a suffix for the error message, which may be empty. */
   missingFunction(name: string): string | undefined;
 }
 
@@ -40,7 +40,7 @@ const CONSTANTS = new Set(['bool', 'dot', 'nil', 'number', 'string']);
 
 interface Body {
   statements: Statement[];
-  /** The keyword that ended the body. */
+  /** The keyword that terminated the body. */
   ended: 'end' | 'else';
 }
 
@@ -50,7 +50,7 @@ class Parser {
   readonly #tokens: readonly Token[];
   readonly #templates = new Map<ByteString, readonly Statement[]>();
   #next = 0;
-  /** Index of the furthest token that was read. Go reports mistakes at this position. */
+  /** Index of the furthest token read so far. Go reports errors at this position. */
   #seen = 0;
   #variables: ByteString[] = ['$'];
   #ranges = 0;
@@ -125,7 +125,7 @@ class Parser {
     this.#templates.set(name, statements);
   }
 
-  /** Parses `{{define "name"}}...{{end}}` at the top level. Returns false if something else begins here. */
+  /** Parses a top-level `{{define "name"}}...{{end}}`. Returns false if the next action is not a definition. */
   #define(): boolean {
     const start = this.#next;
     this.#take();
@@ -141,7 +141,9 @@ class Parser {
     return true;
   }
 
-  /** Parses the body of a separate template. It cannot use outer variables or end an outer loop. */
+  /**
+   * Parses the body of a nested template definition, which cannot access outer variables or break out of an outer loop.
+   */
   #separateBody(context: string): Statement[] {
     const [variables, ranges] = [this.#variables, this.#ranges];
     this.#variables = ['$'];
@@ -325,7 +327,7 @@ class Parser {
     return { kind: 'command', at, operands: [first, ...others] };
   }
 
-  /** Parses a term and the fields after it. */
+  /** Parses a term and any field accesses that follow it. */
   #operand(): Operand | undefined {
     const term = this.#term();
     const { kind, at } = this.#peek();

@@ -1,16 +1,16 @@
 /**
- * Regular expressions in Go's syntax, run by JavaScript's engine. Each match has a time limit, because some patterns take
- * exponential time and the texts come from keys.
+ * Runs Go-syntax regular expressions on the JavaScript engine. Each match has a timeout, because some patterns take
+ * exponential time and the input comes from stored keys.
  */
 import { createContext, Script } from 'node:vm';
 
-/** Limit on the time of one match. */
+/** Timeout for a single match. */
 export const PATTERN_TIMEOUT_MS = 100;
 
-/** The pattern is invalid, or takes too long. The message contains neither the pattern nor the text. */
+/** Thrown if a pattern is invalid or times out. The message includes neither the pattern nor the input. */
 export class PatternError extends Error {}
 
-/** POSIX classes as parts of a JavaScript class. */
+/** POSIX character classes, as fragments of a JavaScript character class. */
 const CLASSES: Readonly<Record<string, string>> = {
   alnum: '0-9A-Za-z',
   alpha: 'A-Za-z',
@@ -38,7 +38,7 @@ function translate(text: string): string {
       if (escaped === 'A') return '(?<![^])';
       if (escaped === 'z') return '(?![^])';
       if (escaped === '-') return '\\x2d';
-      // JavaScript accepts only escapes that are necessary.
+      // In Unicode mode, JavaScript rejects unnecessary escapes.
       return /[A-Za-z0-9^$\\.*+?()[\]{}|/]/.test(escaped) ? whole : escaped;
     },
   );
@@ -74,17 +74,20 @@ export function findPattern(pattern: string, text: string): string | undefined {
   return run<string[] | null>(finding, { text, pattern: compile(pattern) })?.[0];
 }
 
-/** Returns for each text whether the pattern matches a part of it. All of them share the time limit. */
+/** Tests the pattern, unanchored, against each string. The timeout covers the whole batch. */
 export function testPattern(pattern: string, texts: readonly string[], timeoutMs: number): readonly boolean[] {
   const compiled = compile(pattern);
   return texts.length === 0 ? [] : run<boolean[]>(testing, { texts, pattern: compiled }, timeoutMs);
 }
 
-/** Replaces all matches. `by` refers to groups as in Go: `$1`, `${1}` and `${name}`; `$$` is a dollar sign. */
+/**
+ * Replaces all matches. `replacement` refers to groups as in Go: `$1`, `${1}` or `${name}`. `$$` is a literal dollar
+ * sign.
+ */
 export function replacePattern(pattern: string, text: string, by: string): string {
   const expand = (...found: (string | undefined | object)[]): string => {
     const named = typeof found.at(-1) === 'object' ? (found.pop() as Readonly<Record<string, string | undefined>>) : {};
-    // The last two arguments are the position and the whole text.
+    // The last two arguments are the match offset and the input string.
     const groups = found.slice(0, -2) as (string | undefined)[];
     return by.replace(/\$(?:\{(\w+)\}|(\w+)|\$)/g, (_whole, braced?: string, plain?: string) => {
       const group = braced ?? plain;

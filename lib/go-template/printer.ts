@@ -1,6 +1,6 @@
 /**
- * Prints values like Go's fmt: `%v` and its variants for all types, and `%!d(string=x)` for a verb that a type does not
- * support. The budget limits the length of the text.
+ * Prints values like Go's fmt package: `%v` and its variants for all types, and `%!d(string=x)` for a verb that a type
+ * does not support. The budget limits the output length.
  */
 import type { ByteString } from '../../core/util/bytes.ts';
 import type { Budget } from './budget.ts';
@@ -36,7 +36,7 @@ export class Printer {
     this.text += text;
   }
 
-  /** Prints one argument of printf with a verb. */
+  /** Prints one printf argument with the given verb. */
   argument(value: GoValue, verb: string): void {
     if (value === undefined || value === null) {
       if (verb === 'v' || verb === 'T') this.write(pad('<nil>', this.flags));
@@ -66,8 +66,8 @@ export class Printer {
   }
 
   /**
-   * Prints `%!d(string=x)`: the verb, the type, and the value as `%v` with the same flags. A time.Month is shown as a
-   * number.
+   * Prints `%!d(string=x)`: the verb, the type, and the value formatted as `%v` with the same flags. A time.Month is
+   * printed as a number.
    */
   #unsuited(value: GoValue, verb: string): void {
     this.write(`%!${verb}(${typeName(value)}=`);
@@ -76,7 +76,7 @@ export class Printer {
     this.write(')');
   }
 
-  /** `original` is the value shown if the verb is not supported. `text` may be its string form. */
+  /** `original` is the value to print if the verb is unsupported. `text` may be its string form. */
   #string(text: ByteString, original: GoValue, verb: string): void {
     const { flags } = this;
     if (verb === 'q' || flags.sharpV) this.#budget.spend(text.length);

@@ -1,4 +1,4 @@
-/** Go's Sprint, Sprintln and Sprintf. As in Go, mistakes in a format string appear in the output. */
+/** Go's Sprint, Sprintln and Sprintf. As in Go, format string errors appear in the output. */
 import type { ByteString } from '../../core/util/bytes.ts';
 import { encodeRune, runeAt } from '../text/runes.ts';
 import type { Budget } from './budget.ts';
@@ -6,7 +6,7 @@ import { noFlags } from './format.ts';
 import { Printer } from './printer.ts';
 import { GoInteger, type GoValue, typeName } from './values.ts';
 
-/** Limit on width and precision, as in Go. */
+/** Maximum width and precision, as in Go. */
 const SIZE_MAX = 1_000_000;
 
 /** Sprint: adds a space between two values if neither is a string. */
@@ -40,7 +40,7 @@ class FormatString {
   readonly #printer: Printer;
   #at = 0;
   #next = 0;
-  /** Whether an index such as [2] was used. Unused values are then not a mistake. */
+  /** Whether an explicit index such as [2] was used. If so, unused arguments are not an error. */
   #reordered = false;
   #indexOk = true;
   #afterIndex = false;
@@ -124,7 +124,7 @@ class FormatString {
     }
   }
 
-  /** Reads a number from the format. Returns undefined if there is none, or if it is far too large. */
+  /** Reads a width or precision from the format string. Returns undefined if it is missing or far too large. */
   #size(): number | undefined {
     const digits = /^[0-9]*/.exec(this.#format.slice(this.#at, this.#at + 32))![0];
     if (Number(digits) > SIZE_MAX * 10) {
@@ -135,7 +135,7 @@ class FormatString {
     return digits === '' ? undefined : Number(digits);
   }
 
-  /** Returns the value that `*` refers to. */
+  /** Reads the width or precision argument that `*` refers to. */
   #sizeArgument(complaint: string, least = Number.NEGATIVE_INFINITY): number | undefined {
     this.#at++;
     this.#afterIndex = false;
@@ -148,7 +148,7 @@ class FormatString {
     return undefined;
   }
 
-  /** Reads `[n]`, the index of the next value. */
+  /** Reads an explicit `[n]` argument index. */
   #index(): void {
     this.#afterIndex = false;
     if (this.#format[this.#at] !== '[') return;
@@ -181,7 +181,7 @@ class FormatString {
   }
 }
 
-/** Sprintf. */
+/** Equivalent to Go's Sprintf. */
 export function printFormat(format: ByteString, values: readonly GoValue[], budget: Budget): ByteString {
   return new FormatString(format, values, budget).run();
 }

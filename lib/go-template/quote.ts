@@ -1,4 +1,4 @@
-/** Go's quoted literals (`%q`, `%#v`): strings and characters with escapes for everything that is not printable. */
+/** Quotes strings and characters as Go literals (`%q`, `%#v`), escaping all non-printable characters. */
 import type { ByteString } from '../../core/util/bytes.ts';
 import { encodeRune, isInvalid, isPrintable, RUNE_ERROR, RUNE_MAX, runeAt } from '../text/runes.ts';
 
@@ -26,7 +26,7 @@ function escaped(code: number, quote: string, asciiOnly: boolean): ByteString {
   return code < 0x10000 ? `\\u${hex(code, 4)}` : `\\U${hex(code, 8)}`;
 }
 
-/** Returns a string in double quotes. Bytes that are not UTF-8 become escapes such as `\xff`. */
+/** Wraps a string in double quotes. Invalid UTF-8 bytes become escapes such as `\xff`. */
 export function quoteString(text: ByteString, asciiOnly = false): ByteString {
   let out = '"';
   for (let at = 0; at < text.length; ) {
@@ -37,7 +37,7 @@ export function quoteString(text: ByteString, asciiOnly = false): ByteString {
   return `${out}"`;
 }
 
-/** Returns a character in single quotes, or U+FFFD for an invalid code point. */
+/** Wraps a character in single quotes. An invalid code point becomes U+FFFD. */
 export function quoteRune(code: number, asciiOnly = false): ByteString {
   const valid = code >= 0 && code <= RUNE_MAX && (code < 0xd800 || code > 0xdfff);
   return `'${escaped(valid ? code : RUNE_ERROR, "'", asciiOnly)}'`;

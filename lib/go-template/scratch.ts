@@ -1,4 +1,4 @@
-/** consul-template's `scratch`, which keeps values for the rest of a render. */
+/** consul-template's `scratch`, which stores values for the duration of a render. */
 import type { ByteString } from '../../core/util/bytes.ts';
 import type { Budget } from './budget.ts';
 import { GoCallError } from './errors.ts';
@@ -13,13 +13,13 @@ function mapAt(values: Values, key: GoValue): Values {
   return found.entries as Values;
 }
 
-/** With `keepsOld`, an existing value wins. */
+/** With `keepExisting`, does not overwrite an existing value. */
 function set(values: Values, key: GoValue, value: GoValue, keepsOld = false): string {
   if (!keepsOld || !values.has(key as ByteString)) values.set(key as ByteString, value);
   return '';
 }
 
-/** Copies the map before adding a list or map, so that it cannot come to contain itself. */
+/** Copies the map before adding a list or map, so that it can never contain itself. */
 function setInMap(values: Values, [key, name, value]: readonly GoValue[], budget: Budget, keepsOld = false): string {
   const entries = mapAt(values, key);
   const isShared = typeof value === 'object' && value !== null && !(value instanceof GoStruct);
@@ -65,7 +65,7 @@ export class Scratch extends GoStruct {
   }
 }
 
-/** A budget lasts for exactly one render. */
+/** Keyed by budget, because each budget lives for exactly one render. */
 const byRender = new WeakMap<Budget, Scratch>();
 
 export const scratch: GoFunction = {

@@ -1,4 +1,7 @@
-/** `service` and `services` for Go templates, with consul-template's queries and fields as well as Roster's. */
+/**
+ * The `service` and `services` template functions, which support both consul-template's and Roster's queries and
+ * fields.
+ */
 import type { ByteString } from '../../core/util/bytes.ts';
 import { byteStringToText, textToByteString } from '../text/byte-text.ts';
 import { compareText } from '../text/go-path.ts';
@@ -16,9 +19,9 @@ import {
 } from './services.ts';
 import { GoList, GoMap, GoStruct, type GoValue, typeName } from './values.ts';
 
-/** The only datacenter of Roster's Consul API. */
+/** The only datacenter in Roster's Consul API. */
 const DATACENTER = 'dc1';
-/** Steps for the conversion of one instance. */
+/** Steps charged for converting one instance. */
 const INSTANCE_STEPS = 8;
 
 function sourceOf({ services }: RenderContext): ServiceSource {
@@ -60,7 +63,10 @@ function toStringMap(entries: Readonly<Record<string, string>>): GoMap {
 
 const DETAIL_FIELDS: ReadonlySet<string> = new Set(['Tags', 'Zone', 'Attrs', 'ServiceMeta', 'Protocol']);
 
-/** Throws when a template reads an unknown detail, or prints all fields. Empty tags could filter out every instance. */
+/**
+ * Throws if a template reads an unavailable detail field or prints all fields. Returning empty tags instead could
+ * filter out every instance.
+ */
 class FieldsWithoutDetails extends Map<string, GoValue> {
   readonly #error: GoCallError;
 
@@ -132,8 +138,8 @@ function defineService(
 }
 
 /**
- * Like consul-template: with Consul's IDs, sorted by node, with instances that have no port, and without those that have
- * a warning.
+ * Matches consul-template: uses Consul IDs, sorts by node, includes instances without a port, and excludes instances in
+ * the warning state.
  */
 export const consulService = defineService('passing', (all) =>
   all

@@ -1,4 +1,4 @@
-/** What `service` and `services` read, and the filters of `service`, in both template languages. */
+/** The data source for `service` and `services`, and the `service` filters. Shared by both template languages. */
 import { excerpt, GoCallError } from './errors.ts';
 
 export interface ServiceInstance {
@@ -14,10 +14,10 @@ export interface ServiceInstance {
   readonly tags: readonly string[];
   readonly attrs: Readonly<Record<string, string>>;
   readonly state: string;
-  /** The state in Consul's terms. */
+  /** The equivalent Consul health status. */
   readonly status: string;
   readonly held: boolean;
-  /** As registered, if that was in Consul's format. */
+  /** The original values, if the instance was registered in Consul's format. */
   readonly consul?: { readonly id: string; readonly meta: ServiceInstance['attrs']; readonly warningWeight: number };
   /** Set if the tags, zone, attributes and protocol are unknown. A template that reads them fails with this error. */
   readonly detailsError?: GoCallError | undefined;
@@ -32,7 +32,7 @@ export interface ServiceSummary {
 
 export interface ServiceQuery {
   readonly name: string;
-  /** An instance must have all tags and attributes, and one of the states. */
+  /** An instance must have all of the tags and attributes, and be in one of the states. */
   readonly tags: readonly string[];
   readonly attrs: readonly (readonly [name: string, value: string])[];
   readonly states: readonly string[];
@@ -52,7 +52,7 @@ export type ServiceFilter = readonly [name: string, value: string];
 /** Roster's states, then Consul's. */
 const STATES = ['any', 'up', 'starting', 'failing', 'draining', 'maintenance', 'passing', 'warning', 'critical'];
 
-/** The names that rosterctl and the console show. */
+/** The state names that rosterctl and the console display. */
 const STATE_ALIASES = new Map([
   ['healthy', 'up'],
   ['unhealthy', 'failing'],
@@ -64,7 +64,7 @@ export function splitAssignment(text: string): ServiceFilter | undefined {
   return at === -1 ? undefined : [text.slice(0, at), text.slice(at + 1)];
 }
 
-/** Throws for an unknown filter or state, because a typo would otherwise empty the list. */
+/** Throws on an unknown filter or state, because a typo would otherwise produce an empty list. */
 export function toServiceQuery(name: string, filters: readonly ServiceFilter[], defaultState = 'up'): ServiceQuery {
   const tags: string[] = [];
   const attrs: ServiceFilter[] = [];
@@ -92,7 +92,7 @@ export function toServiceQuery(name: string, filters: readonly ServiceFilter[], 
   return { name, tags: tags.filter(Boolean), attrs, states: states.length === 0 ? [defaultState] : states };
 }
 
-/** `path` is `[TAG.]NAME`. Dots belong to the name if there is a tag filter, or if the name comes from `services`. */
+/** `path` is `[TAG.]NAME`. Dots are part of the name if there is a tag filter or the name came from `services`. */
 export function toTaggedQuery(
   source: ServiceSource,
   path: string,
@@ -104,5 +104,5 @@ export function toTaggedQuery(
   return toServiceQuery(path.slice(dot + 1), [...filters, ['tag', path.slice(0, Math.max(dot, 0))]], defaultState);
 }
 
-/** No proxy accepts port 0, so such an instance would get the whole file rejected. */
+/** Proxies do not accept port 0, so one such instance would make the whole file invalid. */
 export const hasPort = ({ port }: ServiceInstance): boolean => port !== 0;

@@ -1,4 +1,4 @@
-/** confd's functions that read keys, with confd's results for unusual arguments too. */
+/** confd's key-reading functions. They match confd's behavior in edge cases too. */
 import type { ByteString } from '../../core/util/bytes.ts';
 import { byteStringToText, textToByteString } from '../text/byte-text.ts';
 import { BadPatternError } from '../text/glob.ts';
@@ -39,7 +39,7 @@ function names(list: readonly string[], { budget }: RenderContext): GoList {
 function list(path: ByteString, context: RenderContext): GoList {
   if (!path.startsWith('/')) return names([], context);
   const clean = cleanPath(path);
-  // For the root, confd lists keys but no folders.
+  // At the root, confd lists keys but not directories.
   if (clean === '/')
     return names(
       context.keys.glob('/*').map(({ key }) => basePath(key)),

@@ -1,6 +1,6 @@
 /**
- * Go's text/template with the functions of confd and consul-template. A template is parsed once and rendered often. A render is synchronous,
- * reads keys only through its context, and is stopped if it costs too much (budget.ts).
+ * Go's text/template with the confd and consul-template functions. A template is parsed once and rendered many times.
+ * Rendering is synchronous, reads keys only through its context, and aborts if it exceeds its budget (see budget.ts).
  */
 import { basename } from 'node:path';
 import type { ByteString } from '../../core/util/bytes.ts';
@@ -20,7 +20,7 @@ function missingFunction(name: string): string | undefined {
   return decryptingFunctions.has(name) ? ': PGP-encrypted values are not supported; store them as plain text' : '';
 }
 
-/** Files that templates include, by name. */
+/** Included templates, keyed by filename. */
 export type Includes = ReadonlyMap<string, GoTemplate>;
 
 export class GoTemplate {
@@ -28,8 +28,8 @@ export class GoTemplate {
   readonly #includes: Includes;
 
   /**
-   * `file` is the name in error messages. Throws {@link GoTemplateError} with line and column if the template is
-   * invalid.
+   * `file` is the name to use in error messages. Throws {@link GoTemplateError} with the line and column if the
+   * template is invalid.
    */
   constructor(file: string, source: ByteString, includes: Includes = new Map()) {
     const name = textToByteString(basename(file));

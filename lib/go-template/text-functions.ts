@@ -1,4 +1,4 @@
-/** confd's functions for text and lists, with the results of Go's strings, path and strconv packages. */
+/** confd's string and list functions, matching the behavior of Go's strings, path and strconv packages. */
 import { createHash } from 'node:crypto';
 import type { ByteString } from '../../core/util/bytes.ts';
 import { parseGoBoolean } from '../text/go-boolean.ts';
@@ -69,28 +69,28 @@ function decodeBase64(text: ByteString): ByteString {
 }
 
 /**
- * Returns the first four bytes of the text's SHA-256 as an IPv4 address, for Calico's router ids. BGP does not accept ids
- * from 224.0.0.0 on, so these are moved down.
+ * Returns the first four bytes of the string's SHA-256 as an IPv4 address, for use as a Calico router ID. BGP rejects
+ * IDs at or above 224.0.0.0, so those are mapped to a lower range.
  */
 function hashToIpv4(text: ByteString): ByteString {
   const [first = 0, ...others] = createHash('sha256').update(Buffer.from(text, 'latin1')).digest().subarray(0, 4);
   return [first > 223 ? first - 32 : first, ...others].join('.');
 }
 
-/** Changes the list itself, as confd does, so other variables that refer to it change too. */
+/** Reorders the list in place, as confd does, so other variables that refer to it also change. */
 function rearrange(list: GoList, order: (items: GoValue[]) => GoValue[]): void {
   for (const [index, item] of order(list.toArray()).entries()) list.set(index, item);
 }
 
 function reverse(value: GoValue, budget: Budget): GoValue {
-  // confd reverses only these two types; `gets` returns another one.
+  // confd reverses only these two types. `gets` returns a different type.
   if (!(value instanceof GoList) || !['[]string', '[]memkv.KVPair'].includes(value.type)) return value;
   budget.spend(value.length);
   rearrange(value, (items) => items.reverse());
   return value;
 }
 
-/** Steps for sorting, per item. */
+/** Steps charged per item for sorting. */
 const SORT_STEPS = 4;
 
 function sorter(type: Parameter & ('[]string' | '[]memkv.KVPair'), length: (item: GoValue) => number): GoFunction {

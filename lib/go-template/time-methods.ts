@@ -1,4 +1,4 @@
-/** The methods of time.Time that templates can call. */
+/** The time.Time methods that templates can call. */
 
 import type { ByteString } from '../../core/util/bytes.ts';
 import type { GoMethod } from './function.ts';

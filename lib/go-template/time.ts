@@ -1,6 +1,6 @@
 /**
- * Go's time.Time for `datetime`: its text, its layouts (`2006-01-02`) and the methods that templates can call. Uses
- * local time by default.
+ * Go's time.Time, as returned by `datetime`: its string form, layouts (`2006-01-02`) and template methods. Uses local
+ * time by default.
  */
 import type { ByteString } from '../../core/util/bytes.ts';
 
@@ -8,11 +8,11 @@ export const MONTHS = 'January February March April May June July August Septemb
   ' ',
 );
 export const DAYS = 'Sunday Monday Tuesday Wednesday Thursday Friday Saturday'.split(' ');
-/** All elements of a layout. If one begins with another, the longer one comes first. */
+/** Matches any layout element. Where one element is a prefix of another, the longer one comes first. */
 const LAYOUT =
   /January|Jan(?![a-z])|Monday|Mon(?![a-z])|MST|002|0[1-6]|15|1|2006|2|__2|_2(?!006)|[345]|PM|pm|[-Z]07(?:0000|:00:00|00|:00)?|[.,](?:0+|9+)(?![0-9])/g;
 
-/** Returns the abbreviation of the time zone (CET), or '' if it has none. */
+/** Returns the time zone abbreviation, such as CET, or '' if there is none. */
 function zoneName(date: Date): string {
   for (const locale of ['en-US', 'en-GB', 'en-AU', 'en-IN', 'en-ZA']) {
     const parts = new Intl.DateTimeFormat(locale, { timeZoneName: 'short' }).formatToParts(date);
@@ -44,12 +44,12 @@ export class GoTime {
     this.utc = utc;
   }
 
-  /** Offset from UTC in minutes, positive to the east. */
+  /** Offset in minutes east of UTC. */
   get #offset(): number {
     return this.utc ? 0 : -this.date.getTimezoneOffset();
   }
 
-  /** The local time, stored in the UTC fields of a date. */
+  /** The wall-clock time, stored in a Date's UTC fields. */
   get #wall(): Date {
     return new Date(this.date.getTime() + this.#offset * 60_000);
   }
@@ -93,7 +93,7 @@ export class GoTime {
     const found = simple[element];
     if (found !== undefined) return found();
     if (/^[-Z]/.test(element)) return offsetText(this.#offset, element);
-    // Fraction of a second: `0` keeps trailing zeros, `9` drops them.
+    // Fractional seconds: `0` keeps trailing zeros and `9` drops them.
     const digits = `${String(wall.getUTCMilliseconds()).padStart(3, '0')}000000`.slice(0, element.length - 1);
     const shown = element[1] === '9' ? digits.replace(/0+$/, '') : digits;
     return shown === '' ? '' : element[0] + shown;

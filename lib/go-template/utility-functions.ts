@@ -1,6 +1,6 @@
 /**
- * The functions that confd's maintained fork adds, with its names, order of arguments and results. Where a value is
- * processed, it comes last, so that it can be piped.
+ * Functions added by confd's maintained fork, with the same names, argument order and results. The value to process
+ * comes last, so that it can be piped.
  */
 import { createHash } from 'node:crypto';
 import { hostname } from 'node:os';
@@ -21,7 +21,7 @@ import { wordFormats } from './word-quoting.ts';
 
 const SPACES = new RegExp(SPACE, 'g');
 
-/** Like `isTrue`, but a pair of two empty texts is empty, too. */
+/** The inverse of `isTrue`, except that a key-value pair of two empty strings also counts as empty. */
 function isEmpty(value: GoValue): boolean {
   if (value instanceof GoStruct) return value.type !== '*net.SRV' && [...value.fields.values()].every(isEmpty);
   return !isTrue(value);
@@ -63,7 +63,7 @@ function indent(count: bigint, text: ByteString, budget: Budget): ByteString {
   return space + text.replaceAll('\n', `\n${space}`);
 }
 
-/** Splits text at `_`, `-` and spaces, and where a word with a capital letter begins: `HTTPServer` has two words. */
+/** Splits text at `_`, `-`, spaces and the start of each capitalized word, so `HTTPServer` yields two words. */
 function words(text: ByteString): ByteString[] {
   return byteStringToText(text)
     .split(/[-_ ]+|(?<=[^-_ ])(?=\p{Lu}\p{Ll})|(?<=[^-_ \p{Lu}])(?=\p{Lu})/u)
@@ -92,7 +92,7 @@ function wordFunction(run: (text: ByteString) => ByteString): GoFunction {
   };
 }
 
-/** Creates a function for a pattern. Its processor time counts as steps. */
+/** Defines a regular expression function. Its CPU time is charged to the budget. */
 function patternFunction(count: number, run: (...texts: string[]) => string | boolean): GoFunction {
   return {
     parameters: Array.from({ length: count }, () => 'string' as const),
@@ -109,7 +109,7 @@ function patternFunction(count: number, run: (...texts: string[]) => string | bo
   };
 }
 
-/** Writes a text or number as one word. */
+/** Defines a function that formats a string, number or boolean as a single token. */
 function formatFunction(run: (text: ByteString) => ByteString): GoFunction {
   return {
     parameters: ['any'],

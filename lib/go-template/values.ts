@@ -1,6 +1,6 @@
 /**
- * Go's values as templates use them. A string is a byte string, an `int` is a bigint of 64 bits, a `float64` is a
- * number. `undefined` means no value (a missing entry of a map), `null` means nil inside an interface (JSON's null).
+ * Go values as represented in templates. A string is a byte string, an `int` is a 64-bit bigint, and a `float64` is a
+ * number. `undefined` means no value (a missing map entry), and `null` means a nil interface value (JSON null).
  */
 import type { ByteString } from '../../core/util/bytes.ts';
 import type { GoTime } from './time.ts';
@@ -23,7 +23,7 @@ export type GoValue =
 export class GoInteger {
   readonly type: string;
   readonly value: bigint;
-  /** The printed text, for types with a String method (time.Month). */
+  /** The string form, for types with a String method, such as time.Month. */
   readonly text: string | undefined;
   constructor(type: string, value: bigint, text?: string) {
     this.type = type;
@@ -47,24 +47,24 @@ export class GoComplex {
 
 export type ListType = '[]string' | '[]int' | '[]interface {}' | '[]memkv.KVPair' | 'memkv.KVPairs' | '[]*net.SRV';
 
-/** A slice. Several slices can share the same items, so a change in one is visible in the others. */
+/** A Go slice. Slices can share a backing array, so a change through one is visible through the others. */
 export class GoList {
   readonly type: ListType;
   readonly length: number;
   readonly #items: GoValue[];
   readonly #start: number;
-  /** The list keeps `items` and may change them. */
+  /** The list takes ownership of `items` and may mutate it. */
   constructor(type: ListType, items: GoValue[], start = 0, length = items.length) {
     this.type = type;
     this.#items = items;
     this.#start = start;
     this.length = length;
   }
-  /** Whether this is a nil slice. Only such an empty slice equals nil. */
+  /** Whether this is a nil slice. Other empty slices do not equal nil. */
   get isNil(): boolean {
     return this.#items === NIL_ITEMS;
   }
-  /** Maximum end of a slice of this one. */
+  /** The maximum upper bound for reslicing, like Go's `cap`. */
   get capacity(): number {
     return this.#items.length - this.#start;
   }
@@ -80,7 +80,7 @@ export class GoList {
   toArray(): GoValue[] {
     return this.#items.slice(this.#start, this.#start + this.length);
   }
-  /** Returns a list with the same items and another type. */
+  /** Returns a list that shares the same items but has a different type. */
   as(type: ListType): GoList {
     return new GoList(type, this.#items, this.#start, this.length);
   }
@@ -96,7 +96,7 @@ export function nilList(type: ListType): GoList {
 export class GoMap {
   readonly entries: ReadonlyMap<ByteString, GoValue>;
   readonly isNil: boolean;
-  /** What `index` returns for a missing key. */
+  /** The value that `index` returns for a missing key. */
   readonly zero: GoValue;
   constructor(entries: ReadonlyMap<ByteString, GoValue>, isNil = false, zero: GoValue = null) {
     this.zero = zero;
@@ -113,7 +113,7 @@ export class GoMap {
 export class GoStruct {
   readonly type: string;
   readonly fields: ReadonlyMap<string, GoValue>;
-  /** The printed text, for types with a String method. */
+  /** The string form, for types with a String method. */
   readonly text: ByteString | undefined;
   constructor(type: string, fields: ReadonlyMap<string, GoValue>, text?: ByteString) {
     this.text = text;
@@ -145,7 +145,7 @@ export function typeName(value: GoValue): string {
 }
 
 /**
- * Returns whether `if`, `with`, `and`, `or` and `not` treat a value as true. No value, false, 0 and everything empty
+ * Returns whether `if`, `with`, `and`, `or` and `not` treat a value as true. Missing values, false, 0 and empty values
  * are false.
  */
 export function isTrue(value: GoValue): boolean {

@@ -1,18 +1,18 @@
 /**
- * Functions that write any text as one word of a shell command or configuration file. A text that means itself there stays
- * unchanged, so that files do not change without need.
+ * Quotes arbitrary strings as a single token for a shell command or configuration file. Strings that need no quoting
+ * are left as is, to avoid unnecessary file changes.
  */
 import { createHash } from 'node:crypto';
 import type { ByteString } from '../../core/util/bytes.ts';
 import { GoCallError } from './errors.ts';
 
-/** How one kind of file writes a word. All of them have double quotes. */
+/** Quoting rules for one file format. All formats use double quotes. */
 interface Syntax {
-  /** Texts that need no quotes. */
+  /** Matches strings that need no quoting. */
   readonly plain: RegExp;
-  /** What characters become inside the quotes. */
+  /** Escape sequences to use inside the quotes. */
   readonly escapes: Readonly<Record<string, string>>;
-  /** Why a word cannot contain a dollar sign. */
+  /** The error message for a dollar sign, if the format does not allow one. */
   readonly dollarFault?: string;
 }
 
@@ -20,7 +20,8 @@ const BACKSLASH_AND_QUOTE = { '\\': '\\\\', '"': '\\"' };
 const LINE_ENDS = { '\n': '\\n', '\r': '\\r' };
 
 const syntaxes: Readonly<Record<string, Syntax>> = {
-  // systemd reads the lines of an EnvironmentFile= like this too, but not the quotes that other tools combine.
+  // systemd parses EnvironmentFile= lines this way too, but does not support the concatenated quotes that other tools
+  // emit.
   shellQuote: {
     plain: /^[\w@%+=:,./-]+$/,
     escapes: { ...BACKSLASH_AND_QUOTE, $: '\\$', '`': '\\`' },
@@ -50,8 +51,8 @@ function quoted(text: ByteString, { plain, escapes, dollarFault }: Syntax): Byte
 }
 
 /**
- * A name for a server or backend of HAProxy, which allows only some characters in them. The hash keeps names apart that
- * differ only in the others.
+ * Converts a string to a valid HAProxy server or backend name. A hash suffix distinguishes names that differ only in
+ * disallowed characters.
  */
 function haproxyName(text: ByteString): ByteString {
   if (text === '') throw new GoCallError('the name is empty');
@@ -60,7 +61,7 @@ function haproxyName(text: ByteString): ByteString {
   return `${text.replace(/[^\w:.-]+/g, '_')}-${hash}`;
 }
 
-/** Functions by name. They throw {@link GoCallError} if the format cannot hold the text. */
+/** The quoting functions, keyed by name. They throw {@link GoCallError} if the format cannot represent the string. */
 export const wordFormats: Readonly<Record<string, (text: ByteString) => ByteString>> = {
   ...Object.fromEntries(
     Object.entries(syntaxes).map(([name, syntax]) => [name, (text: ByteString) => quoted(text, syntax)]),

@@ -1,4 +1,4 @@
-/** The identity and the clock of the host's current boot. */
+/** The host's boot ID and monotonic clock. */
 import { readFileOrEmpty } from './read-file.ts';
 
 /** Returns a string that changes with every boot; empty if the system has none. */

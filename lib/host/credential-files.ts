@@ -1,6 +1,6 @@
 /**
- * Certificate and password files of clients that run for months. The files are read again for each connection or login,
- * so renewing them needs no restart.
+ * Certificate and password files for long-running clients. The files are reread for each connection or login, so
+ * rotating them requires no restart.
  */
 import { readFileSync, statSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
@@ -23,7 +23,7 @@ export interface ReloadOptions {
 }
 
 export interface TlsFileOptions extends ReloadOptions {
-  /** What errors call each file, such as the flag that names it. */
+  /** How error messages refer to each file, for example by its flag. */
   labels?: Readonly<Record<PemField, string>>;
   /** Throws if renewed files must not be used. */
   check?: (pem: Pem) => void;
@@ -67,9 +67,9 @@ export function readPasswordFile(path: string, { onProblem }: ReloadOptions = {}
   return withFallback(read(), read, 'password', onProblem);
 }
 
-/** A pipe, as in `--key <(command)`, can be read only once. */
+/** Caches the contents of a pipe, as in `--key <(command)`, because a pipe can be read only once. */
 function fileReader(path: string, label: string): () => Buffer {
-  // The error of a failed read would quote the key.
+  // If PEM data is passed as the path, the read error would leak the key.
   if (typeof path !== 'string' || path.includes('-----BEGIN')) {
     throw otherError(GrpcStatus.INVALID_ARGUMENT, `expected a file path for ${label}`);
   }

@@ -1,8 +1,8 @@
-/** Keeps incoming connections from using up the file descriptors of this process. */
+/** Keeps incoming connections from exhausting this process's file descriptors. */
 import type { Server, Socket } from 'node:net';
 import { readFileOrEmpty } from './read-file.ts';
 
-/** The rest is for health checks, files and connections to the cluster. */
+/** The remainder is reserved for health checks, files and connections to the cluster. */
 const CONNECTIONS_SHARE = 0.75;
 
 let openConnections = 0;
@@ -13,7 +13,7 @@ export function descriptorLimit(): number {
   return soft === undefined || !/^\d+$/.test(soft) ? 0 : Number(soft);
 }
 
-/** The limit on the connections of all servers that {@link shareConnectionBudget}. */
+/** Returns the total connection limit for all servers passed to {@link shareConnectionBudget}. */
 export function readConnectionBudget(): number {
   return Math.floor(descriptorLimit() * CONNECTIONS_SHARE) || Number.POSITIVE_INFINITY;
 }

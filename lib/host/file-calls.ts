@@ -1,6 +1,6 @@
 /**
- * Short file system calls. On a local file system, the round trip through the thread pool costs several times as much as
- * the call, so they run inline. Any other file system can hang, and must not take the event loop with it.
+ * Short file system calls. On a local file system, the thread pool round trip costs several times as much as the call
+ * itself, so the calls run inline. Other file systems can hang and must not block the event loop.
  */
 import fs, { type Stats } from 'node:fs';
 import { dirname } from 'node:path';
@@ -24,7 +24,7 @@ export interface FileCalls {
 /** From statfs(2): ext4, XFS, Btrfs, ZFS, tmpfs and overlayfs. */
 const LOCAL_TYPES = new Set([0xef53, 0x58465342, 0x9123683e, 0x2fc12fc1, 0x01021994, 0x794c7630]);
 export const INLINE_BYTES_MAX = 256 * 1024;
-/** Limits on the cache of directories. It expires because mounts can change. */
+/** Limits for the directory cache. It expires because mounts can change. */
 const DIRECTORIES_MAX = 1_000;
 const CACHE_MS = 1_000;
 
@@ -70,7 +70,7 @@ export const INLINE: FileCalls = {
 const byDirectory = new Map<string, Promise<FileCalls>>();
 let clearedMs = 0;
 
-/** Chooses the calls for a file by the file system of its directory. Never rejects. */
+/** Selects inline or pooled calls for a file, based on its directory's file system. Never rejects. */
 export function fileCallsFor(path: string): Promise<FileCalls> {
   if (byDirectory.size >= DIRECTORIES_MAX || performance.now() - clearedMs > CACHE_MS) {
     byDirectory.clear();
@@ -95,6 +95,6 @@ export async function readWholeFile(path: string): Promise<Buffer> {
 /** Resolves with undefined if there is no such file. */
 export async function statFile(path: string): Promise<Stats | undefined> {
   const stats = await (await fileCallsFor(path)).lstat(path);
-  // A link can lead to another file system.
+  // A symlink can point to another file system.
   return stats?.isSymbolicLink() ? fs.promises.stat(path).catch(unlessMissing) : stats;
 }

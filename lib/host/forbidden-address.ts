@@ -1,4 +1,7 @@
-/** Addresses that checks and probes may not reach by default: link-local ones, and those where clouds serve credentials. */
+/**
+ * Addresses that checks and probes may not reach by default: link-local addresses and cloud metadata endpoints, which
+ * serve credentials.
+ */
 import { BlockList, isIPv6 } from 'node:net';
 
 const forbidden = new BlockList();

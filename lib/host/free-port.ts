@@ -1,9 +1,9 @@
-/** Chooses ports for servers that get theirs from somebody else. */
+/** Picks free ports for servers that must be assigned a port. */
 import { randomInt } from 'node:crypto';
 import { createServer, type ListenOptions } from 'node:net';
 import { startListening } from './listen.ts';
 
-/** Below the kernel's range for outgoing connections, and above the ports that services usually have. */
+/** Below the kernel's ephemeral port range and above the ports that services commonly use. */
 const FIRST = 11_000;
 const AFTER_LAST = 30_000;
 const ATTEMPTS_MAX = 200;
@@ -11,8 +11,8 @@ const ATTEMPTS_MAX = 200;
 const given = new Set<number>();
 
 /**
- * Returns a TCP port that is free on all addresses of this host. No outgoing connection can take it before the server
- * listens, and processes that choose at the same time rarely choose the same port.
+ * Returns a TCP port that is free on all of this host's addresses. No outgoing connection can take it before the server
+ * listens, and concurrent processes rarely pick the same port.
  */
 export async function freePort(): Promise<number> {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
@@ -24,7 +24,7 @@ export async function freePort(): Promise<number> {
   throw new Error(`no free port found between ${FIRST} and ${AFTER_LAST - 1} after ${ATTEMPTS_MAX} attempts`);
 }
 
-/** Listens and closes again. Resolves with the port, or with undefined if it is not available. */
+/** Binds and then releases a port. Resolves with the port, or with undefined if it is unavailable. */
 export async function tryPort(options: ListenOptions): Promise<number | undefined> {
   const server = createServer();
   const port = await startListening(server, options).catch(() => undefined);

@@ -1,7 +1,10 @@
-/** The identity of the installed system, which tools that clone virtual machines generate anew. */
+/** Identifies the OS installation. Tools that clone virtual machines regenerate this ID. */
 import { existsSync, readFileSync } from 'node:fs';
 
-/** Returns undefined in a container without its host's file, because the image's ID changes with every upgrade. */
+/**
+ * Returns undefined in a container that does not mount the host's file, because the image's ID changes with every
+ * upgrade.
+ */
 export function readMachineId(): string | undefined {
   try {
     if (isInContainer() && !hasHostMachineId(readFileSync('/proc/self/mountinfo', 'latin1'))) return undefined;

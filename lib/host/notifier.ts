@@ -1,6 +1,6 @@
 import { onAbort } from './wait.ts';
 
-/** Either one ends a wait without an error, so the caller must check its condition afterward. */
+/** Either limit ends a wait without an error, so the caller must check its condition afterward. */
 export interface WaitLimits {
   readonly signal?: AbortSignal | undefined;
   readonly timeoutMs?: number;

@@ -4,16 +4,16 @@ import { GrpcStatus, otherError } from '../../core/errors.ts';
 import { type TrustOptions, trustOptions } from './trust-anchors.ts';
 
 export interface Pem {
-  /** PEM of the authorities that may sign the server's certificate; those of the system if absent. */
+  /** PEM-encoded CAs that may sign the server's certificate. Defaults to the system CAs. */
   ca?: string | Uint8Array;
-  /** PEM of the client's certificate and key; both or none. */
+  /** PEM-encoded client certificate and key. Set both or neither. */
   cert?: string | Uint8Array;
   key?: string | Uint8Array;
   /** Called for each new connection. The result replaces `ca`, `cert` and `key`. */
   reload?: () => Pem;
 }
 
-/** Refuses, with INVALID_ARGUMENT, what Node would throw OpenSSL's error for, or pass over. */
+/** Throws INVALID_ARGUMENT for input that Node would silently ignore or reject with a raw OpenSSL error. */
 export function checkPem({ ca, cert, key }: Pem): void {
   const refuse = (text: string, cause?: unknown) => otherError(GrpcStatus.INVALID_ARGUMENT, text, { cause });
   const check = (options: Parameters<typeof createSecureContext>[0], text: string) => {
@@ -23,7 +23,7 @@ export function checkPem({ ca, cert, key }: Pem): void {
       throw refuse(text, error);
     }
   };
-  // Node passes over authorities that it cannot read.
+  // Node silently ignores CA certificates that it cannot parse.
   if (ca !== undefined && !Buffer.from(ca as string).includes('CERTIFICATE-----')) {
     throw refuse('the CA file contains no certificate in PEM format');
   }
@@ -39,7 +39,7 @@ export function checkPem({ ca, cert, key }: Pem): void {
   }
 }
 
-/** The options of node:tls for a new connection. */
+/** Builds the node:tls options for a new connection. */
 export function pemOptions(pem: Pem = {}): Partial<TrustOptions> & { cert?: Buffer; key?: Buffer } {
   const { ca, cert, key } = pem.reload?.() ?? pem;
   return {

@@ -1,4 +1,4 @@
-/** What each operating system cannot provide. Only Linux is tested. */
+/** Operating system limitations. Only Linux is tested. */
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 
 /** On Windows, Node.js can neither sync a directory nor listen on a socket in one. */

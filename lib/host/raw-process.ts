@@ -1,21 +1,24 @@
 /**
- * The bytes of the command line and of the environment. Node.js decodes both as UTF-8 before the program starts, with
- * U+FFFD in place of every other byte. Linux keeps the originals.
+ * Raw bytes of the command line and environment. Node.js decodes both as UTF-8 at startup and replaces invalid bytes
+ * with U+FFFD. Linux keeps the originals.
  */
 import { readFileOrEmpty } from './read-file.ts';
 
-/** What Node.js puts in place of bytes that are not UTF-8. A user can also have typed it. */
+/** The character that Node.js substitutes for invalid UTF-8. A user may also have typed it literally. */
 export const REPLACEMENT = '\ufffd';
 
-/** The bytes of `args`, the last arguments of this process; undefined if the system does not tell. */
+/** Returns the raw bytes of `args`, this process's trailing arguments, or undefined if they are unavailable. */
 export function argumentBytes(args: readonly string[]): Buffer[] | undefined {
-  // The program, its own options and the script come first.
+  // The executable, its options and the script come first.
   const words = wordsOf('/proc/self/cmdline').slice(-args.length);
   const known = words.length === args.length && words.every((word, i) => word.toString() === args[i]);
   return known ? words : undefined;
 }
 
-/** The bytes of a variable, whose value Node.js has decoded as `value`; undefined if the system does not tell. */
+/**
+ * Returns the raw bytes of the environment variable that Node.js decoded as `value`, or undefined if they are
+ * unavailable.
+ */
 export function variableBytes(name: string, value: string): Buffer | undefined {
   const start = Buffer.from(`${name}=`);
   const word = wordsOf('/proc/self/environ').find((one) => one.subarray(0, start.length).equals(start));
@@ -24,7 +27,7 @@ export function variableBytes(name: string, value: string): Buffer | undefined {
 }
 
 function wordsOf(path: string): Buffer[] {
-  // Each word ends with a zero byte.
+  // Each entry is NUL-terminated.
   return readFileOrEmpty(path, 'latin1')
     .split('\0')
     .slice(0, -1)

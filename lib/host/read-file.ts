@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 
-/** For a file that is only a hint, such as one in /proc. Returns '' if it is missing or unreadable. */
+/** Best-effort read, for example of a file in /proc. Returns '' if the file is missing or unreadable. */
 export function readFileOrEmpty(path: string, encoding: BufferEncoding = 'utf8'): string {
   try {
     return readFileSync(path, encoding);

@@ -5,7 +5,10 @@ import { type FileHandle, mkdir, open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 
 export interface ReplaceOptions {
-  /** Nobody else writes the file, so the temporary file has a fixed name, and crashes cannot accumulate copies. */
+  /**
+   * No other process writes the file, so the temporary file has a fixed name and crashes cannot leave multiple copies
+   * behind.
+   */
   readonly isSoleWriter?: boolean;
   /** Runs before the new file becomes visible, for example to change its owner. */
   prepare?(file: FileHandle): Promise<void>;
@@ -41,7 +44,7 @@ export async function replaceStateFile(path: string, text: string): Promise<void
   await replaceFile(path, text, { isSoleWriter: true });
 }
 
-/** For a small file that only this process writes. Without `mode`, the umask decides who can read it. */
+/** For a small file that only this process writes. Without `mode`, the umask determines its permissions. */
 export function replaceFileSync(path: string, text: string, mode?: number): void {
   writeFileSync(`${path}.tmp`, text, { mode, flush: true });
   renameSync(`${path}.tmp`, path);

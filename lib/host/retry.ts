@@ -10,8 +10,8 @@ export interface RetryOptions {
 }
 
 /**
- * Repeats `attempt`, which must be idempotent, with backoff until it succeeds. Rejects with the last error if that is
- * not retryable, after `limitMs`, or when `signal` fires.
+ * Retries `attempt`, which must be idempotent, with backoff until it succeeds. Rejects with the last error if it is not
+ * retryable, after `limitMs`, or when `signal` fires.
  */
 export async function retry<T>(attempt: () => Promise<T>, options: RetryOptions): Promise<T> {
   const { signal, limitMs = Number.POSITIVE_INFINITY } = options;

@@ -5,7 +5,7 @@ export class ScheduledTask {
   #timer: NodeJS.Timeout | undefined;
   #dueMs = Number.POSITIVE_INFINITY;
   #running: Promise<void> | undefined;
-  /** The next run is due, and waits for the current one. */
+  /** The next run is due and is waiting for the current run to finish. */
   #isQueued = false;
   #isClosed = false;
 
@@ -44,7 +44,7 @@ export class ScheduledTask {
     });
   }
 
-  /** Cancels all further runs, and resolves when the current one has ended. */
+  /** Cancels all future runs and resolves when the current run has finished. */
   async close(): Promise<void> {
     this.#isClosed = true;
     clearTimeout(this.#timer);

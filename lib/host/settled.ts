@@ -1,26 +1,26 @@
-/** Reads configuration files whole: a program may be writing them. */
+/** Avoids partial reads of configuration files that another process may be writing. */
 import type { Stats } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { sleep } from './wait.ts';
 
 /** A changed file is read after its size has been stable for this long, because editors write in several steps. */
 export const SETTLE_MS = 60;
-/** A file that changes all the time is read after this many waits. */
+/** A file that keeps changing is read after this many waits. */
 const WAITS_MAX = 10;
 
-/** Resolves when the file has not changed for a moment. Rejects if it does not exist. */
+/** Resolves once the file has stopped changing. Rejects if it does not exist. */
 export async function settled(path: string): Promise<Stats> {
   for (let waits = 0; ; waits++) {
     const found = await stat(path);
     const ageMs = Date.now() - found.mtimeMs;
-    // Clocks of file servers may be ahead.
+    // A file server's clock may be ahead.
     if (ageMs < 0 || ageMs >= SETTLE_MS || waits === WAITS_MAX) return found;
     await sleep(SETTLE_MS - ageMs);
   }
 }
 
 /**
- * Returns whether a path is inside the hidden folders of a mounted Kubernetes ConfigMap (`..data`), which contain
+ * Returns whether a path is inside the hidden directories of a mounted Kubernetes ConfigMap (`..data`), which contain
  * duplicates of all files.
  */
 export function isMountInternal(name: string): boolean {

@@ -1,16 +1,16 @@
 /**
- * A monotonic clock that continues while the machine sleeps, like the lease on the server. On Linux, performance.now()
- * stops then. Changes of the wall clock do not affect it.
+ * A monotonic clock that keeps running while the host is suspended, as the lease on the server does. On Linux,
+ * performance.now() stops during a suspend. Wall clock changes do not affect this clock.
  */
 import { uptime } from 'node:os';
 
 /**
- * A larger difference between the wall clock and the monotonic clock may come from a sleep. os.uptime(), which costs 50
- * µs, tells.
+ * A larger jump between the wall clock and the monotonic clock may indicate a suspend. It is confirmed with
+ * os.uptime(), which costs 50 µs.
  */
 const SUSPICIOUS_MS = 50;
 
-/** The clocks that it combines, in milliseconds; tests replace them. */
+/** The underlying clocks, in milliseconds. Tests replace them. */
 export interface TimeSources {
   /** Monotonic, but may stop while the machine sleeps. */
   awake(): number;

@@ -1,19 +1,19 @@
-/** Requests to stop a program, as signals of people, terminals and service managers. */
+/** Handles shutdown signals from users, terminals and service managers. */
 import { constants } from 'node:os';
 
 /**
- * A signal that is repeated within this time, in milliseconds, is the same request: npm and `timeout` send one again that
- * the terminal, or they themselves, have sent to the whole process group.
+ * A signal repeated within this many milliseconds counts as the same request: npm and `timeout` forward a signal that
+ * the terminal, or they themselves, already sent to the whole process group.
  */
 export const SAME_REQUEST_MS = 1_000;
 
 export type Signals = Pick<NodeJS.EventEmitter, 'on' | 'off'>;
 
-/** Tells new requests from repeated signals. */
+/** Distinguishes new stop requests from repeated signals. */
 export class StopRequests {
   #last: { readonly name: NodeJS.Signals; readonly atMs: number } | undefined;
 
-  /** Whether this signal is a request of its own, given when it has arrived. */
+  /** Whether a signal that arrived at `atMs` is a new request. */
   isNew(name: NodeJS.Signals, atMs = performance.now()): boolean {
     const isRepeated = this.#last?.name === name && atMs - this.#last.atMs < SAME_REQUEST_MS;
     if (!isRepeated) this.#last = { name, atMs };
@@ -22,19 +22,19 @@ export class StopRequests {
 }
 
 /**
- * The signals that end a program. SIGHUP is one of them in a terminal, which is then gone; it tells a service to read its
- * configuration again.
+ * Returns the signals that stop the process. In a terminal, SIGHUP means that the terminal has closed, so it is
+ * included. For a service, SIGHUP requests a configuration reload.
  */
 export function stopSignals(isInTerminal = process.stderr.isTTY): readonly NodeJS.Signals[] {
   return isInTerminal ? ['SIGTERM', 'SIGINT', 'SIGHUP'] : ['SIGTERM', 'SIGINT'];
 }
 
-/** The exit code that shells expect of a program which a signal has ended. */
+/** Returns the exit code that shells expect from a process terminated by a signal. */
 export function exitCodeOf(name: NodeJS.Signals): number {
   return 128 + constants.signals[name];
 }
 
-/** Calls `listener` with the number of each request, from 1 on. Returns a function that stops listening. */
+/** Calls `listener` with the count of stop requests so far, starting at 1. Returns a function that stops listening. */
 export function onStopRequest(
   listener: (count: number, name: NodeJS.Signals) => void,
   { signals = process, names = stopSignals() }: { signals?: Signals; names?: readonly NodeJS.Signals[] } = {},

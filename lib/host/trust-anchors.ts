@@ -19,11 +19,11 @@ export interface TrustOptions {
   readonly allowPartialTrustChain: true;
 }
 
-/** Parsing a bundle takes milliseconds, and every connection asks for the same one. */
+/** Parsing a bundle takes milliseconds, and every connection uses the same bundle. */
 const cache = new Map<string, TrustOptions>();
 const CACHED_BUNDLES_MAX = 8;
 
-/** The options of node:tls that trust the certificates in `pem`. */
+/** Builds the node:tls options that trust the certificates in `pem`. */
 export function trustOptions(pem: string): TrustOptions {
   const cached = cache.get(pem);
   if (cached !== undefined) return cached;

@@ -1,10 +1,10 @@
 /** Delays and backoff that an AbortSignal can end early. */
 import { setMaxListeners } from 'node:events';
 
-/** About 25 days. `setTimeout` fires at once for a longer delay. */
+/** About 25 days. `setTimeout` fires immediately for a longer delay. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
-/** Exponential backoff, with jitter so that a fleet of clients does not return at the same moment. */
+/** Exponential backoff, with jitter so that a fleet of clients does not retry in lockstep. */
 export class Backoff {
   readonly #firstMs: number;
   readonly #longestMs: number;
@@ -23,14 +23,14 @@ export class Backoff {
     return Math.max(this.#firstMs, Math.round(pause * (0.5 + Math.random() / 2)));
   }
 
-  /** The last attempt succeeded. */
+  /** Restores the initial delay after a successful attempt. */
   reset(): void {
     this.#pauseMs = this.#firstMs;
   }
 }
 
 /**
- * Calls `listener` once when `signal` fires, or at once if it already has. Returns a function that removes the
+ * Calls `listener` once when `signal` fires, or immediately if it already has. Returns a function that removes the
  * listener.
  */
 export function onAbort(signal: AbortSignal | undefined, listener: () => void): () => void {
@@ -39,7 +39,7 @@ export function onAbort(signal: AbortSignal | undefined, listener: () => void): 
     listener();
     return () => {};
   }
-  // Many listeners on one signal are no leak here: each call removes its own.
+  // Many listeners on one signal are not a leak here, because each caller removes its own.
   setMaxListeners(0, signal);
   signal.addEventListener('abort', listener, { once: true });
   return () => signal.removeEventListener('abort', listener);
@@ -72,9 +72,9 @@ export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
 }
 
 /**
- * A time limit for the response to a request of this turn, which a stall of this process cannot trigger: it starts once
- * the request has been flushed, and pending input is read before `onTimeout` runs. Does not keep the process alive.
- * Returns a function that cancels it.
+ * Sets a response timeout for a request made in this event loop iteration. A stall of this process cannot trigger it:
+ * the timer starts once the request has been flushed, and pending input is read before `onTimeout` runs. Does not keep
+ * the process alive. Returns a function that cancels the timeout.
  */
 export function setIoTimeout(onTimeout: () => void, ms: number): () => void {
   let timer: NodeJS.Timeout | undefined;
@@ -91,7 +91,7 @@ export function setIoTimeout(onTimeout: () => void, ms: number): () => void {
   };
 }
 
-/** Runs `work` with a signal that fires when `signal` does, or when the work has ended. */
+/** Runs `work` with a signal that fires when `signal` does, or when the work finishes. */
 export async function within<T>(signal: AbortSignal, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
   const inner = new AbortController();
   const forget = onAbort(signal, () => inner.abort(signal.reason));

@@ -1,4 +1,4 @@
-/** Listen addresses, as flags spell them. */
+/** Parses listen addresses given in command-line flags. */
 
 export interface TcpAddress {
   readonly host: string;

@@ -1,21 +1,21 @@
-/** The certificate of a listener, from files. Replaced files are used without a restart. */
+/** Loads a listener's certificate from files. Replaced files take effect without a restart. */
 import { readFileSync } from 'node:fs';
 import { createSecureContext, type Server } from 'node:tls';
 import { type Logger, messageOf } from '../host/log.ts';
 import { trustOptions } from '../host/trust-anchors.ts';
 
-/** Interval at which the files are read again, in milliseconds. */
+/** How often the files are reread, in milliseconds. */
 const REREAD_MS = 10_000;
 
 /** Paths of PEM files. */
 export interface TlsFiles {
   readonly cert: string;
   readonly key: string;
-  /** The authorities that sign the certificates of clients. Without them, clients need none. */
+  /** The CAs that sign client certificates. If absent, clients need no certificate. */
   readonly clientCa?: string | undefined;
 }
 
-/** The content of the files, with the lowest version that is accepted. */
+/** The file contents and the minimum accepted TLS version. */
 interface TlsContents {
   readonly cert: string;
   readonly key: string;
@@ -23,7 +23,7 @@ interface TlsContents {
   readonly minVersion: 'TLSv1.2';
 }
 
-/** Throws if a file cannot be read, or if the key does not belong to the certificate. */
+/** Throws if a file cannot be read or the key does not match the certificate. */
 export function readTls({ cert, key, clientCa }: TlsFiles): TlsContents {
   const ca = clientCa === undefined ? undefined : readFileSync(clientCa, 'utf8');
   // Node would fall back to the system's CAs, and so accept almost every public certificate.

@@ -39,7 +39,7 @@ function isPrivateName(name: string): boolean {
   return isIP(name) !== 0 || !name.includes('.') || PRIVATE_DOMAINS.test(name);
 }
 
-/** The host name, also with the domains in which this host looks up short names. */
+/** Returns the hostname, alone and qualified with each of the host's DNS search domains. */
 function listOwnNames(): string[] {
   const own = normalizeName(hostname());
   return [own, ...readSearchDomains().map((domain) => `${own.split('.')[0]}.${normalizeName(domain)}`)];

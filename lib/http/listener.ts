@@ -1,4 +1,4 @@
-/** The HTTP listener of the agent and the renderer, on a TCP port or a unix socket. */
+/** The HTTP listener for the agent and the renderer, on a TCP port or a Unix socket. */
 import { lstatSync, rmSync } from 'node:fs';
 import { chmod } from 'node:fs/promises';
 import { createServer, type RequestListener, type Server } from 'node:http';
@@ -11,7 +11,7 @@ import type { ListenAddress } from './address.ts';
 import { readTls, type TlsFiles, watchTlsFiles } from './certificate.ts';
 import { withHostCheck } from './host-check.ts';
 
-/** Default limit on open connections. Additional ones are closed at once. */
+/** Default limit on open connections. Additional connections are closed immediately. */
 export const CONNECTIONS_MAX = 1_000;
 /**
  * Longer than the 90 s idle timeout of Go's clients: if the server closes first, a client's next request, such as a
@@ -25,7 +25,7 @@ export interface ListenerOptions {
   readonly connectionsMax?: number;
   /** Serves HTTPS with this certificate, except on a unix socket. */
   readonly tls?: TlsFiles | undefined;
-  /** Permissions of a unix socket. By default, the umask decides. */
+  /** Permissions of a Unix socket. Determined by the umask by default. */
   readonly socketMode?: number;
   readonly log?: Logger;
 }
@@ -66,7 +66,7 @@ export async function listenHttp(
 /** Needs no Host check, because no browser can reach a unix socket. */
 function createSocketServer(handler: RequestListener): Server {
   return createServer((request, response) => {
-    // Clients send anything here, even the socket path, which is not a valid host.
+    // Clients send arbitrary values here, even the socket path, which is not a valid host.
     request.headers.host = 'localhost';
     handler(request, response);
   });
@@ -84,7 +84,7 @@ function createTcpServer(
   return server;
 }
 
-/** Removes the socket file of a process that was killed. Throws if the file is something else, or in use. */
+/** Removes the socket file left by a killed process. Throws if the file is not a socket or is in use. */
 async function removeStaleSocket(path: string): Promise<void> {
   const found = lstatSync(path, { throwIfNoEntry: false });
   if (found === undefined) return;
@@ -94,7 +94,7 @@ async function removeStaleSocket(path: string): Promise<void> {
       probe.destroy();
       resolve(true);
     });
-    // Any other error, such as a missing permission, may mean that a process listens.
+    // Any other error, such as permission denied, may mean that a process is listening.
     probe.once('error', ({ code }: NodeJS.ErrnoException) => resolve(code !== 'ECONNREFUSED'));
   });
   if (inUse) throw new Error(`another process is already listening on ${path}`);

@@ -1,4 +1,4 @@
-/** Routes a few read-only endpoints, such as /health and /metrics, for programs that need no web framework. */
+/** Routes a few read-only endpoints, such as /health and /metrics, for processes that need no web framework. */
 import type { RequestListener } from 'node:http';
 
 export interface Reply {

@@ -17,7 +17,7 @@ const KILL_GRACE_MS = 1_000;
 
 export interface CommandResult {
   ok: boolean;
-  /** The result in words: `exit status 1`, `killed by SIGSEGV`, `timed out after 30 s`, `cannot start: ...`. */
+  /** Human-readable result: `exit status 1`, `killed by SIGSEGV`, `timed out after 30 s`, `cannot start: ...`. */
   outcome: string;
   /** Standard output and standard error, in order of arrival. */
   output: string;
@@ -31,7 +31,7 @@ export interface CommandOptions {
   readonly waitForOutput?: boolean;
 }
 
-/** Keeps reading after the command has ended, because a daemon may have inherited the pipes. */
+/** Keeps reading after the command has exited, because a daemon may have inherited the pipes. */
 function collectOutput(streams: readonly Readable[]): () => string {
   const chunks: Buffer[] = [];
   let size = 0;
@@ -54,7 +54,7 @@ async function waitForClose({ output, exited }: ProcessGroup): Promise<Exit> {
   return exited;
 }
 
-/** Runs a command until it ends, `timeoutMs` passes or `signal` fires. Never rejects. */
+/** Runs a command until it exits, `timeoutMs` elapses or `signal` fires. Never rejects. */
 export async function runCommand(
   command: Command,
   timeoutMs: number,
@@ -73,7 +73,7 @@ export async function runCommand(
     return { ok: false, outcome, output: readOutput() };
   }
   group.release();
-  // Output that is already in the pipe arrives within one turn.
+  // Output that is already in the pipe arrives within one event loop iteration.
   await setImmediate();
   return { ok: exit.kind === 'exited' && exit.status === 0, outcome: exitText(exit), output: readOutput(), exit };
 }

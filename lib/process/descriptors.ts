@@ -13,7 +13,7 @@ function readTargets(): Map<number, string> {
     try {
       targets.set(Number(name), readlinkSync(`/proc/self/fd/${name}`));
     } catch {
-      // The descriptor of the listing itself is already closed.
+      // The descriptor used to list the directory is already closed.
     }
   }
   return targets;
@@ -46,7 +46,7 @@ export function inheritDescriptors(descriptors: readonly number[]): StdioOptions
   return Array.from({ length }, (_, each) => (each < FIRST_DESCRIPTOR || descriptors.includes(each) ? each : 'ignore'));
 }
 
-/** A program accepts activated sockets only if LISTEN_PID is its own PID, which a shell learns between fork and exec. */
+/** A process accepts activated sockets only if LISTEN_PID is its own PID, so a shell sets it between fork and exec. */
 export function withListenPid(command: readonly string[], env: NodeJS.ProcessEnv): Command {
   if (env.LISTEN_PID !== String(process.pid) || !existsSync('/bin/sh')) return command;
   return ['/bin/sh', '-c', 'export LISTEN_PID=$$; exec "$@"', 'sh', ...command];

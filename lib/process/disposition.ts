@@ -1,4 +1,4 @@
-/** Finds out what a running process is, and what a signal would do to it. */
+/** Classifies a running process and determines how it would handle a signal. */
 import { basename } from 'node:path';
 import { hasSignal, readArguments, readProcFile, readStatus } from './process-table.ts';
 import { mayTrap, readScript } from './traps.ts';
@@ -7,9 +7,14 @@ export type Disposition = 'handled' | 'ignored' | 'default';
 export type Role = 'shell' | 'launcher' | 'sleep' | 'program';
 
 const SHELL = /^-?(?:r?ba|da|a|hu|po|ya|z|[lmo]?k|pdk)?sh[-\d.]*$/;
-/** These install handlers for signals that the script has not trapped. So does bash if there is an EXIT trap. */
+/**
+ * These shells install handlers even for signals that the script has not trapped. So does bash if there is an EXIT
+ * trap.
+ */
 const SHELL_WITH_OWN_HANDLERS = /[zk]sh/;
-/** These wait for a command, and die of a reload signal, swallow it, or send it to the command's workers too. */
+/**
+ * Launchers wait for a command. They die on a reload signal, swallow it, or also forward it to the command's workers.
+ */
 const LAUNCHER = /^(?:npm|npx|pnpm|yarn|su|runuser|flock|time|timeout)(?:\.c?js)?$/;
 
 /** Uses the arguments, because the process name of a shell that runs a script is the script's name. */

@@ -1,11 +1,11 @@
 /**
- * Reaps orphaned processes if Roster is process 1 of a container, for example daemons started by a reload.
- * Node.js reaps only its own children, so this module calls libc's waitpid through koffi.
+ * Reaps orphaned processes, such as daemons started by a reload, when Roster is PID 1 in a container. Node.js reaps
+ * only its own children, so this module calls libc's waitpid through koffi.
  */
 import type { Logger } from '../host/log.ts';
 import { listProcesses } from './process-table.ts';
 
-/** Pause before a zombie counts as an orphan. Node.js reaps its own children much sooner. */
+/** Delay before a zombie counts as an orphan. Node.js reaps its own children much sooner. */
 const SETTLE_MS = 50;
 const WNOHANG = 1;
 const PR_SET_CHILD_SUBREAPER = 36;
@@ -15,8 +15,8 @@ function listZombieChildren(): number[] {
 }
 
 /**
- * Starts to reap orphans if this is process 1. With `adopt`, any other process also becomes the parent of its orphaned
- * descendants. Returns a function that stops reaping.
+ * Starts reaping orphans if this process is PID 1. With `adopt`, a process with any other PID becomes the subreaper for
+ * its orphaned descendants. Returns a function that stops reaping.
  */
 export async function collectOrphans(log: Logger, { adopt = false } = {}): Promise<() => void> {
   const isInit = process.pid === 1;

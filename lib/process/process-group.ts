@@ -1,16 +1,16 @@
 /**
- * Starts a command, and tracks it together with every process that it starts. command.ts builds one-shot commands on it,
- * and program.ts supervised programs. No group outlives this process unless it has been released.
+ * Starts a command and tracks it together with every process that it spawns. command.ts builds one-shot commands on top
+ * of this, and program.ts builds supervised processes. No group outlives this process unless it has been released.
  *
- * The command leads a new session. Its members include the groups that it creates, as `timeout` and `tini` do, but not
- * daemons, which start a session of their own.
+ * The command is the leader of a new session. The members include process groups that the command creates, as `timeout`
+ * and `tini` do, but not daemons, which start their own session.
  */
 import { type ChildProcess, type StdioOptions, spawn } from 'node:child_process';
 import type { Readable } from 'node:stream';
 import { sleep } from '../host/wait.ts';
 import { isRunning, listProcesses, type ProcessInfo, readProcess } from './process-table.ts';
 
-/** A string runs through `/bin/sh -c`, and a list without a shell. */
+/** A string runs through `/bin/sh -c`; an array runs without a shell. */
 export type Command = string | readonly string[];
 
 /** How the command itself ended. */
@@ -63,7 +63,7 @@ export class ProcessGroup {
   readonly pid: number | undefined;
   /** The piped output streams. */
   readonly output: readonly Readable[];
-  /** Resolves when the command itself has ended. Other members may still be running. */
+  /** Resolves when the command itself has exited. Other members may still be running. */
   readonly exited: Promise<Exit>;
   readonly #findMembers: GroupOptions['findMembers'];
   /** Members that were running at the last scan of the process table. */
@@ -143,7 +143,7 @@ export class ProcessGroup {
     if (this.#lastSeen.some(isStillMember)) return true;
     const found = this.#scan();
     this.#lastSeen = found.filter(({ isZombie }) => !isZombie);
-    // The kernel's answer also counts zombies, which stay forever in a container without an init process.
+    // Signal 0 also counts zombies, which linger forever in a container without an init process.
     return found.length > 0 ? this.#lastSeen.length > 0 : sendSignal(-this.pid!, 0);
   }
 

@@ -67,7 +67,9 @@ export function readArguments(pid: number): string[] {
   return readProcFile(pid, 'cmdline').replace(/\0+$/, '').split('\0');
 }
 
-/** Returns the first word of each field of /proc/PID/status, or '' if the process is gone. */
+/**
+ * Returns a lookup function that yields the first word of a field in /proc/PID/status, or '' if the process is gone.
+ */
 export function readStatus(pid: number): (field: string) => string {
   const status = readProcFile(pid, 'status');
   return (field) => new RegExp(`^${field}:\\s*(\\S+)`, 'm').exec(status)?.[1] ?? '';

@@ -1,6 +1,7 @@
 /**
- * One run of a supervised program. Reload signals go to the program, and stop signals to its whole process group. However
- * the run ends, the remaining processes are stopped, and the caller starts a replacement only after {@link Program.gone}.
+ * One run of a supervised program. Reload signals go to the program, and stop signals go to its whole process group.
+ * However the run ends, any remaining processes are stopped, and the caller starts a replacement only after {@link
+ * Program.gone}.
  */
 import type { Logger } from '../host/log.ts';
 import { sleep, withTimeout } from '../host/wait.ts';
@@ -17,7 +18,7 @@ import {
 import { listProcesses, type ProcessInfo } from './process-table.ts';
 import { type Routing, routeSignal, type SignalScope } from './signal-routing.ts';
 
-/** Limit on a graceful shutdown that no service manager supervises. */
+/** Graceful shutdown timeout when no service manager enforces one. */
 export const STOP_TIMEOUT_MS = 30_000;
 /** Delay between SIGTERM and SIGKILL for processes that the program leaves behind. */
 const LEFTOVER_GRACE_MS = 5_000;
@@ -30,14 +31,14 @@ export interface ProgramOptions extends GroupOptions, Routing {
 }
 
 export class Program {
-  /** Resolves when the command has ended, along with every process that was handling a stop signal. */
+  /** Resolves when the command has exited, along with every process that was handling a stop signal. */
   readonly ended: Promise<Exit>;
   /** Resolves when no process of the group is left. */
   readonly gone: Promise<void>;
   readonly #command: string;
   readonly #options: ProgramOptions;
   readonly #group: ProcessGroup;
-  /** The members that have received a stop signal for which they have a handler. */
+  /** Members that received a stop signal and have a handler for it. */
   readonly #stopping: ProcessInfo[] = [];
   #isStopRequested = false;
   #hasExited = false;
@@ -96,7 +97,7 @@ export class Program {
     this.#stopping.push(...members.filter(({ pid }) => readDisposition(pid, name) === 'handled'));
   }
 
-  /** A shell or npm exits at once on a stop signal, while the server behind it is still finishing its requests. */
+  /** A shell or npm exits immediately on a stop signal, while the server behind it is still finishing its requests. */
   async #waitForEnd(): Promise<Exit> {
     const exit = await this.#group.exited;
     this.#hasExited = true;
@@ -106,7 +107,7 @@ export class Program {
       while (this.#stopping.some(isStillMember) && hasTime()) await sleep(POLL_MS);
     };
     await waitForHandlers();
-    // Nobody is left to forward the signal to nested groups, which also need time to shut down.
+    // No process is left to forward the signal to nested groups, which also need time to shut down.
     const nested = this.#isStopRequested ? this.#group.members().filter((member) => this.#group.isNested(member)) : [];
     this.#noteStopping(nested, 'SIGTERM');
     for (const { pid } of nested) sendSignal(pid, 'SIGTERM');

@@ -1,10 +1,10 @@
 /**
- * Chooses the processes that receive a reload signal. Signaling the whole group kills the workers of a pre-forking server,
- * and signaling only the command kills the shell in front of the server. Instead:
+ * Chooses the processes that receive a reload signal. Signaling the whole group kills the workers of a pre-forking
+ * server, and signaling only the command kills the shell in front of the server. Instead:
  *
  * 1. The signal passes through shells, launchers and processes that ignore it, to the first program on each branch.
- * 2. The programs that handle it and the shells that trap it receive it. Others, such as `tee` in a pipeline, are spared.
- * 3. If nothing handles it, it takes its default action on all of them, so the command ends as a whole.
+ * 2. Programs that handle it and shells that trap it receive it. Others, such as `tee` in a pipeline, are skipped.
+ * 3. If nothing handles it, all of them get its default action, so the whole command exits.
  *
  * {@link Routing.traps} refines this for shells that trap the signal.
  */
@@ -18,11 +18,12 @@ export type SignalScope = (typeof SIGNAL_SCOPES)[number];
 
 export interface Routing {
   /**
-   * What scripts can expect, which differs because `roster exec` used to signal the group, and `exec_cmd` the command.
+   * Trap semantics. They differ because `roster exec` used to signal the group, while `exec_cmd` signaled the command.
    *
-   * - `interrupt`: a trap runs at once, because the signal also ends the command that the shell is waiting for. Jobs in
-   *   nested groups (`set -m`) are left to the trap.
-   * - `delegate`: a trap that controls a background job is the only recipient, so it can translate or withhold the signal.
+   * - `interrupt`: a trap runs immediately, because the signal also terminates the command that the shell is waiting
+   *   for. Jobs in nested groups (`set -m`) are left to the trap.
+   * - `delegate`: a trap that controls a background job is the only recipient, so it can translate or withhold the
+   *   signal.
    */
   readonly traps: 'interrupt' | 'delegate';
 }
@@ -45,7 +46,7 @@ export function routeSignal(
   { traps }: Routing,
 ): Route {
   const ownGroup = table.find(({ pid }) => pid === command)?.group;
-  /** Lists parents before their children, so that a trap is pending by the time the foreground command ends. */
+  /** Lists parents before their children, so that a trap is pending by the time the foreground command exits. */
   const findCandidates = (pid: number): Candidate[] => {
     const role = readRole(pid);
     const disposition = role === 'launcher' ? 'default' : readDisposition(pid, name);
@@ -56,7 +57,7 @@ export function routeSignal(
     const below = table
       .filter(({ parent, group }) => parent === pid && !(isManaged && (traps === 'delegate' || group !== ownGroup)))
       .flatMap((child) => findCandidates(child.pid));
-    // A server that ignores the signal must not lose its workers to it.
+    // If a server ignores the signal, the signal must not kill its workers.
     return [self, ...(isWrapper ? below : below.filter(isHandler))];
   };
   const candidates = findCandidates(command);

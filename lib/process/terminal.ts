@@ -1,7 +1,7 @@
 /**
  * Lets a wrapped command keep the terminal. Node.js can give a child its own process group only together with a new
- * session, which has no terminal. An interactive command therefore stays in the wrapper's group. This file makes up for
- * that: it finds the command's processes by ancestry, and recognizes signals that they have already received.
+ * session, which has no terminal. An interactive command therefore stays in the wrapper's group. To compensate, this
+ * module finds the command's processes by ancestry and detects signals that they have already received.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { fstatSync } from 'node:fs';
@@ -52,7 +52,7 @@ export class SharedTerminal {
     this.#sentinel = undefined;
   }
 
-  /** The descendants of this process, other than daemons. Remembers them, in case they lose their parent. */
+  /** Returns this process's descendants, excluding daemons. Remembers them in case they are orphaned later. */
   findMembers(): ProcessInfo[] {
     const table = listProcesses();
     const ownSession = readProcess(process.pid)?.session;

@@ -1,4 +1,4 @@
-/** Reads the script of a running shell, for what /proc cannot show about its traps. These are heuristics, not a parser. */
+/** Reads a running shell's script to infer trap behavior that /proc does not expose. Uses heuristics, not a parser. */
 import { closeSync, openSync, readSync, statSync } from 'node:fs';
 import { constants } from 'node:os';
 import { resolve } from 'node:path';
@@ -23,10 +23,13 @@ export function mayTrap(script: string, name: NodeJS.Signals): boolean {
   return new RegExp(`\\b(?:SIG|TRAP)?${name.slice(3)}\\b`, 'i').test(script) || listActions(script, name).length > 0;
 }
 
-/** For a script that traps the signal: whether it runs its server in the background, so that the trap can control it. */
+/**
+ * Given a script that traps the signal, returns whether it runs its server in the background, where the trap can
+ * control it.
+ */
 export function managesSignal(script: string, name: NodeJS.Signals): boolean {
   const actions = listActions(script, name);
-  // The trap is set in a way or a file that we cannot read.
+  // The trap is set in a form we cannot parse or a file we cannot read.
   if (actions.length === 0) return true;
   const acts = !actions.every((action) => INERT_ACTION.test(action)) || RELOAD_COMMAND.test(script.replace(TRAP, ''));
   return acts && BACKGROUND_JOB.test(script);

@@ -1,6 +1,6 @@
 /**
- * Converts arbitrary bytes to strings and back without loss, because templates and values may not be UTF-8. An invalid
- * byte becomes a lone surrogate (U+DC80 to U+DCFF), which is written as the original byte again.
+ * Losslessly converts arbitrary bytes to strings and back, because templates and values may not be UTF-8. An invalid
+ * byte becomes a lone surrogate (U+DC80 to U+DCFF), which is encoded back to the original byte.
  */
 import { asBuffer, type ByteString, toByteString } from '../../core/util/bytes.ts';
 import { isAscii, isInvalid, runeAt } from './runes.ts';

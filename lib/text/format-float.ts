@@ -3,7 +3,7 @@
  * digits that identify the value. format.ts handles flags such as the width.
  */
 
-/** Maximum number of decimals in a double. All further ones are zeros. */
+/** Maximum number of decimal places in a double. Any beyond that are zeros. */
 const FRACTION_DIGITS_MAX = 1_074;
 
 /** |value| = mantissa * 2^exponent, for finite values. */
@@ -43,8 +43,8 @@ function fixed(value: number, decimals: number): string {
 }
 
 /**
- * Returns the digits without a point, and the power of ten of the first digit. If `count` is undefined, returns as few
- * digits as identify the value.
+ * Returns the significant digits without a decimal point, and the decimal exponent of the first digit. If `count` is
+ * undefined, returns the fewest digits that identify the value.
  */
 function significant(value: number, count: number | undefined): { digits: string; power: number } {
   const [written, exponent] = Math.abs(value).toExponential().split('e') as [string, string];
@@ -111,8 +111,8 @@ function binary(value: number): string {
 }
 
 /**
- * Formats a number, always with a sign. If `precision` is undefined, `%f` and `%e` have 6 decimals, and other verbs as
- * many digits as needed.
+ * Formats a number, always with a sign. If `precision` is undefined, `%f` and `%e` use 6 decimal places and other verbs
+ * use as many digits as needed.
  */
 export function formatFloat(value: number, verb: string, precision: number | undefined): string {
   if (Number.isNaN(value)) return '+NaN';

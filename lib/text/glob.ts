@@ -1,7 +1,7 @@
 /**
- * Globs with the rules of Go's path.Match, as in confd's `gets` and `getvs`: `*` and `?` never match a slash, `[a-z]`
- * and `[^a-z]` are classes, a backslash escapes. Matching never backtracks over more than one star, so no pattern is
- * slow.
+ * Globs that follow Go's path.Match, as in confd's `gets` and `getvs`: `*` and `?` never match a slash, `[a-z]` and
+ * `[^a-z]` are classes, and a backslash escapes. Matching never backtracks over more than one star, so no pattern is
+ * pathologically slow.
  */
 
 type Token =
@@ -16,7 +16,7 @@ interface Chunk {
   steps: readonly Step[];
 }
 
-/** One path segment of a glob: its exact text, or a test of the name. */
+/** One path segment of a glob: a literal string or a predicate on the name. */
 export type SegmentMatch = string | ((name: string) => boolean);
 
 /** A compiled pattern. */

@@ -1,6 +1,6 @@
 /**
- * Go's path functions (Clean, Base, Dir) and order of strings, as confd's templates use them. Go compares bytes, which
- * for UTF-8 gives the order of code points.
+ * Go's path functions (Clean, Base, Dir) and string ordering, as used by confd templates. Go compares bytes, which for
+ * UTF-8 is code point order.
  */
 import { posix } from 'node:path';
 

@@ -47,7 +47,7 @@ export function isInvalid(rune: Rune): boolean {
   return rune.code === RUNE_ERROR && rune.width === 1;
 }
 
-/** Encodes a code point as UTF-8. An invalid one becomes U+FFFD. */
+/** Encodes a code point as UTF-8. An invalid code point becomes U+FFFD. */
 export function encodeRune(code: number): ByteString {
   if (code >= 0 && code < 0x80) return String.fromCharCode(code);
   const valid = code > 0 && code <= RUNE_MAX && (code < 0xd800 || code > 0xdfff);
@@ -95,14 +95,12 @@ export function isPrintable(code: number): boolean {
   return code <= RUNE_MAX && /[\p{L}\p{M}\p{N}\p{P}\p{S}]/u.test(String.fromCodePoint(code));
 }
 
-/**
- * Converts one letter to upper case. A letter whose upper case has several letters, such as U+00DF, stays unchanged.
- */
+/** Converts one letter to uppercase. A letter that would expand to several letters, such as U+00DF, stays unchanged. */
 function upperRune(code: number): number {
   const upper = String.fromCodePoint(code).toUpperCase();
   const mapped = upper.codePointAt(0)!;
   if (upper.length === (mapped > 0xffff ? 2 : 1)) return mapped;
-  // Greek letters with an iota subscript have a capital letter of their own, but JavaScript returns two letters.
+  // Greek letters with an iota subscript have a single-letter capital, but JavaScript returns two letters.
   if (code >= 0x1f80 && code <= 0x1faf) return code | 8;
   return [0x1fb3, 0x1fc3, 0x1ff3].includes(code) ? code + 9 : code;
 }

@@ -36,7 +36,7 @@ export interface Rule {
   readonly prefixes: readonly string[];
   /** The part of the scope that is appended to each prefix. */
   readonly per?: keyof Scope;
-  /** The keys quote values from any prefix, so a team may read only those of the nodes that its scope names. */
+  /** These keys may quote values from any prefix, so a team may read them only for the nodes named in its scope. */
   readonly quotesValues?: true;
   readonly read?: readonly Preset[];
   readonly readwrite?: readonly Preset[];
@@ -55,9 +55,9 @@ export const RULES: readonly Rule[] = [
   { prefixes: LAYOUTS, per: 'service', read: [...READERS, 'publisher'], readwrite: ['agent'] },
   { prefixes: [FAILURES_PREFIX, READS_PREFIX, MARKERS_PREFIX], per: 'service', read: ['viewer'], readwrite: ['agent'] },
   { prefixes: [ADDRESSES_PREFIX, WRITERS_PREFIX], readwrite: ['agent'] },
-  // Not per service, because a reader of many services watches the whole prefixes.
+  // Not scoped per service, because a reader of many services watches these prefixes in full.
   { prefixes: [HOLDS_PREFIX, OVERRIDES_PREFIX], read: ['agent', ...READERS] },
-  // To end the node drain of an instance that has moved.
+  // Lets an agent lift the node drain from an instance that has moved.
   { prefixes: [OVERRIDES_PREFIX, DRAINS_PREFIX], per: 'service', readwrite: ['agent'] },
   { prefixes: [NODES_PREFIX], per: 'node', readwrite: ['agent', 'renderer'] },
   { prefixes: [PUBLISHED_PREFIX], per: 'node', quotesValues: true, read: ['viewer'], readwrite: ['renderer'] },

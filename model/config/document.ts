@@ -1,4 +1,4 @@
-/** The lossless mapping from a document to keys. See key-path.ts for their syntax. */
+/** Lossless mapping from a document to keys. See key-path.ts for the key syntax. */
 import {
   formatKey,
   formatPropertyName,
@@ -10,7 +10,7 @@ import {
   toStep,
 } from './key-path.ts';
 
-/** A number or boolean is the text with which it was written. */
+/** Numbers and booleans are kept as their source text. */
 export type DocumentNode = string | null | DocumentNode[] | Map<string, DocumentNode>;
 
 export interface Entry extends KeyPath {
@@ -18,7 +18,7 @@ export interface Entry extends KeyPath {
   readonly value: string;
 }
 
-/** `names`: whether `a.b[0]` is one name, or a path as in Java properties and Spring. */
+/** `names` controls whether `a.b[0]` is a single name, or a path as in Java properties and Spring. */
 export function listEntries(root: DocumentNode, names: 'literal' | 'paths'): Entry[] {
   const entries: Entry[] = [];
   const visit = (node: DocumentNode, steps: readonly Step[]): void => {
@@ -35,7 +35,7 @@ export function listEntries(root: DocumentNode, names: 'literal' | 'paths'): Ent
   const extend = (parent: readonly Step[], name: string): Step[] => {
     const steps = [...parent];
     for (const step of parsePropertyName(name)) {
-      // Only `a[0]` proves a list: `a[404]` may be a key of a map.
+      // Only `a[0]` implies a list: `a[404]` may be a map key.
       if (isIndexStep(step) && step.name === '0') entries.push({ steps: [...steps], marker: 'list', value: '' });
       steps.push(step);
     }
@@ -46,8 +46,8 @@ export function listEntries(root: DocumentNode, names: 'literal' | 'paths'): Ent
 }
 
 /**
- * A tree cannot hold both `a.b` and `a.b.c`. Like Spring's server, this makes `b.c` a sibling of `b`. `all` includes the
- * other layers. Returns the function that converts an entry.
+ * A tree cannot hold both `a.b` and `a.b.c`, so, like Spring's server, this makes `b.c` a sibling of `b`. `all`
+ * includes the other layers. Returns a function that converts an entry.
  */
 export function createValueSeparator(all: readonly Entry[]): (entry: Entry) => Entry {
   const values = new Set(all.filter(({ marker }) => !marker).map(({ steps }) => formatPropertyName(steps)));
@@ -83,11 +83,12 @@ export function toKeys(entries: Iterable<Entry>): Map<string, string> {
 type Pair = { readonly key: string; readonly value: { readonly length: number } };
 
 /**
- * Returns a test for whether a leftover key would change the meaning of `pairs`: an item of a list that is now shorter, or
- * an earlier form of a setting whose type has changed. Without `includesParents`, a key that `pairs` hide does not count.
+ * Returns a predicate for whether a leftover key would change the meaning of `pairs`: an item of a list that has since
+ * shrunk, or the old form of a setting whose type has changed. Without `includesParents`, keys shadowed by `pairs` do
+ * not count.
  */
 export function createConflictTest(pairs: Iterable<Pair>, includesParents = true): (leftover: Pair) => boolean {
-  /** The path of a key, followed by those of its parents. */
+  /** Returns a key's path, followed by the paths of its ancestors. */
   const lineage = ({ key, value }: Pair): string[] =>
     parseKey(key, value.length === 0).steps.map((_, at, steps) =>
       formatKey({ steps: steps.slice(0, steps.length - at) }),

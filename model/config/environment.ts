@@ -2,14 +2,15 @@
 import { parseKey } from './key-path.ts';
 import type { ConfigLayer } from './layers.ts';
 
-/** Its message names keys, and never a value. */
+/** The message may contain keys, but never values. */
 export class EnvironmentError extends Error {
   override name = 'EnvironmentError';
 }
 
 /**
- * `configuration` is the merge of `layers`, of which the last one wins if two keys have the same variable. A null, an empty
- * list and an empty map become the empty string. @throws EnvironmentError
+ * `configuration` is the result of merging `layers`. If two keys map to the same variable, the later layer wins. Nulls,
+ * empty lists and empty maps become the empty string.
+ * @throws EnvironmentError
  */
 export function toEnvironment(
   configuration: object,
@@ -57,10 +58,10 @@ function* listSettings(node: unknown, path: readonly string[]): Generator<[key: 
   if (children.length === 0 && path.length > 0) yield [path.join('/'), typeof node === 'string' ? node : ''];
 }
 
-/** A line that a POSIX shell can source, and that Docker Compose reads the same way or rejects. */
+/** Formats a line that a POSIX shell can source, and that Docker Compose either reads the same way or rejects. */
 export function formatAssignment(name: string, value: string): string {
   if (/^[\w@%+=:,./-]*$/.test(value)) return `${name}=${value}`;
-  // Compose does not join quoted parts, and has no escape for a backquote.
+  // Compose does not concatenate quoted parts and has no escape for a backtick.
   if (value.includes("'") && !value.includes('`')) return `${name}="${value.replace(/["$\\]/g, '\\$&')}"`;
   return `${name}='${value.replaceAll("'", "'\\''")}'`;
 }

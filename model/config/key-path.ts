@@ -13,7 +13,7 @@ import { isListIndex, type Marker, splitKey } from './tree.ts';
 
 export interface Step {
   readonly name: string;
-  /** Each reader keeps its own rules for a `plain` step: digits may be an index, and dots may separate names. */
+  /** Each reader applies its own rules to a `plain` step: digits may be an index, and dots may separate names. */
   readonly form: 'plain' | 'literal' | 'bracketed';
 }
 

@@ -1,20 +1,20 @@
 /**
- * A configuration consists of layers, each of which is the keys under one prefix. Keys are written into one tree, layer
- * by layer and in key order within a layer. So a later layer replaces single values and list items, its value hides an
- * earlier directory and the reverse, and within one layer a directory hides a value. A marker (key-path.ts)
- * replaces whatever the earlier layers have at its path.
+ * A configuration consists of layers, each holding the keys under one prefix. Keys are written into a single tree,
+ * layer by layer and in key order within a layer. A later layer therefore replaces individual values and list items,
+ * and its values shadow earlier directories and vice versa. Within a layer, a directory shadows a value. A marker
+ * (key-path.ts) replaces whatever earlier layers have at its path.
  */
 import { formatPropertyName, isIndexStep, type KeyPath, parseKey, type Step } from './key-path.ts';
 import { type Directory, isDirectory, setValue, type TreeNode } from './tree.ts';
 
 export interface ConfigLayer {
-  /** By key, without the prefix of the layer. */
+  /** Values by key, without the layer's prefix. */
   readonly values: Readonly<Record<string, string>>;
 }
 
 /**
- * Whether `key`, which begins with `prefix`, is an option of that layer. If another layer lies within it, as
- * `/web/prod/` within `/web/`, the keys there are options of the inner layer only.
+ * Whether `key`, which starts with `prefix`, is an option of that layer. If another layer is nested inside it, such as
+ * `/web/prod/` inside `/web/`, the nested keys belong only to the inner layer.
  */
 export function isOption(key: string, prefix: string, prefixes: readonly string[]): boolean {
   return !prefixes.some((other) => other.length > prefix.length && other.startsWith(prefix) && key.startsWith(other));
@@ -30,9 +30,9 @@ export function mergeLayers(layers: readonly ConfigLayer[]): Directory<string> {
   return root;
 }
 
-/** The order in which to write a layer, so that a marker never removes a key of its own layer. */
+/** Sorts a layer into write order, so that a marker never removes a key from its own layer. */
 export function markersFirst<T extends Pick<KeyPath, 'marker'> & { readonly key: string }>(entries: readonly T[]): T[] {
-  // The directory of a parent's key is shorter than that of its child's.
+  // Parents sort first, because a parent key's directory is shorter than its child's.
   const markers = entries
     .filter(({ marker }) => marker)
     .sort((a, b) => a.key.lastIndexOf('/') - b.key.lastIndexOf('/'));

@@ -1,10 +1,13 @@
-/** Keys as a tree, and back: `db/host` is `host` in the directory `db`, and `hosts/0` is the first item of a list. */
+/**
+ * Converts between keys and a tree: `db/host` is `host` in the directory `db`, and `hosts/0` is the first item of a
+ * list.
+ */
 
 export type Marker = 'list' | 'map' | 'null';
 
-/** A map, because a name can be `__proto__`. `V` must not be a map itself. */
+/** A Map rather than an object, because a name can be `__proto__`. `V` must not itself be a Map. */
 export interface Directory<V> extends Map<string, TreeNode<V>> {
-  /** Set if its keys declare what it is. It is null only while it is empty. */
+  /** Set if a marker key declares the directory's type. `null` applies only while the directory is empty. */
   marker?: Marker | undefined;
   /** The names whose children are stored as siblings, such as `log` for `log.file`. */
   joined?: Set<string>;
@@ -18,7 +21,7 @@ export interface ConfigTree {
 
 export const isDirectory = <V>(node: TreeNode<V> | undefined): node is Directory<V> => node instanceof Map;
 
-/** Empty names, as in `db//host`, do not count. */
+/** Ignores empty segments, as in `db//host`. */
 export const splitKey = (key: string): string[] => key.split('/').filter((name) => name !== '');
 
 export const isListIndex = (name: string): boolean => /^(?:0|[1-9]\d*)$/.test(name);
@@ -60,7 +63,7 @@ export const isNull = <V>({ marker, size }: Directory<V>): boolean => marker ===
 /** All values in or under `node`, in no particular order. */
 export function listValues<V>(node: TreeNode<V> | undefined): V[] {
   const values: V[] = [];
-  // A key can be too deep for recursion.
+  // Iterative, because a key can be nested too deeply for recursion.
   for (const pending = [node]; pending.length > 0; ) {
     const next = pending.pop();
     if (isDirectory(next)) for (const child of next.values()) pending.push(child);
@@ -69,7 +72,7 @@ export function listValues<V>(node: TreeNode<V> | undefined): V[] {
   return values;
 }
 
-/** Plain objects, and arrays for marked lists and the directories in `lists`. */
+/** Converts a tree to plain objects, using arrays for marked lists and for the directories in `lists`. */
 export function toPlain(node: TreeNode<string>, lists?: ReadonlySet<Directory<string>>): unknown {
   if (!isDirectory(node)) return node;
   if (isNull(node)) return null;

@@ -1,4 +1,4 @@
-/** Writes a configuration as JSON, YAML or Java properties, in pieces that each take little time. */
+/** Serializes a configuration as JSON, YAML or Java properties, in chunks that are each quick to produce. */
 import { type Directory, isDirectory, isListIndex, isNull, readList } from './tree.ts';
 import { escapeYaml, yamlKey } from './yaml-text.ts';
 
@@ -80,7 +80,7 @@ export function* writeProperties(properties: Properties): Pieces {
   }
 }
 
-/** The JSON list of Spring's `propertySources`, from the properties of each prefix. */
+/** Writes Spring's `propertySources` JSON array from the properties of each prefix. */
 export function* writePropertySources(sources: ReadonlyMap<string, Properties>): Pieces {
   let separator = '';
   yield '[';

@@ -1,9 +1,9 @@
-/** Writes strings so that parsers of YAML 1.1 and 1.2 read them as the same strings. */
+/** Formats strings so that both YAML 1.1 and 1.2 parsers read them back unchanged. */
 
 /** Valid in JSON strings, but line breaks or non-printable characters in YAML. */
 const UNPRINTABLE = /[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]/g;
 const WORD = /^[A-Za-z_][\w-]*$/;
-/** Words that some parser reads as a boolean, null or a number. */
+/** Words that some parsers read as a boolean, null or number. */
 const RESERVED = /^(?:y|n|yes|no|on|off|true|false|null|e-?\d+|_[\d_]*(?:e-?\d+)?)$/i;
 
 /** Returns the content of a double-quoted scalar, without the quotes. */

@@ -1,10 +1,10 @@
-/** Which instances keep a service available when an operator takes others out of use. */
+/** Determines which instances keep a service available when an operator drains others. */
 import type { InstanceStatus } from './instance-status.ts';
 
 type Instances = readonly InstanceStatus[];
 type Targets = readonly Pick<InstanceStatus, 'id'>[];
 
-/** An override counts before its agent has applied it. */
+/** An override counts even before the agent has applied it. */
 const isServing = ({ state, weight, override }: InstanceStatus): boolean =>
   state === 'up' && override.state === undefined && weight !== 0 && override.weight !== 0;
 

@@ -1,4 +1,4 @@
-/** The services and nodes that a set of keys describes. The command line and the console both show this. */
+/** The services and nodes described by a set of keys. Shown by both the CLI and the console. */
 import { append, compareNames } from '../grouping.ts';
 import type { InstanceHold, InstanceStatus } from './instance-status.ts';
 import { listNamedServices } from './named-services.ts';
@@ -8,7 +8,7 @@ import { type FleetRecord, type InstancePart, isInstancePart, type NodePart, rea
 import { buildInstances, buildServiceStatus, type LostInstances, type ServiceStatus } from './service-status.ts';
 
 export interface Fleet {
-  /** Sorted by name, like `nodes`. Includes services without any instance if a renderer asks for them by name. */
+  /** Sorted by name, like `nodes`. Includes services with no instances if a renderer references them by name. */
   readonly services: readonly ServiceStatus[];
   readonly nodes: readonly NodeStatus[];
 }
@@ -41,8 +41,8 @@ export function buildFleet(records: Iterable<FleetRecord>, build = buildInstance
 }
 
 /**
- * The successor of a killed `exec` takes over its node record, but not the marker of an instance with another ID. Such a
- * marker therefore proves an expiry only while the node has an unreachable process with that service.
+ * The successor of a killed `exec` takes over its node record, but not the marker of an instance with a different ID.
+ * Such a marker therefore indicates an expiry only while the node has an unreachable process with that service.
  */
 function dropSupersededMarkers(
   parts: readonly InstancePart[],
@@ -60,7 +60,7 @@ function dropSupersededMarkers(
   });
 }
 
-/** The nodes whose renderers ask for a service by name, by service. */
+/** Maps each service to the nodes whose renderers reference it by name. */
 function collectUsers(nodeParts: ReadonlyMap<string, readonly NodePart[]>): Map<string, string[]> {
   const users = new Map<string, string[]>();
   for (const [node, parts] of nodeParts) {
@@ -74,7 +74,7 @@ function collectUsers(nodeParts: ReadonlyMap<string, readonly NodePart[]>): Map<
   return users;
 }
 
-/** By service and ID. */
+/** Groups holds by service and instance ID. */
 function collectHolds(nodeParts: ReadonlyMap<string, readonly NodePart[]>): Map<string, Map<string, InstanceHold[]>> {
   const services = new Map<string, Map<string, InstanceHold[]>>();
   for (const [node, parts] of nodeParts) {

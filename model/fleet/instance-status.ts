@@ -1,4 +1,4 @@
-/** One instance as operators see it: its keys in all layouts, its failure record, its override and its holds. */
+/** The operator's view of an instance: its keys in all layouts, its failure record, its override and its holds. */
 import { InvalidRecord } from '../invalid-record.ts';
 import { isUsable, mergeRecords } from '../services/catalog.ts';
 import type { FailedCheck, FailureRecord } from '../services/failure.ts';
@@ -15,9 +15,9 @@ import type { Override } from '../services/override.ts';
 import { type InstancePart, readWriterNode } from './records.ts';
 
 /**
- * - `invalid`: the instance has keys, but no output can read any of them;
- * - `expired`: its keys have expired, and its agent has not removed it;
- * - `held`: it has expired, and a reader reports that it still hands it out.
+ * - `invalid`: the instance has keys, but no output can parse any of them.
+ * - `expired`: its keys have expired without its agent deregistering it.
+ * - `held`: it has expired, and a reader reports that it still serves it.
  */
 export type InstanceState = ServiceState | 'invalid' | 'expired' | 'held';
 
@@ -32,7 +32,7 @@ export const STATE_LABELS: Readonly<Record<InstanceState, string>> = {
   held: 'held',
 };
 
-/** A reader's report that it hands out an expired instance. */
+/** A reader's report that it is still serving an expired instance. */
 export interface InstanceHold {
   readonly node: string;
   /** ISO 8601. */
@@ -53,29 +53,29 @@ export interface InstanceStatus extends InstanceName {
   readonly tags: Instance['tags'];
   readonly attrs: Instance['attrs'];
   readonly state: InstanceState;
-  /** When the state began, in Unix milliseconds; undefined unless a record says so. */
+  /** When the state began, in Unix milliseconds; undefined if no record has that time. */
   readonly since: number | undefined;
   /** The reason for the state in one line, or ''. Contains text from users and checks. */
   readonly detail: string;
-  /** The merged record of the layouts; undefined if there is no valid one. */
+  /** The record merged from all layouts; undefined if none is valid. */
   readonly instance: Instance | undefined;
-  /** It is registered as usable. With `--max-withdrawn`, that includes some unhealthy instances. */
+  /** Whether the instance is registered as usable. With `--max-withdrawn`, this includes some unhealthy instances. */
   readonly isInUse: boolean;
   readonly override: Override;
   /** An override drains the instance, but no agent has applied it, so the instance still receives traffic. */
   readonly isOverridePending: boolean;
   readonly checks: readonly FailedCheck[];
-  /** The nodes whose readers hold it. */
+  /** The nodes whose readers hold the instance. */
   readonly heldBy: readonly string[];
-  /** Its records that agents and readers ignore. */
+  /** Invalid records, which agents and readers ignore. */
   readonly errors: readonly { readonly key: string; readonly reason: string }[];
-  /** Its keys, one for each layout. */
+  /** The instance's keys, one per layout. */
   readonly keys: readonly string[];
   /** The lease of the first key, in decimal; `0` for none. */
   readonly lease: string;
 }
 
-/** Returns undefined if nothing shows that the instance exists, as with a leftover weight override. */
+/** Returns undefined if there is no evidence that the instance exists, such as when only a weight override is left. */
 export function buildInstanceStatus(
   { name, id }: InstanceName,
   parts: readonly InstancePart[],
@@ -98,7 +98,7 @@ export function buildInstanceStatus(
     address: instance === undefined ? failure?.address || undefined : formatEndpoint(instance),
     addresses,
     zone: attrs.zone ?? failure?.zone,
-    // The stored weight of an unusable instance is 0, so show the one that it will have again.
+    // An unusable instance is stored with weight 0, so show the weight it will have once it is usable again.
     weight: record?.layout !== 'json' ? undefined : isInUse ? record.instance.weight : readWeightAttribute(attrs),
     tags,
     attrs,
@@ -154,7 +154,7 @@ function chooseState(facts: Facts, instance: Instance | undefined, isHeld: boole
   if (instance !== undefined && isUsable(instance)) return failure === undefined ? 'up' : 'failing';
   if (instance !== undefined) return override.state ?? instance.state;
   if (stored.length > 0) return 'invalid';
-  // The layout `address` has no key for a drained or unhealthy instance, so these records stand in.
+  // The `address` layout has no key for a drained or unhealthy instance, so fall back to these records.
   if (override.state !== undefined) return override.state;
   if (failure !== undefined) return 'failing';
   if (isHeld) return 'held';

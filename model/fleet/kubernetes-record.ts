@@ -1,6 +1,6 @@
 /**
- * What the agents of one Kubernetes cluster share. The keys lie under the node that is named after the cluster, so the
- * permissions of an ordinary agent cover them.
+ * State shared by the agents of one Kubernetes cluster. The keys live under the node named after the cluster, so
+ * ordinary agent permissions cover them.
  */
 import { isString, objectOf } from '../json.ts';
 import { ADDRESSES_PREFIX } from '../services/hold-marker.ts';
@@ -10,11 +10,11 @@ import { formatNodePrefix } from './node-record.ts';
 const LEASES_MAX = 1_000;
 
 export interface KubernetesRecord {
-  /** The UID of the namespace `kube-system`, which tells clusters with the same name apart. */
+  /** The UID of the `kube-system` namespace, which distinguishes clusters with the same name. */
   readonly uid: string;
-  /** The replica that leads or led last. */
+  /** The current or most recent leader replica. */
   readonly leader: string;
-  /** The leases of the cluster's instances. The record itself is attached to the first. */
+  /** The leases for the cluster's instances. The record itself is attached to the first lease. */
   readonly leases: readonly bigint[];
 }
 
@@ -25,7 +25,9 @@ export const formatKubernetesElection = (cluster: string): string => `${formatNo
 /** The name under which the leader writes hold markers. */
 export const formatKubernetesWriter = (cluster: string): string => `${cluster}/kubernetes`;
 
-/** Holds the name under which a cluster was last registered. Agents of every name may write it. */
+/**
+ * This key stores the name that a cluster was last registered under. Any agent may write it, regardless of its name.
+ */
 export const formatClusterNameKey = (uid: string): string => `${ADDRESSES_PREFIX}clusters/${encodeURIComponent(uid)}`;
 
 export function writeKubernetesRecord({ uid, leader, leases }: KubernetesRecord): string {

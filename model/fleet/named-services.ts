@@ -7,7 +7,7 @@ export const EMPTY_DIGEST = 'e3b0c44298fc1c14';
 const isEmpty = (applied: AppliedList): boolean =>
   INSTANCE_LAYOUTS.every((layout) => (applied[layout] ?? EMPTY_DIGEST) === EMPTY_DIGEST);
 
-/** The services that the file asks for by name, so that their absence is a problem. */
+/** Lists the services that the file references by name, whose absence is therefore a problem. */
 export function listNamedServices({
   services = {},
   otherServices,

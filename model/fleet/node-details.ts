@@ -1,4 +1,4 @@
-/** What discovery clients learn about a node: from its agent's record, or from a registration without an agent. */
+/** Node details exposed to discovery clients, taken from the agent's record or from an agentless registration. */
 import { InvalidRecord, parseObject } from '../invalid-record.ts';
 import { isObject, isOptionalString, isRecordOf, isString } from '../json.ts';
 import { type CheckResult, readCheckResults } from '../services/check-result.ts';
@@ -26,7 +26,7 @@ export interface NodeDetails {
 
 export const isNodeAddress = (text: string): boolean => isInstanceAddress(text) || isHostname(text);
 
-/** Returns undefined for any other form, which does not invalidate a node record. */
+/** Returns undefined for malformed details, which do not invalidate the node record. */
 export function readNodeDetails(value: unknown): NodeDetails | undefined {
   if (!isObject(value)) return undefined;
   const { address, meta = {}, id, taggedAddresses } = value;
@@ -46,7 +46,7 @@ export function writeExternalNode({ id, address, taggedAddresses, meta, checks }
   return JSON.stringify({ id, address, taggedAddresses, meta, checks });
 }
 
-/** Returns why an agent cannot have this metadata. */
+/** Returns the reason why this metadata is invalid for an agent, or undefined if it is valid. */
 export function findMetaFault(meta: StringMap): string | undefined {
   const pairs = Object.entries(meta);
   if (pairs.length > NODE_META_PAIRS_MAX) return `Node metadata is limited to ${NODE_META_PAIRS_MAX} pairs`;

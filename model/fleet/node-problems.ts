@@ -1,4 +1,4 @@
-/** The problems that a node's running processes report, or that their records show together. */
+/** Problems that a node's running processes report, or that comparing their records reveals. */
 
 import { groupBy } from '../grouping.ts';
 import { FAILURES_PREFIX } from '../services/failure.ts';
@@ -14,7 +14,10 @@ export function findNodeProblems({ processes }: NodeStatus): ReportedProblem[] {
   return [...[...namesakes.values()].flatMap(findClones), ...alive.flatMap(({ problems = [] }) => problems)];
 }
 
-/** For a user who may read only some services. A problem that names no service concerns all of its node's. */
+/**
+ * Filters problems for a user who may read only some services. A problem that names no service affects all services on
+ * its node.
+ */
 export function findTeamProblems(node: NodeStatus, mayRead: (prefix: string) => boolean): ReportedProblem[] {
   const problems = findNodeProblems(node);
   if (SERVICE_ROOTS.some(mayRead)) return problems;

@@ -1,6 +1,7 @@
 /**
- * What agents and renderers report about themselves. Each process has two keys: a record on a lease of three days, and a
- * liveness key on a short lease. A clean stop removes both, so a record without its liveness key is a vanished process.
+ * Status that agents and renderers report about themselves. Each process has two keys: a record with a three-day lease
+ * and a liveness key with a short lease. A clean shutdown removes both, so a record without a liveness key means that
+ * the process has vanished.
  */
 import { InvalidRecord, parseObject, rejectField } from '../invalid-record.ts';
 import { isIntegerUpTo, isObject, isOneOf, isOptionalString, isRecordOf, isString, isStringList } from '../json.ts';
@@ -9,11 +10,11 @@ import { type NodeDetails, readNodeDetails } from './node-details.ts';
 /** Followed by `<node>/<process>` for the record, and by `<node>/<process>/alive` for the liveness key. */
 export const NODES_PREFIX = '/_roster/nodes/';
 const ALIVE = 'alive';
-/** Follows `<node>/` for a node without an agent. It has no lease, and is not the key of a process. */
+/** Suffix after `<node>/` for a node without an agent. This key has no lease and does not belong to a process. */
 const EXTERNAL = 'consul/external';
 
 export const NODE_RECORD_TTL_SECONDS = 3 * 86_400;
-/** A running process renews the lease of its record at least this often, so the remaining TTL dates its disappearance. */
+/** A running process renews its record's lease at least this often, so the remaining TTL shows when it disappeared. */
 export const NODE_RECORD_RENEWAL_SECONDS = 40;
 /** Limit on the entries of `services`, `uses` and `holds`, and on the instances of one hold. */
 export const NODE_RECORD_ENTRIES_MAX = 200;
@@ -27,7 +28,7 @@ export type NodeRole = (typeof ROLES)[number];
 
 export interface ReportedHold {
   readonly service: string;
-  /** The IDs of the expired instances that the reader still hands out. */
+  /** The IDs of the expired instances that the reader still serves. */
   readonly instances: readonly string[];
   /** ISO 8601. */
   readonly since: string;
@@ -37,16 +38,16 @@ export interface ReportedStaleness {
   /** The part of the process that is stale, such as `catalog`. */
   readonly reader: string;
   readonly cause: string;
-  /** The last confirmation by the store, in ISO 8601; undefined if there has been none. */
+  /** When the store last confirmed the data, in ISO 8601; undefined if it never has. */
   readonly since?: string | undefined;
 }
 
-/** Trouble of the process itself, which no health check shows. Every viewer can read it. */
+/** A problem with the process itself, which no health check reveals. Readable by every viewer. */
 export interface ReportedProblem {
-  /** What has the problem, such as a definition file. */
+  /** The affected object, such as a definition file. */
   readonly subject: string;
   readonly reason: string;
-  /** The affected services, as far as they are known. */
+  /** The affected services, if known. */
   readonly services: readonly string[];
 }
 
@@ -57,19 +58,19 @@ export interface NodeRecord {
   readonly instances: number;
   /** Agents: the number of instances by service. */
   readonly services: Readonly<Record<string, number>>;
-  /** Renderers: the services in their files, which matters after their reports have expired. */
+  /** Renderers: the services used in their files. Needed after their reports have expired. */
   readonly uses: readonly string[];
   readonly stale: readonly ReportedStaleness[];
   readonly holds: readonly ReportedHold[];
-  /** Absent if there are none, and before 0.4.0. */
+  /** Absent if there are none, and in records written before version 0.4.0. */
   readonly problems?: readonly ReportedProblem[] | undefined;
-  /** Agents, except for `exec`. */
+  /** Agents only, excluding `exec`. */
   readonly details?: NodeDetails | undefined;
 }
 
 export interface NodeKey {
   readonly node: string;
-  /** Unique on the node, and the same after a restart. */
+  /** Unique per node and stable across restarts. */
   readonly process: string;
   readonly isLiveness: boolean;
 }
@@ -177,8 +178,9 @@ const isHold = (value: unknown): value is ReportedHold =>
   isObject(value) && isString(value.service) && isStringList(value.instances) && isString(value.since);
 
 /**
- * How long a vanished process has been unreachable at least, given the remaining TTL of its record's lease. The true time
- * is longer if the lease was extended, as etcd does on a leader change. Returns 0 if the TTL proves nothing.
+ * Returns a lower bound on how long a vanished process has been unreachable, given the remaining TTL of its record's
+ * lease. The actual time is longer if the lease was extended, as etcd does on a leader change. Returns 0 if the TTL is
+ * inconclusive.
  */
 export function minUnreachableSeconds(remainingTtlSeconds: number): number {
   if (remainingTtlSeconds < 0) return 0;

@@ -1,12 +1,12 @@
-/** One node as operators see it: the records of its processes, its rendered files and its instances. */
+/** The operator's view of a node: its process records, rendered files and instances. */
 import { InvalidRecord } from '../invalid-record.ts';
 import type { InstanceStatus } from './instance-status.ts';
 import type { NodeRecord, NodeRole, ReportedHold, ReportedStaleness } from './node-record.ts';
 import type { NodePart } from './records.ts';
 
 /**
- * `unknown`: nothing proves either of the other states. Agents before 0.3.0, `client.register` and users without
- * permission write no record.
+ * `unknown` means that there is no evidence for either other state. Agents older than 0.3.0, `client.register` and
+ * users without permission write no record.
  */
 export type NodeState = 'alive' | 'unreachable' | 'unknown';
 
@@ -14,7 +14,7 @@ export interface ProcessStatus extends NodeRecord {
   readonly process: string;
   readonly state: NodeState;
   readonly key: string;
-  /** The lease of the record, in decimal. See `minUnreachableSeconds`. */
+  /** The record's lease, in decimal. See `computeMinUnreachableSeconds`. */
   readonly lease: string;
 }
 
@@ -26,7 +26,7 @@ export interface NodeStatus {
   readonly versions: readonly string[];
   /** The number of its instances in any state, including those that its agents write under other prefixes. */
   readonly instances: number;
-  /** The number of its instances that an override drains. */
+  /** The number of its instances that are drained by an override. */
   readonly draining: number;
   /** The number of instances that its unreachable processes had. */
   readonly hadInstances: number;
@@ -38,7 +38,10 @@ export interface NodeStatus {
   readonly processes: readonly ProcessStatus[];
 }
 
-/** A process is `alive` or `unreachable` here. Only its node's instances can make it `unknown`. */
+/**
+ * Reports each process as `alive` or `unreachable`. A process becomes `unknown` only once the node's instances are
+ * considered.
+ */
 export function readProcesses(parts: readonly NodePart[]): ProcessStatus[] {
   const live = new Set(parts.flatMap((part) => (part.kind === 'liveness' ? part.process : [])));
   return parts.flatMap((part): ProcessStatus | [] => {
@@ -48,7 +51,7 @@ export function readProcesses(parts: readonly NodePart[]): ProcessStatus[] {
   });
 }
 
-/** `instances` are all that name this node. */
+/** `instances` contains every instance that references this node. */
 export function buildNodeStatus(
   name: string,
   parts: readonly NodePart[],
@@ -79,10 +82,10 @@ export function buildNodeStatus(
   };
 }
 
-/** Whether a running owner keeps a key for the instance. */
+/** Whether a running owner maintains a key for the instance. */
 export const isRegistered = ({ keys, checks }: InstanceStatus): boolean => keys.length > 0 || checks.length > 0;
 
-/** If everything that a vanished agent had is still registered, an agent that writes no record may have replaced it. */
+/** If all of a vanished agent's instances are still registered, an agent that writes no record may have replaced it. */
 function withSuccessors(processes: ProcessStatus[], registered: readonly InstanceStatus[]): ProcessStatus[] {
   if (processes.every(({ state }) => state === 'alive')) return processes;
   const missing = countMissing(processes, registered);

@@ -19,7 +19,7 @@ export interface FleetKey {
 
 type Stored = Omit<FleetKey, 'value'>;
 
-/** A key about one instance. A `marker` says that the instance's owner has not removed it. */
+/** A key that describes one instance. A `marker` means that the instance's owner has not deregistered it. */
 export type InstancePart = Stored & { readonly name: string; readonly id: string } & (
     | { readonly kind: 'instance'; readonly record: InstanceRecord | InvalidRecord }
     | { readonly kind: 'override'; readonly record: Override | InvalidRecord }
@@ -27,7 +27,7 @@ export type InstancePart = Stored & { readonly name: string; readonly id: string
     | { readonly kind: 'marker'; readonly writer: string; readonly remoteNode?: string | undefined }
   );
 
-/** A key about one node. */
+/** A key that describes one node. */
 export type NodePart = Stored & { readonly node: string } & (
     | { readonly kind: 'process'; readonly process: string; readonly record: NodeRecord | InvalidRecord }
     | { readonly kind: 'liveness'; readonly process: string }
@@ -42,7 +42,7 @@ export const isInstancePart = (record: FleetRecord): record is InstancePart => '
 export const readWriterNode = (writer: string): string | undefined =>
   writer.startsWith('program/') ? undefined : writer.split('/', 1)[0];
 
-/** `roots` are the prefixes of the layouts, with trailing slashes. Returns undefined for a key that says nothing. */
+/** `roots` are the layout prefixes, with trailing slashes. Returns undefined for an irrelevant key. */
 export function readFleetKey(stored: FleetKey, roots: readonly string[] = DEFAULT_ROOTS): FleetRecord | undefined {
   const { key, value, lease } = stored;
   if (key.startsWith(NODES_PREFIX)) return readNodePart(stored);
@@ -70,7 +70,7 @@ export function readFleetKey(stored: FleetKey, roots: readonly string[] = DEFAUL
 
 const RECORD_ROOTS = [OVERRIDES_PREFIX, FAILURES_PREFIX, MARKERS_PREFIX];
 
-/** The longest match, because one prefix may lie within another. */
+/** Returns the longest match, because prefixes may be nested. */
 function findRoot(key: string, roots: readonly string[]): string | undefined {
   let found: string | undefined;
   for (const root of roots) if (key.startsWith(root) && root.length > (found?.length ?? -1)) found = root;

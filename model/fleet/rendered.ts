@@ -1,4 +1,4 @@
-/** Whether a rendered file uses a service, and whether it is live with the store's current list of instances. */
+/** Whether a rendered file uses a service, and whether the live file reflects the store's current instances. */
 import { type AppliedList, PUBLISHED_SERVICES_MAX, type PublishedTemplate } from '../renderer-report.ts';
 import { DEFAULT_PREFIXES, INSTANCE_LAYOUTS, type InstanceRecord } from '../services/layout.ts';
 import { digestInstances } from '../services/list-digest.ts';
@@ -8,8 +8,9 @@ export type RenderedState =
   | { readonly state: 'pending' | 'failed'; readonly reason: string };
 
 /**
- * `records` are the service's valid records in both layouts, before they are merged. A held instance that is still in the
- * file keeps it `pending`; with `removedIds`, only those instances do. The report does not say whether its renderer is alive.
+ * `records` are the service's valid records in both layouts, before merging. A held instance that is still in the file
+ * keeps the state `pending`; if `removedIds` is given, only those instances do. The report does not indicate whether
+ * its renderer is alive.
  */
 export function checkRendered(
   report: PublishedTemplate,

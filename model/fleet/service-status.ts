@@ -1,11 +1,11 @@
-/** One service as operators see it. */
+/** The operator's view of a service. */
 
 import { compareNames, groupBy } from '../grouping.ts';
 import { isFormerId } from '../services/former-id.ts';
 import { buildInstanceStatus, type InstanceHold, type InstanceState, type InstanceStatus } from './instance-status.ts';
 import type { InstancePart } from './records.ts';
 
-/** Instances that an unreachable node had, and of which only the number is known. */
+/** Instances lost with an unreachable node. Only their count is known. */
 export interface LostInstances {
   readonly node: string;
   readonly count: number;
@@ -19,11 +19,11 @@ export interface ServiceStatus {
   readonly healthy: number;
   /** Includes the lost instances. */
   readonly total: number;
-  /** The nodes whose renderers ask for the service by name. */
+  /** The nodes whose renderers reference the service by name. */
   readonly usedBy: readonly string[];
 }
 
-/** `parts` and `holds`, which are by ID, belong to the service `name`. */
+/** `parts` and `holds` belong to the service `name`. `holds` is keyed by instance ID. */
 export function buildInstances(
   name: string,
   parts: readonly InstancePart[],
@@ -53,7 +53,7 @@ export function buildServiceStatus(
   };
 }
 
-/** The override of a former ID is listed, so that it can be removed, but it is no additional instance. */
+/** An override under a former ID is listed so that it can be removed, but it does not count as another instance. */
 function withoutFormerIds(all: readonly InstanceStatus[]): InstanceStatus[] {
   const withdrawn = all.flatMap(({ instance, isInUse }) => (instance?.consul && !isInUse ? instance : []));
   return all.filter(({ id, keys }) => keys.length > 0 || !withdrawn.some((instance) => isFormerId(instance, id)));

@@ -1,4 +1,4 @@
-/** Finds the write that set the state of an override, which a later weight change hides. */
+/** Finds the write that set an override's state, even if a later weight change masks it. */
 import { InvalidRecord } from '../invalid-record.ts';
 import { type Override, readOverride } from '../services/override.ts';
 
@@ -17,8 +17,8 @@ function parse({ value }: OverrideVersion): Override {
 }
 
 /**
- * Returns the revision of that write, or undefined if the history no longer tells. `readAt` returns undefined for a
- * compacted revision.
+ * Returns the revision of the write that set the state, or undefined if it is no longer in the history. `readAt`
+ * returns undefined for a compacted revision.
  */
 export async function findStateRevision(
   current: OverrideVersion,

@@ -1,6 +1,7 @@
 /**
- * A probe only shows that something listens at an address. An instance whose address belongs to another is therefore
- * *superseded*: it is not held, and its hold ends. This index covers all services of a reader.
+ * A probe shows only that something is listening at an address. An instance whose address now belongs to another
+ * instance is therefore *superseded*: it is not held, and any existing hold ends. This index covers all of a reader's
+ * services.
  */
 import { isUsable } from '../services/catalog.ts';
 import { formatEndpoint, type Instance } from '../services/instance.ts';
@@ -24,7 +25,7 @@ export class AddressIndex {
     if (found?.delete(tracked) && found.size === 0) this.#byAddress.delete(address);
   }
 
-  /** The instances that had the address of a new registration before it, under another lease. */
+  /** Finds the instances that previously used a new registration's address under a different lease. */
   *findPredecessors({ instance, lease, created }: Registration): Iterable<[TrackedInstance, InstanceList]> {
     if (instance.port === 0) return;
     for (const [other, list] of this.#byAddress.get(formatAddress(instance)) ?? []) {
@@ -47,11 +48,11 @@ export class AddressIndex {
   }
 }
 
-/** Whether the agent of `other` reports on the address of `missing`, for every group that `missing` was in. */
+/** Whether the agent of `other` now covers the address of `missing`, in every group that `missing` belonged to. */
 function standsIn(other: TrackedInstance, missing: TrackedInstance, nowMs: number): boolean {
   if (other.record.lease === missing.record.lease) return false;
   if (other.isFromDisk || other.isUnproven || other.isSuperseded(nowMs)) return false;
-  // It may be about to expire in the same outage.
+  // `other` may be about to expire in the same outage.
   if (isUsable(other.instance) && (other.mark?.state !== 'present' || other.mark.fixedMs === 0)) return false;
   const groups = listServedGroups(other.instance);
   return listServedGroups(missing.instance).every((group) => groups.includes(group));

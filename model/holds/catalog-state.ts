@@ -1,7 +1,7 @@
 /**
- * The instances that a reader hands out, including those it holds. Every output feeds one of these with the keys that it
- * reads, and calls {@link CatalogState.settle} after each batch. It has no clock and does no I/O. instance-state.ts explains
- * when an instance is held.
+ * The instances that a reader serves, including held instances. Each output feeds the keys it reads into a CatalogState
+ * and calls {@link CatalogState.settle} after each batch. The class has no clock and does no I/O. instance-state.ts
+ * explains when an instance is held.
  */
 import { InvalidRecord } from '../invalid-record.ts';
 import { isUsable } from '../services/catalog.ts';
@@ -43,7 +43,7 @@ export interface Settled {
   readonly changes: readonly InstanceChange[];
 }
 
-/** Takes the last two segments of a key as the service and ID. */
+/** Parses the last two segments of a key as the service and ID. */
 export function splitInstanceKey(key: string): InstanceKey | undefined {
   const idAt = key.lastIndexOf('/') + 1;
   const nameAt = idAt < 2 ? 0 : key.lastIndexOf('/', idAt - 2) + 1;
@@ -66,16 +66,16 @@ export class CatalogState {
   readonly #lists = new Map<string, InstanceList[]>();
   readonly #addresses = new AddressIndex();
   readonly #dirty = new Map<InstanceList, Set<TrackedInstance>>();
-  /** Lists with a deadline, and their instances that have one of their own. */
+  /** Lists that have a deadline, mapped to those of their instances that have their own deadline. */
   readonly #timed = new Map<InstanceList, Set<TrackedInstance>>();
 
-  /** Without `mergesLayouts`, each prefix has its own lists, as a template that reads keys sees them. */
+  /** Without `mergesLayouts`, each prefix has its own lists, matching the view of a template that reads raw keys. */
   constructor(policy: HoldPolicy, mergesLayouts: boolean) {
     this.#policy = policy;
     this.#mergesLayouts = mergesLayouts;
   }
 
-  /** When {@link settle} must be called although nothing has changed. */
+  /** When {@link settle} must next be called, even if nothing changes. */
   get dueMs(): number {
     let dueMs = Number.POSITIVE_INFINITY;
     for (const [list, instances] of this.#timed) {
@@ -97,7 +97,7 @@ export class CatalogState {
     return this.#lists.get(name)?.find((list) => this.#mergesLayouts || list.prefix === prefix);
   }
 
-  /** `isKnownReset`: the record is from the first list after a restore or rebuild. */
+  /** `isKnownReset` is true if the record comes from the first list after a restore or rebuild. */
   put(record: Registration, nowMs: number, isKnownReset = false): void {
     const { prefix, instance, lease, value, modified } = record;
     const known = this.findList({ prefix, name: instance.name })?.instances.get(instance.id);
@@ -135,7 +135,10 @@ export class CatalogState {
     this.#touch(list, tracked);
   }
 
-  /** For a record that a lagging watch delivers although the store no longer has it. It is never listed as registered. */
+  /**
+   * Handles a record that a lagging watch delivers after the store has dropped it. The record is never listed as
+   * registered.
+   */
   skip(record: Registration): void {
     const list = this.findList({ prefix: record.prefix, name: record.instance.name });
     const tracked = list?.instances.get(record.instance.id);
@@ -144,7 +147,7 @@ export class CatalogState {
     this.#touch(list, tracked);
   }
 
-  /** Finds or adds the instance of a record, without storing the record. */
+  /** Finds or adds the instance for a record, without storing the record. */
   track(record: Registration): [InstanceList, TrackedInstance] {
     const { name, id } = record.instance;
     let list = this.findList({ prefix: record.prefix, name });
@@ -162,7 +165,10 @@ export class CatalogState {
     return [list, tracked];
   }
 
-  /** Treats a saved instance as one that the store has listed. Otherwise, it counts as deregistered if it has no marker. */
+  /**
+   * Treats a saved instance as if the store had listed it. An unconfirmed instance without a marker counts as
+   * deregistered.
+   */
   confirm(tracked: TrackedInstance): void {
     tracked.confirm();
   }
@@ -174,7 +180,7 @@ export class CatalogState {
     this.#touch(list, tracked);
   }
 
-  /** A refusal ends the hold. A timeout only hides the instance, because the network may be at fault. */
+  /** A refused connection ends the hold. A timeout only hides the instance, because the network may be at fault. */
   noteProbe(list: InstanceList, held: TrackedInstance, result: ProbeResult): void {
     const wasHidden = held.isHidden;
     held.apply({ kind: 'probed', isOpen: result === 'open' });
@@ -192,7 +198,7 @@ export class CatalogState {
     }
   }
 
-  /** Returns the markers that are missing from the list. Each counts until it is passed to {@link retract}. */
+  /** Returns the markers that are missing from `pairs`. Each stays in effect until it is passed to {@link retract}. */
   replaceRecords(range: RecordRange, pairs: Iterable<readonly [string, string]>): LostMarker[] {
     this.records.replace(range, pairs);
     const lost: LostMarker[] = [];
@@ -282,10 +288,13 @@ export class CatalogState {
   }
 }
 
-/** Whether the rules for holds would apply if it expired. */
+/** Whether the hold rules would apply to the instance if it expired. */
 const isProtected = ({ mark, instance }: TrackedInstance): boolean =>
   mark !== undefined && mark.state !== 'retracted' && isUsable(instance);
 
-/** Whether it was registered or held before a restore, so that its record is not just a leftover in the backup. */
+/**
+ * Whether the instance was registered or held before a restore, meaning that its record is not just a leftover from the
+ * backup.
+ */
 const isKnownAlive = (known: TrackedInstance | undefined): boolean =>
   known !== undefined && (!known.isMissing || known.isHeld) && isUsable(known.instance);

@@ -1,4 +1,4 @@
-/** A group is a list that clients commonly ask for: the whole service, one of its tags, or one of its zones. */
+/** A group is a commonly requested set of instances: the whole service, one of its tags, or one of its zones. */
 import type { Instance } from '../services/instance.ts';
 
 export type Group = typeof WHOLE_SERVICE | `tag:${string}` | `zone:${string}`;

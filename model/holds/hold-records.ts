@@ -11,10 +11,10 @@ export type RecordPrefix = (typeof RECORD_PREFIXES)[number];
 /** How many deleted markers are remembered, for instances whose own events arrive later. */
 const DELETED_MARKERS_MAX = 1_000;
 
-/** Stands for all services in place of a name. */
+/** Wildcard service name that matches all services. */
 export const ALL_SERVICES = '';
 
-/** The keys below one of the prefixes, for one service or for all. */
+/** The keys under one of the prefixes, for one service or for all services. */
 export interface RecordRange {
   readonly prefix: RecordPrefix;
   readonly name: string;
@@ -34,10 +34,10 @@ export class HoldRecords {
   readonly #access = new Map<string, Access>();
   /** By `<name>/<id>`, oldest first. */
   readonly #deleted = new Map<string, string>();
-  /** By service. It outlasts the key, so that an earlier `forget` has no effect when a restore brings it back. */
+  /** Keyed by service. Outlives the key, so that an old `forget` has no effect if a restore brings it back. */
   readonly #forgottenAt = new Map<string, string>();
 
-  /** `value` is undefined for a deleted key. Returns the service and ID that the key is about. */
+  /** `value` is undefined for a deleted key. Returns the service and ID that the key refers to. */
   set(prefix: RecordPrefix, key: string, value: string | undefined): readonly [name: string, id: string] {
     const [name = '', ...rest] = key.slice(prefix.length).split('/');
     const id = rest.join('/');
@@ -62,17 +62,17 @@ export class HoldRecords {
     this.#access.set(formatRange(range), 'denied');
   }
 
-  /** Like {@link deny}, for a range that has never been readable. Lasts until it is listed. */
+  /** Like {@link deny}, for a range that has never been readable. Lasts until the range is listed. */
   suspend(range: RecordRange): void {
     this.#access.set(formatRange(range), 'suspended');
   }
 
-  /** The permission has been granted again. */
+  /** Records that read permission has been restored. */
   confirm(range: RecordRange): void {
     if (this.#access.get(formatRange(range)) === 'denied') this.#access.set(formatRange(range), 'listed');
   }
 
-  /** Whether the store has answered for both prefixes. */
+  /** Whether the store has responded for both prefixes. */
   isAnswered(name: string): boolean {
     return RECORD_PREFIXES.every((prefix) => this.#accessTo(prefix, name) !== undefined);
   }

@@ -1,4 +1,4 @@
-/** The instances of one service. Applies retention.ts and list-rules.ts to the missing ones, and answers queries. */
+/** The instances of one service. Applies retention.ts and list-rules.ts to missing instances, and serves queries. */
 import { isUsable } from '../services/catalog.ts';
 import type { Instance } from '../services/instance.ts';
 import { listServedGroups } from './groups.ts';
@@ -15,11 +15,11 @@ export class InstanceList {
   /** Empty if the list merges all layouts. */
   readonly prefix: string;
   readonly instances = new Map<string, TrackedInstance>();
-  /** The instances that were serving before the current outage, by ID. Empty without one. */
+  /** The instances that were serving before the current outage, by ID. Empty if there is no outage. */
   readonly baseline = new Map<string, Instance>();
   readonly #policy: retention.HoldPolicy;
   readonly #missing = new Set<TrackedInstance>();
-  /** When instances that cannot be held were lost, oldest first. */
+  /** The time at which each unholdable instance was lost, oldest first. */
   readonly #unholdable = new Map<Instance, number>();
   #held: readonly TrackedInstance[] = [];
   #guarded: readonly TrackedInstance[] = [];
@@ -31,7 +31,9 @@ export class InstanceList {
     this.#policy = policy;
   }
 
-  /** Includes reserves, and those that are hidden for now. Vacancies go to the latest expiry, then to the lowest ID. */
+  /**
+   * Includes reserves and temporarily hidden instances. Vacancies go to the most recent expiry, then to the lowest ID.
+   */
   get held(): readonly TrackedInstance[] {
     return this.#held;
   }
@@ -40,7 +42,7 @@ export class InstanceList {
     return this.#missing.size > 0;
   }
 
-  /** When {@link applyRules} must be called although nothing has changed. */
+  /** When {@link applyRules} must next be called, even if nothing changes. */
   get dueMs(): number {
     return this.#dueMs;
   }
@@ -58,7 +60,7 @@ export class InstanceList {
     return found;
   }
 
-  /** The filter comes first, so an instance can be in the list for its tag or zone and not in the whole list. */
+  /** The filter is applied first, so an instance can be in the list for its tag or zone but not in the full list. */
   selectHeld(filter = ALL): TrackedInstance[] {
     if (this.#held.length === 0) return [];
     const serving = this.#listServing().filter(filter);
@@ -70,7 +72,7 @@ export class InstanceList {
     return rules.showsReserves(reserves.length, others) ? [...held, ...reserves] : held;
   }
 
-  /** The held instances that are in the whole list, or in the list for one of their tags or their zone. */
+  /** Returns the held instances that appear in the full list, or in the list for one of their tags or their zone. */
   listedHeld(): TrackedInstance[] {
     const listed = new Set(this.selectHeld());
     const others = this.#held.filter((each) => !each.isHidden && !listed.has(each));
@@ -80,7 +82,10 @@ export class InstanceList {
     return [...listed];
   }
 
-  /** The usable instances of {@link select}, followed by the undecided ones if they outnumber those. */
+  /**
+   * Returns the usable instances from {@link select}, followed by the undecided instances if they outnumber the usable
+   * ones.
+   */
   guarded(filter = ALL): CatalogInstance[] {
     const usable = this.select(filter).filter(isUsable);
     const missing = this.#guarded.filter(({ instance }) => filter(instance));
@@ -97,15 +102,15 @@ export class InstanceList {
     else this.#missing.delete(tracked);
   }
 
-  /** Forgets an instance for good. */
+  /** Permanently forgets an instance. */
   release(tracked: TrackedInstance): void {
     this.#missing.delete(tracked);
     this.instances.delete(tracked.instance.id);
   }
 
   /**
-   * Runs after every change and at every deadline. `arrived` are the instances that have only just become usable. Returns
-   * those that were or still are missing.
+   * Runs after every change and at every deadline. `arrived` contains the instances that have just become usable.
+   * Returns the instances that were or still are missing.
    */
   applyRules(facts: retention.ListFacts, arrived: ReadonlySet<TrackedInstance>, nowMs: number): TrackedInstance[] {
     const missing = [...this.#missing];
@@ -113,7 +118,7 @@ export class InstanceList {
     const hasAged = this.#applyRetention(facts, nowMs);
     const holdable = [...this.#missing].filter((each) => retention.isHoldable(each, facts, this.#policy, nowMs));
     const expired = holdable.filter(({ state }) => state.kind !== 'agedReserve');
-    // Deregistrations never tip a balance, but the loss of an instance that cannot be held does.
+    // Deregistrations never tip the balance, but losing an unholdable instance does.
     const hasExpiry = hasLoss || expired.some(({ isUndecided }) => isUndecided);
     this.#updateBaseline(expired, arrived, hasAged);
     if (holdable.length > 0) {
@@ -143,7 +148,7 @@ export class InstanceList {
     return losses.length > 0;
   }
 
-  /** Returns whether an instance of a minority has stopped counting as a recent expiry. */
+  /** Returns whether a minority instance has stopped counting as a recent expiry. */
   #applyRetention(facts: retention.ListFacts, nowMs: number): boolean {
     const isOver = (each: TrackedInstance): boolean => nowMs >= retention.keptUntilMs(each, facts, this.#policy);
     const over = [...this.#missing].filter(isOver);
@@ -155,7 +160,10 @@ export class InstanceList {
     return hasAged;
   }
 
-  /** The baseline is taken at the first expiry, and again when one ages. It is never retaken while a majority is held. */
+  /**
+   * The baseline is captured at the first expiry, and again when an expiry ages out. It is never recaptured while a
+   * majority is held.
+   */
   #updateBaseline(expired: readonly TrackedInstance[], arrived: ReadonlySet<TrackedInstance>, hasAged: boolean): void {
     if (expired.length === 0) this.baseline.clear();
     else if (expired.every(({ isUndecided }) => isUndecided) || (hasAged && !expired.some(isInMajority))) {
@@ -178,14 +186,17 @@ export class InstanceList {
     for (const each of expired) each.apply({ kind, nowMs, needsProbe: this.needsProbe(each) });
   }
 
-  /** A release is final, so it waits for the `json` record of a new instance, which may show that it has weight 0. */
+  /** A release is final, so wait for a new instance's `json` record, which may reveal a weight of 0. */
   #applyVacancies(held: readonly TrackedInstance[]): void {
     if (held.length === 0) return;
     const serving = this.#listServing(held.some(hasDetails) ? hasDetails : undefined);
     for (const each of rules.findDisplaced(held, [...this.baseline.values()], serving)) this.release(each);
   }
 
-  /** An unneeded reserve has been replaced and is released, unless the shortage may have ended because others' holds did. */
+  /**
+   * A reserve that is no longer needed has been replaced and is released, unless the shortage may have ended only
+   * because other holds ended.
+   */
   #applyReserves(minority: TrackedInstance[], serving: readonly Instance[], hasExpiry: boolean, nowMs: number): void {
     if (minority.length === 0) return;
     const needed = rules.findNeeded(minority, serving, hasExpiry);

@@ -1,16 +1,18 @@
 /**
- * The rules that compare the missing instances of a service with the rest. All are pure; `InstanceList` applies them.
+ * Rules that compare a service's missing instances with the rest. All are pure functions, applied by `InstanceList`.
  *
- * `serving` are the registered, healthy instances. `baseline` are the instances that were serving before the current
- * outage, including those that have since expired. A group is the whole service, a tag or a zone.
+ * `serving` is the set of registered, healthy instances. `baseline` is the set that was serving before the current
+ * outage, including instances that have since expired. A group is the whole service, a tag or a zone.
  */
 import type { Instance } from '../services/instance.ts';
 import { countGroups, type Group, isZone, listGroups, listServedGroups, WHOLE_SERVICE } from './groups.ts';
 import type { TrackedInstance } from './tracked-instance.ts';
 
-/** The expiries of one outage are up to a third of a TTL apart. Readers do not know TTLs; this covers up to 30 s. */
+/**
+ * Expiries from one outage are up to a third of a TTL apart. Readers do not know the TTLs; this covers TTLs up to 30 s.
+ */
 export const SAME_OUTAGE_MS = 10_000;
-/** Fewer unmarked instances often stop together on purpose, as in a restart. */
+/** Smaller groups of unmarked instances often stop together on purpose, as in a restart. */
 const GUARDED_MIN = 3;
 
 type Instances = readonly Instance[];
@@ -19,16 +21,16 @@ type Missing = readonly TrackedInstance[];
 // Majority: a few expiries mean that hosts have died, but most of a service expiring points to the network or the store.
 
 /**
- * More than half of the baseline, or more than are still serving, as others may have failed or been drained. `expired`
- * counts the instances that are held, and the holdable ones of the last minute.
+ * True if more than half of the baseline has expired, or more instances than are still serving, since others may have
+ * failed or been drained. `expired` counts held instances plus holdable instances that expired in the last minute.
  */
 export function isMajority(expired: number, baseline: number, serving: number): boolean {
   return 2 * expired > baseline || expired > serving;
 }
 
 /**
- * The instances that cannot be held and were lost just before the first expiry. They belong in the baseline, or their
- * return would displace a held instance. Those that were lost later are in it already.
+ * Finds the unholdable instances that were lost just before the first expiry. They belong in the baseline, or their
+ * return would displace a held instance. Instances lost later are already in the baseline.
  */
 export function findUnholdable(lostAtMs: ReadonlyMap<Instance, number>, expired: Missing): Instance[] {
   const firstMs = expired.reduce((ms, { missingSinceMs }) => Math.min(ms, missingSinceMs), Number.POSITIVE_INFINITY);
@@ -37,16 +39,16 @@ export function findUnholdable(lostAtMs: ReadonlyMap<Instance, number>, expired:
 
 // Vacancies: `held` instances only fill a group up to its size in the baseline, so replacements take their places.
 
-/** The held instances for which none of their groups has room. They are released. */
+/** Finds the held instances that have no room in any of their groups. These are released. */
 export function findDisplaced(held: Missing, baseline: Instances, serving: Instances): TrackedInstance[] {
   const [sizes, filled] = [countPlaces(baseline), countPlaces(serving)];
   return held.filter(({ instance }) => !listGroups(instance).some((group) => hasRoom(instance, group, sizes, filled)));
 }
 
 /**
- * The held instances that one list shows, given only the instances that match its filter. Each needs room in the list and
- * in all its tags, because a replica may have taken over the tag of an old primary. It needs no room in its zone, whose
- * new instances may replace those of another zone.
+ * Selects the held instances that one list shows, given only the instances that match its filter. Each needs room in
+ * the list and in all its tags, because a replica may have taken over an old primary's tag. It needs no room in its
+ * zone, because new instances in one zone may replace those in another.
  */
 export function fillVacancies(held: Missing, baseline: Instances, serving: Instances): TrackedInstance[] {
   const [sizes, filled] = [countPlaces(baseline), countPlaces(serving)];
@@ -57,7 +59,7 @@ export function fillVacancies(held: Missing, baseline: Instances, serving: Insta
   });
 }
 
-/** Instances by group: all of them, and those that receive traffic. */
+/** Instance counts by group, for all instances and for those that receive traffic. */
 type Places = Readonly<Record<'all' | 'weighted', Map<Group, number>>>;
 
 function countPlaces(instances: Instances, places?: Places): Places {
@@ -67,7 +69,10 @@ function countPlaces(instances: Instances, places?: Places): Places {
   };
 }
 
-/** Weight 0 cannot replace an instance that gets traffic. A group that is newer than the baseline has room for one. */
+/**
+ * An instance with weight 0 cannot replace one that receives traffic. A group newer than the baseline has room for one
+ * instance.
+ */
 function hasRoom({ weight }: Instance, group: Group, sizes: Places, filled: Places): boolean {
   const kind = weight === 0 ? 'all' : 'weighted';
   return (filled[kind].get(group) ?? 0) < (sizes[kind].get(group) ?? 1);
@@ -76,8 +81,8 @@ function hasRoom({ weight }: Instance, group: Group, sizes: Places, filled: Plac
 // Reserves: a minority can be most of a tag or zone, or all that remains when the rest is drained. Weight 0 does not count.
 
 /**
- * The instances of a minority that outnumber the serving ones in one of their groups. A tag or zone gains reserves only at
- * an expiry: otherwise, draining a new primary would bring back the old one.
+ * Finds the minority instances that outnumber the serving instances in one of their groups. A tag or zone gains
+ * reserves only on an expiry; otherwise, draining a new primary would bring back the old one.
  */
 export function findNeeded(minority: Missing, serving: Instances, hasExpiry: boolean): Set<TrackedInstance> {
   const lost = countGroups(minority.flatMap(({ instance }) => listServedGroups(instance)));
@@ -94,7 +99,8 @@ export function showsReserves(reserves: number, others: Instances): boolean {
   return reserves > others.filter(({ weight }) => weight > 0).length;
 }
 
-// The guard: outputs that call `InstanceList.guarded` also keep undecided instances for a short time, without probes.
+// The guard: outputs that call `InstanceList.selectGuarded` also keep undecided instances for a short time, without
+// probes.
 
 export function showsGuarded(undecided: number, usable: number): boolean {
   return undecided > usable && (undecided >= GUARDED_MIN || usable === 0);

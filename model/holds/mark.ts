@@ -1,27 +1,27 @@
 /**
- * An agent keeps a marker in the store for each healthy instance. The marker outlives the instance's lease, and the agent
- * deletes it before any deliberate removal, so an instance that is missing while its marker exists has expired. A mark is
- * what a reader remembers of that marker.
+ * An agent keeps a marker in the store for each healthy instance. The marker outlives the instance's lease, and the
+ * agent deletes it before any deliberate removal, so an instance that is missing while its marker exists has expired. A
+ * mark is the reader's record of that marker.
  */
 import type { HoldMarker, MarkerOrigin } from '../services/hold-marker.ts';
 
 export interface Mark extends MarkerOrigin {
   /** The instance's leases when a marker last covered it. */
   readonly leases: readonly string[];
-  /** From the attribute `hold`: hold it this long without probes. 0: never hold it. */
+  /** From the `hold` attribute: hold the instance this long without probes. 0 means never hold it. */
   readonly fixedMs: number | undefined;
   /**
    * - `present`: the marker is in the store.
-   * - `lost`: a re-list lacked it, which a restore or rebuild would explain. It counts as present until the reader learns
-   *   from its writer's record that it was deleted.
-   * - `retracted`: it was deleted, so the instance is not held.
+   * - `lost`: the marker was missing from a relist, possibly because of a restore or rebuild. It counts as present
+   *   until its writer's record shows that it was deleted.
+   * - `retracted`: the marker was deleted, so the instance is not held.
    */
   state: 'present' | 'lost' | 'retracted';
-  /** The service's latest `forget` while the marker was present. A later one retracts a lost marker. */
+  /** The service's latest `forget` while the marker was present. A later `forget` retracts a lost marker. */
   readonly forgottenAt: string;
 }
 
-/** What the store says about an instance's marker. */
+/** The store's view of an instance's marker. */
 export interface MarkerFacts {
   readonly marker: HoldMarker | undefined;
   /** The previous marker, if it was deleted recently. */
@@ -33,7 +33,7 @@ export interface MarkerFacts {
 
 type Leased = Readonly<Record<'prefix' | 'lease', string>>;
 
-/** A marker covers only the leases that it names. Until another does, `mark` keeps its identity and changes its state. */
+/** A marker covers only the leases that it names. Until another marker covers them, `mark` is updated in place. */
 export function updateMark(mark: Mark | undefined, records: readonly Leased[], facts: MarkerFacts): Mark | undefined {
   const { marker, deleted, isKnown, forgottenAt } = facts;
   const latest = marker ?? deleted;
@@ -47,7 +47,7 @@ export function updateMark(mark: Mark | undefined, records: readonly Leased[], f
     const isDeleted = mark.state === 'lost' ? forgottenAt > mark.forgottenAt : isKnown;
     if (isDeleted) mark.state = 'retracted';
   } else if (!records.some(({ prefix }) => prefix in marker.leases)) mark.state = 'retracted';
-  // With another lease, the owner has registered the instance again, and that record has yet to arrive.
+  // A different lease means that the owner has re-registered the instance and the new record has yet to arrive.
   else if (mark.state === 'lost') mark.state = 'present';
   return mark;
 }

@@ -1,4 +1,4 @@
-/** All mirrors of a reader list again within this time of a restore, and not all of them can detect it. */
+/** All of a reader's mirrors relist within this time after a restore, and not all of them can detect the restore. */
 export const RESET_WINDOW_MS = 15_000;
 
 /**

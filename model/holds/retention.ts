@@ -1,4 +1,4 @@
-/** The rules for one missing instance: whether it can be held, and when its time is over. All are pure. */
+/** Pure rules for a single missing instance: whether it can be held, and for how long. */
 import { isUsable } from '../services/catalog.ts';
 import type { TrackedInstance } from './tracked-instance.ts';
 
@@ -6,18 +6,18 @@ import type { TrackedInstance } from './tracked-instance.ts';
 export const EXPIRY_WINDOW_MS = 60_000;
 
 export interface HoldPolicy {
-  /** The limit on any hold, usually 24 hours; 0 turns holds off. */
+  /** Maximum duration of any hold, usually 24 hours. 0 disables holds. */
   readonly maxMs: number;
   /** Whether held instances must accept connections. */
   readonly isProbing: boolean;
-  /** How long the guard keeps instances whose deregistration cannot be told from expiry, usually a minute. */
+  /** How long the guard keeps instances whose deregistration is indistinguishable from expiry, usually a minute. */
   readonly guardMs: number;
 }
 
 export interface ListFacts {
   /** False if the reader cannot read the markers or overrides, and so could hold a deregistered or drained instance. */
   readonly isInformed: boolean;
-  /** It has been denied them since it started. Saved holds are not listed until it can check them. */
+  /** The reader has been denied access to them since startup. Saved holds are not listed until it can check them. */
   readonly isSuspended: boolean;
   isDrained(id: string): boolean;
 }
@@ -26,7 +26,7 @@ export function needsProbe({ mark }: TrackedInstance, { isProbing }: HoldPolicy)
   return isProbing && mark?.fixedMs === undefined;
 }
 
-/** Whether the instance takes part in the rules of list-rules.ts. */
+/** Whether the rules in list-rules.ts apply to the instance. */
 export function isHoldable(tracked: TrackedInstance, facts: ListFacts, policy: HoldPolicy, nowMs: number): boolean {
   const { state, mark, instance } = tracked;
   if (facts.isSuspended) return false;
@@ -46,7 +46,7 @@ export function keptUntilMs(tracked: TrackedInstance, facts: ListFacts, policy: 
   return Math.max(windowEndMs, guardedUntilMs(tracked, policy));
 }
 
-/** 0 unless the guard applies. It covers the instances that the rules for holds could not decide on. */
+/** Returns 0 unless the guard applies. The guard covers instances that the hold rules could not decide on. */
 export function guardedUntilMs(tracked: TrackedInstance, { guardMs }: HoldPolicy): number {
   return tracked.isUndecided && tracked.mark?.fixedMs === undefined ? tracked.missingSinceMs + guardMs : 0;
 }
@@ -55,7 +55,7 @@ function heldUntilMs({ missingSinceMs, mark }: TrackedInstance, { maxMs }: HoldP
   return missingSinceMs + Math.min(maxMs, mark?.fixedMs ?? maxMs);
 }
 
-/** Such an instance is released at once, from any state, and not even the guard lists it. */
+/** A ruled-out instance is released immediately, from any state, and not even the guard lists it. */
 function isRuledOut(tracked: TrackedInstance, facts: ListFacts): boolean {
   const { instance, mark } = tracked;
   // A saved instance without a marker may have been deregistered while the reader was stopped.

@@ -1,4 +1,4 @@
-/** A reader's catalog as JSON, from which it resumes after a restart. */
+/** Serializes a reader's catalog as JSON, so that the reader can resume after a restart. */
 import { InvalidRecord, rejectField } from '../invalid-record.ts';
 import { isIntegerUpTo, isObject, isOneOf, isString, isStringList } from '../json.ts';
 import { isWriter } from '../services/hold-marker.ts';
@@ -14,7 +14,7 @@ export const CHUNK_CHARS = 128 * 1024;
 
 type SavedRecord = StoredValue & { readonly prefix: string };
 
-/** The names of the missing states in the format. */
+/** Serialized names of the missing states. */
 const PHASES = {
   undecided: 'new',
   removed: 'removed',
@@ -50,7 +50,10 @@ export interface SavedCatalog {
   /** When the store last confirmed the catalog, in Unix milliseconds. */
   readonly confirmedMs: number;
   readonly lists: readonly SavedList[];
-  /** By denied directory: the revision up to which the lists have its records. Version 0.3.0 ignores this field. */
+  /**
+   * For each denied directory, the revision up to which the lists contain its records. Version 0.3.0 ignores this
+   * field.
+   */
   readonly blindSpots?: Readonly<Record<string, number>>;
 }
 
@@ -91,7 +94,9 @@ function saveRecord({ prefix, value, lease, created, modified }: Registration): 
   return { prefix, value, lease, created, modified };
 }
 
-/** Yields the JSON text in chunks of whole services, because serializing a large catalog at once would stall the reader. */
+/**
+ * Yields the JSON in chunks of whole services, because serializing a large catalog in one go would stall the reader.
+ */
 export function* writeSavedCatalog({ lists, ...header }: SavedCatalog): Iterable<string> {
   let chunk = `${JSON.stringify(header).slice(0, -1)},"lists":[`;
   for (const [index, list] of lists.entries()) {
@@ -113,7 +118,7 @@ export function readSavedCatalog(json: unknown): SavedCatalog | InvalidRecord {
   return isValid ? (json as unknown as SavedCatalog) : new InvalidRecord('the content is damaged');
 }
 
-/** Adds the instances whose keys the reader still reads. */
+/** Restores the instances whose keys the reader still reads. */
 export function restoreCatalog(
   state: CatalogState,
   { lists, confirmedMs }: SavedCatalog,

@@ -1,4 +1,4 @@
-/** What a reader knows about one instance: its records in the store, its mark and its state. */
+/** A reader's view of one instance: its records in the store, its mark and its state. */
 import { isUsable } from '../services/catalog.ts';
 import { formatEndpoint, type Instance } from '../services/instance.ts';
 import type { InstanceRecord } from '../services/layout.ts';
@@ -10,9 +10,11 @@ import { type Mark, type MarkerFacts, updateMark } from './mark.ts';
  * record exists.
  */
 const DETAILS_GRACE_MS = 10_000;
-/** How long a registration of the same address excludes a hold. It can precede the expiry by a TTL. */
+/**
+ * How long a new registration at the same address prevents a hold. That registration can precede the expiry by a TTL.
+ */
 const SUPERSEDED_MS = 120_000;
-/** An instance that a restore brought back counts only if it outlives this, which is several TTLs. */
+/** An instance brought back by a restore counts only if it survives this long, which is several TTLs. */
 const UNPROVEN_MS = 120_000;
 
 /** The value and metadata of an instance's key. */
@@ -33,14 +35,16 @@ export interface Registration extends InstanceRecord, StoredValue {
 export interface CatalogInstance extends Instance {
   readonly created: number;
   readonly modified: number;
-  /** It is no longer registered, and stays listed: in a majority, as a reserve, or by the guard. */
+  /**
+   * Set if the instance is no longer registered but stays listed: as part of a majority, as a reserve, or by the guard.
+   */
   readonly held?: true;
 }
 
-/** `before` or `after` is undefined if the instance came or left. */
+/** `before` is undefined if the instance was added, and `after` if it was removed. */
 export type InstanceChange = readonly [before: CatalogInstance | undefined, after: CatalogInstance | undefined];
 
-/** Readers use the getters. Only this directory calls the methods. */
+/** Readers use the getters. Only modules in this directory call the methods. */
 export class TrackedInstance {
   #state = REGISTERED;
   #mark: Mark | undefined;
@@ -69,12 +73,12 @@ export class TrackedInstance {
     return this.#mark;
   }
 
-  /** The records that are in the store, one for each layout. */
+  /** The records currently in the store, one per layout. */
   get records(): readonly Registration[] {
     return this.#records;
   }
 
-  /** The same, but kept when the last one is deleted. */
+  /** Like `records`, but retained after the last record is deleted. */
   get lastRecords(): readonly Registration[] {
     return this.#lastRecords;
   }
@@ -88,7 +92,7 @@ export class TrackedInstance {
     return this.#record.instance;
   }
 
-  /** The same object for as long as nothing changes, so that outputs can cache by identity. */
+  /** Returns the same object until something changes, so that outputs can cache by identity. */
   get view(): CatalogInstance {
     const { instance, created, modified } = this.#record;
     if (this.#view === undefined || (this.#view.held === true) !== this.isMissing) {
@@ -97,12 +101,12 @@ export class TrackedInstance {
     return this.#view;
   }
 
-  /** What listeners were last told. */
+  /** The view last published to listeners. */
   get published(): CatalogInstance | undefined {
     return this.#published;
   }
 
-  /** When {@link update} must be called although nothing has changed. */
+  /** When {@link update} must next be called, even if nothing changes. */
   get dueMs(): number {
     const detailsUntilMs = this.#detailsUntilMs || Number.POSITIVE_INFINITY;
     return Math.min(detailsUntilMs, this.#unproven?.untilMs ?? Number.POSITIVE_INFINITY);
@@ -129,7 +133,7 @@ export class TrackedInstance {
     return this.#state.kind === 'recentReserve' || this.#state.kind === 'agedReserve';
   }
 
-  /** In a majority or as a reserve, whether or not it is hidden. */
+  /** Whether the instance is held in a majority or as a reserve, even if it is hidden. */
   get isHeld(): boolean {
     return this.#state.kind === 'held' || this.isReserve;
   }
@@ -142,17 +146,17 @@ export class TrackedInstance {
     return 'isProbed' in this.#state && this.#state.isProbed;
   }
 
-  /** The store has not confirmed what was read from disk. */
+  /** The instance was loaded from disk, and the store has not confirmed it yet. */
   get isFromDisk(): boolean {
     return this.#isFromDisk;
   }
 
-  /** It may be a dead instance that a restore has brought back. It is listed, but fills no vacancy and is not held. */
+  /** The instance may be a dead one that a restore brought back. It is listed, but fills no vacancy and is not held. */
   get isUnproven(): boolean {
     return this.#unproven !== undefined;
   }
 
-  /** Registered, healthy and not drained, whatever its weight. */
+  /** Registered, healthy and not drained, regardless of weight. */
   get isServing(): boolean {
     return !this.isMissing && isUsable(this.instance) && !this.isUnproven;
   }
@@ -162,7 +166,7 @@ export class TrackedInstance {
     return this.#supersededMs > atMs - SUPERSEDED_MS;
   }
 
-  /** The only way in which the state changes, apart from {@link restore}. */
+  /** Applies a state transition. Apart from {@link restore}, this is the only way the state changes. */
   apply(event: InstanceEvent): void {
     this.#state = transition(this.#state, event);
   }
@@ -178,7 +182,7 @@ export class TrackedInstance {
     this.#isFromDisk = false;
   }
 
-  /** `isReset`: the record may be from a backup. Any other write proves that the instance is alive. */
+  /** `isReset` is true if the record may come from a backup. Any other write proves that the instance is alive. */
   put(record: Registration, isReset: boolean): void {
     if (!isReset) this.#unproven = undefined;
     this.delete(record.prefix);
@@ -192,7 +196,7 @@ export class TrackedInstance {
     this.#records = this.#records.filter((record) => record.prefix !== prefix);
   }
 
-  /** Takes over the lease of a later registration that has ended too, so that its marker counts. */
+  /** Adopts the lease of a later registration that has also ended, so that its marker applies. */
   skipTo(record: Registration): void {
     const isSame = isUsable(record.instance) && formatEndpoint(record.instance) === formatEndpoint(this.instance);
     if (isSame && this.#records.length === 0) this.#lastRecords = [record];
@@ -211,7 +215,7 @@ export class TrackedInstance {
     this.#unproven = { untilMs: nowMs + UNPROVEN_MS, horizonMs };
   }
 
-  /** Sets aside a failure or drain that a restore may have brought back, until the store changes that key. */
+  /** Defers a failure or drain record that a restore may have brought back, until the store changes that key. */
   doubt(record: Registration): void {
     this.#doubted = record;
   }
@@ -222,7 +226,7 @@ export class TrackedInstance {
     return doubted;
   }
 
-  /** Returns the change, if listeners must be told of one. */
+  /** Returns the change to report to listeners, if any. */
   publish(isExcluded: boolean): InstanceChange | undefined {
     const before = this.#published;
     const isVisible = !isExcluded && (!this.isMissing || (this.isHeld && !this.isHidden));
@@ -230,7 +234,7 @@ export class TrackedInstance {
     return this.#published === before ? undefined : [before, this.#published];
   }
 
-  /** Derives the state from the records and the marker. Both may arrive in any order. */
+  /** Derives the state from the records and the marker, which may arrive in any order. */
   update(facts: MarkerFacts, nowMs: number): void {
     this.#wasMarked ||= this.isMarked;
     const latest = this.#records.findLast(({ layout }) => layout === 'json') ?? this.#records.at(-1);

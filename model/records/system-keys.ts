@@ -1,4 +1,4 @@
-/** Classifies the keys that Roster's own programs write. */
+/** Classifies the keys that Roster components write. */
 
 import { BACKUPS_PREFIX } from '../backup-report.ts';
 import { NODES_PREFIX } from '../fleet/node-record.ts';
@@ -11,8 +11,8 @@ import { OVERRIDES_PREFIX } from '../services/override.ts';
 import { READS_PREFIX } from '../services/reads.ts';
 
 /**
- * Templates never see these keys: what a file causes would change the file again. Lists of changes leave them out unless
- * asked for. What operators decide (override.ts) is none of them.
+ * Templates never see these keys, because rendering a file would then trigger another render. Change lists omit them by
+ * default. Operator overrides (override.ts) are not reports.
  */
 export const REPORT_PREFIXES = [
   BACKUPS_PREFIX,
@@ -29,7 +29,7 @@ export function isReport(key: string): boolean {
   return REPORT_PREFIXES.some((prefix) => key.startsWith(prefix));
 }
 
-/** Whether histories and diffs omit the key by default. They keep overrides, which users write. */
+/** Whether histories and diffs omit the key by default. Overrides are kept, because users write them. */
 export function isOwnRecord(key: string): boolean {
   const isOwn = key.startsWith(MIGRATION_PREFIX) || OWN_PREFIXES.some((prefix) => key.startsWith(prefix));
   return isOwn && !key.startsWith(OVERRIDES_PREFIX);

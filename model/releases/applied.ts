@@ -1,23 +1,25 @@
 /**
- * The ownership records of `rosterctl apply`: the hash of what it last saw in each key that it manages. Whoever publishes
- * a release that came from `apply` updates them with the keys.
+ * Ownership records for `rosterctl apply`: the hash of the value it last saw in each key that it manages. Any client
+ * that publishes a release created by `apply` updates these records together with the keys.
  */
 import { type ByteText, encodeUtf8 } from '../byte-text.ts';
 import { sha256 } from '../sha256.ts';
 import { type Entry, listEntries, readIfPermitted, type Store, type Write } from '../store.ts';
 
 const RECORDS_PREFIX = '/roster/apply/';
-/** The records of `apply` without --name. Followed by the prefix. */
+/** Records for `apply` without --name. Followed by the prefix. */
 export const DEFAULT_APPLIED_PREFIX = `${RECORDS_PREFIX}default/`;
 
 /** The double slash ends the prefix, so that the records of `/a/` do not include those of `/a/b/`. */
 export const appliedStart = (name: string, prefix: ByteText): ByteText =>
   `${RECORDS_PREFIX}${encodeUtf8(name)}/${prefix}/`;
 
-/** Lists the deleted keys that `apply` once wrote. It is outside the range of records that earlier versions read. */
+/**
+ * This key lists the deleted keys that `apply` once wrote. It is outside the record range that earlier versions read.
+ */
 export const prunedKey = (name: string, prefix: ByteText): ByteText => appliedStart(name, prefix).slice(0, -1);
 
-/** `hash`: SHA-256 of the value. `written`: false if the key had that value before `apply` first saw it. */
+/** `hash` is the value's SHA-256. `written` is false if the key already had that value when `apply` first saw it. */
 export const appliedText = (hash: string, written: boolean): string => JSON.stringify({ hash, written });
 
 export function recordOwnership(name: string, prefix: ByteText, { key, value }: Write): Write {
@@ -28,8 +30,8 @@ export function recordOwnership(name: string, prefix: ByteText, { key, value }: 
 }
 
 /**
- * Resolves with a test of whether a key is as some `apply` left it, under any name and prefix. A team's publisher can read
- * only the records for `prefix` under the default name.
+ * Resolves with a predicate for whether a key is unchanged since any `apply` left it, under any name and prefix. A
+ * team's publisher can read only the records for `prefix` under the default name.
  */
 export async function readManagedTest(store: Store, prefix: ByteText): Promise<(entry: Entry) => boolean> {
   // A record's key has an extra slash wherever the prefix ended.

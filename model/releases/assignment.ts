@@ -1,4 +1,4 @@
-/** The instance's side: which release it should run, with which values, and what it reports afterward. */
+/** Instance-side release logic: which release to run, with which values, and what to report afterward. */
 import type { ByteText } from '../byte-text.ts';
 import type { Rejection } from '../release-report.ts';
 import type { Store } from '../store.ts';
@@ -26,7 +26,7 @@ export interface Unreadable {
   readonly why: string;
 }
 
-/** Errors that a retry may fix are thrown. */
+/** Throws errors that a retry may fix. */
 export async function loadRelease(
   store: Store,
   prefix: ByteText,
@@ -53,10 +53,13 @@ export async function loadCanaryChanges(
   return stable !== undefined && 'why' in stable ? stable : listCanaryChanges(canary, stable, prefix);
 }
 
-/** Replaces a reason in the report on one configuration if it may quote another one, which may be another team's. */
+/**
+ * Replaces the reason in one configuration's report if it might quote another configuration, which may belong to
+ * another team.
+ */
 export const HIDDEN_REASON = "the reason may quote another configuration, so it is only in the instance's log";
 
-/** A profile such as `/config/web,prod/` belongs to the team of `/config/web/`. */
+/** A profile such as `/config/web,prod/` belongs to the team that owns `/config/web/`. */
 export function isSameApplication(prefix: string, other: string): boolean {
   const [a, b] = [prefix, other].map((each) => each.replace(/,[^/]*\/$/, '/'));
   return a === b;
@@ -70,7 +73,7 @@ export interface Attempt {
 }
 
 export interface Outcome {
-  /** Undefined: the instance keeps running what it ran before. */
+  /** Undefined if the instance keeps running its previous release. */
   readonly runs: number | undefined;
   readonly rejection: Rejection | undefined;
 }

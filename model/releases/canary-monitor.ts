@@ -1,12 +1,12 @@
 /**
- * Judges a canary from repeated observations of its instances. It passes once all of them have run the release and been
- * healthy for a whole period. It has no clock and does no I/O.
+ * Evaluates a canary from repeated observations of its instances. The canary passes once all of them have run the
+ * release and stayed healthy for a full period. Has no clock and does no I/O.
  */
 import type { Subscriber } from './subscribers.ts';
 
-/** A restart or failed health check that begins later is not part of applying the release. */
+/** A restart or failed health check that begins after this window is not considered part of applying the release. */
 export const APPLY_WINDOW_MS = 60_000;
-/** An instance gets the length of the period to apply the release or to recover, within these bounds. */
+/** An instance has one period to apply the release or to recover, clamped to these bounds. */
 export const RECOVERY_MS_MIN = 10_000;
 export const RECOVERY_MS_MAX = 60_000;
 
@@ -16,7 +16,7 @@ export type CanaryFault =
 
 export type CanaryVerdict =
   | { readonly kind: 'failed'; readonly fault: CanaryFault }
-  /** The period starts over when these instances are ready. */
+  /** The period restarts once these instances are ready. */
   | { readonly kind: 'waiting'; readonly names: readonly string[] }
   | { readonly kind: 'healthy'; readonly sinceMs: number };
 
@@ -25,12 +25,12 @@ type Names = Pick<ReadonlySet<string>, 'has'>;
 /** An interruption is tolerated once, while the instance applies the release. */
 interface Interruption {
   count: number;
-  /** Defined while it lasts. */
+  /** Set while the interruption is ongoing. */
   sinceMs: number | undefined;
 }
 
 interface Tracked {
-  /** By the key of each report: the last process, and its absence or replacement. */
+  /** Keyed by report key: the last process seen, and any interruption caused by its absence or replacement. */
   readonly reports: Map<string, Interruption & { process: string }>;
   readonly healthFailure: Interruption;
   appliedMs: number | undefined;
@@ -59,8 +59,9 @@ export class CanaryMonitor {
   }
 
   /**
-   * `unhealthy` names the instances whose service fails its health check, and `inRollout` those that are waiting for their
-   * turn or restarting, which has its own deadline. Instances that join later can only reject.
+   * `unhealthy` names the instances whose service is failing its health check. `inRollout` names those that are waiting
+   * for their turn or restarting, which has its own deadline. Instances that join later affect the verdict only by
+   * rejecting the release.
    */
   observe(
     subscribers: readonly Subscriber[],
@@ -115,7 +116,7 @@ export class CanaryMonitor {
     tracked.readySinceMs = isApplied && !isInterrupted ? (tracked.readySinceMs ?? nowMs) : undefined;
     const isLate = nowMs - (tracked.pendingSinceMs ?? nowMs) > Math.max(this.#periodMs, RECOVERY_MS_MIN);
     if (!isLate) return undefined;
-    // An instance reports a release only once it is healthy with it.
+    // An instance reports a release only once it is healthy on that release.
     return isUnhealthy ? 'unhealthy' : 'not-applied';
   }
 

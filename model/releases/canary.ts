@@ -1,4 +1,7 @@
-/** Which instances are canaries. The canary record holds a rule, not a list, so each instance decides for itself. */
+/**
+ * Determines which instances are canaries. The canary record stores a rule rather than a list, so each instance
+ * evaluates it locally.
+ */
 import { type ByteText, encodeUtf8 } from '../byte-text.ts';
 import { sha256 } from '../sha256.ts';
 import { ReleaseError } from './errors.ts';
@@ -18,7 +21,7 @@ export type CanarySelector =
 export interface CanarySelection {
   readonly canary: CanaryRecord;
   readonly names: readonly string[];
-  /** Such as `2 of 20`, as stored in the release record. */
+  /** The canary size as stored in the release record, such as `2 of 20`. */
   readonly size: string;
 }
 

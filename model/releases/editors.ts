@@ -1,8 +1,8 @@
-/** Who, besides its author, has written to a release record. */
+/** Lists the users other than the author who have written to a release record. */
 
 export interface Writer {
   readonly name: string;
-  /** The name is the client's own, not that of a login or certificate. */
+  /** The name is self-reported by the client, rather than taken from a login or certificate. */
   readonly claimed: boolean;
 }
 
@@ -12,7 +12,10 @@ export interface Editors<W> {
   readonly hasUnknown: boolean;
 }
 
-/** `writers` has the author of each rewrite that `ReleaseReader.listRewrites` found, or undefined if it is unknown. */
+/**
+ * `writers` has the author of each rewrite that `ReleaseReader.listRewrites` found, or undefined where the author is
+ * unknown.
+ */
 export function listEditors<W extends Writer>(
   creator: Writer | undefined,
   writers: readonly (W | undefined)[],
@@ -22,7 +25,7 @@ export function listEditors<W extends Writer>(
   const known = writers.filter((writer): writer is W => writer !== undefined && writer.name !== '');
   const named = new Map(known.map((writer) => [identify(writer), writer]));
   if (creator !== undefined) named.delete(identify(creator));
-  // A store that knows no author at all is etcd.
+  // If no author is known at all, the store is etcd.
   return {
     named: [...named.values()],
     hasUnknown: (creator !== undefined || known.length > 0) && (!isComplete || known.length < writers.length),

@@ -1,4 +1,4 @@
-/** Why a release cannot be read or published. rosterctl and the console each word these for their users. */
+/** Why a release cannot be read or published. rosterctl and the console each turn these into their own messages. */
 import type { ByteText } from '../byte-text.ts';
 
 export type ReleaseProblem =

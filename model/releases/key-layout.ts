@@ -1,4 +1,4 @@
-/** The keys of a configuration's records. `prefix` is the configuration's own, with a trailing slash. */
+/** Key layout for a configuration's records. `prefix` is the configuration's prefix, with a trailing slash. */
 import type { ByteText } from '../byte-text.ts';
 import { CONFIGURATIONS_PREFIX, RELEASES_PREFIX } from './prefixes.ts';
 

@@ -60,11 +60,11 @@ export function planRollback(baseline: Baseline, target: ReleaseRecord, { force 
     return { key, before: entries.get(key), value: wanted.get(key) };
   });
   const plan = splitConflicts(all, ({ key, before }) => !force && before?.value !== released.get(key));
-  // Somebody may have restored values by hand.
+  // A user may have restored values manually.
   return { ...plan, drift: findDrift(baseline).filter((key) => entries.get(key)?.value === wanted.get(key)) };
 }
 
-/** Makes the canary's changes, and keeps hotfixes of other keys. With `force`, makes the keys equal to the canary. */
+/** Applies the canary's changes and keeps hotfixes to other keys. With `force`, makes the keys equal to the canary. */
 export function planPromotion(baseline: Baseline, canary: ReleaseRecord, { force = false } = {}): Plan {
   if (force) return planRollback(baseline, canary, { force });
   const { prefix, stable, entries } = baseline;
@@ -80,7 +80,7 @@ function splitConflicts(all: readonly Change[], isConflict: (change: Change) => 
   return { changes: all.filter((change) => !isConflict(change)), conflicts: all.filter(isConflict), drift: [] };
 }
 
-/** The values that the keys have after the changes. */
+/** Returns the key values after the changes are applied. */
 export function applyChanges(configuration: Pick<Configuration, 'entries'>, changes: readonly Change[]): Values {
   const values = new Map(getCurrentValues(configuration));
   for (const { key, value } of changes) {

@@ -1,6 +1,7 @@
 /**
- * The transitions between the states of state.ts. Each is one transaction, which fails if the configuration has changed
- * since it was read; only a large rollback takes several. The `prepare` functions throw a ReleaseError for a transition that is not allowed.
+ * Transitions between the states in state.ts. Each is a single transaction that fails if the configuration has changed
+ * since it was read; only a large rollback takes several. The `prepare` functions throw a ReleaseError for a transition
+ * that is not allowed.
  */
 import { type ByteText, encodeUtf8 } from '../byte-text.ts';
 import { OPERATIONS_MAX, splitEvery } from '../nested-writes.ts';
@@ -16,10 +17,10 @@ import type { ConfigurationRecord, Release, ReleaseRecord } from './release.ts';
 import { type CanaryState, getNextRelease, getStableRelease, type ReleaseState, type StableState } from './state.ts';
 import { decodeValues, encodeReplaced, encodeValues } from './values.ts';
 
-/** Per configuration. */
+/** Number of releases retained per configuration. */
 export const RELEASES_KEPT = 50;
 const RELEASE_BYTES_MAX = 512 * 1024;
-/** Per release. Each change can also write an ownership record. */
+/** Limit on changes per release. Each change can also write an ownership record. */
 export const CHANGES_MAX = 1_000;
 /** Keeps a rollback within the default request limit of 1.5 MiB, with room for the encoding. */
 const ROLLBACK_BYTES_MAX = 1_400 * 1024;
@@ -32,7 +33,7 @@ export interface Draft {
   readonly by: string;
   /** The earlier release that this one rolls back to. */
   readonly source?: Release | undefined;
-  /** `--name` of the `rosterctl apply` that publishes it. */
+  /** The `--name` of the `rosterctl apply` that publishes the draft. */
   readonly applied?: string;
 }
 
@@ -65,7 +66,10 @@ export async function validatePublication(store: Store, publication: Publication
   }
 }
 
-/** Returns false if the configuration has changed since it was read, and throws if keys were written before that. */
+/**
+ * Returns false if the configuration has changed since it was read, or throws if some keys had already been written by
+ * then.
+ */
 export async function commit(
   store: Store,
   publication: Publication,
@@ -113,7 +117,7 @@ export function prepareRelease(configuration: Configuration, draft: Draft): Publ
 const countBytes = (writes: readonly Write[]): number =>
   writes.reduce((sum, { key, value = '' }) => sum + key.length + value.length, 0);
 
-/** A repeated rollback resumes by itself: the keys that were written no longer differ from its target. */
+/** Rerunning an interrupted rollback resumes it, because the keys already written no longer differ from the target. */
 function splitIntoBatches(state: StoredState, changes: readonly Change[], owner: Owner | undefined): Batch[] {
   return splitEvery(changes, BATCH_CHANGES).map((part, index) => {
     const conditions = [
@@ -124,7 +128,7 @@ function splitIntoBatches(state: StoredState, changes: readonly Change[], owner:
   });
 }
 
-/** Records a release for the selected instances, and changes no key. The canary ends when `lease` expires. */
+/** Records a release for the selected instances without changing any keys. The canary ends when `lease` expires. */
 export function prepareCanary(
   configuration: Configuration,
   draft: Draft,
@@ -199,7 +203,7 @@ function endCanary(record: ReleaseRecord, ended: 'everyone' | 'back'): ReleaseRe
   return { ...lasting, ended };
 }
 
-/** Returns the canary instances to the keys. `record` is undefined if the canary's release is damaged. */
+/** Reverts the canary instances to the values in the keys. `record` is undefined if the canary's release is damaged. */
 export function prepareAbort(state: StoredState & CanaryState, record: ReleaseRecord | undefined): Publication {
   const { prefix } = state;
   const { release } = state.canary;
@@ -253,7 +257,7 @@ function buildRecord(
     values: encodeValues(applyChanges(configuration, changes), prefix),
   };
   const { replaces = {}, ...lasting } = record;
-  // A rollback must succeed although its message is longer than that of its source.
+  // A rollback must succeed even if its message is longer than the source release's.
   for (const part of source === undefined ? [lasting, replaces] : [replaces]) {
     const bytes = new TextEncoder().encode(JSON.stringify(part)).length;
     if (bytes > RELEASE_BYTES_MAX) throw new ReleaseError(prefix, { kind: 'too-large', bytes, max: RELEASE_BYTES_MAX });
@@ -270,7 +274,9 @@ function writeChanges(prefix: ByteText, changes: readonly Change[], owner: Owner
   });
 }
 
-/** Also deletes expired releases: the one that is now too old, and older ones that were kept as stable or previous. */
+/**
+ * Also deletes expired releases: the one that just aged out, and older ones that were retained as stable or previous.
+ */
 function writeConfiguration(state: ReleaseState, next: ConfigurationRecord): Write[] {
   const oldest = next.last - RELEASES_KEPT;
   const pinned = state.kind === 'unreleased' ? [] : [state.record.release, state.record.previous];

@@ -23,15 +23,15 @@ const RELEASES_PER_PAGE = 8;
 const REWRITES_MAX = 10;
 const RELEASE_NUMBER = /^[1-9]\d{0,8}$/;
 
-/** A state, with the revisions that a publication must find unchanged. */
+/** A state, plus the revisions that must be unchanged for a publication to commit. */
 export type StoredState = ReleaseState & {
   readonly revision: number;
   /** 0 for a missing key. */
   readonly recordRevision: number;
   readonly canaryRevision: number;
-  /** A record is invalid or missing. Aborting a canary and publishing a release repairs it. */
+  /** A record is invalid or missing. Aborting any canary and publishing a release repairs it. */
   readonly isDamaged: boolean;
-  /** Before the first release: the outer prefixes whose records the user may read. */
+  /** Before the first release: the ancestor prefixes whose records the user may read. */
   readonly ancestors?: readonly ByteText[];
 };
 
@@ -46,9 +46,9 @@ export type Configuration = ReleaseStatus & {
 };
 
 export interface StoredRelease extends Release {
-  /** The change that published it. */
+  /** The write that published the release. */
   readonly creation: RecordWrite;
-  /** Differs if the record was rewritten, as it is when a canary ends. */
+  /** Differs from the creation revision if the record was rewritten, as happens when a canary ends. */
   readonly modRevision: number;
   /** The number of writes; 0 if unknown. */
   readonly version: number;
@@ -59,7 +59,7 @@ type RecordWrite = Pick<Entry, 'key' | 'modRevision'>;
 export interface Rewrites {
   /** Newest first. */
   readonly writes: readonly RecordWrite[];
-  /** False if earlier ones may have been compacted, or are too many to list. */
+  /** False if earlier writes may have been compacted or are too numerous to list. */
   readonly isComplete: boolean;
 }
 
@@ -72,7 +72,10 @@ export class ReleaseReader {
     this.#onInvalidRecord = onInvalidRecord;
   }
 
-  /** Sorted. Includes those that have only releases left, unless another configuration has replaced them. */
+  /**
+   * Returns sorted prefixes. Includes configurations that have only releases left, unless another configuration has
+   * replaced them.
+   */
   async listConfigurations(): Promise<ByteText[]> {
     const recorded = listPrefixes(await this.#listKeys(CONFIGURATIONS_PREFIX, 0));
     const keys = (await readIfPermitted(this.#store, this.#listKeys(RELEASES_PREFIX, 0))) ?? [];
@@ -85,7 +88,7 @@ export class ReleaseReader {
     return [...recorded, ...[...new Set(released)].filter((prefix) => prefix !== '' && !overlaps(prefix))].sort();
   }
 
-  /** The state as instances see it, in one request. */
+  /** Reads the state as instances see it, in a single request. */
   async readState(prefix: ByteText): Promise<StoredState> {
     const { entries, revision } = await this.#store.get([configurationKey(prefix), canaryKey(prefix)]);
     const [record, canary] = entries;
@@ -95,11 +98,11 @@ export class ReleaseReader {
     return { ...state, ...revisions, isDamaged: invalidKeys.length > 0 };
   }
 
-  /** The state, checked against the stored releases. A damaged configuration record is rebuilt from them. */
+  /** Reads the state and checks it against the stored releases, rebuilding a damaged configuration record from them. */
   async readStatus(prefix: ByteText): Promise<ReleaseStatus> {
     let state = await this.readState(prefix);
     const [last = 0] = await this.#listNumbers(prefix, state.revision);
-    // With a record that was deleted or reset, the next release would overwrite a stored one.
+    // If the record was deleted or reset, the next release would overwrite a stored release.
     if (last >= getNextRelease(state) || (state.kind === 'unreleased' && state.isDamaged)) {
       const rebuilt = { record: await this.#rebuildRecord(prefix, last, state.revision), isDamaged: true };
       state = state.kind === 'unreleased' ? { ...state, ...rebuilt, kind: 'stable' } : { ...state, ...rebuilt };
@@ -111,7 +114,7 @@ export class ReleaseReader {
     return { ...state, stable, isDamaged: state.isDamaged || stable === undefined || isCanaryLost };
   }
 
-  /** Everything that a publication is planned from. Throws a ReleaseError if the prefix cannot have releases. */
+  /** Reads everything needed to plan a publication. Throws a ReleaseError if the prefix cannot have releases. */
   async readConfiguration(prefix: ByteText): Promise<Configuration> {
     const status = await this.readStatus(prefix);
     const ancestors = status.recordRevision === 0 ? await this.#checkNesting(prefix) : [];
@@ -171,7 +174,10 @@ export class ReleaseReader {
     return (await this.readReports(state.prefix))(state);
   }
 
-  /** Reads the reports about all configurations under `prefix` once. Rejects if the user may read none of their keys. */
+  /**
+   * Reads the reports for all configurations under `prefix` in one pass. Rejects if the user may not read any report
+   * keys.
+   */
   async readReports(prefix: ByteText): Promise<(state: ReleaseState) => Subscriber[]> {
     const store = this.#store;
     const shared = await Promise.all(
@@ -228,7 +234,7 @@ export class ReleaseReader {
   /** Throws if another configuration contains this one or is nested in it. Returns the ancestors that it could check. */
   async #checkNesting(prefix: ByteText): Promise<ByteText[]> {
     const ancestors = listAncestors(prefix);
-    // One request each: a deep prefix has more ancestors than a transaction has operations.
+    // One request per ancestor: a deep prefix can have more ancestors than a transaction allows operations.
     const lookups = await Promise.all(
       ancestors.map((other) => readIfPermitted(this.#store, this.#store.get([configurationKey(other)]))),
     );

@@ -1,5 +1,5 @@
 /**
- * The stored records of releases. A configuration is all keys under a prefix, and a release is a numbered copy of their
+ * Stored release records. A configuration is the set of keys under a prefix, and a release is a numbered copy of their
  * values. Anyone may write to these keys, so each parser returns undefined for an invalid record.
  */
 import { type ByteText, decodeUtf8 } from '../byte-text.ts';
@@ -17,13 +17,13 @@ export interface ConfigurationRecord {
 /** Exists while a release is in canary. canary.ts interprets it. */
 export interface CanaryRecord {
   readonly release: number;
-  /** Selects the instances whose hash is at most this. */
+  /** Selects the instances whose hash is less than or equal to this value. */
   readonly upTo?: string;
-  /** Or the instances with all of these labels. The label `instance` is the name. */
+  /** Alternatively, selects the instances with all of these labels. The `instance` label matches the instance name. */
   readonly labels?: Readonly<Record<string, string>>;
 }
 
-/** Marks the name of a value whose key is not UTF-8, or itself starts with this marker. */
+/** Prefix for a base64-encoded name, used when a key is not UTF-8 or itself starts with this prefix. */
 export const BASE64_NAME = 'base64:';
 
 export type ReleasedValue = string | { readonly base64: string };
@@ -32,7 +32,7 @@ export interface ReleaseRecord {
   readonly message: string;
   /** The author, as claimed by the publishing client. */
   readonly by: string;
-  /** ISO 8601, by the clock of that client. */
+  /** ISO 8601, according to that client's clock. */
   readonly at: string;
   /** The stable release at the time; 0 for none. */
   readonly on: number;
@@ -40,13 +40,13 @@ export interface ReleaseRecord {
   readonly again?: number;
   /** `--name` of the `rosterctl apply` that started the canary; see applied.ts. */
   readonly applied?: string;
-  /** SHA-256 of the values that `apply` changed. Earlier consoles need them to promote the release. */
+  /** SHA-256 hashes of the values that `apply` changed. Older consoles need them to promote the release. */
   readonly hashes?: Readonly<Record<string, ReleasedValue>>;
   /** The size of the canary, such as `2 of 20`. */
   readonly canary?: string;
   /** Whether the canary was promoted (`everyone`) or aborted (`back`). */
   readonly ended?: 'everyone' | 'back';
-  /** During a canary: the values that it replaces, and null for the keys that it adds. Absent before 0.3.0. */
+  /** During a canary: the values that it replaces, with null for the keys that it adds. Absent before version 0.3.0. */
   readonly replaces?: Readonly<Record<string, ReleasedValue | null>>;
   /** All values of the configuration, by key relative to the prefix. */
   readonly values: Readonly<Record<string, ReleasedValue>>;

@@ -1,6 +1,7 @@
 /**
- * What instances report about releases. Each writes a {@link SubscriberReport} per configuration, so that permissions can
- * be limited to one team. For publishers of 0.2.0, applications and templates also report all configurations in one key.
+ * Reports that instances publish about releases. Each instance writes one {@link SubscriberReport} per configuration,
+ * so that permissions can be scoped to a team. For version 0.2.0 publishers, applications and templates also report all
+ * configurations in a single key.
  */
 import { isOptionalString, isRecordOf, isString, objectOf } from '../json.ts';
 import { isRejection, type Rejection, type ReleaseReport } from '../release-report.ts';
@@ -12,7 +13,7 @@ export { SUBSCRIBERS_PREFIX };
 export const PROGRAMS_PREFIX = '/_roster/programs/';
 
 export interface ApplicationReport extends ReleaseReport {
-  /** For selecting canaries, such as a zone. */
+  /** Labels for selecting canaries, such as a zone. */
   readonly labels: Readonly<Record<string, string>>;
 }
 
@@ -25,7 +26,7 @@ export interface SubscriberReport {
   readonly node: string;
   /** The service whose health checks cover the instance. */
   readonly service?: string | undefined;
-  /** Set if the instance has turned off rolling restarts. */
+  /** Set if the instance has disabled rolling restarts. */
   readonly restartsAtOnce?: boolean | undefined;
 }
 

@@ -36,8 +36,8 @@ export interface ParsedState {
 }
 
 /**
- * Interprets the values of a configuration's two records; undefined stands for a missing key. Damage always falls back
- * to the keys: an invalid record is skipped, and a canary counts only with a valid configuration record.
+ * Parses the values of a configuration's two records; undefined means that the key is missing. A damaged state always
+ * falls back to the keys: an invalid record is skipped, and a canary counts only with a valid configuration record.
  */
 export function parseState(
   prefix: ByteText,

@@ -1,4 +1,7 @@
-/** The operator's side: which applications and renderers subscribe to a configuration, and how its canary is doing. */
+/**
+ * Operator-side release logic: which applications and renderers subscribe to a configuration, and the status of its
+ * canary.
+ */
 import { type ByteText, decodeUtf8 } from '../byte-text.ts';
 import { append } from '../grouping.ts';
 import { isRecordOf, isString, objectOf } from '../json.ts';
@@ -10,13 +13,13 @@ import { type Instance, isCanary } from './canary.ts';
 import { PROGRAMS_PREFIX, parseSubscriberReport, SUBSCRIBERS_PREFIX } from './report.ts';
 import type { CanaryState, ReleaseState } from './state.ts';
 
-/** Their reports cover all configurations. */
+/** Reports under these prefixes cover all configurations. */
 export const SHARED_REPORT_PREFIXES = [PROGRAMS_PREFIX, PUBLISHED_PREFIX] as const;
 
 /** The process behind one report. */
 export interface Reporter {
   readonly key: ByteText;
-  /** The ID of the report's lease stands in where a report does not name its process. */
+  /** Falls back to the report's lease ID if the report does not name its process. */
   readonly process: string;
   readonly leaseId: bigint;
   readonly node?: string | undefined;
@@ -24,7 +27,7 @@ export interface Reporter {
   readonly restartsAtOnce?: boolean;
 }
 
-/** From an application, a renderer, or one of its templates. */
+/** A report from an application, a renderer, or one of a renderer's templates. */
 export interface InstanceReport extends Instance, ReleaseReport {
   readonly entry: Pick<Entry, 'key' | 'modRevision'>;
   readonly reporter: Reporter;
@@ -36,7 +39,7 @@ export interface Subscriber extends Instance {
   /** The release that it should run. */
   readonly due: number;
   readonly rejection: Rejection | undefined;
-  /** The report with the rejection, or else the latest one. */
+  /** The report that contains the rejection, or otherwise the latest report. */
   readonly entry: InstanceReport['entry'];
   readonly reporters: readonly Reporter[];
 }
@@ -85,7 +88,7 @@ function parseShared(path: string, text: string): Content | undefined {
   return { ...report, name, labels: labels as Instance['labels'] };
 }
 
-/** By the prefix of each configuration that they mention. */
+/** Groups reports by each configuration prefix that they mention. */
 export function groupReports(reports: Iterable<InstanceReport>): Map<string, InstanceReport[]> {
   const groups = new Map<string, InstanceReport[]>();
   for (const report of reports) {
@@ -94,7 +97,10 @@ export function groupReports(reports: Iterable<InstanceReport>): Map<string, Ins
   return groups;
 }
 
-/** Sorted by name. All templates of a renderer, and an application of the same name, count as one subscriber. */
+/**
+ * Returns subscribers sorted by name. All of a renderer's templates, plus any application with the same name, count as
+ * one subscriber.
+ */
 export function listSubscribers(state: ReleaseState, reports: Iterable<InstanceReport>): Subscriber[] {
   const prefix = decodeUtf8(state.prefix);
   if (prefix === undefined) return [];
@@ -113,7 +119,10 @@ export function listSubscribers(state: ReleaseState, reports: Iterable<InstanceR
 
 type Part = Omit<Subscriber, 'due'>;
 
-/** A subscriber runs a release once all its parts do. The newest rejection wins, so that a canary's is never hidden. */
+/**
+ * A subscriber runs a release once all its parts do. The newest rejection wins, so that a canary rejection is never
+ * hidden.
+ */
 function mergeParts(a: Part, b: Part): Part {
   const order =
     (a.rejection?.release ?? -1) - (b.rejection?.release ?? -1) || a.entry.modRevision - b.entry.modRevision;
@@ -127,11 +136,11 @@ export const isInSync = ({ runs, due, rejection }: Subscriber): boolean => runs 
 
 export type CanaryFailure =
   | { readonly kind: 'rejected'; readonly name: string; readonly why: string }
-  /** The other two may resolve with time. */
+  /** The remaining two failures may resolve over time. */
   | { readonly kind: 'no-instances' }
   | { readonly kind: 'pending'; readonly names: readonly string[] };
 
-/** Why the canary is not ready for promotion; undefined if all its instances run it. */
+/** Returns why the canary is not ready for promotion, or undefined if all its instances run it. */
 export function canaryFailure(
   { prefix, canary }: CanaryState,
   subscribers: readonly Subscriber[],

@@ -2,10 +2,10 @@
 import { type ByteText, decodeUtf8, encodeUtf8 } from '../byte-text.ts';
 import { BASE64_NAME, type ReleasedValue, type ReleaseRecord } from './release.ts';
 
-/** By full key. */
+/** Values by full key. */
 export type Values = ReadonlyMap<ByteText, ByteText>;
 
-/** Undefined stands for a missing key. */
+/** Undefined means that the key is missing. */
 export interface CanaryChange {
   readonly before: ByteText | undefined;
   readonly value: ByteText | undefined;
@@ -17,7 +17,7 @@ export function encodeValues(values: Values, prefix: ByteText): ReleaseRecord['v
   );
 }
 
-/** Sorted by key. Empty without a release. */
+/** Returns the values sorted by key, or an empty map if there is no release. */
 export function decodeValues(release: ReleaseRecord | undefined, prefix: ByteText): Values {
   const pairs = Object.entries(release?.values ?? {}).map(([name, value]) => {
     return [prefix + decodeName(name), decodeValue(value)] as const;
@@ -38,8 +38,8 @@ export function encodeReplaced(
 }
 
 /**
- * What a canary changes, sorted by key. A change applies only while its key has the value `before`, so a hotfix wins.
- * `stable` is needed only for records without `replaces`.
+ * Lists a canary's changes, sorted by key. A change applies only while its key has the value `before`, so a hotfix
+ * takes precedence. `stable` is needed only for records without `replaces`.
  */
 export function listCanaryChanges(
   canary: ReleaseRecord,

@@ -1,9 +1,9 @@
-/** Follows the instances across the polls of `--wait`, because a report that disappears confirms nothing. */
+/** Tracks instances across `--wait` polls, because a report that disappears is not a confirmation. */
 import type { Subscriber } from '../releases/subscribers.ts';
 import type { Tally } from './completion.ts';
 import { DEFAULT_POLICY } from './policy.ts';
 
-/** Longer than the delay of a report. */
+/** Longer than the reporting delay. */
 const REJECTION_MS = 3_000;
 
 export class Attendance {
@@ -11,10 +11,13 @@ export class Attendance {
   readonly lost = new Set<string>();
   #pending: readonly string[] = [];
   #rejection: { readonly instance: string | undefined; readonly sinceMs: number } = { instance: undefined, sinceMs: 0 };
-  /** By name: the processes of the instances that restart at once, and since when they have run the new release. */
+  /**
+   * By instance name: the processes of instances that restart immediately, and since when they have run the new
+   * release.
+   */
   readonly #restarted = new Map<string, { readonly processes: readonly string[]; readonly sinceMs: number }>();
 
-  /** Returns the name of an instance that has restarted at once and then exited. */
+  /** Returns the name of an instance that restarted immediately and then exited, if any. */
   observe({ pending, names }: Tally, subscribers: readonly Subscriber[], nowMs: number): string | undefined {
     for (const name of this.#pending) if (!names.has(name)) this.lost.add(name);
     for (const name of names) this.lost.delete(name);
@@ -32,14 +35,16 @@ export class Attendance {
     return [...this.#restarted].find(([, known]) => !known.processes.every((process) => processes.has(process)))?.[0];
   }
 
-  /** A paced instance withdraws a rejection a moment after it has succeeded, so only a lasting one counts. */
+  /**
+   * An instance that takes turns clears its rejection shortly after it succeeds, so only a persistent rejection counts.
+   */
   isLasting({ completion }: Tally, nowMs: number): boolean {
     const instance = completion.kind === 'rejected' ? completion.instance : undefined;
     if (instance !== this.#rejection.instance) this.#rejection = { instance, sinceMs: nowMs };
     return nowMs - this.#rejection.sinceMs >= REJECTION_MS;
   }
 
-  /** Whether the instances that restart at once have outlasted the time that a turn would have given them to fail. */
+  /** Whether the instances that restart immediately have survived for as long as a turn would have observed them. */
   areStable(nowMs: number): boolean {
     return [...this.#restarted.values()].every(({ sinceMs }) => nowMs - sinceMs >= DEFAULT_POLICY.minHealthyMs);
   }

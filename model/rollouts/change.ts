@@ -1,15 +1,15 @@
 /**
- * Identifies a state of the configuration by revisions alone. A hash would let any reader of the rollout records guess
+ * Identifies a configuration state by revisions alone. A hash would let anyone who can read the rollout records guess
  * the values.
  */
 import { encodeUtf8 } from '../byte-text.ts';
 import { isIntegerUpTo, isObject, isOptionalString, isRecordOf, isString } from '../json.ts';
 import { sha256 } from '../sha256.ts';
 
-/** The latest modification revision and the number of keys in a range. Every put and every deletion changes one of them. */
+/** The latest mod revision and the key count of a range. Every put or delete changes at least one of them. */
 export type Stamp = readonly [modRevision: number, count: number];
 
-/** By range: a prefix if it ends with a slash, and otherwise one key. */
+/** Keyed by range: a prefix if it ends with a slash, otherwise a single key. */
 export type Stamps = Readonly<Record<string, Stamp>>;
 
 export interface Change {
@@ -18,7 +18,7 @@ export interface Change {
   /** The revision at which the values were read. */
   readonly revision: number;
   readonly stamps: Stamps;
-  /** The release that the values of each prefix belong to. */
+  /** The release that each prefix's values belong to. */
   readonly releases: Readonly<Record<string, number>>;
   /** A digest of the inputs that are not in the store, such as templates. */
   readonly local?: string | undefined;
@@ -32,7 +32,7 @@ export function formatTrack(prefixes: readonly string[], isCanary: boolean): str
 
 export const isCanaryTrack = (track: string): boolean => track.endsWith(CANARY_SUFFIX);
 
-/** Whether `current` agrees with `stamps` on every range that both have. */
+/** Whether `current` matches `stamps` on every range that they have in common. */
 export function matchesStamps(stamps: Stamps, current: Stamps): boolean {
   return Object.entries(stamps).every(([range, stamp]) => (current[range] ?? stamp).join() === stamp.join());
 }
@@ -43,8 +43,8 @@ export function isSameChange(a: Change | undefined, b: Change | undefined): bool
 }
 
 /**
- * Whether a halt of `failed` also stops `change`. It stops the whole group, except for a later change to a range that the
- * failed instance does not read, such as a canary with the fix.
+ * Whether a halt of `failed` also stops `change`. A halt stops the whole group, except for a later change to a range
+ * that the failed instance does not read, such as a canary with the fix.
  */
 export function isStoppedBy(change: Change, failed: Change): boolean {
   const isLater = ([range, [modRevision]]: [string, Stamp]): boolean =>

@@ -1,10 +1,10 @@
-/** Decides for `--wait` whether a change has reached every instance that reports. It has no clock and does no I/O. */
+/** Decides for `--wait` whether a change has reached every reporting instance. Has no clock and does no I/O. */
 import { isInSync, type Subscriber } from '../releases/subscribers.ts';
 import { isCanaryTrack, matchesStamps, type Stamps } from './change.ts';
 import { type GroupProgress, listUnpaced, type ReportedHalt } from './progress.ts';
 import type { Member } from './records.ts';
 
-/** Reports that are older than the change count only after this time, in which instances replace them. */
+/** Reports that predate the change count only after this delay, which gives instances time to replace them. */
 export const REPORT_DELAY_MS = 5_000;
 
 export interface Observation {
@@ -14,9 +14,9 @@ export interface Observation {
   readonly stamps: Stamps;
   /** If the change is a canary, only its instances are awaited. */
   readonly canary: number | undefined;
-  /** Whether the keys differ from the release, so that its number proves nothing. */
+  /** Whether the keys differ from the release, in which case the release number is inconclusive. */
   readonly hasDrift: boolean;
-  /** The store's revision after the change, and the time since. */
+  /** The store revision after the change. `elapsedMs` is the time since the change. */
   readonly revision: number;
   readonly elapsedMs: number;
 }
@@ -25,19 +25,19 @@ export type Completion =
   | { readonly kind: 'complete' | 'pending' | 'no-instances' }
   | { readonly kind: 'halted'; readonly group: GroupProgress; readonly halt: ReportedHalt }
   | { readonly kind: 'rejected'; readonly instance: string; readonly why: string }
-  /** Every other instance is updated. */
+  /** All other instances are updated. */
   | { readonly kind: 'unhealthy' | 'unconfirmable' };
 
 export interface Tally {
   readonly completion: Completion;
-  /** These two count processes. */
+  /** `total` and `updated` count processes. */
   readonly total: number;
   readonly updated: number;
   /** The names of all awaited instances. */
   readonly names: ReadonlySet<string>;
   /** The names of the instances that are not known to run the new values. */
   readonly pending: readonly string[];
-  /** The number of instances that take no turns. */
+  /** The number of instances that do not take turns. */
   readonly unpaced: number;
 }
 
@@ -100,7 +100,7 @@ export function tallyRollout(observation: Observation): Tally {
   };
 }
 
-/** A rejection by one of `stuck` does not stop the others. */
+/** A rejection by an instance in `stuck` does not stop the other instances. */
 function findFailure(
   { groups, subscribers, canary, revision, elapsedMs }: Observation,
   stuck: ReadonlySet<string>,
@@ -114,7 +114,7 @@ function findFailure(
     const halt = halts.find((each) => each.record !== undefined || counts(each.revision));
     if (halt !== undefined) return { kind: 'halted', group, halt };
   }
-  // The member record of a paced instance tells whether its failure matters.
+  // For an instance that takes turns, its member record determines whether its failure matters.
   const busy = new Set(
     groups.flatMap(({ members }) => members.filter(({ state }) => state !== 'current').map(({ instance }) => instance)),
   );

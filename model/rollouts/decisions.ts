@@ -1,15 +1,18 @@
-/** What an instance does about its group: when it restarts, what it starts with, and what it records. All are pure. */
+/**
+ * Pure functions that decide how an instance acts within its group: when it restarts, what it starts with, and what it
+ * records.
+ */
 import { type Change, isCanaryTrack, isSameChange, isStoppedBy } from './change.ts';
 import { holdsTurn, type InstanceState, isStable, type Values } from './instance.ts';
 import { countAllowedTurns, type RolloutPolicy, YIELD_MS } from './policy.ts';
 import type { Baseline, Halt, MemberState } from './records.ts';
 
 export interface StoredHalt extends Halt {
-  /** The revision at which it was written. */
+  /** The revision at which the halt was written. */
   readonly revision: number;
 }
 
-/** The group at one revision. The counts exclude the instance that has read them. */
+/** The group at one revision. The counts exclude the instance that read them. */
 export interface Group {
   readonly members: number;
   readonly unhealthy: number;
@@ -23,13 +26,16 @@ export function findHalt({ halts }: Pick<Group, 'halts'>, change: Change | undef
   return change && halts.find((halt) => isStoppedBy(change, halt.change));
 }
 
-/** A halt, and the ID of the values that it keeps this instance from. */
+/** A halt, and the ID of the values that it blocks this instance from applying. */
 export interface Stoppage {
   readonly halt: Halt;
   readonly valuesId: string;
 }
 
-/** A stoppage ends only with a resume or with other values. `resumed` is undefined if the instance cannot see resumes. */
+/**
+ * A blocking halt ends only on a resume or when the values change. `resumed` is undefined if the instance cannot see
+ * resumes.
+ */
 export function trackStoppage(
   known: Stoppage | undefined,
   { wanted, target, failure }: InstanceState<Values>,
@@ -50,7 +56,7 @@ export type Move =
   | { readonly kind: 'cure' }
   /** Restart again within the turn that the instance holds. */
   | { readonly kind: 'continue' }
-  /** Join the queue, and ask {@link decideTurn} at its head. */
+  /** Join the queue, and call {@link decideTurn} on reaching its head. */
   | { readonly kind: 'queue' };
 
 const STAY: Move = { kind: 'stay' };
@@ -65,12 +71,12 @@ export function decideMove(state: InstanceState<Values>, group: Group, nowMs: nu
     return health.kind !== 'healthy' || group.turns === 0 || isTested(state, group) ? { kind: 'continue' } : STAY;
   }
   if (health.kind === 'healthy') return { kind: 'queue' };
-  // The same cure has already failed.
+  // A restart with these values has already failed to cure the instance.
   if (failure !== undefined) return STAY;
   if (group.members === 0)
     return health.kind === 'unknown' && phase.kind !== 'curing' ? { kind: 'queue' } : { kind: 'cure' };
   if (health.kind === 'unhealthy' || phase.kind === 'curing') return { kind: 'cure' };
-  // A program that is still starting is not unhealthy yet, and must not spread a change that it has just avoided.
+  // An application that is still starting is not yet unhealthy, and must not spread a change that it has just avoided.
   if (state.isFirstWanted || state.startedMs === undefined) return STAY;
   const untilMs = state.startedMs + YIELD_MS;
   return nowMs < untilMs ? { kind: 'stay', untilMs } : { kind: 'cure' };
@@ -78,7 +84,7 @@ export function decideMove(state: InstanceState<Values>, group: Group, nowMs: nu
 
 export type TurnDecision = { readonly kind: 'take' } | { readonly kind: 'wait'; readonly untilMs?: number };
 
-/** For the instance at the head of the queue. */
+/** Decides whether the instance at the head of the queue may take a turn. */
 export function decideTurn(
   state: InstanceState<Values>,
   group: Group,
@@ -93,7 +99,7 @@ export function decideTurn(
 
 function isTested({ wanted, target }: InstanceState<Values>, { baselines }: Group): boolean {
   const baseline = wanted.change && baselines.get(wanted.change.track);
-  // If the stamps do not explain the difference, the cause is local, and other instances prove nothing about it.
+  // If the stamps do not explain the difference, the cause is local, so results from other instances do not apply.
   return (
     baseline?.isTested === true &&
     isSameChange(baseline.change, wanted.change) &&
@@ -109,7 +115,7 @@ export function decideBaseline(state: InstanceState<Values>, group: Group): Base
   const stored = group.baselines.get(change.track);
   const isStored = isSameChange(stored?.change, change);
   if (hasPassed) return isStored && stored?.isTested ? undefined : { change, isTested: true };
-  // A release number can arrive after its keys, and is all that finds the values once their history is compacted.
+  // A release number can arrive after its keys, and is the only way to find the values once their history is compacted.
   if (stored !== undefined && isStored && hasLaterReleases(change, stored.change)) return { ...stored, change };
   if (isStored || phase.kind === 'restarting' || phase.kind === 'curing') return undefined;
   if (stored === undefined) return isCanaryTrack(change.track) ? undefined : { change, isTested: false };
@@ -124,12 +130,12 @@ function hasLaterReleases({ releases }: Change, { releases: stored }: Change): b
 }
 
 export type Start =
-  /** `isFirst`: no instance is running, so the baseline no longer describes the group. */
+  /** `isFirst` is true if no instance is running, so the baseline no longer describes the group. */
   | { readonly kind: 'newest'; readonly isFirst: boolean }
-  /** Without `change`, only the instance's own snapshot is left. */
+  /** Without `change`, the only fallback is the instance's own snapshot. */
   | { readonly kind: 'baseline'; readonly change: Change | undefined };
 
-/** `stableTrack` is the track of the instance when it is not a canary. */
+/** `stableTrack` is the instance's track when it is not a canary. */
 export function decideStart(newest: Change, stableTrack: string, group: Group): Start {
   const change = group.baselines.get(stableTrack)?.change;
   if (findHalt(group, newest)) return { kind: 'baseline', change };

@@ -1,4 +1,4 @@
-/** Decides which stored halts are over. Instances remove those, but none may be running. */
+/** Determines which stored halts have ended. Instances delete ended halts, but there may be no instance running. */
 import { type ByteText, encodeUtf8 } from '../byte-text.ts';
 import type { Entry } from '../store.ts';
 import { type Change, matchesStamps, type Stamps } from './change.ts';
@@ -8,7 +8,7 @@ import { formatResumeKey, parseResumed } from './records.ts';
 export interface RangeSource {
   /** The current stamps. Omits the ranges that cannot be read. */
   readStamps(ranges: readonly string[]): Promise<Stamps>;
-  /** Revision 0 is the current one. Resolves with undefined if the store no longer has the revision. */
+  /** Revision 0 means the current revision. Resolves with undefined if the store no longer has the revision. */
   readRange(range: string, revision: number): Promise<readonly Pick<Entry, 'key' | 'value'>[] | undefined>;
 }
 
@@ -28,7 +28,7 @@ export async function withoutEndedHalts(source: HaltSource, group: GroupProgress
   return { ...group, halts };
 }
 
-/** Writing the same values again does not count, unless that history is lost. */
+/** Rewriting the same values does not count, unless the history needed to compare them is gone. */
 export async function hasNewerValues(source: RangeSource, { stamps, revision }: Change): Promise<boolean> {
   for (const [range, stamp] of Object.entries(await source.readStamps(Object.keys(stamps)))) {
     if (matchesStamps({ [range]: stamp }, stamps)) continue;

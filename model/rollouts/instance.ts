@@ -1,6 +1,6 @@
 /**
- * One instance's part in a rollout, as a pure state machine. decisions.ts adds what the instance does about its group, and
- * client/rollout runs both.
+ * One instance's role in a rollout, as a pure state machine. decisions.ts adds the decisions that involve its group,
+ * and client/rollout runs both.
  *
  *     starting --stable--> running --turn--> restarting --stable--> probation --turn--> restarting ...
  *                             |                  | exit, unhealthy,     | exit
@@ -12,21 +12,21 @@
  *
  * Invariants:
  *
- * 1. A healthy program is stopped for a change only with a turn. The instance keeps the turn until it is stable, whether
- *    with the new values or with the previous ones, so neither a failure nor a newer change frees a turn early.
- * 2. A failure that halts the rollout stays `pending` until the store has the halt, and the turn is kept until then.
- * 3. An instance does not retry the values that it failed with until their halt is gone.
- * 4. `previous` always names values that the instance ran before the rollout, never those of an unfinished turn.
- * 5. An instance that was unhealthy before its restart halts nothing.
+ * 1. A healthy application is stopped for a change only during a turn. The instance keeps the turn until it is stable
+ *    on either the new or the previous values, so neither a failure nor a newer change frees a turn early.
+ * 2. A failure that halts the rollout stays `pending` until the halt is stored, and the turn is kept until then.
+ * 3. An instance does not retry values that failed until their halt is gone.
+ * 4. `previous` always refers to values that the instance ran before the rollout, never those of an unfinished turn.
+ * 5. An instance that was unhealthy before its restart never halts the rollout.
  */
 import type { Change } from './change.ts';
 import { PROBATION_MS, RETRY_DELAY_MS, type RolloutPolicy } from './policy.ts';
 
-/** What a program runs with. */
+/** The values that an application runs with. */
 export interface Values {
-  /** Equal if and only if a switch between them needs no restart. Never leaves the process. */
+  /** Equal if and only if switching between the values needs no restart. Never leaves the process. */
   readonly id: string;
-  /** Undefined unless they are known to be the store's values at some revision. */
+  /** Undefined unless these are known to be the store's values at some revision. */
   readonly change: Change | undefined;
 }
 
@@ -34,25 +34,25 @@ export type Phase<V> =
   /** The first run. With `isFallback`, it uses the group's baseline instead of the newest values. */
   | { readonly kind: 'starting'; readonly isFallback: boolean }
   | { readonly kind: 'running' }
-  /** Holds a turn, and moves to new values. */
+  /** Holds a turn while moving to new values. */
   | { readonly kind: 'restarting'; readonly previous: V; readonly isAlone: boolean }
   /** Has completed its turn, but can still halt the rollout. */
   | { readonly kind: 'probation'; readonly previous: V; readonly isAlone: boolean }
-  /** Holds a turn, and returns to the previous values. */
+  /** Holds a turn while reverting to the previous values. */
   | { readonly kind: 'recovering' }
-  /** Was unhealthy, and moves to new values without a turn. */
+  /** Was unhealthy, and is moving to new values without a turn. */
   | { readonly kind: 'curing'; readonly previous: V };
 
 export interface Failure<V> {
   readonly values: V;
   readonly previous: V;
-  /** Continues a sentence that starts with the instance's name. */
+  /** A phrase that follows the instance name in a message. */
   readonly reason: string;
   readonly halt: 'pending' | 'recorded' | 'none';
 }
 
 export type Health =
-  /** The program has not been healthy since it was started, or has yet to be started. */
+  /** The application has not been healthy since it started, or has not started yet. */
   | { readonly kind: 'unknown' }
   | { readonly kind: 'healthy'; readonly sinceMs: number; readonly isStable: boolean }
   | { readonly kind: 'unhealthy' };
@@ -61,39 +61,42 @@ export interface InstanceState<V> {
   readonly phase: Phase<V>;
   /** The newest valid values. */
   readonly wanted: V;
-  /** The instance asks for `wanted` from this time on. */
+  /** The time from which the instance tries to move to `wanted`. */
   readonly wantedSinceMs: number;
-  /** Whether `wanted` is still what the instance found when it started. */
+  /** Whether `wanted` is unchanged since the instance started. */
   readonly isFirstWanted: boolean;
-  /** The values that the program runs, or must be started with. */
+  /** The values that the application is running with, or must be started with. */
   readonly target: V;
-  /** When the program was started with `target`; undefined until then. */
+  /** When the application was started with `target`; undefined until then. */
   readonly startedMs: number | undefined;
   readonly health: Health;
   readonly failure: Failure<V> | undefined;
-  /** Whether a restart with `target` has succeeded, and the group has yet to learn of it. */
+  /** Whether a restart with `target` has succeeded but has not been reported to the group yet. */
   readonly hasPassed: boolean;
 }
 
 export interface Exit {
-  /** Continues a sentence that starts with the instance's name. */
+  /** A phrase that follows the instance name in a message. */
   readonly reason: string;
   readonly isClean: boolean;
   /** Whether other instances are still moving to the same change, or have failed with it. */
   readonly isRollingOut: boolean;
-  /** Whether a halt stops the wanted values. */
+  /** Whether a halt blocks the wanted values. */
   readonly isHalted: boolean;
 }
 
 export type InstanceEvent<V> =
   | { readonly kind: 'offer'; readonly values: V }
-  /** Moves to `wanted`: with a turn, because the instance is unhealthy, or because it cannot coordinate. */
+  /**
+   * `turn`, `cure` and `bypass` move to `wanted`: with a turn, because the instance is unhealthy, or because it cannot
+   * coordinate, respectively.
+   */
   | { readonly kind: 'turn'; readonly isAlone: boolean }
   | { readonly kind: 'cure' }
   | { readonly kind: 'bypass' }
   | { readonly kind: 'started' }
   | { readonly kind: 'health'; readonly isHealthy: boolean }
-  /** Follows a change to unhealthy, once it is known whether the rollout still lasts. */
+  /** Follows a transition to unhealthy, once it is known whether the rollout is still in progress. */
   | ({ readonly kind: 'degraded' } & Pick<Exit, 'isRollingOut'>)
   | ({ readonly kind: 'exited' } & Exit)
   | { readonly kind: 'tick' }
@@ -118,7 +121,7 @@ export function createInstance<V extends Values>(wanted: V, target: V, nowMs: nu
   };
 }
 
-/** The program must be started or restarted with `target` whenever the result has no `startedMs`. */
+/** The application must be started or restarted with `target` whenever the result has no `startedMs`. */
 export function step<V extends Values>(
   state: InstanceState<V>,
   event: InstanceEvent<V>,
@@ -187,7 +190,7 @@ function offer<V extends Values>(state: InstanceState<V>, values: V, nowMs: numb
   return { ...state, wanted: values, wantedSinceMs: nowMs, isFirstWanted: false, target, failure, hasPassed: false };
 }
 
-/** Any other failure concerns only the wanted values. */
+/** Keeps only a pending failure. Any other failure applies only to the wanted values. */
 function keepPending<V>({ failure }: InstanceState<V>): Failure<V> | undefined {
   return failure?.halt === 'pending' ? failure : undefined;
 }
@@ -207,7 +210,7 @@ function findPrevious<V extends Values>({ phase, target }: InstanceState<V>): V 
 
 function fail<V extends Values>(state: InstanceState<V>, previous: V, cause: string): InstanceState<V> {
   const { target: values } = state;
-  // The instance was already returning to these values, so it has no others to try.
+  // The instance was already reverting to these values, so it has nothing else to try.
   if (previous.id === values.id) return giveUp(state);
   const failure: Failure<V> = { values, previous, reason: `${cause} ${RETURNED}`, halt: 'pending' };
   return { ...moveTo(state, previous, { kind: 'recovering' }), failure };
@@ -217,7 +220,7 @@ function isBlamed(state: InstanceState<Values>, event: { readonly isRollingOut: 
   return event.isRollingOut || nowMs - (state.startedMs ?? nowMs) < PROBATION_MS;
 }
 
-/** Returns undefined if the exit says nothing about a change. */
+/** Returns undefined if the exit cannot be attributed to a change. */
 function blame<V extends Values>(state: InstanceState<V>, exit: Exit, nowMs: number): InstanceState<V> | undefined {
   const { phase, target } = state;
   if (!('previous' in phase) || phase.previous.id === target.id) return undefined;
@@ -229,12 +232,15 @@ function blame<V extends Values>(state: InstanceState<V>, exit: Exit, nowMs: num
       ? undefined
       : { ...returned, failure: returned.failure ?? (target.id === state.wanted.id ? failure : undefined) };
   }
-  // Without a group to protect, a clean exit is a job that has finished.
+  // With no group to protect, a clean exit just means that the job has finished.
   if (exit.isClean && phase.isAlone) return undefined;
   return phase.kind === 'restarting' || isBlamed(state, exit, nowMs) ? fail(state, previous, exit.reason) : undefined;
 }
 
-/** Newer values may cure a crash, as after a password rotation. Any other exit is left to the program's supervisor. */
+/**
+ * Newer values may fix a crash, for example after a password rotation. Any other exit is left to the application's
+ * supervisor.
+ */
 function revive<V extends Values>(state: InstanceState<V>, { isClean, isHalted }: Exit): InstanceState<V> {
   const { phase, target, wanted, failure } = state;
   if (isClean || wanted.id === target.id || wanted.id === failure?.values.id) return giveUp(state);

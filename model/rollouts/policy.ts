@@ -13,14 +13,14 @@ export interface RolloutPolicy {
 
 export const DEFAULT_POLICY: RolloutPolicy = {
   maxParallel: { amount: 25, unit: 'percent' },
-  // nginx avoids a server for 10 s after it has refused a connection.
+  // nginx skips a server for 10 s after the server refuses a connection.
   minHealthyMs: 15_000,
   healthyDeadlineMs: 300_000,
 };
 
 /** A failure this soon after a start is blamed on the new values, even if the rollout has ended. */
 export const PROBATION_MS = 30_000;
-/** Limit on the time for which healthy instances give way to unhealthy ones. */
+/** Maximum time that healthy instances yield to unhealthy instances. */
 export const YIELD_MS = 30_000;
 /** After a resume, the instance that failed lets the others join the queue first. */
 export const RETRY_DELAY_MS = 3_000;

@@ -1,4 +1,4 @@
-/** The operator's side: how far each group under a configuration has come, and what has halted it. */
+/** Operator-side rollout logic: the progress of each group under a configuration, and what has halted it. */
 import { type ByteText, decodeUtf8 } from '../byte-text.ts';
 import type { Subscriber } from '../releases/subscribers.ts';
 import type { Entry } from '../store.ts';
@@ -16,7 +16,7 @@ import {
 
 export interface ReportedHalt {
   readonly instance: string;
-  /** Continues a sentence that starts with the instance's name. */
+  /** A phrase that follows the instance name in a message. */
   readonly reason: string;
   readonly revision: number;
   /** Undefined if the group belongs to another prefix, whose publishers can resume it. */
@@ -24,16 +24,16 @@ export interface ReportedHalt {
 }
 
 export interface MemberRecord extends Member {
-  /** Tells the processes of one instance name apart. */
+  /** Distinguishes processes that share an instance name. */
   readonly keyName: string;
 }
 
 export interface GroupProgress extends GroupName {
-  /** One for each process, sorted by name. */
+  /** One per process, sorted by name. */
   readonly members: readonly Member[];
-  /** Includes the copies that members keep under their other prefixes, which have other stamps. */
+  /** Includes the copies that members keep under their other prefixes, which have different stamps. */
   readonly records: readonly MemberRecord[];
-  /** The restarts in progress. */
+  /** The number of restarts in progress. */
   readonly turns: number;
   readonly halts: readonly ReportedHalt[];
 }
@@ -51,7 +51,7 @@ type Stored = Pick<Entry, 'key' | 'value' | 'modRevision'>;
 
 const toText = (bytes: ByteText): string => decodeUtf8(bytes) ?? '';
 
-/** Skips entries that are no valid rollout records. The halts include resumed ones; see {@link withoutResumed}. */
+/** Skips entries that are not valid rollout records. The result includes resumed halts; see {@link withoutResumed}. */
 export function summarizeRollouts(entries: Iterable<Stored>): GroupProgress[] {
   const groups = new Map<string, Collected>();
   const find = ({ prefix, group }: GroupName): Collected => {
@@ -76,7 +76,7 @@ export function summarizeRollouts(entries: Iterable<Stored>): GroupProgress[] {
     if (section === 'members' || section === 'readers') {
       const member = parseMember(toText(value));
       if (member === undefined) continue;
-      // Anyone who reads a shared prefix can write a copy, so only a key's own place identifies its group.
+      // Any reader of a shared prefix can write a copy, so only a key's own location reliably identifies its group.
       const group = find(section === 'members' ? place : member);
       group.records.push({ ...member, keyName: name });
       group.hasOwnMembers ||= section === 'members';
@@ -107,12 +107,12 @@ function toProgress({ prefix, group, members, records, halts, held, alive, hasOw
   };
 }
 
-/** Instances remove a resumed halt, but none may be running. */
+/** Omits resumed halts. Instances delete these, but there may be no instance running. */
 export function withoutResumed(group: GroupProgress, resumed: readonly string[]): GroupProgress {
   return { ...group, halts: group.halts.filter(({ record }) => record === undefined || !resumed.includes(record.id)) };
 }
 
-/** Instances that are starting or unhealthy are no reason to call a rollout unfinished. */
+/** Instances that are starting or unhealthy do not make a rollout unfinished. */
 export function isRollingOut({ members, turns }: GroupProgress): boolean {
   return turns > 0 || members.some(({ state }) => state === 'waiting' || state === 'restarting');
 }
@@ -120,13 +120,16 @@ export function isRollingOut({ members, turns }: GroupProgress): boolean {
 export const countUpdated = ({ members }: GroupProgress): number =>
   members.filter(({ state }) => state === 'current').length;
 
-/** The subscribers that take no turns. */
+/** Lists the subscribers that do not take turns. */
 export function listUnpaced(subscribers: readonly Subscriber[], groups: readonly GroupProgress[]): Subscriber[] {
   const paced = new Set(groups.flatMap(({ members }) => members.map(({ instance }) => instance)));
   return subscribers.filter(({ name }) => !paced.has(name));
 }
 
-/** The subscribers that are known to restart at once: they say so, or their service has a group that they are not in. */
+/**
+ * Lists the subscribers known to restart immediately: they either report this, or are missing from their service's
+ * group.
+ */
 export function listUncoordinated(subscribers: readonly Subscriber[], groups: readonly GroupProgress[]): Subscriber[] {
   const names = new Set(groups.filter(({ members }) => members.length > 0).map(({ group }) => group));
   return listUnpaced(subscribers, groups).filter(({ reporters }) =>

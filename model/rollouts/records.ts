@@ -1,8 +1,9 @@
 /**
- * The stored records of a rollout group. They hold no configuration values.
+ * The stored records of a rollout group. They contain no configuration values.
  *
- * They live among the subscriber reports of the group's prefix, the only place where 0.3.0's presets let an instance
- * write. Each one is therefore also a valid report, which 0.3.0 attributes to a prefix that no configuration has.
+ * They are stored among the subscriber reports for the group's prefix, the only place where the version 0.3.0 presets
+ * let an instance write. Each record is therefore also a valid report, which version 0.3.0 attributes to a prefix that
+ * no configuration uses.
  */
 import { isIntegerUpTo, isObject, isOneOf, isOptionalString, isString, isStringList, objectOf } from '../json.ts';
 import { RELEASES_PREFIX } from '../releases/prefixes.ts';
@@ -16,7 +17,7 @@ export interface GroupName {
   readonly group: string;
 }
 
-/** The directories of a group. Those marked as leased lose an instance's key when the instance disappears. */
+/** A group's directories. In those marked as leased, an instance's key expires when the instance disappears. */
 export const SECTIONS = {
   /** Leased: a {@link Member} for each instance. */
   members: 'members/',
@@ -24,7 +25,7 @@ export const SECTIONS = {
   readers: 'readers/',
   /** Leased: a marker for each member that is starting or unhealthy. */
   unhealthy: 'unhealthy/',
-  /** Leased: a {@link Turn} for each waiting instance, in the order of creation. */
+  /** Leased: a {@link Turn} for each waiting instance, in creation order. */
   queue: 'queue/',
   /** A {@link Turn} for each restart in progress. */
   held: 'turns/held/',
@@ -62,7 +63,7 @@ export function parseRecordKey(key: string): RecordKey | undefined {
   return { prefix: key.slice(SUBSCRIBERS_PREFIX.length, end), group: decodeName(group), section, name };
 }
 
-/** Publishers cannot write among the reports, so they list the halts that they have resumed next to the releases. */
+/** Publishers cannot write under the reports prefix, so they list resumed halts next to the releases. */
 export const formatResumeKey = (prefix: string): string => RELEASES_PREFIX + prefix + RESUME_NAME;
 
 export const formatResumed = (ids: readonly string[]): string => JSON.stringify({ halts: ids });
@@ -77,19 +78,19 @@ export interface Turn {
   readonly id: string;
   readonly instance: string;
   readonly change: Change;
-  /** What the instance ran before. */
+  /** The change that the instance ran previously. */
   readonly previous?: Change | undefined;
 }
 
 export interface Halt extends Turn {
-  /** Continues a sentence that starts with the instance's name. */
+  /** A phrase that follows the instance name in a message. */
   readonly reason: string;
 }
 
-/** The latest values that an instance of the track has been healthy with. */
+/** The latest values with which an instance on the track has been healthy. */
 export interface Baseline {
   readonly change: Change;
-  /** Whether an instance has restarted with them, which lets the others restart in parallel. */
+  /** Whether an instance has restarted with these values, which lets the other instances restart in parallel. */
   readonly isTested: boolean;
 }
 
@@ -99,13 +100,13 @@ export type MemberState = (typeof MEMBER_STATES)[number];
 export interface Member extends GroupName {
   readonly instance: string;
   readonly state: MemberState;
-  /** The state of this prefix that the instance has read last, which it runs if it is `current`. */
+  /** The state of this prefix that the instance last read. The instance is running it if it is `current`. */
   readonly stamps: Stamps;
   /** The release that this state belongs to. */
   readonly release?: number | undefined;
-  /** Why it is `unhealthy`. */
+  /** Why the instance is `unhealthy`. */
   readonly reason?: string | undefined;
-  /** What stops it if it is `halted`. `revision` is that of the halt's record. */
+  /** The halt that blocks the instance if it is `halted`. `revision` is the revision of the halt record. */
   readonly halt?: (Pick<Halt, 'instance' | 'reason'> & { readonly revision: number }) | undefined;
 }
 

@@ -15,7 +15,7 @@ import {
   stripProfile,
 } from './schema.ts';
 
-/** In a schema: the prefixes of lower layers, whose keys count for `required`. */
+/** Schema keyword that lists the prefixes of lower layers, whose keys count toward `required`. */
 export const LAYERS_KEYWORD = 'x-layers';
 const LAYERS_MAX = 100;
 
@@ -30,7 +30,7 @@ export interface Folder {
 export interface SchemaSubject {
   readonly prefix: ByteText;
   readonly text: ByteText;
-  /** Leads from the schema's prefix to the folder. */
+  /** The path from the schema's prefix to the directory. */
   readonly names: readonly string[];
   readonly folder: Folder;
 }
@@ -40,7 +40,7 @@ export interface ReleaseMisfit {
   readonly rule: string;
 }
 
-/** The prefixes of the schemas that can apply to keys under `prefix`, as far as the user may read them. */
+/** Lists the prefixes of the schemas that can apply to keys under `prefix`, limited to those that the user may read. */
 export async function listSchemaPrefixes(store: Store, prefix: ByteText): Promise<Set<ByteText>> {
   const reads = [...new Set([prefix, stripProfile(prefix)])].flatMap((each) => [
     listEntries(store, formatSchemaKey(each), { keysOnly: true }),
@@ -52,7 +52,7 @@ export async function listSchemaPrefixes(store: Store, prefix: ByteText): Promis
   );
 }
 
-/** `check` returns the broken rule. Lower layers are read only if the release is invalid without them. */
+/** `check` returns the violated rule. Lower layers are read only if the release is invalid without them. */
 export async function findReleaseMisfit(
   store: Store,
   prefix: ByteText,
@@ -89,7 +89,7 @@ export async function findReleaseMisfit(
   return undefined;
 }
 
-/** A profile lies over its application. */
+/** Overlays a profile's values on its application's values. */
 async function mergeProfile(store: Store, prefix: ByteText, values: Values): Promise<Values> {
   const base = stripProfile(prefix);
   if (base === prefix) return values;
@@ -102,7 +102,7 @@ async function mergeProfile(store: Store, prefix: ByteText, values: Values): Pro
   return new Map([...kept, ...values]);
 }
 
-/** The paths of their keys. */
+/** Returns the key paths in the schema's lower layers. */
 async function readLayers(store: Store, { text, names }: SchemaSubject): Promise<string[][]> {
   const declared = objectOf(decodeUtf8(text) ?? '')[LAYERS_KEYWORD];
   const layers = (isStringList(declared) ? (declared as string[]) : []).slice(0, LAYERS_MAX);

@@ -1,4 +1,4 @@
-/** Where the schemas of prefixes are stored, and which one applies to a key. */
+/** Where per-prefix schemas are stored, and which schema applies to a key. */
 
 import { parseKey } from '../config/key-path.ts';
 import { ENCRYPTED } from '../config/sealed-text.ts';
@@ -10,10 +10,10 @@ import { ownPrefixAt } from '../prefixes.ts';
 export const SCHEMAS_PREFIX = '/_roster/schemas/';
 export const SCHEMA_BYTES_MAX = 64 * 1024;
 export const SCHEMAS_MAX = 1_000;
-/** Bounds the search for the schema of a key. */
+/** Bounds the search for a key's schema. */
 const PREFIX_BYTES_MAX = 1_024;
 
-/** What the JSON Schema checker needs to know about keys and values. */
+/** Key and value syntax for the JSON Schema checker. */
 export const KEY_SYNTAX = {
   parseKey(key: string, isValueEmpty: boolean): { names: string[]; marker: Marker | undefined } {
     const { steps, marker } = parseKey(key, isValueEmpty);
@@ -29,7 +29,10 @@ interface PrefixSet {
 
 export const formatSchemaKey = (prefix: string): string => SCHEMAS_PREFIX + prefix;
 
-/** The prefix that the schema at `key` applies to. Undefined for an invalid one, which etcd and older members accept. */
+/**
+ * Returns the prefix that the schema at `key` applies to. Returns undefined for an invalid prefix, which etcd and older
+ * members accept.
+ */
 export function readSchemaKey(key: string): string | undefined {
   const prefix = key.slice(SCHEMAS_PREFIX.length);
   return key.startsWith(SCHEMAS_PREFIX) && validateSchemaPrefix(prefix) === undefined ? prefix : undefined;
@@ -44,19 +47,22 @@ export function validateSchemaPrefix(prefix: string): string | undefined {
   return undefined;
 }
 
-/** `/config/web,prod/port` overrides `/config/web/port`, also under a label. Other keys stay as they are. */
+/**
+ * Removes the profile from a key: `/config/web,prod/port` overrides `/config/web/port`, including under a label. Other
+ * keys are unchanged.
+ */
 export const stripProfile = (key: string): string =>
   key.includes(',') ? key.replace(/^(\/config\/(?:[^/,]+\/)?[^/,]+),[^/]*\//, '$1/') : key;
 
-/** The prefixes of the schemas that give the values of these layers their types, in the same order. */
+/** Lists the prefixes of the schemas that define the value types for these layers, in the same order. */
 export const listSchemaLayers = (layers: readonly string[]): string[] =>
   [...new Set(layers.flatMap((layer) => [stripProfile(layer), layer]))].map(formatSchemaKey);
 
-/** The rest of a key after the prefix of its schema. */
+/** Returns the part of a key after its schema's prefix. */
 export const sliceSchemaName = (key: string, prefix: string): string =>
   (key.startsWith(prefix) ? key : stripProfile(key)).slice(prefix.length);
 
-/** Only the schema with the longest matching prefix applies, which for a profile may be that of its application. */
+/** Only the schema with the longest matching prefix applies. For a profile, that may be its application's schema. */
 export function findSchemaPrefix(key: string, prefixes: PrefixSet): string | undefined {
   const hasProfile = stripProfile(key) !== key;
   for (let at = key.lastIndexOf('/', PREFIX_BYTES_MAX - 1); at >= 0; at = key.lastIndexOf('/', at - 1)) {
@@ -68,7 +74,7 @@ export function findSchemaPrefix(key: string, prefixes: PrefixSet): string | und
   return undefined;
 }
 
-/** Groups pairs by the prefix of their schema, and omits those that have none. */
+/** Groups key-value pairs by schema prefix, omitting those without a schema. */
 export function groupBySchema<P extends { readonly key: string }>(
   pairs: readonly P[],
   prefixes: PrefixSet,

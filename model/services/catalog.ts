@@ -12,7 +12,7 @@ export function mergeRecords(records: Iterable<InstanceRecord>): InstanceRecord[
   return [...merged.values()];
 }
 
-/** Whether outputs hand out the instance. Those that need a port, TCP or a positive weight check that as well. */
+/** Whether outputs serve the instance. Outputs that need a port, TCP or a positive weight check that separately. */
 export function isUsable({ state }: Pick<Instance, 'state'>): boolean {
   return state === 'up';
 }

@@ -1,4 +1,4 @@
-/** The stored result of one health check, of a node or of an instance. */
+/** The stored result of a node or instance health check. */
 import { isObject, isOneOf, isString } from '../json.ts';
 
 export const CHECK_STATUSES = ['passing', 'warning', 'critical'] as const;

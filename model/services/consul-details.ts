@@ -5,11 +5,11 @@ import { type CheckResult, readCheckResults } from './check-result.ts';
 export const CONSUL_WEIGHT_MAX = 65_535;
 
 export interface ConsulDetails {
-  /** As registered, and unique only on its node. */
+  /** The ID as registered, which is unique only per node. */
   readonly id: string;
   /** The ID under which versions before 0.3.0 stored the instance, if it was different. */
   readonly formerId?: string | undefined;
-  /** Set if the registered address is a host name. The instance's `ip` is what its agent resolved. */
+  /** Set if the registered address is a hostname. The instance's `ip` is the address that its agent resolved. */
   readonly hostname?: string | undefined;
   /** The agent cannot resolve `hostname`. The instance stays `starting`, so only outputs that return the name use it. */
   readonly isUnresolved?: true | undefined;
@@ -17,7 +17,7 @@ export interface ConsulDetails {
   readonly usesNodeAddress?: true | undefined;
   /** Unlike `attrs`, with keys in their original case. */
   readonly meta: Readonly<Record<string, string>>;
-  /** The weight while a check is warning. */
+  /** The weight while a check is in the warning state. */
   readonly warningWeight: number;
   readonly enableTagOverride?: true | undefined;
   readonly checks: readonly CheckResult[];
@@ -25,7 +25,7 @@ export interface ConsulDetails {
   readonly reason?: string | undefined;
 }
 
-/** Returns undefined for any other form, which does not invalidate the instance. */
+/** Returns undefined for malformed details, which do not invalidate the instance. */
 export function readConsulDetails(value: unknown): ConsulDetails | undefined {
   if (!isObject(value)) return undefined;
   const { id, formerId, hostname, meta = {}, warningWeight = 1, reason } = value;
@@ -47,7 +47,7 @@ export function readConsulDetails(value: unknown): ConsulDetails | undefined {
   };
 }
 
-/** Allows underscores, which container names contain. Dotted numbers are a mistyped IP address. */
+/** Allows underscores, which occur in container names. Rejects dotted numbers as a mistyped IP address. */
 export function isHostname(text: string): boolean {
   const name = text.replace(/\.$/, '');
   return (

@@ -1,4 +1,7 @@
-/** An instance in Consul's terms, however it was registered. The Consul API, DNS and templates share these rules. */
+/**
+ * Presents an instance in Consul's terms, regardless of how it was registered. The Consul API, DNS and templates share
+ * these rules.
+ */
 import { type CheckResult, type CheckStatus, worstStatus } from './check-result.ts';
 import type { Instance } from './instance.ts';
 
@@ -15,12 +18,12 @@ export const consulIdOf = ({ id, consul }: Viewed): string => consul?.id ?? id;
 export const consulAddressOf = ({ ip, consul }: Viewed): string => consul?.hostname ?? ip;
 export const consulMetaOf = ({ attrs, consul }: Viewed): Instance['attrs'] => consul?.meta ?? attrs;
 
-/** Consul's text for maintenance mode without a reason. */
+/** Consul's default message for maintenance mode without a reason. */
 export function defaultReason(scope: 'node' | 'service'): string {
   return `Maintenance mode is enabled for this ${scope}, but no reason was provided. This is a default message.`;
 }
 
-/** An instance that was not registered in Consul's format has one check, which stands for its state. */
+/** An instance that was not registered in Consul's format gets a single check that represents its state. */
 export function listServiceChecks(instance: Viewed): CheckResult[] {
   const { name, id, consul } = instance;
   if (consul !== undefined) return [...listStateChecks(instance), ...applyGuard(instance, consul.checks)];
@@ -34,7 +37,7 @@ export function listNodeChecks(instance: Viewed): CheckResult[] {
   return applyGuard(instance, instance.host?.checks ?? []);
 }
 
-/** Returns a critical check if the instance is out of use for a reason other than its own checks. */
+/** Returns a critical check if the instance is out of service for a reason other than its own checks. */
 export function listStateChecks(instance: Viewed, reason = instance.consul?.reason): CheckResult[] {
   const { state } = instance.host ?? instance;
   const { checks = [], isUnresolved } = instance.consul ?? {};
@@ -50,7 +53,7 @@ export function consulStatusOf(instance: Viewed): CheckStatus {
   return worstStatus([...listNodeChecks(instance), ...listServiceChecks(instance)]);
 }
 
-/** `--max-withdrawn` keeps an instance `up` although a check is critical, and clients must keep using it. */
+/** `--max-withdrawn` keeps an instance `up` even though a check is critical, and clients must keep using it. */
 function applyGuard({ state }: Viewed, checks: readonly CheckResult[]): CheckResult[] {
   return checks.map((check) =>
     state === 'up' && check.status === 'critical' ? { ...check, status: 'passing' } : check,

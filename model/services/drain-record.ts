@@ -1,6 +1,6 @@
 /**
- * Which commands have drained an instance, so that each `resume` undoes only its own drain. The override cannot hold this,
- * because agents of 0.2.0 reject additional fields.
+ * Records which commands have drained an instance, so that each `resume` undoes only its own drain. The override cannot
+ * store this, because version 0.2.0 agents reject additional fields.
  */
 import { isString, objectOf } from '../json.ts';
 import { type InstanceDefinition, readNodeFromId } from './instance.ts';
@@ -9,7 +9,7 @@ import type { OverrideState } from './override.ts';
 /** Followed by `<name>/<id>`. */
 export const DRAINS_PREFIX = '/_roster/drains/';
 
-/** The reasons for which an instance is out of use. */
+/** The reasons why an instance is out of service. */
 export interface Withdrawal {
   readonly isMaintenance?: boolean | undefined;
   readonly isServiceDrain?: boolean | undefined;
@@ -29,7 +29,9 @@ export function hasLeftNode({ id, node }: Pick<InstanceDefinition, 'id' | 'node'
   return node !== undefined && node !== owner && ![node, owner, `${owner}/${node}`].includes(drained);
 }
 
-/** The override's `state` wins over a record that contradicts it, because other programs change only the override. */
+/**
+ * The override's `state` takes precedence over a conflicting record, because other clients change only the override.
+ */
 export function readWithdrawal(state: OverrideState | undefined, text = '{}'): Withdrawal {
   const { state: recorded, service, node } = objectOf(text);
   const isMaintenance = state === 'maintenance';
@@ -37,7 +39,7 @@ export function readWithdrawal(state: OverrideState | undefined, text = '{}'): W
   return { isMaintenance, isServiceDrain: service === true, node: isString(node) ? node : undefined };
 }
 
-/** Returns undefined if the override alone says everything. */
+/** Returns undefined if the override alone is sufficient. */
 export function writeWithdrawal(withdrawal: Withdrawal): string | undefined {
   const { isMaintenance, isServiceDrain, node } = withdrawal;
   if (node === undefined && !(isMaintenance && isServiceDrain)) return undefined;

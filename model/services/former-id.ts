@@ -1,8 +1,8 @@
 import type { Instance } from './instance.ts';
 
 /**
- * Whether `other` was the store ID of the same Consul registration before version 0.3.0, or before its port changed. An
- * override under such an ID still applies.
+ * Whether `other` is the store ID that this Consul registration had before version 0.3.0 or before its port changed.
+ * Overrides stored under a former ID still apply.
  */
 export function isFormerId({ id, consul }: Pick<Instance, 'id' | 'consul'>, other: string): boolean {
   if (consul === undefined || other === id) return false;

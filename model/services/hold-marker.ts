@@ -1,53 +1,60 @@
 /**
- * A hold marker says that the owner of an instance has not removed it. The marker outlives the instance's lease, and the
- * owner deletes it before any deliberate removal. An instance that is missing while its marker exists has therefore
- * expired, which a reader can tell from the keys alone, however long it was offline.
+ * A hold marker records that an instance's owner has not deregistered it. The marker outlives the instance's lease, and
+ * the owner deletes it before deregistering. If an instance is missing but its marker exists, the instance must have
+ * expired. Readers can infer this from the keys alone, no matter how long they were offline.
  *
- * A restore or rebuild also removes markers. The owner's {@link WriterRecord} tells the two cases apart.
+ * A restore or rebuild also removes markers. The owner's {@link WriterRecord} distinguishes that case from a deliberate
+ * deletion.
  */
 import { InvalidRecord, parseObject, rejectField } from '../invalid-record.ts';
 import { isIntegerUpTo, isRecordOf, isString, isStringList, objectOf } from '../json.ts';
 import { formatEndpoint, type Instance } from './instance.ts';
 
 export const HOLDS_PREFIX = '/_roster/holds/';
-/** Followed by `<name>/<id>`. The key `<name>/` has the time of the service's latest `forget`, in ISO 8601. */
+/** Followed by `<name>/<id>`. The key `<name>/` stores the time of the service's most recent `forget`, in ISO 8601. */
 export const MARKERS_PREFIX = `${HOLDS_PREFIX}instances/`;
-/** Followed by `<protocol>/<ip:port>`. Lists the instances at that address, so that its next user can release them. */
+/**
+ * Followed by `<protocol>/<ip:port>`. Lists the instances at that address, so that the address's next owner can release
+ * their holds.
+ */
 export const ADDRESSES_PREFIX = `${HOLDS_PREFIX}addresses/`;
 /** Followed by `<writer>/<lease>`. A restarted agent finds the markers of its previous run through these leases. */
 export const WRITERS_PREFIX = `${HOLDS_PREFIX}writers/`;
 
 export const HOLD_MS_MAX = 24 * 3_600_000;
-/** A lease is renewed after a third of its TTL, so this one outlasts its owner by {@link HOLD_MS_MAX}. */
+/**
+ * Leases are renewed after a third of their TTL, so the marker lease outlives its owner by at least {@link
+ * HOLD_MS_MAX}.
+ */
 export const MARKER_TTL_SECONDS = (HOLD_MS_MAX / 1_000) * 1.5;
 
 export interface MarkerContent {
   /**
-   * The lease of the instance's key in hexadecimal, by layout prefix. A later registration by an older agent or another
-   * program has a different lease, and does not inherit the marker.
+   * The instance key's lease ID in hexadecimal, keyed by layout prefix. A later registration by an older agent or
+   * another application uses a different lease, so it does not inherit the marker.
    */
   readonly leases: Readonly<Record<string, string>>;
-  /** Hold the instance this long without probes. 0: never hold it. */
+  /** How long to hold the instance without probing it. 0 disables holding. */
   readonly fixedMs?: number | undefined;
   /** Present if the instance is not on its writer's node. */
   readonly node?: string | undefined;
 }
 
-/** Times are only compared with others of the same writer, so clocks need not be synchronized. */
+/** Timestamps are compared only within one writer, so clocks need not be synchronized. */
 export interface MarkerOrigin {
-  /** Stays the same across restarts, and is unique among the running writers. */
+  /** Stable across restarts and unique among running writers. */
   readonly writer: string;
   readonly writtenMs: number;
 }
 
 export type HoldMarker = MarkerContent & MarkerOrigin;
 
-/** Written after every change of a writer's markers, and kept when the writer stops. */
+/** Written after every change to a writer's markers, and retained when the writer stops. */
 export interface WriterRecord {
-  /** When this run began to write; 0 once it has also taken over from all earlier runs. */
+  /** When this run started writing, or 0 once it has taken over from all previous runs. */
   readonly sinceMs: number;
   readonly writtenMs: number;
-  /** Identifies the state of the source that was written, if the writer has replicas. */
+  /** Digest of the source state that was written. Set only if the writer has replicas. */
   readonly digest?: string | undefined;
 }
 
@@ -84,7 +91,10 @@ export function readWriterRecord(text: string): WriterRecord | undefined {
     : undefined;
 }
 
-/** Whether a store with this record has seen the marker or its successor, so that its absence means deletion. */
+/**
+ * Whether a store containing this record has seen the marker or its successor. If so, a missing marker was deliberately
+ * deleted.
+ */
 export function coversMarker(record: WriterRecord, { writtenMs }: MarkerOrigin): boolean {
   return record.sinceMs <= writtenMs && writtenMs <= record.writtenMs;
 }
@@ -94,8 +104,8 @@ export function formatAddressKey(instance: Pick<Instance, 'ip' | 'port' | 'proto
 }
 
 /**
- * An empty key on a writer's lease. Whoever claims one of the writer's addresses deletes it, so that the writer needs one
- * watch instead of one per marker.
+ * An empty key attached to a writer's lease. Any writer that claims one of its addresses deletes this key, so the owner
+ * needs a single watch instead of one per marker.
  */
 export const formatSentinelKey = (lease: bigint): string => `${ADDRESSES_PREFIX}sentinels/${lease.toString(16)}`;
 

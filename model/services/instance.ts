@@ -1,4 +1,4 @@
-/** An instance of a service, and its stored value in the layouts `address` and `json`. */
+/** The service instance type and its encoding in the `address` and `json` layouts. */
 import { InvalidRecord, parseObject, rejectField } from '../invalid-record.ts';
 import { isIntegerUpTo, isObject, isOneOf, isString } from '../json.ts';
 import { type CheckResult, readCheckResults } from './check-result.ts';
@@ -24,7 +24,7 @@ export interface Instance {
   readonly name: string;
   /** Unique within the service. */
   readonly id: string;
-  /** The node of its owner. Read from a default ID if the record does not name it, as before 0.3.0. */
+  /** The owner's node. Parsed from a default ID if the record omits it, as records before version 0.3.0 do. */
   readonly node?: string | undefined;
   /** IPv6 without brackets. */
   readonly ip: string;
@@ -35,15 +35,15 @@ export interface Instance {
   readonly weight: number;
   readonly tags: readonly string[];
   readonly attrs: Readonly<Record<string, string>>;
-  /** Additional endpoints (`ip:port`) by tag, such as `lan`. */
+  /** Additional endpoints (`ip:port`), keyed by a tag such as `lan`. */
   readonly addresses: Readonly<Record<string, string>>;
-  /** Present if the node has checks of its own. */
+  /** Present if the node has node-level checks. */
   readonly host?: HostHealth | undefined;
   /** Present if the instance was registered in Consul's format. */
   readonly consul?: ConsulDetails | undefined;
 }
 
-/** The checks of a node. A critical one makes all its instances unhealthy. */
+/** Node-level checks. A critical check makes every instance on the node unhealthy. */
 export interface HostHealth {
   /** The state that the instance would have without these checks. */
   readonly state: ServiceState;
@@ -52,7 +52,7 @@ export interface HostHealth {
 
 export type HostCheck = CheckResult;
 
-/** What a writer supplies. The weight is derived from the state and the attribute `weight`. */
+/** An instance as supplied by its writer. The weight is derived from the state and the `weight` attribute. */
 export interface InstanceDefinition extends Omit<Instance, 'weight' | 'addresses'> {
   readonly addresses?: Instance['addresses'];
   /** Where the instance is defined: `docker:web-1`, `file:/etc/roster/db.toml`, `program:server.js`. */
@@ -106,14 +106,16 @@ function readFields({ name, id }: InstanceName, fields: Readonly<Record<string, 
   };
 }
 
-/** Drops the name `__proto__`, which is unsafe for callers that copy the map. */
+/** Drops the `__proto__` key, which is unsafe for callers that copy the map. */
 function readStringMap(value: unknown = {}): Readonly<Record<string, string>> | undefined {
   if (!isObject(value)) return undefined;
   const { __proto__: _, ...map } = value;
   return Object.values(map).every(isString) ? (map as Record<string, string>) : undefined;
 }
 
-/** Other writers use `host` for a host name, so another form does not invalidate the instance. */
+/**
+ * Other writers store a hostname in `host`, so an unrecognized value is ignored instead of invalidating the instance.
+ */
 function readHostHealth(value: unknown): HostHealth | undefined {
   if (!isObject(value) || !isOneOf(value.state, STATES)) return undefined;
   const checks = readCheckResults(value.checks);

@@ -1,7 +1,7 @@
 const OCTET = /^(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)$/;
 const GROUP = /^[\da-f]{1,4}$/i;
 
-/** Like `net.isIP`, but rejects a zone, as in `fe80::1%eth0`: it names an interface that other hosts do not have. */
+/** Like `net.isIP`, but rejects zone IDs such as `fe80::1%eth0`, which are meaningless on other hosts. */
 export function isInstanceAddress(text: string): boolean {
   return isIPv4(text) || isIPv6(text);
 }

@@ -1,4 +1,7 @@
-/** The keys of instances: `<prefix>/<name>/<id>`, with `ip:port` (layout `address`) or a document (layout `json`). */
+/**
+ * Instance key layouts. Keys have the form `<prefix>/<name>/<id>`. The value is `ip:port` in the `address` layout and a
+ * document in the `json` layout.
+ */
 import { InvalidRecord } from '../invalid-record.ts';
 import {
   formatEndpoint,
@@ -19,7 +22,7 @@ export interface InstanceRecord {
   readonly instance: Instance;
 }
 
-/** `/services`, `services/` and `services` are equal, and the empty prefix is the root. */
+/** `/services`, `services/` and `services` are equivalent. The empty prefix is the root. */
 export function normalizePrefix(prefix: string): string {
   const inner = prefix.replace(/^\/+|\/+$/g, '');
   return inner === '' ? '' : `/${inner}`;
@@ -36,7 +39,9 @@ export function writeInstance(layout: InstanceLayout, definition: InstanceDefini
   return definition.state === 'up' && definition.port !== 0 ? formatEndpoint(definition) : undefined;
 }
 
-/** `path` is the key without its prefix: `<name>/<id>`. The value determines the layout, whatever the prefix. */
+/**
+ * `path` is the key without its prefix: `<name>/<id>`. The layout is inferred from the value, regardless of the prefix.
+ */
 export function readInstance(path: string, value: string): InstanceRecord | InvalidRecord {
   const [name, id, extra] = path.split('/', 3);
   if (!name || !id || extra !== undefined) return new InvalidRecord('the key must be <prefix>/<name>/<id>');

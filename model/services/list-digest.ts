@@ -5,7 +5,7 @@ import type { Instance } from './instance.ts';
 
 const DIGEST_LENGTH = 16;
 
-/** Programs of different versions compare digests, so the fields and their order must never change. */
+/** Digests are compared across software versions, so the fields and their order must never change. */
 export function digestInstances(instances: Iterable<Instance>): string {
   const lines = Array.from(instances, ({ id, ip, port, protocol, state, weight, tags, attrs }) => {
     const pairs = Object.keys(attrs)

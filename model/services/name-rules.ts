@@ -1,11 +1,11 @@
-/** Trims and validates names and ids from container settings and definition files. */
+/** Trims and validates names and IDs from container settings and definition files. */
 
-/** Limit on the length of a name or id, in characters. */
+/** Maximum length of a name or ID, in characters. */
 export const NAME_CHARS_MAX = 255;
 
 /**
- * Removes surrounding spaces, line ends and one pair of quotes. `docker run --env-file` passes on the quotes of
- * `NAME="web"`, and the carriage returns of a file with Windows line ends.
+ * Strips surrounding whitespace and one pair of quotes. `docker run --env-file` preserves both the quotes in
+ * `NAME="web"` and the carriage returns in a file with Windows line endings.
  */
 export function trimmed(text: string): string {
   const inner = text.trim();
@@ -13,7 +13,7 @@ export function trimmed(text: string): string {
   return quoted === null ? inner : quoted[2]!.trim();
 }
 
-/** Returns why a text cannot be part of a key, or undefined if it can. */
+/** Returns the reason that `text` cannot be a key segment, or undefined if it is valid. */
 export function nameFault(text: string): string | undefined {
   if (text === '') return 'it is empty';
   if (text.includes('/')) return 'it contains "/", which is the key separator';

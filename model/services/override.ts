@@ -1,4 +1,4 @@
-/** An override changes the state or weight of an instance from anywhere. The agent of the instance applies it. */
+/** An override changes an instance's state or weight remotely. The instance's agent applies it. */
 import { InvalidRecord, parseObject, rejectField } from '../invalid-record.ts';
 import { isIntegerUpTo, isOneOf } from '../json.ts';
 
@@ -9,10 +9,10 @@ export const OVERRIDE_WEIGHT_MAX = 65_535;
 const STATES = ['draining', 'maintenance'] as const;
 export type OverrideState = (typeof STATES)[number];
 
-/** Do not add a field: agents of 0.2.0 ignore the whole override if it has an unknown one. */
+/** Do not add fields: version 0.2.0 agents ignore any override that contains an unknown field. */
 export interface Override {
   readonly state?: OverrideState | undefined;
-  /** Replaces the attribute `weight`. */
+  /** Replaces the `weight` attribute. */
   readonly weight?: number | undefined;
 }
 

@@ -1,27 +1,27 @@
 /**
- * Which keys the instances of a service read, as far as they say so. The console reads these records, so this file
- * imports nothing.
+ * Records of the keys that a service's instances declare they read. The console uses these records, so this file has no
+ * imports.
  */
 
 /**
- * A key below this prefix has `<service>/<writer>`, and a {@link ReadsRecord} as JSON. An agent writes one for all
- * instances of a service that it registers, and a program that uses the client library writes its own.
+ * Keys under this prefix end in `<service>/<writer>` and hold a {@link ReadsRecord} as JSON. An agent writes one record
+ * covering all of its instances of a service. An application that uses the client library writes its own.
  */
 export const READS_PREFIX = '/_roster/reads/';
 
-/** Limit on the keys in one record. */
+/** Maximum number of keys per record. */
 export const READS_MAX = 100;
-/** Limit on the length of one of them, in characters. */
+/** Maximum length of a declared key, in characters. */
 export const READ_KEY_MAX = 1_000;
 
 export interface ReadsRecord {
-  /** The host name of the machine. */
+  /** The writer's hostname. */
   readonly host: string;
-  /** Keys; with a slash at the end, all keys below. Sorted. */
+  /** Sorted keys. A trailing slash denotes every key under that prefix. */
   readonly keys: readonly string[];
 }
 
-/** Returns why a text cannot name a key to read, or undefined if it can. */
+/** Returns the reason that `key` is not a valid key or prefix, or undefined if it is valid. */
 export function readKeyFault(key: unknown): string | undefined {
   if (typeof key !== 'string' || key === '') return 'expected a key, or a prefix that ends with "/"';
   return key.length > READ_KEY_MAX ? `keys are limited to ${READ_KEY_MAX} characters` : undefined;

@@ -1,4 +1,4 @@
-/** Makes the executable file: Node.js with the programs, their native addons, the console and V8's code cache. */
+/** Builds the standalone binary: Node.js plus the bundled commands, native addons, console and V8 code cache. */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { chmodSync, cpSync, mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -11,11 +11,14 @@ import { listNativeComponents } from './components.mjs';
 import { nativeAddons, nodeFolder } from './parts.mjs';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
-/** What `server/config/package-files.ts` reads. */
+/** Files read by `server/config/package-files.ts`. */
 const FILES = ['dist/console', 'dist/threads', 'packaging/systemd/roster.service'];
-/** Native addons are loaded from a file system in memory. */
+/** Native addons are loaded from an in-memory file system. */
 const NODE_FLAGS = ['--experimental-vfs', '--disable-warning=ExperimentalWarning'];
-/** Programs for another processor run in an emulator, with the libraries of Debian's packages for cross-compiling. */
+/**
+ * Binaries for another architecture run under an emulator, using the libraries from Debian's cross-compilation
+ * packages.
+ */
 const EMULATORS = {
   arm64: ['qemu-aarch64-static', '-L', '/usr/aarch64-linux-gnu'],
   x64: ['qemu-x86_64-static', '-L', '/usr/x86_64-linux-gnu'],
@@ -23,8 +26,8 @@ const EMULATORS = {
 const STRIP = { arm64: 'aarch64-linux-gnu-strip', x64: 'x86_64-linux-gnu-strip' };
 
 /**
- * Writes `roster`, its other name `rosterctl`, `licenses.txt` and the SBOM to `folder`. Steps that this machine cannot do
- * are passed to `skipped`.
+ * Writes `roster`, the `rosterctl` symlink, `licenses.txt` and the SBOM to `folder`. Calls `skipped` for each step that
+ * this host cannot perform.
  */
 export async function buildExecutable({ arch, folder, nodeVersion, nodeArchives, skipped }) {
   const isNative = arch === process.arch;
@@ -48,13 +51,13 @@ export async function buildExecutable({ arch, folder, nodeVersion, nodeArchives,
     );
   }
 
-  // After the caches, which do not depend on them.
+  // Copy these last, because the code caches do not depend on them.
   for (const file of FILES) cpSync(join(root, file), join(modules, file), { recursive: true });
   const node = join(work, 'node');
   copy(target, node);
   chmodSync(node, 0o755);
   const strip = isNative ? 'strip' : STRIP[arch];
-  // Afterwards it would damage the file.
+  // Strip first: stripping the finished binary would corrupt it.
   if (works(strip)) for (const file of [node, join(modules, 'addons/lmdb.node')]) execFileSync(strip, ['-s', file]);
   else
     skipped(
@@ -67,14 +70,14 @@ export async function buildExecutable({ arch, folder, nodeVersion, nodeArchives,
     main: fileURLToPath(new URL('loader.cjs', import.meta.url)),
     output: join(folder, 'roster'),
     executable: node,
-    // Made by this machine's processor.
+    // This cache is generated on the host, so it is valid only for the host's architecture.
     useCodeCache: isNative,
     disableExperimentalSEAWarning: true,
     execArgv: NODE_FLAGS,
     assets: Object.fromEntries(paths.map((path) => [path.slice(modules.length + 1), path])),
   };
   write(join(work, 'sea.json'), JSON.stringify(settings));
-  // The version that writes the format must be the one that reads it.
+  // The binary must be built by the same Node.js version that it embeds, because that version reads the format.
   const builder = join(nodeOf(process.arch), 'bin/node');
   execFileSync(builder, ['--build-sea', join(work, 'sea.json')], { stdio: ['ignore', 'ignore', 'inherit'] });
   rmSync(work, { recursive: true });

@@ -1,6 +1,6 @@
 /**
- * Bundles the programs for the executable file: CommonJS modules, because only these can use V8's code cache there, with
- * the packages that otherwise come from npm.
+ * Bundles the commands and their npm dependencies for the standalone binary. The output is CommonJS, because only
+ * CommonJS modules can use V8's code cache there.
  */
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
@@ -10,15 +10,15 @@ import { bundleFor, GROUPS, OPTIONAL, plainRequire } from '../programs.mjs';
 const { resolve } = createRequire(import.meta.url);
 const main = fileURLToPath(new URL('main.mjs', import.meta.url));
 
-/** Packages that stay modules of their own, because most starts do not need them, or because threads load them. */
+/** Packages kept as separate modules, because most runs do not need them or because worker threads load them. */
 const PACKAGES = ['yaml', 'bcryptjs'];
-/** These look for their addon on disk. */
+/** LMDB and Koffi look for their addons on disk, so their loaders are replaced. */
 const LMDB_LOADER = 'node-gyp-build-optional-packages';
 const KOFFI = `module.exports = require('../addons/koffi.node');`;
 
 /**
- * Returns the text of each module by its name in the executable, where `main.js` is the first one, and the components
- * in them.
+ * Returns each module's source, keyed by its name in the binary, and the components that the modules include. `main.js`
+ * is the entry point.
  */
 export async function bundlePrograms() {
   const texts = new Map([['modules/koffi.js', KOFFI]]);
@@ -38,7 +38,7 @@ export async function bundlePrograms() {
   };
 }
 
-/** Makes the modules load what the executable contains, where they would look for files. */
+/** Returns a plugin that loads the LMDB addon from the binary instead of from disk. */
 function insideExecutable() {
   return {
     name: 'inside-executable',
@@ -47,7 +47,10 @@ function insideExecutable() {
   };
 }
 
-/** As the loader calls it. V8 keeps ASCII in half of the memory. */
+/**
+ * Wraps a module in the function that the loader calls. Escapes non-ASCII characters, because V8 stores ASCII strings
+ * in half the memory.
+ */
 function wrapped(text) {
   const escaped = (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`;
   return `(function (exports, require, module, __filename) {${text.replace(/[^\0-\x7f]/g, escaped)}\n})`;

@@ -1,4 +1,4 @@
-/** Runs common commands to keep V8's code cache of what they use. */
+/** Runs common commands to warm V8's code cache. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -9,13 +9,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 
 const RECORDER = fileURLToPath(new URL('recorder.cjs', import.meta.url));
-/** An emulator needs a while. */
+/** Startup is slow under an emulator. */
 const START_TIMEOUT_MS = 120_000;
 
 /**
- * `modules` is the folder with the modules of the executable, and gets the caches. `node` runs the Node.js that becomes part
- * of it; `emulator` is the command line that runs programs for
- * another processor; it is empty for this one.
+ * Writes code caches to `modules`, the directory that contains the binary's modules. `node` is the Node.js executable
+ * to embed. `emulator` is the command prefix for running binaries of another architecture, and is empty for native
+ * builds.
  */
 export async function makeCodeCaches({ modules, node, nodeFlags, emulator }) {
   const folder = mkdtempSync(join(tmpdir(), 'roster-cache-'));
@@ -23,14 +23,15 @@ export async function makeCodeCaches({ modules, node, nodeFlags, emulator }) {
     writeExamples(folder);
     const start = (isRecorded, program, ...args) => {
       const words = [...nodeFlags, RECORDER, ...args];
-      // Settings of this machine would lead to another store.
+      // Do not inherit the host's environment, which could point to another cluster.
       const env = { PATH: process.env.PATH, ROSTER_MODULES: modules, ROSTER_RECORD: `${isRecorded}` };
       const options = { env, stdio: ['ignore', 'ignore', 'inherit'] };
       const [file, ...first] = emulator;
       if (file === undefined) return spawn(node, words, { ...options, argv0: program });
       return spawn(file, [...first, '-0', program, node, ...words], options);
     };
-    // A program replaces the caches that others have made since its start, so store and clients take turns.
+    // Each process overwrites any caches written since it started, so record the server and the clients in separate
+    // passes.
     for (const recorded of ['store', 'clients']) await useStore(folder, recorded, start);
   } finally {
     rmSync(folder, { recursive: true, force: true });

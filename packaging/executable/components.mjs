@@ -1,4 +1,4 @@
-/** The native code in the executable file, which the bundler does not see. */
+/** SBOM components for the native code in the standalone binary, which the bundler does not see. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -8,7 +8,7 @@ const MODULES = fileURLToPath(new URL('../../node_modules', import.meta.url));
 const LIBLMDB = join(MODULES, 'lmdb/dependencies/lmdb/libraries/liblmdb');
 const LZ4 = join(MODULES, 'lmdb/dependencies/lz4/lib');
 
-/** The version that a C header defines in three macros. */
+/** Reads a version from the three macros that define it in a C header. */
 function readVersion(header, macro) {
   const pattern = new RegExp(`^#define ${macro}_(?:MAJOR|MINOR|PATCH|RELEASE)\\s+(\\d+)`, 'gm');
   const numbers = Array.from(readFileSync(header, 'utf8').matchAll(pattern), ([, number]) => number);
@@ -16,13 +16,16 @@ function readVersion(header, macro) {
   return numbers.join('.');
 }
 
-/** `product` is `vendor:product` in the CPE dictionary, by which scanners match software that has no package registry. */
+/**
+ * `product` is the `vendor:product` pair from the CPE dictionary, which scanners use to identify software outside
+ * package registries.
+ */
 function describeNative({ id, product, version, ...rest }) {
   const cpe = product && `cpe:2.3:a:${product}:${version}:*:*:*:*:*:*:*`;
   return { type: 'library', name: id, version, purl: `pkg:generic/${id}@${version}`, cpe, ...rest };
 }
 
-/** Node.js, the packages in `addonDirectories`, and what their addons are compiled from. */
+/** Lists Node.js, the packages in `addonDirectories`, and the libraries compiled into their addons. */
 export function listNativeComponents({ nodeVersion, nodeDirectory, addonDirectories }) {
   const sources = ['lmdb', 'koffi', 'node-addon-api'].map((name) => join(MODULES, name));
   return [
@@ -47,7 +50,7 @@ export function listNativeComponents({ nodeVersion, nodeDirectory, addonDirector
       product: 'nodejs:node.js',
       version: nodeVersion,
       license: 'MIT',
-      // Also has the licenses of V8, OpenSSL and ICU.
+      // This file also contains the V8, OpenSSL and ICU licenses.
       notice: readNotice(join(nodeDirectory, 'LICENSE')),
     }),
   ];

@@ -1,6 +1,6 @@
 /**
- * Runs first in the executable file, and loads the CommonJS modules and native addons that it contains (bundle.mjs). Each
- * module comes with V8's code cache, which saves most of the time for compiling it.
+ * Bootstraps the standalone binary by loading its embedded CommonJS modules and native addons (see bundle.mjs). Each
+ * module ships with a V8 code cache, which avoids most of the compile time.
  */
 const vm = require('node:vm');
 const path = require('node:path').posix;
@@ -9,7 +9,7 @@ const { debuglog } = require('node:util');
 
 const names = new Set(sea.getAssetKeys());
 const loaded = new Map();
-/** NODE_DEBUG=roster shows whether the caches fit, which V8's own flags in NODE_OPTIONS can prevent. */
+/** NODE_DEBUG=roster logs whether V8 accepts the caches. V8 flags in NODE_OPTIONS can invalidate them. */
 const debug = debuglog('roster');
 const contentOf = (name) => Buffer.from(sea.getRawAsset(name));
 
@@ -40,7 +40,9 @@ function loadScript(id, module) {
   script.runInThisContext()(module.exports, requireFrom, module, process.execPath);
 }
 
-/** The system loads libraries from files only. Node.js gives it one in memory, so nothing is written to disk. */
+/**
+ * The OS can only load shared libraries from files. Node.js provides an in-memory file, so nothing is written to disk.
+ */
 function loadAddon(id, module) {
   const folder = require('node:vfs').create();
   folder.mount();

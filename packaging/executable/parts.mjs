@@ -1,4 +1,4 @@
-/** Fetches the parts of the executable that come from elsewhere: Node.js, and the native addons for its processor. */
+/** Fetches the binary's third-party dependencies: Node.js and the native addons for the target architecture. */
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,8 +9,8 @@ const CACHE = join(root, 'release/parts');
 const { packages: locked } = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8'));
 
 /**
- * Returns the folder of Node.js for a processor, which has `bin/node` and `LICENSE`. `folder` has archives of nodejs.org,
- * unpacked; without it, npm packages that contain the same program are used.
+ * Returns the directory that contains `bin/node` and `LICENSE` for an architecture. `archivesDirectory` holds unpacked
+ * nodejs.org archives. If it is omitted, npm packages containing the same binary are used.
  */
 export function nodeFolder(version, arch, folder) {
   if (folder === undefined) return npmPackage(`node-linux-${arch}`, version);
@@ -19,18 +19,21 @@ export function nodeFolder(version, arch, folder) {
   throw new Error(`${found}/bin/node is missing: unpack the nodejs.org archive for ${arch} in ${folder}`);
 }
 
-/** Returns the native addons: the `name` in the executable, the `directory` of the package, and the `file` in it. */
+/**
+ * Lists the native addons, each with its `name` in the binary, its package `directory`, and its `file` within that
+ * package.
+ */
 export function nativeAddons(arch) {
   const lmdb = lockedPackage(`@lmdb/lmdb-linux-${arch}`);
   const koffi = lockedPackage(`@koromix/koffi-linux-${arch}`);
   return [
-    // The variant for every version of Node.js.
+    // The Node-API build works with every Node.js version.
     { name: 'addons/lmdb.node', directory: lmdb, file: 'node.napi.glibc.node' },
     { name: 'addons/koffi.node', directory: koffi, file: `linux_${arch}/koffi.node` },
   ];
 }
 
-/** npm installs such a package only on its own kind of machine. */
+/** npm installs a platform-specific package only on a matching host, so other platforms' packages are downloaded. */
 function lockedPackage(name) {
   const installed = join(root, 'node_modules', name);
   const { version, integrity } = locked[`node_modules/${name}`];

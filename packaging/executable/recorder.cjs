@@ -1,6 +1,6 @@
 /**
- * Runs the loader with a folder in place of the executable file. With ROSTER_RECORD, stores V8's code cache of each module
- * when the program ends. It has the functions that ran, and those of the cache that it replaces.
+ * Runs the loader against a directory instead of the standalone binary. If ROSTER_RECORD is set, saves each module's V8
+ * code cache on exit. The new cache covers the functions that ran plus everything in the previous cache.
  */
 const { readdirSync, readFileSync, writeFileSync } = require('node:fs');
 const { join } = require('node:path');
@@ -18,7 +18,7 @@ const scripts = new Map();
 vm.Script = class extends vm.Script {
   constructor(text, options) {
     super(text, options);
-    // The programs have scripts of their own, without a name.
+    // Skip the unnamed scripts that the application itself creates.
     if (options !== undefined) scripts.set(options.filename, this);
   }
 };

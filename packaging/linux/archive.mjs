@@ -1,4 +1,4 @@
-/** The archive of the executable file, which runs where it is unpacked. */
+/** Builds the tarball of the standalone binary, which runs from wherever it is unpacked. */
 import { execFileSync } from 'node:child_process';
 import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -17,7 +17,7 @@ const CONTENT = {
   docs: 'docs',
 };
 
-/** `folder` has the executable with its other name, its licenses and its SBOM. `file` ends in `.tar.gz`. */
+/** `directory` contains the binary, its symlink, the licenses and the SBOM. `file` must end in `.tar.gz`. */
 export function makeArchive(folder, file, { isFast }) {
   const work = mkdtempSync(join(tmpdir(), 'roster-package-'));
   try {

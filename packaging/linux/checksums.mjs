@@ -1,4 +1,4 @@
-/** Checksums of all files of a release, for `sha256sum --check SHA256SUMS`. */
+/** Writes checksums of all release artifacts, for use with `sha256sum --check SHA256SUMS`. */
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

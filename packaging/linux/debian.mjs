@@ -1,4 +1,4 @@
-/** The package for Debian and Ubuntu. */
+/** Builds the Debian and Ubuntu package. */
 import { execFileSync, spawnSync } from 'node:child_process';
 import {
   chmodSync,
@@ -19,7 +19,7 @@ import { SBOM_FILE } from '../sbom.mjs';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const SCRIPTS = ['postinst', 'prerm', 'postrm'];
-/** By their places in the checkout. */
+/** Maps repository paths to install paths. */
 const FILES = {
   'packaging/systemd/default': 'usr/share/roster/default',
   'packaging/monitoring': 'usr/share/roster/monitoring',
@@ -32,15 +32,15 @@ const FILES = {
   'README.md': 'usr/share/doc/roster/README.md',
   'CHANGELOG.md': 'usr/share/doc/roster/CHANGELOG.md',
 };
-/** What the programs read by default. */
+/** Default configuration directories. */
 const FOLDERS = ['etc/roster/services.d', 'etc/confd/conf.d', 'etc/confd/templates'];
 
-/** Debian's names of the processors. */
+/** Maps Node.js architecture names to Debian's. */
 export const DEBIAN_ARCHITECTURES = { x64: 'amd64', arm64: 'arm64' };
 
 export const hasDpkg = () => spawnSync('dpkg-deb', ['--version'], { stdio: 'ignore' }).status === 0;
 
-/** `folder` has the executable with its licenses and SBOM. Without `isFast`, DPKG_DEB_COMPRESSOR_TYPE applies. */
+/** `folder` contains the binary, the licenses and the SBOM. DPKG_DEB_COMPRESSOR_TYPE applies unless `isFast` is set. */
 export function makeDebianPackage({ folder, file, version, arch, isFast }) {
   const work = mkdtempSync(join(tmpdir(), 'roster-package-'));
   try {
@@ -74,7 +74,7 @@ export function makeDebianPackage({ folder, file, version, arch, isFast }) {
 /** Debian policy requires maximum compression. */
 const compress = (content) => gzipSync(content, { level: 9 });
 
-/** Debian policy refers to the system's copy of the Apache license instead of repeating it. */
+/** Debian policy requires a reference to the system's copy of the Apache license instead of the full text. */
 function formatCopyright(folder) {
   const apache = /Apache License\s+Version 2\.0, January 2004[\s\S]{8000,12000}?END OF TERMS AND CONDITIONS/g;
   const text = [join(root, 'LICENSE'), join(folder, 'licenses.txt')].map((path) => readFileSync(path, 'utf8'));
@@ -89,7 +89,7 @@ function formatChangelog(version) {
 
 const namesIn = (path, suffix) => readdirSync(join(root, path)).filter((name) => name.endsWith(suffix));
 
-/** Those of the checkout depend on who made it. */
+/** Normalizes file modes, which vary from one checkout to another. */
 function setModes(work) {
   chmodSync(work, 0o755);
   for (const entry of readdirSync(work, { recursive: true, withFileTypes: true })) {

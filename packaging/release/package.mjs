@@ -1,4 +1,4 @@
-/** `npm run package`: makes the files of a release for Linux in `release`, without root. */
+/** `npm run package`: builds the Linux release artifacts in `release`. Does not require root. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -11,7 +11,7 @@ import { DEBIAN_ARCHITECTURES, hasDpkg, makeDebianPackage } from '../linux/debia
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const release = join(root, 'release');
 const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
-/** The current long-term support. Older ones than 26.14 load only one native addon. */
+/** The current LTS version. Versions before 26.14 can load only one native addon. */
 const NODE_VERSION = '26.15.1';
 
 const HELP = `usage: npm run package -- [flags]

@@ -1,6 +1,6 @@
 /**
- * Tracks the addresses of this host. The best address changes when it leaves the host, but not when the default route
- * moves to another interface, as it does when a VPN connects.
+ * Tracks this host's addresses. The preferred address changes when the host loses it, but not when the default route
+ * moves to another interface, for example when a VPN connects.
  */
 import { isIPv4 } from 'node:net';
 import { networkInterfaces } from 'node:os';
@@ -27,7 +27,7 @@ export class HostNetwork {
   #addresses: readonly HostAddress[] = [];
   #departed: readonly string[] = [];
   #changes = 0;
-  /** The default routes of the first interface that had one. The host returns to it after an interruption. */
+  /** Default routes of the first interface that had any. That interface is preferred again after an outage. */
   #homeRoutes: readonly DefaultRoute[] = [];
   #currentRoutes: readonly DefaultRoute[] = [];
 
@@ -35,26 +35,26 @@ export class HostNetwork {
     this.#read = read;
   }
 
-  /** Best first. */
+  /** Returns the host's addresses in order of preference. */
   addresses(): readonly HostAddress[] {
     let state: NetworkState;
     try {
       state = this.#read();
     } catch {
-      // Listing the interfaces takes a file descriptor.
+      // Listing interfaces requires a file descriptor, so it can fail.
       return this.#addresses;
     }
     this.#update(state);
     return this.#addresses;
   }
 
-  /** The best address, if a default route has ever made it so. Any other is only a stopgap. */
+  /** The preferred address, provided that it was selected by a default route. Any other address is only a fallback. */
   get routedIp(): string | undefined {
     const [best] = this.addresses();
     return this.#currentRoutes.length === 0 ? undefined : best?.ip;
   }
 
-  /** Continues with the {@link routedIp} of an earlier process, if the host still has that address. */
+  /** Restores a previous process's {@link routedIp}, if the host still has that address. */
   resume(ip: string): void {
     const address = this.addresses().find((each) => each.ip === ip);
     if (address === undefined) return;
@@ -62,12 +62,12 @@ export class HostNetwork {
     this.#addresses = [address, ...this.#addresses.filter((each) => each !== address)];
   }
 
-  /** The addresses that have left the host, but are still listed because it has no replacement. */
+  /** Addresses that the host has lost but that remain listed because there is no replacement. */
   get departed(): readonly string[] {
     return this.#departed;
   }
 
-  /** Calls `listener` after the addresses have changed. Returns a function that ends this. */
+  /** Calls `listener` whenever the addresses change. Returns an unsubscribe function. */
   watch(listener: () => void): () => void {
     this.addresses();
     let seen = this.#changes;
@@ -89,7 +89,8 @@ export class HostNetwork {
     const [best, previous] = [found[0], this.#addresses[0]];
     const isRouted = best !== undefined && routes.some((route) => routesAddress(route, best));
     const isGone = ({ ip }: HostAddress): boolean => !found.some((each) => each.ip === ip);
-    // Between two DHCP leases, only a bridge such as docker0 may be left, which other hosts cannot reach.
+    // Between DHCP leases, the only remaining interface may be a bridge such as docker0, which other hosts cannot
+    // reach.
     const lacksAddress = best === undefined || (!isRouted && isVirtualInterface(best.interface));
     if (previous !== undefined && isGone(previous) && lacksAddress) {
       this.#departed = this.#addresses.filter(isGone).map(({ ip }) => ip);
@@ -102,7 +103,7 @@ export class HostNetwork {
     this.#addresses = found;
   }
 
-  /** Linux lists a new IPv6 address before the older ones of its interface. */
+  /** Preserves the previous address order, because Linux lists an interface's newest IPv6 address first. */
   #inKnownOrder(interfaces: NetworkState['interfaces']): NetworkState['interfaces'] {
     const positions = new Map(this.#addresses.map(({ ip }, at) => [ip, at]));
     const rank = ({ address }: { address: string }): number => positions.get(address) ?? positions.size;
@@ -112,7 +113,7 @@ export class HostNetwork {
   }
 }
 
-/** Returns at most one route of the interface for each IP family, IPv4 first. */
+/** Returns at most one route per IP family for the interface, IPv4 first. */
 function mergeRoutes(known: readonly DefaultRoute[], live: readonly DefaultRoute[], name?: string): DefaultRoute[] {
   const routes = [...known, ...live].filter((route) => route.interface === name);
   return [4, 6].flatMap((family) => routes.find((route) => route.family === family) ?? []);

@@ -1,11 +1,11 @@
-/** What an address of a host means to other machines. */
+/** Classifies host addresses by how other hosts can reach them. */
 import { isIPv4 } from 'node:net';
 
 export { type HostAddress, hostAddresses, isLinkLocal } from '../../client/registration/host-address.ts';
 
 /**
- * Returns whether the address stands for all addresses of the host. Engines report it for ports published without an
- * address.
+ * Whether `ip` is a wildcard that matches every host address. Container engines report one for ports published without
+ * an explicit address.
  */
 export function isWildcard(ip: string): boolean {
   return ip === '' || ip === '0.0.0.0' || ip === '::';

@@ -1,4 +1,4 @@
-/** Keeps the addresses of registered host names current. Services with the same host name share its lookups. */
+/** Periodically re-resolves registered hostnames. Services with the same hostname share lookups. */
 import type { Logger } from '../../lib/host/log.ts';
 import { withTimeout } from '../../lib/host/wait.ts';
 import type { Service } from '../service/service.ts';
@@ -11,7 +11,7 @@ interface Resolution {
   readonly sinceMs: number;
   users: number;
   ip?: string | undefined;
-  /** Set until the first lookup has ended or timed out. */
+  /** Set until the first lookup completes or times out. */
   pending?: Promise<void> | undefined;
   isFailing?: boolean;
   timer?: NodeJS.Timeout;
@@ -20,7 +20,7 @@ interface Resolution {
 export interface HostnamesParts {
   readonly ownAddress: () => string | undefined;
   readonly log: Logger;
-  /** Called when the first lookup has ended, and whenever the address has changed. */
+  /** Called when the first lookup completes and whenever the address changes. */
   readonly onChange: (name: string) => void;
   readonly lookup?: Lookup;
 }
@@ -77,7 +77,7 @@ export class Hostnames {
       log.warn({ name, lastAddress: resolution.ip }, 'cannot resolve the host name of a service; retrying');
     }
     resolution.isFailing = ip === undefined;
-    // The last address stays, because a DNS outage must not empty the upstream lists.
+    // Keep the last known address, because a DNS outage must not empty the upstream lists.
     if (ip === undefined || ip === resolution.ip) return;
     resolution.ip = ip;
     onChange(name);

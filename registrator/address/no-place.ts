@@ -1,8 +1,8 @@
-/** Explains why no address rule applies to a port of a container. */
+/** Explains why no address rule applies to a container port. */
 import { type HostAddress, isLoopback } from './host.ts';
 import { type AddressRule, type Reach, ruleText } from './rules.ts';
 
-/** The rules that name something which a container or host may not have. */
+/** Returns the rules that refer to something the container or host may lack, such as a network or label. */
 export function namedRules(rules: readonly AddressRule[]): AddressRule[] {
   return rules.filter(({ kind }) => kind !== 'host' && kind !== 'container' && kind !== 'ip');
 }

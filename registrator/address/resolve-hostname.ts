@@ -1,4 +1,4 @@
-/** Resolves the host names that services are registered with, for the outputs that need an IP address. */
+/** Resolves service hostnames for outputs that require an IP address. */
 import { lookup } from 'node:dns/promises';
 import { isIPv4 } from 'node:net';
 import { withTimeout } from '../../lib/host/wait.ts';
@@ -9,7 +9,7 @@ import { isLinkLocal, isLoopback, isWildcard } from './host.ts';
 /** How long a registration waits for its first lookup. */
 export const LOOKUP_WAIT_MS = 2_000;
 
-/** Resolves with no address if the lookup fails. */
+/** Resolves to an empty list if the lookup fails. */
 export type Lookup = (name: string) => Promise<readonly string[]>;
 
 export const lookupAll: Lookup = (name) =>
@@ -19,8 +19,8 @@ export const lookupAll: Lookup = (name) =>
   );
 
 /**
- * Keeps `current` if it is still valid, so that round-robin DNS causes no rewrite. Debian maps the host's own name to
- * 127.0.1.1, which other hosts cannot use, so a loopback address stands for `ownAddress`.
+ * Keeps `current` while it is still valid, so that round-robin DNS does not cause rewrites. A loopback result is
+ * replaced with `ownAddress`, because Debian maps the host's own name to 127.0.1.1, which other hosts cannot use.
  */
 export function chooseAddress(
   found: readonly string[],
@@ -40,7 +40,7 @@ export async function resolveHostname(name: string, ownAddress: string | undefin
   return chooseAddress((await withTimeout(lookupAll(name), LOOKUP_WAIT_MS)) ?? [], ownAddress);
 }
 
-/** Without an address, the service is only for clients that resolve its name themselves. */
+/** Applies a lookup result. An unresolved service is visible only to clients that resolve the hostname themselves. */
 export function withResolved(service: Service, ip: string | undefined, sinceMs = Date.now()): Service {
   const { consul } = service;
   if (consul?.hostname === undefined) return service;

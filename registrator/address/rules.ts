@@ -1,6 +1,6 @@
 /**
- * Chooses the address under which a port is registered. The first address rule that applies is used; by default it is
- * the host's address with the published port.
+ * Selects the address at which a port is registered. The first matching rule wins. The default is the host's address
+ * with the published port.
  */
 
 import { BlockList, isIP, isIPv4, isIPv6 } from 'node:net';
@@ -12,11 +12,11 @@ export type AddressRule =
   | { readonly kind: 'host' }
   /** The container's own address and port. */
   | { readonly kind: 'container' }
-  /** This address and the published port. */
+  /** A fixed address and the published port. */
   | { readonly kind: 'ip'; readonly ip: string }
   /** The container's address on a network, the host's address on an interface, or the address in a label. */
   | { readonly kind: 'network' | 'interface' | 'label'; readonly name: string }
-  /** The first address in a range, of the host or else of the container. */
+  /** The first address in a CIDR range, preferring host addresses over container addresses. */
   | { readonly kind: 'cidr'; readonly range: string };
 
 export interface Place {
@@ -26,9 +26,9 @@ export interface Place {
 
 /** All addresses and ports at which a container port can be reached. */
 export interface Reach {
-  /** The addresses and ports on the host; a {@link isWildcard} address stands for all addresses of the host. */
+  /** Addresses and ports published on the host. A wildcard ({@link isWildcard}) matches every host address. */
   readonly published: readonly Place[];
-  /** The container's own addresses, the preferred one first. */
+  /** The container's own addresses, in order of preference. */
   readonly own: readonly { readonly network: string; readonly ip: string }[];
   /** The container's own port. */
   readonly port: number;
@@ -41,21 +41,21 @@ export interface AddressContext {
   readonly allowLoopback: boolean;
 }
 
-/** Compose and Swarm put the name of the project or stack before those of its networks: `shop_proxy` for `proxy`. */
+/** Compose and Swarm prefix network names with the project or stack name, so `proxy` becomes `shop_proxy`. */
 const PROJECT_LABELS = ['com.docker.compose.project', 'com.docker.stack.namespace'];
 
 export const RULE_HELP =
   'host, container, an IP address, interface:NAME, network:NAME, label:NAME or cidr:RANGE (for example, ' +
   '"cidr:10.0.0.0/8")';
 
-/** The text is not an address rule. */
+/** Thrown for an invalid address rule. */
 export class RuleError extends Error {
   override name = 'RuleError';
 }
 
 /**
  * Parses a comma-separated list of rules.
- * @throws RuleError that names the invalid rule
+ * @throws RuleError if a rule is invalid
  */
 export function parseAddressRules(text: string): AddressRule[] {
   return text.split(',').map((part) => {
@@ -70,7 +70,7 @@ export function parseAddressRules(text: string): AddressRule[] {
   });
 }
 
-/** Returns the first rule that applies and its addresses, best first; undefined if no rule applies. */
+/** Returns the first matching rule and its addresses in order of preference, or undefined if no rule matches. */
 export function choosePlaces(
   reach: Reach,
   rules: readonly AddressRule[],
@@ -83,14 +83,14 @@ export function choosePlaces(
   return undefined;
 }
 
-/** Returns the rule as it is written in a flag or setting. */
+/** Formats a rule in the syntax used by flags and settings. */
 export function ruleText(rule: AddressRule): string {
   if (rule.kind === 'ip') return rule.ip;
   if (rule.kind === 'cidr') return `cidr:${rule.range}`;
   return 'name' in rule ? `${rule.kind}:${rule.name}` : rule.kind;
 }
 
-/** Returns the address under which a service that runs directly on this host is registered. */
+/** Returns the address to register for a service that runs directly on this host. */
 export function hostIp(rules: readonly AddressRule[], context: AddressContext): string | undefined {
   return choosePlaces({ published: [{ ip: '', port: 0 }], own: [], port: 0 }, rules, context)?.places[0]?.ip;
 }
@@ -131,8 +131,8 @@ function placesOf(reach: Reach, rule: AddressRule, context: AddressContext): Pla
 }
 
 /**
- * Returns the published ports with a configured address. Ports that are published on loopback count only if the address
- * is a loopback address, too, or loopback is allowed.
+ * Pairs each published port with a configured address. Ports published on loopback are included only if that address is
+ * also a loopback address or `allowLoopback` is set.
  */
 function chosenPlaces(published: readonly Place[], ip: string, { allowLoopback }: AddressContext): Place[] {
   const open = published.filter((place) => allowLoopback || isLoopback(ip) || !isLoopback(place.ip));
@@ -140,9 +140,9 @@ function chosenPlaces(published: readonly Place[], ip: string, { allowLoopback }
 }
 
 /**
- * Returns every address of the host at which the port is published: IPv4 first, unless others reach the host over IPv6,
- * loopback last, then by port and by the order of `hosts`. With `only`, ports that are published on an address outside
- * `hosts` are left out.
+ * Returns every host address at which the port is published. Sorts IPv4 first (unless the host's preferred address is
+ * IPv6) and loopback last, then by port, then in `hosts` order. If `isRestricted` is set, omits ports published on
+ * addresses outside `hosts`.
  */
 function hostPlaces(
   published: readonly Place[],

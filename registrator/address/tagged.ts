@@ -1,4 +1,4 @@
-/** Further addresses of a service by a tag, like `lan` and `wan`, for clients in different networks. */
+/** Tagged addresses: additional service addresses, such as `lan` and `wan`, for clients on different networks. */
 import { isIP } from 'node:net';
 import { formatEndpoint } from '../../model/services/instance.ts';
 import {
@@ -10,12 +10,12 @@ import {
   RuleError,
 } from './rules.ts';
 
-/** The rules for the address with each tag. */
+/** Address rules, keyed by tag. */
 export type TaggedRules = Readonly<Record<string, readonly AddressRule[]>>;
 
 /**
- * Parses `lan=network:front,host`.
- * @throws RuleError that says what was expected
+ * Parses a tagged address such as `lan=network:front,host`.
+ * @throws RuleError if the syntax is invalid
  */
 export function parseTaggedRules(text: string): readonly [tag: string, rules: readonly AddressRule[]] {
   const [, tag, rules] = /^\s*([\w-]+)=(.+)$/s.exec(text) ?? [];
@@ -35,7 +35,7 @@ export function taggedPlaces(reach: Reach, rules: TaggedRules, context: AddressC
   return found;
 }
 
-/** Completes an address that may lack its port. */
+/** Appends `port` to an address that has no port. */
 export function withPort(address: string, port: number): string {
   if (isIP(address) !== 0) return formatEndpoint({ ip: address, port });
   return /:\d+$/.test(address) ? address : `${address}:${port}`;

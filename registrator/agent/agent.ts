@@ -1,6 +1,6 @@
 /**
- * A registration agent: starts the sources and health checks, and registers their services in the store. Independent of
- * flags, processes and signals.
+ * The registration agent. Starts the sources and health checks, and registers their services in the store. Does not
+ * depend on flags, processes or signals.
  */
 
 import type { NodeReporter } from '../../client/presence/node-reporter.ts';
@@ -62,9 +62,9 @@ export const AGENT_DEFAULTS = {
 } as const;
 
 /**
- * What happens to the keys when the agent stops. `release` removes them, `keep` leaves them until their TTL is over,
- * and `drain` shows the services as draining for `ms` milliseconds before it removes them. `restart` is like `keep`,
- * but readers may still hold the services if the next agent starts too late.
+ * Determines what happens to the keys when the agent stops. `release` deletes them, `keep` leaves them until their TTL
+ * expires, and `drain` marks the services as draining for `ms` milliseconds before deleting them. `restart` is like
+ * `keep`, but readers may still hold the services if the next agent starts too late.
  */
 export type StopPolicy =
   | { readonly kind: 'release' }
@@ -73,20 +73,20 @@ export type StopPolicy =
   | { readonly kind: 'drain'; readonly ms: number };
 
 export interface AgentOptions {
-  /** First part of every default id. Hosts that share a store need different names. */
+  /** First segment of every default ID. Must be unique among hosts that share a cluster. */
   hostname: string;
   nodeMeta?: Readonly<Record<string, string>>;
-  /** List the node under the service `consul`. */
+  /** List the node under the `consul` service. */
   isConsulServer?: boolean;
   /** The layouts in which services are written; default: `address`. */
   layouts?: readonly Layout[];
-  /** Seconds after which the services of a dead agent expire. */
+  /** Seconds until a dead agent's services expire. */
   ttlSeconds?: number;
   /** Rules for the registered address; default: the host's address. */
   address?: readonly AddressRule[];
   allowLoopback?: boolean;
   allAddresses?: boolean;
-  /** Rules for further addresses of containers, by tag. */
+  /** Rules for additional container addresses, keyed by tag. */
   taggedAddresses?: TaggedRules;
   /** Register only ports whose name is set explicitly. */
   explicit?: boolean;
@@ -94,30 +94,31 @@ export interface AgentOptions {
   include?: readonly ContainerFilter[];
   exclude?: readonly ContainerFilter[];
   /**
-   * When the services of an ended container are removed. `always`: at once; `on-success`: if it crashed, after one TTL.
+   * When to deregister the services of an exited container. `always` deregisters them immediately. `on-success` waits
+   * one TTL if the container crashed.
    */
   deregister?: 'always' | 'on-success';
   /**
-   * The percentage of this agent's instances of a service that failing checks can withdraw at once. One instance can
-   * always be withdrawn; default: all.
+   * Maximum percentage of this agent's instances of a service that failing checks can take out of rotation at the same
+   * time. At least one instance can always be taken out. Defaults to 100.
    */
   withdrawPercentMax?: number;
   /** Tags added to every service. */
   tags?: readonly string[];
   /**
-   * Address of the Docker engine to follow, in the form of DOCKER_HOST. {@link startAgent} rejects with an EngineError
-   * if it is invalid.
+   * Address of the Docker engine to watch, in DOCKER_HOST format. {@link startAgent} rejects with an EngineError if it
+   * is invalid.
    */
   docker?: string;
   /** Also register the Swarm services that the engine manages. */
   swarm?: boolean;
-  /** Certificates for an engine that is reached over TLS. */
+  /** TLS certificates for the Docker engine. */
   dockerTls?: Pem;
-  /** Directory of service definition files to follow. */
+  /** Directory to watch for service definition files. */
   files?: string;
   /** The format of JSON files that are valid both as native and as Consul definitions. */
   filesFormat?: Dialect | undefined;
-  /** What the API registers with. */
+  /** Sources for registrations made through the API. */
   api?: ApiSources | undefined;
   /** Directory in which check state, maintenance and leases are saved for the next agent process. */
   stateDir?: string | undefined;
@@ -126,20 +127,20 @@ export interface AgentOptions {
   /** Additional sources, which are closed with the agent. */
   sources?: readonly Source[];
   /**
-   * Remove keys without a lease that gliderlabs/registrator wrote for this host name; default: true if `docker` is set.
+   * Delete the unleased keys that gliderlabs/registrator wrote for this hostname. Defaults to true if `docker` is set.
    */
   sweepUnleased?: boolean;
-  /** Look for those keys in the whole store, however large it is. */
+  /** Scan the entire store for unleased keys, regardless of its size. */
   scansAll?: boolean | undefined;
-  /** Identifies the hold markers of this agent across restarts; default: `hostname`. */
+  /** Identifies this agent's hold markers across restarts. Defaults to `hostname`. */
   markerWriter?: string;
   /** The services are meant to expire, so they get no hold markers. */
   isTransient?: boolean;
-  /** Called when a service went up, moved or went down, after the store has acknowledged the change. */
+  /** Called when a service comes up, moves or goes down, after the store has acknowledged the change. */
   onChange?: (change: ServiceChange) => void;
   /**
-   * Limit on the milliseconds for which the first write waits for the sources and the first results of the checks, so
-   * that clients see all services of a returning host at once; at most a third of the TTL.
+   * How long the first write waits for the sources and the initial check results, so that clients see all of a
+   * restarted host's services together. Capped at a third of the TTL.
    */
   gatherMs?: number;
   coalesceMs?: number;
@@ -150,43 +151,46 @@ export interface AgentOptions {
 
 export interface RunningAgent extends Pick<Gathered, 'reload' | 'definitionErrors'> {
   /**
-   * Resolves when every source has reported and the store holds their services, except for `writes.denials`. Stays
-   * pending while a source or the store is unavailable.
+   * Resolves when every source has reported and its services are in the store, except for those in `writes.denials`.
+   * Stays pending while a source or the store is unavailable.
    */
   readonly ready: Promise<void>;
   /**
-   * Resolves when the saved registrations have been restored, and the other sources have reported or have had
-   * `gatherMs` to do so. Does not depend on the store.
+   * Resolves when the saved registrations have been restored and the other sources have reported or `gatherMs` has
+   * elapsed. Does not depend on the store.
    */
   readonly loaded: Promise<void>;
-  /** Returns the services that should be registered now, by `<name>/<id>`. */
+  /** Returns the services that should currently be registered, keyed by `<name>/<id>`. */
   services(): ReadonlyMap<string, Service>;
-  /** Like {@link services}, without those that the store denies. */
+  /** Like {@link services}, but omits services that the agent lacks permission to write. */
   permittedServices(): ReadonlyMap<string, Service>;
   readonly node: LocalNode;
   readonly writes: WriteStatus;
   /** Records a heartbeat for checks with a `ttl`; `failure` is the reason if the service is not healthy. */
   heartbeat(service: string, failure?: string): void;
-  /** Starts or ends the maintenance of the service `<name>/<id>`. Returns false if it does not exist. */
+  /**
+   * Enables or disables maintenance mode for the service `<name>/<id>`. Returns false if the service does not exist.
+   */
   maintain(service: string, on: boolean, reason?: string): boolean;
-  /** Applies the decisions of operators, by `<name>/<id>`. They replace the earlier ones. */
+  /** Replaces the operator overrides, keyed by `<name>/<id>`. */
   override(overrides: ReadonlyMap<string, Override>): void;
-  /** From now on, an instance is registered only after `source` has read its override. */
+  /** After this call, an instance is registered only once `source` has read its override. */
   followOverrides(source: RemoteInput): void;
   /**
-   * Resolves with true when the store holds the current services. Resolves with false after `timeoutMs`, or if the store
-   * denies the service with this name (default: any).
+   * Resolves to true once the store contains the current services. Resolves to false after `timeoutMs`, or if
+   * permission is denied for the service `name` (any service by default).
    */
   flush(timeoutMs: number, name?: string): Promise<boolean>;
   /**
-   * Stops the agent and removes its services, unless the policy says otherwise. Aborting `hurry` ends a drain early.
+   * Stops the agent and, depending on the policy, deregisters its services. Aborting `skipDrain` ends a drain early.
    */
   close(policy?: StopPolicy, hurry?: AbortSignal): Promise<void>;
 }
 
 /**
- * The client of an etcd v3 store, or another registry. The caller closes it after the agent. With `records`, the registry
- * also gets the reasons of failures (`model/`), as a store always does. Hold markers are written through `markers`.
+ * An etcd v3 client or another registry. The caller must close it after closing the agent. If `records` is set, failure
+ * records (`model/`) are written to the registry, as they always are with etcd. Hold markers are written through
+ * `markers`.
  */
 export type AgentStore =
   | { readonly client: StoreClient & MarkerClient }
@@ -195,15 +199,18 @@ export type AgentStore =
 export interface AgentParts {
   readonly log?: Logger;
   readonly reporter?: NodeReporter | undefined;
-  /** Called after each change of the services that should be registered. */
+  /** Called whenever the desired services change. */
   readonly onDesiredChange?: () => void;
-  /** Makes the agent one of several replicas. Returns a writer that runs a reconciler whenever this replica leads. */
+  /**
+   * Runs the agent as one of several replicas. Returns a writer that runs a reconciler while this replica is the
+   * leader.
+   */
   readonly replicate?: ((createReconciler: (target: WriteTarget) => Reconciler) => Writer) | undefined;
 }
 
 /**
- * Starts an agent. Resolves as soon as it runs. It retries for as long as the store or the engine is unavailable.
- * The agent starts and closes `reporter`.
+ * Starts an agent and resolves as soon as it is running. The agent retries indefinitely while the store or the Docker
+ * engine is unavailable. It also starts and closes `reporter`.
  */
 export async function startAgent(options: AgentOptions, parts: AgentStore & AgentParts): Promise<RunningAgent> {
   const log = parts.log ?? silentLogger;
@@ -264,7 +271,7 @@ export async function startAgent(options: AgentOptions, parts: AgentStore & Agen
     );
   const writer = parts.replicate?.(createReconciler) ?? createReconciler({ registry, markerClient, inheritedLeases });
   let counts: Record<string, number> | undefined;
-  // The instances of a replica are on other nodes, and are not lost with it.
+  // A replica's instances run on other nodes, so they do not go down with it.
   if (!isReplica) parts.reporter?.addSources({ services: () => (counts ??= countByName(state.services().values())) });
   parts.reporter?.addSources({
     problems: () => [...(isReplica ? [] : findSharedNodeId(writer.status)), ...gathered.problems()],
@@ -278,7 +285,7 @@ export async function startAgent(options: AgentOptions, parts: AgentStore & Agen
     writer.trigger();
     parts.onDesiredChange?.();
   };
-  // The keys of a previous run must be taken over before they expire.
+  // A previous run's keys must be adopted before they expire.
   const gatherMs = Math.min(options.gatherMs ?? AGENT_DEFAULTS.gatherMs, (ttlSeconds * 1_000) / 3);
   const gathering = new AbortController();
   const gatherTimeout = sleep(gatherMs, gathering.signal);
@@ -312,14 +319,14 @@ export async function startAgent(options: AgentOptions, parts: AgentStore & Agen
     flush: (timeoutMs, name) => flush(writer, timeoutMs, name),
     async close(policy = { kind: 'release' }, hurry) {
       gathering.abort();
-      // Saved first, so that a process that is killed while it deregisters leaves no healthy state behind.
+      // Save first, so that a process killed during deregistration does not leave healthy state on disk.
       const saved = gathered.saveState(policy.kind === 'keep' || policy.kind === 'restart');
       if (policy.kind === 'drain' && state.services().size > 0) {
         state.drain();
         await flush(writer, callTimeoutMs);
         await sleep(policy.ms, hurry);
       }
-      // Remove the keys first, because a source that closes slowly must not keep dead services registered.
+      // Delete the keys first, so that a slow source shutdown does not keep dead services registered.
       const [leases] = await Promise.all([
         writer.close(policy.kind === 'drain' ? 'release' : policy.kind),
         parts.reporter?.close(policy.kind === 'restart'),
@@ -350,19 +357,19 @@ export interface Gathered {
   readonly reported: Promise<unknown>;
   /** Resolves when every source has reported and every check has had enough probes to pass. */
   readonly ready: Promise<void>;
-  /** Reads all definition files again. */
+  /** Reloads all definition files. */
   reload(): Promise<void>;
-  /** Why some definitions are not registered. */
+  /** Returns the errors that prevent definitions from being registered. */
   definitionErrors(): string[];
   problems(): ReportedProblem[];
-  /** Writes the state file for the last time, if there is a state directory. */
+  /** Performs the final write of the state file, if a state directory is configured. */
   saveState(staysRegistered: boolean): Promise<void>;
   close(): Promise<void>;
 }
 
 /**
- * Starts all sources and checks, without a store. `onChange` is called when the services may have changed.
- * Flapping instances are delayed only with `findUsable`.
+ * Starts all sources and checks without connecting to a store. Calls `onChange` when the services may have changed.
+ * Flap damping is enabled only if `findUsable` is provided.
  */
 export function gatherServices(
   options: AgentOptions,
@@ -383,13 +390,13 @@ export function gatherServices(
   const saveAddress =
     stateDir === undefined ? undefined : keepAddress(stateDir, options.address ?? HOST_RULES, hostNetwork);
   const monitor = new HealthMonitor((...report) => state.set(...report), log, memory);
-  // The application has usually been restarted meanwhile, so the last result may be about its predecessor.
+  // The application has usually been restarted in the meantime, so the last result may describe the previous process.
   state.onResume = (isResumed) => monitor.recheck(isResumed);
   const heartbeats = new Heartbeats();
   const checks = { heartbeats, resolve: options.allowLinkLocalChecks ? anyAddress : guardedResolver() };
   const sources = makeSources(options, checks, log);
   const names = new NameWarnings(log);
-  // Later steps recognize an unchanged service by its identity.
+  // Later stages detect unchanged services by object identity.
   const copies = new WeakMap<Service, Service>();
   const withNode = (service: Service): Service => {
     if (service.node !== undefined) return service;
@@ -414,7 +421,7 @@ export function gatherServices(
         source.start({ set, checkHost: (found) => state.checkHost(found), ready: () => resolve() }, context);
       }),
   );
-  // Removes what an earlier process with a directory of files has saved.
+  // Clear the definitions saved by a previous process that had a definitions directory.
   if (options.files === undefined) void options.api?.files.apply(new Map());
   const reported = Promise.all(reports);
   let ip = ownAddress(options);
@@ -435,7 +442,8 @@ export function gatherServices(
     state,
     heartbeats,
     reported,
-    // Until its checks have a result, a running service looks unwanted, and its key of a previous run would be removed.
+    // Until its checks report, a running service is absent from the desired state, so its key from the previous run
+    // would be deleted.
     ready: reported.then(() => {
       memory?.dropUnclaimed();
       return monitor.decided();
@@ -470,7 +478,7 @@ function findDepartedAddresses(state: DesiredState): ReportedProblem[] {
 
 const HOST_RULES: readonly AddressRule[] = [{ kind: 'host' }];
 
-/** Returns the options for containers, with all defaults filled in. */
+/** Returns the container options with defaults applied. */
 export function containerOptions(options: AgentOptions): ContainerOptions {
   return {
     hostname: options.hostname,
@@ -488,13 +496,13 @@ export function containerOptions(options: AgentOptions): ContainerOptions {
 }
 
 /**
- * Returns the address of a service that runs directly on the host; undefined if the host has no address that others can
- * reach.
+ * Returns the address for services that run directly on the host, or undefined if the host has no externally reachable
+ * address.
  */
 export function ownAddress(options: Pick<AgentOptions, 'address' | 'allowLoopback'>): string | undefined {
   const allowLoopback = options.allowLoopback ?? false;
   const context = {
-    // Most rules do not need them, and each registered service asks.
+    // Evaluated lazily: this runs for every registered service, and most rules do not need the host addresses.
     get hosts() {
       return hostNetwork.addresses();
     },

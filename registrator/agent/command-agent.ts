@@ -1,6 +1,6 @@
 /**
- * `roster registrator exec`: runs one command as a service. The service is registered when the command listens, drained
- * before a stop signal is passed on, and removed when the command ends.
+ * `roster registrator exec`: runs a command as a service. The service is registered once the command is listening,
+ * drained before a stop signal is forwarded, and deregistered when the command exits.
  */
 
 import { basename } from 'node:path';
@@ -21,45 +21,45 @@ import type { Source } from '../sources/source.ts';
 import { type AgentOptions, type AgentStore, ownAddress, startAgent } from './agent.ts';
 import { OverrideWatch } from './overrides.ts';
 
-/** Limit on the wait for the store before a stop signal is passed on, in milliseconds. */
+/** How long to wait for the store before forwarding a stop signal. */
 export const FAREWELL_MS = 2_000;
 
 export interface ExecOptions
   extends Pick<AgentOptions, 'hostname' | 'layouts' | 'ttlSeconds' | 'onChange' | 'address' | 'allowLoopback'> {
   command: readonly [string, ...string[]];
-  /** TCP port that the command listens on. The command also gets it as the variable PORT. */
+  /** TCP port that the command listens on. Also passed to the command in the PORT environment variable. */
   port: number;
   /** Default: the command's file name. */
   name?: string;
   id?: string;
   tags?: readonly string[];
   attrs?: Readonly<Record<string, string>>;
-  /** Health checks, which start when the command listens. */
+  /** Health checks, which start once the command is listening. */
   checks?: readonly CheckDefinition[];
-  /** Milliseconds between the start of the drain and the stop signal to the command. */
+  /** Delay between starting the drain and sending the stop signal to the command. */
   drainMs?: number;
-  /** Milliseconds between the stop signal and SIGKILL; undefined: no SIGKILL. */
+  /** Delay between the stop signal and SIGKILL. If undefined, SIGKILL is never sent. */
   killAfterMs?: number;
   signalScope?: SignalScope;
 }
 
 export type ExecParts = AgentStore & {
   log: Logger;
-  /** The store from which overrides are applied. */
+  /** The store to read overrides from. */
   overrides?: KeyCalls | undefined;
   reporter?: NodeReporter | undefined;
   updater?: Updater | undefined;
   /** Source of signals, usually `process`. */
   signals: Pick<NodeJS.EventEmitter, 'on' | 'off'>;
-  /** Standard streams of the command; default: `inherit`. */
+  /** The command's standard streams. Defaults to `inherit`. */
   stdio?: 'inherit' | 'ignore';
-  /** Inherited file descriptors that the command also gets. */
+  /** Inherited file descriptors to pass on to the command. */
   descriptors?: readonly number[] | undefined;
-  /** Called when the command listens and its service is registered as `up`. */
+  /** Called once the command is listening and its service is registered as `up`. */
   onReady?: () => void;
 };
 
-/** Runs the command until it ends. Resolves with its exit status, or 128 + n if signal n ended it. */
+/** Runs the command to completion. Resolves to its exit code, or to 128 + n if it was killed by signal n. */
 export async function runExec(options: ExecOptions, parts: ExecParts): Promise<number> {
   const { command, port, killAfterMs, signalScope } = options;
   const { log, updater, signals, stdio, descriptors } = parts;
@@ -97,7 +97,7 @@ export async function runExec(options: ExecOptions, parts: ExecParts): Promise<n
   };
   const registration: Registration = {
     async drain() {
-      // A service that is not registered has no clients that need time to notice.
+      // An unregistered service has no clients to drain.
       if (!source.drain()) return 0;
       if (!(await agent.flush(FAREWELL_MS))) {
         log.warn({}, `no response from the cluster within ${FAREWELL_MS} ms; stopping the command anyway`);
@@ -142,13 +142,13 @@ function commandService(options: ExecOptions): Service | undefined {
   };
 }
 
-/** The source for the one service of a wrapped command. */
+/** Provides the single service of a wrapped command. */
 class CommandSource implements Source {
   readonly name = 'exec';
   readonly #checks: readonly CheckDefinition[];
   readonly #findAddress: () => string | undefined;
   #service: Service | undefined;
-  /** The address that the checks use, and their listener. Undefined while the service is not up. */
+  /** The address that the checks probe, and the callback for their results. Undefined unless the service is up. */
   #checked: { readonly ip: string; report(isHealthy: boolean): void } | undefined;
   #sink: Sink | undefined;
   #context: SourceContext | undefined;
@@ -164,7 +164,10 @@ class CommandSource implements Source {
     this.#context = context;
   }
 
-  /** Called when the command listens on `ip`. The checks use that address: the registered one may be unreachable from here. */
+  /**
+   * Called once the command is listening on `ip`. The checks probe that address, because the registered address may be
+   * unreachable from this host.
+   */
   register(ip: string, report: (isHealthy: boolean) => void): void {
     const [service, context] = [this.#service, this.#context];
     if (service !== undefined && context !== undefined && this.#checks.length > 0) {
@@ -187,7 +190,7 @@ class CommandSource implements Source {
   drain(): boolean {
     if (this.#checked === undefined) return false;
     this.#checked = undefined;
-    // A restarted command must pass its checks anew.
+    // A restarted command must pass its checks again.
     this.#service &&= { ...this.#service, checks: [] };
     this.#set('draining');
     return true;
@@ -201,8 +204,8 @@ class CommandSource implements Source {
 }
 
 /**
- * Resolves with the address on which the command accepts connections, or with undefined when aborted. The command must listen on the
- * host's address. If an IP address is configured, loopback is enough, because this host may be unable to
+ * Resolves to the address on which the command accepts connections, or to undefined if aborted. The command must listen
+ * on the host's address. If an IP address is configured, loopback is sufficient, because this host may be unable to
  * reach the configured address.
  */
 async function untilListening(options: ExecOptions, log: Logger, signal: AbortSignal): Promise<string | undefined> {
@@ -210,7 +213,7 @@ async function untilListening(options: ExecOptions, log: Logger, signal: AbortSi
   const chosen = options.address?.find((rule) => rule.kind === 'ip')?.ip;
   let warned = false;
   while (!signal.aborted) {
-    // The address rules may choose a certain interface, and the command may listen only on that one.
+    // The address rules may select a specific interface, and the command may listen only on that interface.
     const host = ownAddress(options) ?? '127.0.0.1';
     const places = chosen === undefined ? [host, '127.0.0.1'] : [chosen, '127.0.0.1', '::1'];
     const open = await findListening(places, port);

@@ -1,4 +1,4 @@
-/** Asks the store which instances of a service are usable on any node. */
+/** Queries the store for a service's usable instances across all nodes. */
 import { RosterError } from '../../core/errors.ts';
 import { InvalidRecord } from '../../model/invalid-record.ts';
 import { isUsable, mergeRecords } from '../../model/services/catalog.ts';
@@ -7,7 +7,7 @@ import type { FindUsable } from '../health/flap-damper.ts';
 import type { Layout } from '../layouts/layout.ts';
 import type { Registry } from '../write/registries/registry.ts';
 
-/** Limit on one lookup. The last instance of a service may be waiting for the result. */
+/** Kept short, because a service's last instance may be waiting on the result. */
 export const LOOKUP_TIMEOUT_MS = 1_000;
 
 /** Only the `address` and `json` layouts can be read back. A layout that cannot be listed contributes no instances. */

@@ -1,14 +1,17 @@
-/** Warns of names that stop a proxy's configuration from loading, wherever a template puts them. */
+/** Warns about names that would break a proxy's configuration when a template renders them. */
 import { invisibleCharacters } from '../../lib/formats/invisible.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import type { Service } from '../service/service.ts';
 
-/** What HAProxy accepts as the name of a server, and `@` and brackets, which the agent puts between an id and an address. */
+/**
+ * The characters that HAProxy accepts in a server name, plus `@` and brackets, which the agent uses to append an
+ * address to an ID.
+ */
 const PLAIN = /^[\w.:@[\]-]+$/;
-/** Limit on the remembered services. */
+/** Maximum number of services tracked to deduplicate warnings. */
 const WARNED_MAX = 10_000;
 
-/** Logs once for each service whose name or id is no plain word. The service is registered all the same. */
+/** Logs one warning per service whose name or ID contains unsafe characters. The service is still registered. */
 export class NameWarnings {
   readonly #log: Logger;
   readonly #warned = new Set<string>();

@@ -21,14 +21,14 @@ import { OVERRIDES_PREFIX, readOverride, writeOverride } from '../../model/servi
 import type { Service } from '../service/service.ts';
 
 const RETRY_MS = { first: 100, longest: 30_000 };
-/** Changes come in bursts, and the agent has yet to write them. */
+/** Changes arrive in bursts, and the agent needs time to write them first. */
 const BATCH_MS = 100;
 
 export interface NodeDrainParts {
   readonly client: KeyCalls;
   /** The root of the `json` layout, whose records name the node. */
   readonly root: string;
-  /** The agent's instances whose state an override sets, by `<name>/<id>`. */
+  /** Lists the agent's instances that have a state override, keyed by `<name>/<id>`. */
   readonly listWithdrawn: () => ReadonlyMap<string, Service>;
   readonly log: Logger;
 }
@@ -36,7 +36,7 @@ export interface NodeDrainParts {
 export class NodeDrains {
   readonly #parts: NodeDrainParts;
   readonly #stop = new AbortController();
-  /** The node on which each withdrawn instance was last checked, so that an unchanged one costs no reads. */
+  /** The node on which each overridden instance was last checked, so that unchanged instances need no reads. */
   readonly #checked = new Map<string, string | undefined>();
   readonly #running: Promise<void>;
   #changed = new AbortController();
@@ -47,7 +47,7 @@ export class NodeDrains {
     this.#running = this.#run();
   }
 
-  /** Call it after each change of the instances or their overrides. */
+  /** Call after every change to the instances or their overrides. */
   trigger(): void {
     this.#changed.abort();
   }
@@ -102,13 +102,13 @@ export class NodeDrains {
     const read = await client.txn({ success: keys.map((key) => get(key)) }, options);
     const pairs = keys.map((_, at) => pairAt(read, at));
     const [override, drain, registered] = pairs;
-    // An older record belongs to an override that has been deleted since.
+    // A drain record older than the override belongs to a previous override that has since been deleted.
     if (override === undefined || drain === undefined || drain.mod_revision < override.create_revision) return true;
     const before = readOverride(textOf(override.value));
     if (before instanceof InvalidRecord) return true;
     const { node, ...others } = readWithdrawal(before.state, textOf(drain.value));
     if (node === undefined || !hasLeftNode(service, node)) return true;
-    // A standby can be behind, and another agent may still register this ID on the drained node.
+    // A standby may be lagging, and another agent may still have this ID registered on the drained node.
     if (registered === undefined || objectOf(textOf(registered.value)).node !== service.node) return false;
     const success = [
       replace(keys[0], writeOverride({ ...before, state: toOverrideState(others) }), override.lease),

@@ -1,6 +1,7 @@
 /**
- * Overrides: keys below `/_roster/overrides/` with which an operator drains a service, takes it out of use or changes its
- * weight, wherever its agent runs. Each agent follows those of its own instances, so a drain wakes only one agent.
+ * Overrides are keys under `/_roster/overrides/` that let an operator drain a service, put it in maintenance or change
+ * its weight, wherever its agent runs. Each agent watches only the overrides for its own instances, so a drain wakes a
+ * single agent.
  */
 
 import { isDeepStrictEqual } from 'node:util';
@@ -23,15 +24,18 @@ import type { Service } from '../service/service.ts';
 import type { RemoteInput } from '../write/reconcile.ts';
 import type { RunningAgent } from './agent.ts';
 
-/** All ranges are read in one transaction. An agent that needs more follows whole services, and then all overrides. */
+/**
+ * All ranges are read in one transaction. Above this limit, the agent falls back to watching whole services, and then
+ * all overrides.
+ */
 export const OVERRIDE_RANGES_MAX = 100;
 
-/** Paths below the prefix, and whether each also stands for the paths that start with it. */
+/** Maps each path under the overrides prefix to whether it is matched as a prefix. */
 type Scope = ReadonlyMap<string, boolean>;
 type Lists = readonly (RangeList & KeyRange)[];
 type OverriddenAgent = Pick<RunningAgent, 'permittedServices' | 'override' | 'followOverrides'>;
 
-/** A key that does not exist, so that an agent without instances still notices an outage. */
+/** A nonexistent key, watched so that an agent with no instances still detects outages. */
 const IDLE_SCOPE: Scope = new Map([['', false]]);
 
 function findScope(services: ReadonlyMap<string, Service>): Scope {
@@ -60,7 +64,7 @@ function toValues(lists: Lists): Map<string, string> {
   return new Map(kvs.map(({ key, value }) => [byteStringToUtf8(key).slice(OVERRIDES_PREFIX.length), textOf(value)]));
 }
 
-/** Does not warn again about the values in `known`. */
+/** Skips warnings for invalid values that are already in `known`. */
 function parse(values: ReadonlyMap<string, string>, log: Logger, known?: typeof values): Map<string, Override> {
   const overrides = new Map<string, Override>();
   for (const [service, text] of values) {
@@ -71,7 +75,7 @@ function parse(values: ReadonlyMap<string, string>, log: Logger, known?: typeof 
   return overrides;
 }
 
-/** Returns the current overrides of the services; none if the store cannot be read. */
+/** Returns the services' current overrides, or an empty map if the store cannot be read. */
 export async function readOverrides(
   client: KeyCalls,
   services: ReadonlyMap<string, Service>,
@@ -92,15 +96,15 @@ export class OverrideWatch implements RemoteInput {
   readonly #log: Logger;
   readonly #tracker: FreshnessTracker;
   readonly #running: Promise<void>;
-  /** Ends the current watches. */
+  /** Cancels the current watches. */
   #round = new AbortController();
-  /** Read by {@link refresh}, for the next round to watch. */
+  /** Results read by {@link refresh} that the next round will watch. */
   #unwatched: Lists | undefined;
-  /** What the latest read has covered, even if it was denied. */
+  /** The scope of the latest read, even if that read was denied. */
   #scope = IDLE_SCOPE;
   #isScopeDenied = false;
   #values: ReadonlyMap<string, string> = new Map();
-  /** Reads do not overlap, so an older result never replaces a newer one. */
+  /** Serializes reads, so that an older result never overwrites a newer one. */
   #reading: Promise<unknown> = Promise.resolve();
   #isDenied = false;
   #isClosed = false;
@@ -114,12 +118,12 @@ export class OverrideWatch implements RemoteInput {
     this.#running = this.#run();
   }
 
-  /** Undefined if the agent has never had the permission to read the overrides. */
+  /** Undefined if the agent has never had permission to read the overrides. */
   get freshness(): Freshness | undefined {
     return this.#isDenied ? undefined : this.#tracker.freshness;
   }
 
-  /** The agent's instances whose state an override sets, by `<name>/<id>`. */
+  /** Lists the agent's instances that have a state override, keyed by `<name>/<id>`. */
   listWithdrawn(): Map<string, Service> {
     if (this.#values.size === 0) return new Map();
     const services = this.#agent.permittedServices();
@@ -151,7 +155,7 @@ export class OverrideWatch implements RemoteInput {
   }
 
   #covers(scope: Scope): boolean {
-    // A part of a denied scope may be readable.
+    // A subset of a denied scope may still be readable.
     if (this.#isScopeDenied && scope.size > 0 && scope.size < this.#scope.size) return false;
     return [...scope].every(([path, isPrefix]) => this.#scope.get(path) === isPrefix);
   }
@@ -161,7 +165,7 @@ export class OverrideWatch implements RemoteInput {
     const onConfirmed = (): void => {
       this.#isDenied = false;
     };
-    // An agent's user does not need this permission unless operators use overrides.
+    // The agent's user needs this permission only if operators use overrides.
     const onDenied = (error: RosterError): number => {
       if (!hasLogged && this.#scope !== IDLE_SCOPE) {
         hasLogged = true;
@@ -184,7 +188,7 @@ export class OverrideWatch implements RemoteInput {
   #read(options: CallOptions, onWidened?: (lists?: Lists) => void): Promise<Lists> {
     const reading = this.#reading.then(async () => {
       const services = this.#agent.permittedServices();
-      // A user with permission for single services would be denied the idle scope.
+      // A user with only per-service permissions would be denied the idle scope.
       const scope = services.size === 0 ? this.#scope : findScope(services);
       const cover = (lists?: Lists): void => {
         if (!this.#covers(scope)) onWidened?.(lists);

@@ -1,4 +1,4 @@
-/** Makes the records that tell people why services fail and which keys they read (`model/`). */
+/** Builds the records that show operators why services are failing and which keys they read (see `model/`). */
 import type { Logger } from '../../lib/host/log.ts';
 import {
   FAILED_CHECKS_MAX,
@@ -17,11 +17,11 @@ export class Reports implements RecordSource {
   readonly #agent: string;
   readonly #services: () => Iterable<Service>;
   readonly #log: Logger;
-  /** The records of services that fail, or that have not passed since this agent was started, by key. */
+  /** Failure records by key, for services that are failing or have not passed their checks since this agent started. */
   #failures: ReadonlyMap<string, string> = new Map();
   #isFull = false;
 
-  /** `agent` is its node id. */
+  /** `agent` is the agent's node ID. */
   constructor(agent: string, services: () => Iterable<Service>, log: Logger) {
     this.#agent = agent;
     this.#services = services;
@@ -90,8 +90,8 @@ function failureRecord(service: Service, agent: string): FailureRecord {
 }
 
 /**
- * Returns the record with what `before` says of checks that still fail: other output and a restart of the agent change
- * neither the beginning nor the cause.
+ * Carries over the entries in `previous` for checks that are still failing, so that neither new output nor an agent
+ * restart changes the original start time or cause.
  */
 function continued(before: string | undefined, record: FailureRecord): FailureRecord {
   const known = before === undefined ? [] : checksOf(before);
@@ -103,7 +103,7 @@ function continued(before: string | undefined, record: FailureRecord): FailureRe
   return { ...record, since: since!, checks };
 }
 
-/** Returns no checks if the text has another form, because other programs may write to such a key. */
+/** Returns an empty list if the value is malformed, because other applications can write to these keys. */
 function checksOf(text: string): FailedCheck[] {
   try {
     const { checks } = JSON.parse(text) as FailureRecord;
@@ -117,7 +117,7 @@ function checksOf(text: string): FailedCheck[] {
   }
 }
 
-/** One record for all instances of a service, because they usually read the same keys. */
+/** Builds one record per service, because its instances usually read the same keys. */
 function readsRecords(agent: string, services: readonly Service[]): [string, string][] {
   const reads = new Map<string, Set<string>>();
   for (const { name, reads: keys = [] } of services) {

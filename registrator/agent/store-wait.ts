@@ -1,13 +1,16 @@
-/** A request that changes an instance returns once the store has the change, so that a script can rely on it. */
+/** Requests that modify an instance wait until the change is in the store, so that scripts can rely on it. */
 import { setImmediate } from 'node:timers/promises';
 import type { RunningAgent } from './agent.ts';
 
-/** Limit on the wait for the store, in milliseconds. */
+/** Maximum time to wait for the store. */
 export const STORE_WAIT_MS = 5_000;
 
-/** Resolves with false if the change is still pending. Does not wait during a known outage; the agent keeps retrying. */
+/**
+ * Resolves to false if the change is still pending. Returns immediately during a known outage, while the agent keeps
+ * retrying.
+ */
 export async function waitForStore(agent: RunningAgent, service?: string): Promise<boolean> {
-  // A heartbeat changes its instance only through a probe, which reads memory and so ends within this turn.
+  // A heartbeat takes effect through a probe, which only reads memory and so completes within this event loop turn.
   await setImmediate();
   return agent.writes.trouble === '' && agent.flush(STORE_WAIT_MS, service);
 }

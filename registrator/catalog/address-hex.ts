@@ -1,18 +1,18 @@
-/** IP addresses as hexadecimal digits: 8 for IPv4, 32 for IPv6. DNS names of addresses are made from them. */
+/** Encodes IP addresses as hex digits (8 for IPv4, 32 for IPv6), for use in DNS names. */
 import { isIPv4 } from 'node:net';
 
 const GROUPS = 8;
 
 export function addressHex(ip: string): string {
   if (isIPv4(ip)) return ip.split('.').map(byteHex).join('');
-  // The URL parser writes the address in its one shortest form, without a dotted part.
+  // The URL parser normalizes the address to its canonical form, with no dotted-quad suffix.
   const [head = '', tail = ''] = new URL(`http://[${ip}]`).hostname.slice(1, -1).split('::');
   const [first, last] = [head, tail].map((part) => part.split(':').filter(Boolean)) as [string[], string[]];
   const zeros = Array<string>(GROUPS - first.length - last.length).fill('0');
   return [...first, ...zeros, ...last].map((group) => group.padStart(4, '0')).join('');
 }
 
-/** Returns the address of a reverse lookup: `7.0.0.10.in-addr.arpa`, or 32 digits and `ip6.arpa`. */
+/** Parses a reverse lookup name (`7.0.0.10.in-addr.arpa`, or 32 nibbles followed by `ip6.arpa`) into a hex address. */
 export function reverseHex(name: string): string | undefined {
   const v4 = /^(\d+)\.(\d+)\.(\d+)\.(\d+)\.in-addr\.arpa$/.exec(name)?.slice(1);
   if (v4 !== undefined) return v4.some((part) => Number(part) > 255) ? undefined : v4.reverse().map(byteHex).join('');

@@ -1,6 +1,6 @@
 /**
- * The instances of all nodes, mirrored from the store, and those that are held. While the store is unavailable, the
- * catalog is stale and stays as it was.
+ * Mirrors the instances of all nodes from the store, and adds held instances. While the store is unavailable, the
+ * catalog is stale and keeps its last known state.
  */
 
 import { CatalogFeed } from '../../client/catalog/catalog-feed.ts';
@@ -25,22 +25,24 @@ import type { ServiceLookup } from './service-lookup.ts';
 
 export type Listed = CatalogInstance;
 
-/** Called with the changes of one batch. `revision` stays the same if only a hold has changed. */
+/** Called once per batch of changes. `revision` does not advance if only a hold changed. */
 export type CatalogListener = (settled: Settled, revision: number) => void;
 
 export type CatalogStore = MirrorClient & Partial<Pick<KeyCalls, 'requestProgress'>>;
 export type CatalogRoot = Pick<Layout, 'root' | 'isImplicit'>;
 
-/** The saved catalog can be old, so the store gets this long to answer first. */
+/** How long to wait for the store before serving the saved catalog, which may be outdated. */
 const SAVED_DELAY_MS = 500;
 
 export interface CatalogOptions {
   readonly hold?: HoldOptions;
-  /** Follow one service, and report to a tracker that the caller closes. */
+  /** Watch a single service and report freshness to `tracker`, which the caller must close. */
   readonly only?: {
     readonly service: string;
     readonly tracker: FreshnessTracker;
-    /** Called whenever the store denies the service, which is then unknown instead of stale. */
+    /**
+     * Called whenever the store denies access to the service. The service is then treated as unknown rather than stale.
+     */
     readonly onDenied: (prefix: string) => void;
   };
 }
@@ -60,11 +62,11 @@ export class Catalog implements ServiceLookup {
   readonly #reader: CatalogReader;
   readonly #feed: CatalogFeed;
   readonly #stop = new AbortController();
-  /** By the name as a {@link dnsLabel}. */
+  /** Instance lists, keyed by the service name's {@link dnsLabel}. */
   readonly #byLabel = new SetIndex<InstanceList>();
-  /** The names of the services with listed instances, by their lowercase form. */
+  /** Names of services with listed instances, keyed by lowercase name. */
   readonly #spellings = new SetIndex<string>();
-  /** By address as {@link addressHex}. */
+  /** Instances, keyed by address ({@link addressToHex}). */
   readonly #byAddress = new SetIndex<Listed>();
   #running: Promise<void> | undefined;
   #revision = 0;
@@ -73,7 +75,7 @@ export class Catalog implements ServiceLookup {
   readonly #subscribers = new SetIndex<() => void>();
   readonly #progress = new Notifier();
 
-  /** The roots belong to `address` or `json` layouts, whose instances are merged. */
+  /** Each root must belong to an `address` or `json` layout. Instances from all roots are merged. */
   constructor(
     client: CatalogStore,
     roots: string | readonly CatalogRoot[],
@@ -132,7 +134,7 @@ export class Catalog implements ServiceLookup {
     return this.#revision > 0 && !this.isDenied;
   }
 
-  /** Without a name: of any service. */
+  /** If `name` is omitted, checks every service. */
   hidesDetails(name?: string): boolean {
     if (this.#reader.blindSpots.size === 0) return false;
     const lists = name === undefined ? this.#reader.state.lists() : this.#listsNamed(name);
@@ -144,39 +146,47 @@ export class Catalog implements ServiceLookup {
     return () => this.#subscribers.delete(name, listener);
   }
 
-  /** Calls `listener` for each change after the first list. */
+  /** Calls `listener` for each change after the initial sync. */
   onChange(listener: CatalogListener): void {
     this.#listeners.push(listener);
   }
 
-  /** Starts to follow the store. Further calls have no effect. */
+  /** Starts watching the store. Subsequent calls have no effect. */
   start(): void {
     this.#running ??= this.#run();
   }
 
-  /** Resolves when {@link revision} is above the given one, after `timeoutMs`, on close, or when `signal` fires. */
+  /**
+   * Resolves when {@link revision} exceeds the given revision, after `timeoutMs`, on close, or when `signal` aborts.
+   */
   after(revision: number, timeoutMs: number, signal?: AbortSignal): Promise<void> {
     return this.#progress.until(() => this.#revision > revision || this.#stop.signal.aborted, { signal, timeoutMs });
   }
 
-  /** Resolves after the first list, or when the copy is closed. */
+  /** Resolves after the initial sync, or when the catalog is closed. */
   listed(): Promise<void> {
     return this.#progress.until(() => this.#revision > 0, { signal: this.#stop.signal });
   }
 
-  /** Like {@link after}, for a revision that a client knows from another agent: it may have changed no service. */
+  /**
+   * Like {@link waitPastRevision}, for a revision that a client obtained from another agent. That revision may not have
+   * changed any service, so this requests a progress notification.
+   */
   async reach(revision: number, timeoutMs: number, signal?: AbortSignal): Promise<void> {
     if (this.#revision >= revision) return;
     this.requestProgress();
     await this.after(revision - 1, timeoutMs, signal);
   }
 
-  /** Asks the store for its current revision. */
+  /** Requests the store's current revision. */
   requestProgress(): void {
     this.#client.requestProgress?.();
   }
 
-  /** Must be called when a client asks for a service, or for all. The answer waits for the promise, if there is one. */
+  /**
+   * Must be called when a client queries a service, or all services. If it returns a promise, await it before
+   * responding.
+   */
   demand(name?: string): Promise<void> | undefined {
     return this.#reader.demand(name === undefined ? undefined : this.#listsNamed(name));
   }
@@ -188,7 +198,10 @@ export class Catalog implements ServiceLookup {
     await Promise.all([this.#reader.close(), this.#running]);
   }
 
-  /** Held instances fill the list of each filter separately, so a caller that filters must do it here. */
+  /**
+   * Held instances are selected separately for each filter, so callers must pass `filter` instead of filtering the
+   * result.
+   */
   all(filter?: InstanceFilter): Listed[] {
     return this.#reader.state.lists().flatMap((list) => list.select(filter));
   }
@@ -197,7 +210,7 @@ export class Catalog implements ServiceLookup {
     return this.#listsNamed(name).flatMap((list) => list.select(filter));
   }
 
-  /** Returns the names of the listed services that differ from this one at most in case. */
+  /** Returns the listed service names that match `name` case-insensitively. */
   spellingsOf(name: string): ReadonlySet<string> {
     return this.#spellings.get(name.toLowerCase());
   }
@@ -214,7 +227,7 @@ export class Catalog implements ServiceLookup {
     return this.#byAddress.get(hex);
   }
 
-  /** Whether a process keeps the instance registered, or did until it expired. */
+  /** Whether a process keeps the instance registered with a lease, or did so until the lease expired. */
   isLeased({ name, id }: Listed): boolean {
     return this.#reader.state.lists(name).some((list) => (list.instances.get(id)?.record.lease ?? '0') !== '0');
   }
@@ -239,7 +252,7 @@ export class Catalog implements ServiceLookup {
   }
 
   #update(): void {
-    // Subscribers must learn when the service becomes known, even if it has not changed.
+    // Notify subscribers when the service becomes readable again, even if it has not changed.
     if (this.isDenied) this.#isListed = false;
     else this.#advance(this.#feed.revision);
   }

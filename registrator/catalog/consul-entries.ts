@@ -1,4 +1,7 @@
-/** The catalog as Consul presents it: instances paired with their nodes, `serfHealth`, and the service `consul`. */
+/**
+ * Presents the catalog as Consul does: instances paired with their nodes, the `serfHealth` check, and the `consul`
+ * service.
+ */
 import type { CheckResult } from '../../model/services/check-result.ts';
 import { consulIdOf, consulStatusOf } from '../../model/services/consul-view.ts';
 import type { Listed } from './catalog.ts';
@@ -18,7 +21,10 @@ const SERF_PASSING: CheckResult = { ...SERF, status: 'passing', output: 'Agent a
 const SERF_HELD: CheckResult = { ...SERF, status: 'passing', output: 'Agent unreachable; its instances are held' };
 const SERF_CRITICAL: CheckResult = { ...SERF, status: 'critical', output: 'Agent not live or unreachable' };
 
-/** Clients drop every instance of a node whose `serfHealth` is critical, so it passes during a hold. */
+/**
+ * Clients drop all instances on a node whose `serfHealth` is critical, so the check is reported as passing during a
+ * hold.
+ */
 export function listSerfChecks({ isExternal, isAlive, isHeld }: CatalogNode, instance?: Listed): CheckResult[] {
   if (isExternal) return [];
   if (isAlive) return [SERF_PASSING];
@@ -52,7 +58,7 @@ export function listServerInstances({ isServer, name, address, checks, created }
   return [instance];
 }
 
-/** Consul's order, which ignores case. */
+/** Sorts case-insensitively, as Consul does. */
 export function sortBy<T>(items: readonly T[], keyOf: (item: T) => string): readonly T[] {
   if (items.length < 2) return items;
   const compare = (a: string, b: string): number => (a < b ? -1 : Number(a > b));

@@ -1,4 +1,4 @@
-/** The agent's own node, which it knows without the store. */
+/** The agent's own node, which is known without querying the store. */
 import type { NodeReporter } from '../../client/presence/node-reporter.ts';
 import type { NodeDetails } from '../../model/fleet/node-details.ts';
 import type { CheckResult } from '../../model/services/check-result.ts';
@@ -31,7 +31,7 @@ export class LocalNode {
     if (checks !== this.#details.checks) this.#update({ checks });
   }
 
-  /** Adds the details to the node record. */
+  /** Publishes this node's details in the node record. */
   reportTo(reporter: NodeReporter): void {
     const details = (): NodeDetails => {
       this.#refreshAddress();

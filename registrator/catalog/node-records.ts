@@ -1,4 +1,4 @@
-/** A copy of the keys under `/_roster/nodes/`, reduced to what discovery needs. */
+/** A mirror of the keys under `/_roster/nodes/`, reduced to the fields that discovery needs. */
 
 import { textOf } from '../../client/kv/key.ts';
 import type { MirrorUpdate } from '../../client/mirror/mirror.ts';
@@ -14,13 +14,13 @@ export interface RecordedAgent {
 }
 
 export class NodeRecords {
-  /** By node and process. Renderers and `exec` report no details, so they do not count. */
+  /** Keyed by node, then by process. Renderers and `exec` report no details, so they are omitted. */
   readonly #agents = new Map<string, Map<string, NodeDetails>>();
   readonly #externals = new Map<string, NodeDetails>();
-  /** `<node>/<process>`. */
+  /** Live processes, as `<node>/<process>`. */
   readonly #alive = new Set<string>();
 
-  /** Prefers a running agent to the record that another one has left behind. */
+  /** Prefers a running agent over a record left behind by a stopped agent. */
   findAgent(node: string): RecordedAgent | undefined {
     const agents = [...(this.#agents.get(node) ?? [])]
       .sort(([a], [b]) => (a < b ? -1 : 1))

@@ -1,4 +1,4 @@
-/** One node of the catalog. Without a readable record, its instances are all that is known about it. */
+/** A node in the catalog. If its record is unreadable, everything about it is inferred from its instances. */
 import type { NodeDetails } from '../../model/fleet/node-details.ts';
 import type { CheckResult } from '../../model/services/check-result.ts';
 import { consulAddressOf } from '../../model/services/consul-view.ts';
@@ -8,24 +8,24 @@ import type { RecordedAgent } from './node-records.ts';
 
 export interface NodeIdentity extends Pick<NodeDetails, 'id' | 'meta' | 'taggedAddresses'> {
   readonly name: string;
-  /** An IP address or a host name. */
+  /** An IP address or hostname. */
   readonly address: string;
   readonly isServer: boolean;
-  /** It was registered through the catalog API, and has no agent. */
+  /** True if the node was registered through the catalog API and has no agent. */
   readonly isExternal: boolean;
 }
 
 export interface NodeHealth {
-  /** Without `serfHealth`. */
+  /** Excludes `serfHealth`. */
   readonly checks: readonly CheckResult[];
-  /** False if its agent has vanished, and no other process keeps an instance registered there. */
+  /** False if the node's agent is gone and no other process keeps an instance registered on it. */
   readonly isAlive: boolean;
-  /** It is not alive, but clients must keep using its held instances. */
+  /** True if the node is not alive but clients must keep using its held instances. */
   readonly isHeld: boolean;
 }
 
 export interface CatalogNode extends NodeIdentity, NodeHealth {
-  /** The revisions at which this reader first saw the node, and last saw its identity change. */
+  /** The revisions at which this reader first saw the node and last saw its identity change. */
   readonly created: number;
   readonly modified: number;
 }
@@ -37,7 +37,7 @@ export interface NodeFacts {
   isLeased(instance: Listed): boolean;
 }
 
-/** An instance that names no node belongs to one that is named after its address. */
+/** An instance with no node is assigned to a node named after its address. */
 export function nodeNameOf({ node, id, ip }: Pick<Instance, 'node' | 'id' | 'ip'>): string {
   return node ?? /^([^:]+):[^:]+:\d+/.exec(id)?.[1] ?? ip;
 }
@@ -61,10 +61,10 @@ export function assessNode({ agent, external, instances, isLeased }: NodeFacts):
     (agent?.isAlive ?? external !== undefined) ||
     instances.some((instance) => !instance.held && (agent === undefined || isLeased(instance)));
   const checked = instances.filter(({ host }) => host !== undefined);
-  // The record of a vanished agent says nothing about instances that are still in use.
+  // A dead agent's record does not reflect the health of instances that are still in use.
   const recorded = agent?.isAlive === false && instances.length > 0 ? undefined : (agent?.details ?? external);
   const checks = recorded?.checks ?? findFirst(checked)?.host?.checks ?? [];
-  // `--max-withdrawn` keeps instances in use although a check is critical.
+  // `--max-withdrawn` can keep instances in use even though a check is critical.
   const isOverruled = ({ id }: CheckResult): boolean =>
     checked.some(
       ({ state, host }) => state === 'up' && host?.checks.some((each) => each.id === id && isCritical(each)),
@@ -83,7 +83,7 @@ function guessAddress(instances: readonly Listed[]): string {
   return first === undefined ? '127.0.0.1' : consulAddressOf(first);
 }
 
-/** Every reader chooses the same instance, in whatever order it has seen them. */
+/** Picks the same instance on every reader, regardless of the order in which the instances arrived. */
 function findFirst(instances: readonly Listed[]): Listed | undefined {
   const precedes = (a: Listed, b: Listed): boolean => (a.id === b.id ? a.name < b.name : a.id < b.id);
   return instances.length === 0 ? undefined : instances.reduce((first, each) => (precedes(each, first) ? each : first));

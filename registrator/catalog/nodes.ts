@@ -1,4 +1,4 @@
-/** The nodes of the catalog and their instances. It also works without read permission on the node records. */
+/** Indexes the catalog's nodes and their instances. Works even without read permission on the node records. */
 import { isDeepStrictEqual } from 'node:util';
 import { DENIED_RETRY_MS } from '../../client/kv/denial.ts';
 import { prefixRange } from '../../client/kv/key.ts';
@@ -13,7 +13,7 @@ import type { LocalNode } from './local-node.ts';
 import { assessNode, type CatalogNode, identifyNode, type NodeFacts, nodeNameOf } from './node.ts';
 import { NodeRecords } from './node-records.ts';
 
-/** How long the first answers wait for the node records. */
+/** How long the first responses wait for the node records. */
 const RECORDS_WAIT_MS = 2_000;
 
 export interface NodeChange {
@@ -24,14 +24,17 @@ export interface NodeChange {
 
 export interface DirectoryChange {
   readonly nodes: readonly NodeChange[];
-  /** Includes held instances that have gained or lost their place in a list. */
+  /** Includes held instances that were added to or dropped from a list. */
   readonly instances: readonly InstanceChange[];
-  /** Services whose filtered lists may have changed as well, because held instances fill each one separately. */
+  /**
+   * Services whose filtered lists may also have changed, because held instances are selected separately for each
+   * filter.
+   */
   readonly holding: readonly string[];
 }
 
 export interface NodeSources {
-  /** Reads the node records. */
+  /** Client for reading the node records. */
   readonly client?: MirrorClient | undefined;
   readonly local?: LocalNode;
   readonly log?: Logger;
@@ -42,12 +45,12 @@ export class NodeDirectory {
   readonly #sources: NodeSources;
   readonly #records = new NodeRecords();
   readonly #nodes = new Map<string, CatalogNode>();
-  /** Node names by their lowercase form. */
+  /** Node names, keyed by lowercase name. */
   readonly #spellings = new SetIndex<string>();
   readonly #instances = new SetIndex<Listed>();
-  /** The held instances in the unfiltered list, by service. */
+  /** Held instances in the unfiltered list, keyed by service. */
   readonly #held = new SetIndex<Listed>();
-  /** The services that hold an instance for any filter. */
+  /** Services with a held instance under any filter. */
   readonly #holding = new Set<string>();
   readonly #listeners: ((change: DirectoryChange) => void)[] = [];
   readonly #progress = new Notifier();
@@ -61,7 +64,7 @@ export class NodeDirectory {
     this.#sources = sources;
   }
 
-  /** Whether the catalog has been listed, and the node records have had their chance. */
+  /** Whether the catalog has synced and the node records have loaded, been denied or timed out. */
   get isReady(): boolean {
     return this.#isReady;
   }
@@ -70,24 +73,24 @@ export class NodeDirectory {
     return Math.max(this.#catalog.revision, this.#recordsRevision);
   }
 
-  /** Also starts the catalog. Further calls have no effect. */
+  /** Also starts the catalog. Subsequent calls have no effect. */
   start(): void {
     this.#catalog.start();
     this.#running ??= this.#run();
   }
 
-  /** Starts the directory, and resolves when it {@link isReady} or after `timeoutMs`. */
+  /** Starts the directory and resolves once {@link isReady} is true or `timeoutMs` has elapsed. */
   ready(timeoutMs: number): Promise<void> {
     this.start();
     return this.#until(() => this.#isReady, timeoutMs);
   }
 
-  /** Waits for a node record that was written at this revision, unless the records cannot be read. */
+  /** Waits until the node records reach `revision`. Returns immediately if they are unreadable. */
   reach(revision: number, timeoutMs: number): Promise<void> {
     return this.#until(() => this.#recordsRevision === 0 || this.#recordsRevision >= revision, timeoutMs);
   }
 
-  /** The catalog must be closed as well. */
+  /** The caller must also close the catalog. */
   async close(): Promise<void> {
     this.#stop.abort();
     await this.#running;
@@ -110,7 +113,7 @@ export class NodeDirectory {
     return this.#instances.get(name);
   }
 
-  /** Also works for an instance that is held only for one of its tags, whose node may not be listed. */
+  /** Also handles an instance that is held only for one of its tags, in which case its node may not be listed. */
   nodeOf(instance: Listed): CatalogNode {
     const name = nodeNameOf(instance);
     const known = this.#nodes.get(name);
@@ -134,7 +137,7 @@ export class NodeDirectory {
     this.#catalog.onChange((settled) => this.#applyInstances(settled));
     local?.onChange(() => this.#update([local.name]));
     const following = client && this.#followRecords(client);
-    // A saved catalog must be served without the store.
+    // Do not wait for an unreachable store when serving a saved catalog.
     const isStoreAnswering = client !== undefined && this.#catalog.freshness?.state === 'current';
     if (isStoreAnswering) await this.#until(() => this.#isReady, RECORDS_WAIT_MS);
     this.#noteProgress();

@@ -1,4 +1,4 @@
-/** Follows only the services that clients ask for, each in a {@link Catalog} of its own. */
+/** Watches only the services that clients request, each in its own {@link Catalog}. */
 import { createHash } from 'node:crypto';
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -13,30 +13,30 @@ import type { InstanceFilter } from '../../model/holds/instance-list.ts';
 import { Catalog, type CatalogRoot, type CatalogStore, findRequiredRoot, type Listed } from './catalog.ts';
 import type { ServiceLookup } from './service-lookup.ts';
 
-/** Each takes four watches. */
+/** Each service uses four watches. */
 export const WATCHED_SERVICES_MAX = 500;
-/** Limit on the answers that wait for a first list. */
+/** Maximum number of requests waiting for an initial sync. */
 export const WAITING_MAX = 1_000;
 export const UNUSED_MS_MAX = 24 * 3_600_000;
-/** For a name without instances, which is often a typo or comes from a resolver's search list. */
+/** Idle timeout for a name with no instances, which is often a typo or an entry from a resolver's search list. */
 export const UNUSED_EMPTY_MS_MAX = 60_000;
-/** Stays below the timeout of DNS clients, together with the wait for the first probes. */
+/** This wait plus the wait for the first probes must stay below DNS client timeouts. */
 const FIRST_LIST_MS = 1_000;
 const SWEEP_INTERVAL_MS = 10_000;
-/** Limit on the warnings about denied names in one sweep interval. */
+/** Maximum number of permission warnings per sweep interval. */
 export const DENIAL_WARNINGS_MAX = 5;
 const FULL = `cannot watch more than ${WATCHED_SERVICES_MAX} services on demand; use --catalog full`;
 
 export interface OnDemandOptions {
   readonly hold?: Omit<HoldOptions, 'storage'>;
-  /** Gets one file for each watched service. */
+  /** Directory in which to save one file per watched service. */
   readonly directory?: string | undefined;
 }
 
 interface Watched {
   readonly catalog: Catalog;
   readonly file: string | undefined;
-  /** Undefined once the first answers no longer wait. */
+  /** Set while requests still wait for the initial sync. */
   starting: Promise<void> | undefined;
   usedMs: number;
 }
@@ -128,7 +128,9 @@ export class OnDemandCatalog implements ServiceLookup {
     await Promise.all([...Array.from(this.#watched.values(), ({ catalog }) => catalog.close()), ...this.#closing]);
   }
 
-  /** A saved service that is not watched would be outdated by the time an outage needs it. */
+  /**
+   * Resumes watching the saved services. Otherwise, they would be outdated by the time they are needed in an outage.
+   */
   async #watchSaved(directory: string): Promise<void> {
     for (const entry of await readdir(directory).catch(() => [])) {
       if (this.#isClosed) return;
@@ -136,7 +138,7 @@ export class OnDemandCatalog implements ServiceLookup {
       const file = join(directory, entry);
       const saved = await loadCatalog(catalogFile(file), this.#log);
       for (const { name } of saved?.lists ?? []) this.#use(name);
-      // A file without instances does not name its service.
+      // A file with no instances does not identify its service.
       if (saved?.lists.length === 0) await rm(file).catch(() => {});
     }
   }
@@ -175,7 +177,7 @@ export class OnDemandCatalog implements ServiceLookup {
     return watched;
   }
 
-  /** A flood of unknown names displaces only other unknown names. */
+  /** Evicts only empty services, so that a flood of unknown names cannot displace real ones. */
   #makeRoom(service: string): boolean {
     if (this.#watched.size < WATCHED_SERVICES_MAX) return true;
     for (const [name, watched] of this.#watched) {
@@ -190,9 +192,9 @@ export class OnDemandCatalog implements ServiceLookup {
 
   #sweep(): void {
     this.#denialWarnings = 0;
-    // Also starts to watch those for which there was no room.
+    // Also retries subscribed services that previously exceeded the watch limit.
     for (const name of this.#subscribers.keys()) this.#use(name);
-    // A service that is dropped during an outage could not be listed again.
+    // Keep services during an outage, because they could not be fetched again.
     const limitMs = this.freshness?.state === 'current' ? UNUSED_MS_MAX : Number.POSITIVE_INFINITY;
     for (const [name, watched] of this.#watched) {
       const { isEmpty, isDenied } = watched.catalog;
@@ -212,5 +214,5 @@ export class OnDemandCatalog implements ServiceLookup {
   }
 }
 
-/** Anything else would select keys of another shape. */
+/** An empty name, or one that contains a slash, would match unrelated keys. */
 const isServiceName = (name: string): boolean => name !== '' && !name.includes('/');

@@ -2,7 +2,9 @@ import type { Instance } from '../../model/services/instance.ts';
 
 export const PRIORITY_DEFAULT = 1;
 
-/** Returns the attribute `priority`. Clients use the services with the lowest one, while these can be reached. */
+/**
+ * Returns the `priority` attribute. Clients prefer the instances with the lowest value as long as they are reachable.
+ */
 export function priorityOf({ attrs }: Pick<Instance, 'attrs'>): number {
   return uint16(attrs.priority, PRIORITY_DEFAULT);
 }

@@ -1,26 +1,26 @@
 import type { InstanceFilter } from '../../model/holds/instance-list.ts';
 import type { CatalogInstance } from '../../model/holds/tracked-instance.ts';
 
-/** What DNS and xDS need from a catalog. */
+/** The catalog interface used by DNS and xDS. */
 export interface ServiceLookup {
-  /** The prefix whose read permission a caller needs. */
+  /** The prefix on which callers need read permission. */
   readonly root: string;
-  /** The revision of the store that the copy shows; 0 before the first list. */
+  /** The store revision that the catalog reflects, or 0 before the initial sync. */
   readonly revision: number;
-  /** Whether it has only the services that clients have asked for. */
+  /** Whether the catalog contains only the services that clients have requested. */
   readonly isPartial: boolean;
-  /** Whether the service has been listed. Until then, an empty result says nothing about it. */
+  /** Whether the service has been loaded. Until then, an empty result does not mean that it has no instances. */
   knows(name: string): boolean;
-  /** Whether a denial hides tags of the service, so that a filter could miss instances. */
+  /** Whether missing permissions hide the service's tags, in which case a filter could miss instances. */
   hidesDetails(name: string): boolean;
-  /** Must be called when a client asks for a service. The answer waits for the promise, if there is one. */
+  /** Must be called when a client queries a service. If it returns a promise, await it before responding. */
   demand(name: string): Promise<void> | undefined;
-  /** Calls `listener` when the service becomes known or may have changed, until the returned function is called. */
+  /** Calls `listener` when the service is first loaded or may have changed. Returns an unsubscribe function. */
   subscribe(name: string, listener: () => void): () => void;
-  /** Returns the instances of the services with this name, which is compared as DNS does. */
+  /** Returns the instances of all services whose names match `name` under DNS comparison rules. */
   named(name: string, filter?: InstanceFilter): CatalogInstance[];
-  /** Returns the usable instances of a service, with the guard for those that have no marker. */
+  /** Returns a service's usable instances, applying the guard to instances that have no hold marker. */
   guarded(name: string, filter: InstanceFilter): CatalogInstance[];
-  /** Returns the instances at this address, which is given as `addressHex`. */
+  /** Returns the instances at an address encoded with `addressToHex`. */
   at(hex: string): Iterable<CatalogInstance>;
 }

@@ -1,6 +1,6 @@
 /**
- * The command line of `roster registrator`: its commands, their flags and the exit status. The commands are implemented
- * in command/.
+ * The `roster registrator` CLI: subcommands, flags and exit codes. The subcommands are implemented in the run-*.ts
+ * files.
  */
 
 import { Command } from 'commander';
@@ -19,8 +19,8 @@ import { runValidate } from './run-validate.ts';
 const COMMANDS: readonly string[] = ['exec', 'explain', 'validate', 'help'];
 
 /**
- * Runs `roster registrator` with the arguments that follow these words. Resolves with the exit status: 2 for a usage
- * error, otherwise that of the command. `exec` has the status of the wrapped command.
+ * Runs `roster registrator` with the remaining arguments. Resolves to 2 for a usage error, and otherwise to the
+ * subcommand's exit code. `exec` returns the wrapped command's exit code.
  */
 export async function runRegistrator(argv: readonly string[], context: AgentCliContext = {}): Promise<number> {
   let status = 0;
@@ -37,7 +37,7 @@ export async function runRegistrator(argv: readonly string[], context: AgentCliC
   }
 }
 
-/** The agent itself takes only a URI, so any other first word that is not a flag must be a command. */
+/** The agent's only positional argument is a URI, so any other non-flag first argument must be a subcommand. */
 function refuseUnknownCommand(word: string): void {
   if (word === '' || word.startsWith('-') || word.includes('://') || COMMANDS.includes(word)) return;
   const [guess] = similarNames(word, COMMANDS);
@@ -50,7 +50,7 @@ const GLIDERLABS_HELP = `
 gliderlabs/registrator options are also accepted. -ttl-refresh, -retry-attempts
 and -retry-interval have no effect because the agent always renews and retries.`;
 
-/** Returns the command to mount under `roster`. Calls `done` with the exit status when it has run. */
+/** Builds the command to mount under `roster`. Calls `done` with the exit code when the command finishes. */
 export function registratorCommand(context: AgentCliContext, done: (status: number) => void): Command {
   const env = context.env ?? process.env;
   const command = new Command('roster registrator')
@@ -97,7 +97,7 @@ export function registratorCommand(context: AgentCliContext, done: (status: numb
   return command.addCommand(exec).addCommand(explain).addCommand(validate);
 }
 
-/** Flags given before the name of a command also apply, unless they are given again after it. */
+/** Flags given before the subcommand name also apply, unless they are repeated after it. */
 function fromParent<Flags extends object>(self: Command, flags: Flags): Flags {
   const parent = self.parent;
   const merged: Record<string, unknown> = Object.fromEntries(Object.entries(flags));

@@ -3,6 +3,6 @@ import type { ServiceChange } from '../service/service.ts';
 
 export interface AgentCliContext extends CliContext {
   onChange?: (change: ServiceChange) => void;
-  /** Called when the agent has stopped for a restart, and the next process is waiting for this one to exit. */
+  /** Called once the agent has stopped for a restart, while the next process waits for this one to exit. */
   onHandedOver?: () => void;
 }

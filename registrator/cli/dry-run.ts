@@ -13,7 +13,7 @@ export interface PreviewOptions extends SweepOptions {
   layouts: readonly Layout[];
 }
 
-/** Treats every lease as live, so that the preview shows only changed values and keys without a lease. */
+/** Treats every lease as live, so that the preview shows only changed values and unleased keys. */
 const anyLease: LeaseFacts = { isOwn: () => false, isLive: (id) => id !== 0n };
 
 /** Returns one line for each key that would be added (`+`), changed (`~`) or removed (`-`). */
@@ -24,7 +24,7 @@ export async function previewWrites(
   log: Logger,
 ): Promise<string[]> {
   const stored = new StoredKeys(registry, options.hostname, anyLease, log);
-  // Even without services, the preview must show whether the store accepts the agent.
+  // Even with no services, verify that the store accepts the agent's requests.
   if (entries.size === 0)
     await registry.read(
       options.layouts.map(({ root }) => root || '/'),

@@ -1,4 +1,4 @@
-/** What `--once` needs for its exit status: whether every service that it found is registered. */
+/** Helpers for the `--once` exit code, which reports whether every discovered service was registered. */
 import { readdirSync } from 'node:fs';
 import { UsageError } from '../../core/util/usage-error.ts';
 import { type Logger, messageOf } from '../../lib/host/log.ts';
@@ -7,8 +7,8 @@ import { fullName, type Service } from '../service/service.ts';
 import { UNPLACED } from '../sources/docker/mistakes.ts';
 
 /**
- * Returns why the folder of service files cannot be read; undefined if it can.
- * @throws UsageError if it is a file, which no later change of the folder can mend
+ * Returns the reason that the service file directory is unreadable, or undefined if it is readable.
+ * @throws UsageError if the path is a file, since waiting cannot fix that
  */
 export function folderFault(folder: string | undefined): string | undefined {
   if (folder === undefined) return undefined;
@@ -23,8 +23,8 @@ export function folderFault(folder: string | undefined): string | undefined {
 }
 
 /**
- * Passes everything on to another log, and counts the errors, of which the agent logs one for each service it cannot
- * register, and the ports without an address.
+ * Wraps a logger and counts errors and ports with no address. The agent logs one error for each service that it cannot
+ * register.
  */
 export class CountingLog implements Logger {
   readonly #log: Logger;
@@ -54,7 +54,7 @@ export class CountingLog implements Logger {
   }
 }
 
-/** Returns the services that a layout leaves out because their checks do not pass, with their states. */
+/** Describes the services that a layout omits because their checks are not passing. */
 export function withheld(services: Iterable<Service>, layouts: readonly Layout[]): string[] {
   return [...services]
     .filter(({ state }) => state === 'starting' || state === 'failing')

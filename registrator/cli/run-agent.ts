@@ -1,5 +1,5 @@
 /**
- * `roster registrator`: registers the services of this host until it is stopped, or only once with `--once` or
+ * `roster registrator`: registers this host's services until stopped, or runs a single pass with `--once` or
  * `--dry-run`.
  */
 
@@ -154,7 +154,7 @@ export function addAgentFlags(command: Command): Command {
     .option('--resync <seconds>', 'interval between full resyncs with Docker', wholeNumber(1, 86_400), 45);
 }
 
-/** @throws UsageError if the flags cannot be used */
+/** @throws UsageError if the flags are invalid */
 export function agentOptions(
   flags: AgentFlags,
   env: Environment,
@@ -203,13 +203,13 @@ export async function runAgent(flags: AgentFlags, env: Environment, context: Age
   const log = new CountingLog(makeLog(context, flags));
   const options = agentOptions(flags, env, context, log);
   const fault = folderFault(options.files);
-  // A running agent waits for the folder.
+  // A long-running agent waits for the directory to appear.
   if (fault !== undefined && (flags.once || flags.dryRun)) return failed(fault, context);
   const settings = storeSettings(flags, env, log);
   const kubernetes = flags.kubernetes ? await openKubernetes(flags, options, env, log) : undefined;
   if (kubernetes) {
     options.sources = [kubernetes.source];
-    // An EndpointSlice is a batch already.
+    // Each EndpointSlice update is already a batch.
     options.coalesceMs = 0;
   }
   const store = await openRegistry({ ...settings, endpoints: shuffleEndpoints(settings.endpoints) });
@@ -268,7 +268,7 @@ function failed(reason: string, context: AgentCliContext): number {
   return 1;
 }
 
-/** `signal` is undefined if `--once` has finished. */
+/** `signal` is undefined when a `--once` run has completed. */
 function chooseStopPolicy(signal: NodeJS.Signals | undefined, { onStop, kubernetes }: AgentFlags): StopPolicy {
   if (signal === undefined) return { kind: 'keep' };
   if (signal === RESTART_SIGNAL) return { kind: 'restart' };
@@ -333,13 +333,13 @@ async function follow(
       'SIGHUP: reloading service files; to change other settings, stop the agent with SIGUSR2 and start it again',
     );
   };
-  // Service managers send SIGHUP to reload the settings. In a terminal it means that the terminal is gone.
+  // Service managers send SIGHUP to request a reload. In a terminal, it means that the terminal was closed.
   if (!process.stderr.isTTY) signals.on('SIGHUP', onHangup);
   const ended = flags.once ? await Promise.race([stop.first, agent.ready.then(() => undefined)]) : await stop.first;
   const policy = chooseStopPolicy(ended, flags);
   const found = [...agent.services().values()];
   const left = withheld(found, options.layouts ?? []);
-  // Address rules that apply to no container at all are probably misspelled.
+  // Address rules that match no containers are probably misspelled.
   const misplaced = log.unplaced > 0 && !found.some(({ origin }) => origin.startsWith('docker:'));
   log.info({ signal: ended, policy }, 'stopping');
   await Promise.all([overrides?.close(), drains?.close()]);

@@ -84,7 +84,7 @@ export async function runWrapped(
   const log = makeLog(context, flags);
   const store = await openRegistry(storeSettings(flags, env, log));
   const { client } = store;
-  // With --port 0, the port is no part of the identity, because it changes with each start.
+  // With --port 0, the assigned port is excluded from the identity, because it changes on every start.
   const identity = `exec:${flags.name ?? words[0]}:${flags.id ?? wanted}`;
   const { hostname: node, ttlSeconds } = options;
   try {

@@ -23,7 +23,7 @@ import { openKubernetes } from './flags/kubernetes-flags.ts';
 import { type AgentFlags, agentOptions } from './run-agent.ts';
 import { untilSignal } from './startup/stop-signals.ts';
 
-/** Resolves with 0 if the agent registers the container or Service, and with 1 if it does not. */
+/** Resolves to 0 if the agent would register the container or Service, and to 1 otherwise. */
 export function runExplain(id: string, flags: AgentFlags, env: Environment, context: CliContext): Promise<number> {
   const explain = flags.kubernetes ? explainKubernetes : explainDocker;
   return untilSignal(context.signals ?? process, (signal) => explain(id, flags, env, context, signal));

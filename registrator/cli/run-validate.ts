@@ -1,4 +1,7 @@
-/** `roster registrator validate PATH`: lists what the agent would reject or not apply, without a cluster. */
+/**
+ * `roster registrator validate PATH`: lists the definitions and settings that the agent would reject or ignore. Does
+ * not need a cluster.
+ */
 import { readdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { UsageError } from '../../core/util/usage-error.ts';
@@ -18,7 +21,7 @@ interface Findings {
   readonly services: number;
 }
 
-/** Resolves with 1 if a definition would not be registered. */
+/** Resolves to 1 if any definition would be rejected. */
 export async function runValidate(path: string, dialect: Dialect | undefined, context: CliContext): Promise<number> {
   const files = await listFiles(path);
   const { errors, warnings, services } = await validate(files, dialect ?? defaultDialect(dirname(files[0]!)));

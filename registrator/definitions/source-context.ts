@@ -2,17 +2,17 @@ import type { CheckContext } from '../../health-checks/definition.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import type { CheckMemory } from '../health/monitor.ts';
 
-/** The agent's settings and parts that apply to the services of every source. */
+/** Agent settings and dependencies shared by all service sources. */
 export interface SourceContext {
-  /** The first part of every default id. */
+  /** The first segment of every default ID. */
   readonly hostname: string;
   /** Tags that are added to every service. */
   readonly tags: readonly string[];
-  /** Returns the address of services that define none; undefined if this host has no address that others can reach. */
+  /** Returns the default service address, or undefined if this host has no externally reachable address. */
   readonly ownAddress: () => string | undefined;
-  /** For `makeCheck` in health/definition.ts, which creates the `checks` of a service. */
+  /** Context for building a service's `checks` (see health/definition.ts). */
   readonly checks: CheckContext;
-  /** For a source that runs checks itself. Undefined without a state directory. */
+  /** For sources that run their own checks. Undefined if there is no state directory. */
   readonly memory?: CheckMemory | undefined;
   readonly log: Logger;
 }

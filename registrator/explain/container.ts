@@ -12,11 +12,11 @@ export interface Explained {
   /** Undefined if the container is not running. */
   readonly state: ServiceState | undefined;
   readonly account: ContainerAccount;
-  /** What the running agent says, if it was asked. */
+  /** States reported by the running agent, if it was queried. */
   readonly live?: LiveStates | undefined;
 }
 
-/** Settings whose source is shown, if they are set, before the attributes. */
+/** Settings whose source is listed ahead of the attributes, if they are set. */
 const SHOWN = ['id', 'tags'] as const;
 
 export function explainContainer({ name, node, state, account, live }: Explained, layouts: readonly Layout[]): string {

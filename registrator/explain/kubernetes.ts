@@ -22,7 +22,7 @@ import type { ServiceObjects } from '../sources/kubernetes/targets.ts';
 import { type LiveStates, liveText } from './live-states.ts';
 import { type CheckedStore, findObstacle } from './store-check.ts';
 
-/** What the running agent and the store say, if they were named. */
+/** The running agent's states and the store to check, if the flags specify them. */
 export interface Evidence {
   readonly live?: LiveStates | undefined;
   readonly store?: CheckedStore | undefined;
@@ -57,7 +57,7 @@ export async function explainService(
   };
 }
 
-/** Makes the same kinds of requests as the agent, so that it needs the same permissions. */
+/** Makes the same kinds of requests as the agent, so that both require the same permissions. */
 async function readObjects(
   api: KubernetesApi,
   reference: string,

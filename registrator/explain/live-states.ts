@@ -1,12 +1,12 @@
-/** Asks the running agent for the states of its services, which depend on checks and on the other instances. */
+/** Queries the running agent for its services' states, which depend on health checks and on other instances. */
 import type { Service } from '../service/service.ts';
 
 const TIMEOUT_MS = 2_000;
 
-/** The states by `<name>/<id>`. */
+/** Service states, keyed by `<name>/<id>`. */
 export type LiveStates = ReadonlyMap<string, Pick<Service, 'state' | 'held' | 'delayedUntil'>>;
 
-/** Resolves with undefined if no agent answers at the address of `--listen`. */
+/** Resolves to undefined if no agent responds at the `--listen` address. */
 export async function liveStates({ host, port }: { host: string; port: number }): Promise<LiveStates | undefined> {
   try {
     const place = host.includes(':') ? `[${host}]` : host;
@@ -18,7 +18,7 @@ export async function liveStates({ host, port }: { host: string; port: number })
   }
 }
 
-/** Describes the state of a service for people. */
+/** Returns a human-readable description of a service's state. */
 export function liveText(states: LiveStates, service: Pick<Service, 'name' | 'id'>): string {
   const live = states.get(`${service.name}/${service.id}`);
   if (live === undefined) return 'the running agent has no record of this instance';

@@ -1,4 +1,4 @@
-/** For `explain`: finds out why the store lacks instances that a Service defines. */
+/** Diagnoses why a Service's instances are missing from the store, for `explain`. */
 
 import type { Client } from '../../client/etcd/client.ts';
 import type { CallOptions } from '../../client/kv/api.ts';
@@ -17,7 +17,7 @@ export interface CheckedStore {
   readonly layouts: readonly Layout[];
 }
 
-/** `instances` are of one service. Resolves with undefined if any of them is registered. */
+/** `instances` must all belong to one service. Resolves to undefined if any of them is registered. */
 export async function findObstacle(
   { client, layouts }: CheckedStore,
   { cluster, uid }: { cluster: string; uid: string },

@@ -1,6 +1,6 @@
 /**
- * Delays the readmission of flapping instances, because every change can reload the proxies of a whole fleet. Removals
- * are never delayed, and neither is the last instance of a service, tag or zone.
+ * Delays the readmission of flapping instances, because each change can reload proxies across the fleet. Removals are
+ * never delayed, nor is the last instance of a service, tag or zone.
  */
 import type { Logger } from '../../lib/host/log.ts';
 import { sleep } from '../../lib/host/wait.ts';
@@ -8,14 +8,16 @@ import { listGroups, listServedGroups } from '../../model/holds/groups.ts';
 import type { Instance } from '../../model/services/instance.ts';
 import type { Service } from '../service/service.ts';
 
-/** Time for which an instance must stay healthy after its first, second, third... recent failure, in milliseconds. */
+/** How long an instance must stay healthy before readmission, by number of recent failures (starting at one). */
 export const FLAP_DELAYS_MS: readonly number[] = [0, 2_000, 4_000, 8_000, 16_000, 30_000];
 /** Each healthy period of this length cancels one recent failure. */
 export const FLAP_DECAY_MS = 60_000;
-/** Interval at which a delay is checked against the store. */
+/** How often to poll the store for healthy peers during a delay. */
 export const PEER_POLL_MS = 1_000;
 
-/** Resolves with the usable instances of a service on all nodes; with none if they are unknown. Never rejects. */
+/**
+ * Resolves to a service's usable instances across all nodes, or to an empty list if they are unknown. Never rejects.
+ */
 export type FindUsable = (
   name: string,
   signal: AbortSignal,
@@ -40,9 +42,9 @@ export class FlapDamper {
   readonly #findUsable: FindUsable;
   readonly #onChange: () => void;
   readonly #log: Logger;
-  /** By full name. */
+  /** Keyed by `<name>/<id>`. */
   readonly #histories = new Map<string, History>();
-  /** The names of the services that are being polled. */
+  /** Names of the services being polled. */
   readonly #polled = new Set<string>();
   readonly #closing = new AbortController();
 
@@ -53,7 +55,7 @@ export class FlapDamper {
     this.#log = log;
   }
 
-  /** Returns the services, with those `failing` whose readmission is delayed. */
+  /** Returns the services, marking those with delayed readmission as `failing`. */
   apply(services: ReadonlyMap<string, Service>): Map<string, Service> {
     for (const [key, history] of this.#histories) {
       if (services.has(key)) continue;

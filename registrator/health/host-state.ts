@@ -1,18 +1,18 @@
-/** What the checks of a host mean for each of its services. */
+/** Applies host-level checks to each of the host's services. */
 
 import type { CheckFailure } from '../../health-checks/check.ts';
 import type { HostCheck, ServiceState } from '../../model/services/instance.ts';
 import type { Service } from '../service/service.ts';
 
-/** The `type` of the check that fails while an operator has taken the whole host out of use. */
+/** The `type` of the check that fails while the whole host is in maintenance mode. */
 export const MAINTENANCE = 'maintenance';
 
 export class HostState {
   readonly checks: readonly HostCheck[];
-  /** The state of services that would be `up`. */
+  /** The state applied to services that would otherwise be `up`. */
   readonly #state: ServiceState;
   readonly #failures: readonly CheckFailure[];
-  /** By the service as its source reports it, so that equal input gives the same object. */
+  /** Memoizes results by source service, so that the same input returns the same object. */
   readonly #applied = new WeakMap<Service, Service>();
 
   constructor(checks: readonly HostCheck[]) {

@@ -1,6 +1,6 @@
 /**
- * Runs the health checks of all services and derives the state of each service from them. When a source reports again,
- * unchanged checks keep running and keep their results.
+ * Runs all health checks and derives each service's state from the results. When a source reports again, unchanged
+ * checks keep running and retain their results.
  */
 import { createHash } from 'node:crypto';
 import type { Check, CheckState, Health } from '../../health-checks/check.ts';
@@ -10,14 +10,14 @@ import type { ReportedProblem } from '../../model/fleet/node-record.ts';
 import type { Service } from '../service/service.ts';
 import type { Sink } from '../service/sink.ts';
 
-/** A local error hits every probe of every check. */
+/** Rate-limits warnings, because a local error affects every probe of every check. */
 const WARNING_INTERVAL_MS = 60_000;
 
-/** Keeps the state of checks across agent restarts, by an ID that the monitor chooses. */
+/** Persists check state across agent restarts, keyed by IDs that the monitor assigns. */
 export interface CheckMemory {
-  /** Adds a function that returns states to save. */
+  /** Registers a function that returns the states to save. */
   track(states: () => Iterable<readonly [string, CheckState]>): void;
-  /** Returns the state that the previous agent process saved, only once. */
+  /** Removes and returns the state saved by the previous agent process. */
   take(id: string): CheckState | undefined;
   noteChange(): void;
   noteHeartbeat(): void;
@@ -27,15 +27,15 @@ interface Group {
   services: readonly Service[];
   complete: boolean;
   readonly checks: Map<string, RunningCheck>;
-  /** The same checks, by the ID under which they are saved. */
+  /** The same checks, keyed by the ID under which they are saved. */
   saved: Map<string, RunningCheck>;
   /** The checks of each service, in the order of `services`. */
   running: readonly (readonly RunningCheck[])[];
-  /** The services with their health, as they were last reported. */
+  /** The services as last reported, with their health applied. */
   reported: readonly Service[];
 }
 
-/** Receives the services of all sources, and passes them on with their health. */
+/** Receives services from all sources and forwards them with their health applied. */
 export class HealthMonitor {
   readonly #log: Logger;
   readonly #set: Sink['set'];
@@ -43,7 +43,7 @@ export class HealthMonitor {
   readonly #groups = new Map<string, Group>();
   #warnedMs = Number.NEGATIVE_INFINITY;
 
-  /** `set` is called with the services of a group whenever they or their health have changed. */
+  /** Calls `set` with a group's services whenever the services or their health change. */
   constructor(set: Sink['set'], log: Logger, memory?: CheckMemory) {
     this.#set = set;
     this.#log = log;
@@ -80,7 +80,7 @@ export class HealthMonitor {
     this.#set(name, group.reported, complete);
   }
 
-  /** The selected services are not `up` again before their checks have a new result. */
+  /** Reruns the selected services' checks. The services do not return to `up` until there is a new result. */
   recheck(isSelected: (service: Service) => boolean): void {
     for (const [name, group] of this.#groups) {
       const checks = new Set(group.running.filter((_, at) => isSelected(group.services[at]!)).flat());
@@ -95,7 +95,7 @@ export class HealthMonitor {
     await Promise.all(checks.map((check) => check.decided));
   }
 
-  /** One problem for each error that keeps checks from running. */
+  /** One problem for each error that prevents checks from running. */
   get problems(): ReportedProblem[] {
     const affected = new Map<string, Set<string>>();
     for (const { running, services } of this.#groups.values()) {
@@ -150,7 +150,7 @@ export class HealthMonitor {
     this.#log.warn({ reason: describeLocalError(code) }, 'cannot run health checks; keeping the previous results');
   }
 
-  /** Reports the whole group again after a change of some checks. Only their services are looked into. */
+  /** Reports the whole group after some of its checks change. Only the affected services are recomputed. */
   #changed(name: string, checks: ReadonlySet<RunningCheck>): void {
     const group = this.#groups.get(name)!;
     group.reported = group.reported.map((service, at) =>
@@ -168,7 +168,7 @@ const describeLocalError = (code: string): string =>
 
 function withHealth(service: Service, checks: readonly RunningCheck[]): Service {
   if (checks.length === 0 || service.state !== 'up') return service;
-  // While a service is `starting`, the reconciler leaves the keys of the previous process alone.
+  // While a service is `starting`, the reconciler does not touch the previous process's keys.
   const healths = checks.map(({ health, isUnconfirmed }) => (isUnconfirmed ? 'starting' : health));
   const state: Health = (['failing', 'starting'] as const).find((bad) => healths.includes(bad)) ?? 'up';
   const failures = checks.flatMap(({ failure }) => failure ?? []);
@@ -183,7 +183,7 @@ function checkKey({ name, id }: Service, check: Check): string {
   return JSON.stringify([name, id, check]);
 }
 
-/** The group identifies the container or file. The ID is a hash because a check can contain secrets. */
+/** `group` identifies the container or file. The ID is hashed because a check can contain secrets. */
 function savedId(group: string, { ip, port, protocol }: Service, key: string): string {
   return createHash('sha256')
     .update(JSON.stringify([group, ip, port, protocol, key]))

@@ -1,23 +1,23 @@
 /**
- * Limits the share of a service's instances that failing checks can withdraw. If most instances fail together, their
- * checks or something that all of them use is probably broken, and clients are better off with the instances that
- * worked last than with none.
+ * Limits the fraction of a service's instances that failing checks can take out of rotation. If most instances fail
+ * together, the checks or a shared dependency are probably broken, and clients are better off with the last healthy
+ * instances than with none.
  */
 import type { Logger } from '../../lib/host/log.ts';
 import type { Service } from '../service/service.ts';
 
-/** What the guard decided for failing services, by full name. */
+/** The guard's decisions for failing services, keyed by `<name>/<id>`. */
 export type GuardState = Readonly<Record<string, 'held' | 'withdrawn'>>;
 
 export class WithdrawalGuard {
   readonly #percentMax: number;
   readonly #log: Logger;
-  /** Services by full name that have been `up` since they started. */
+  /** Services (`<name>/<id>`) that have been `up` at least once since they started. */
   readonly #proven = new Set<string>();
   /** Failing services that were withdrawn. They stay withdrawn until they recover. */
   readonly #withdrawn = new Set<string>();
   readonly #held = new Set<string>();
-  /** Decisions of the previous agent process, for services that have not been reported yet. */
+  /** The previous agent process's decisions for services that have not been reported yet. */
   #restored = new Map<string, GuardState[string]>();
   #isRestoredValid = (): boolean => false;
   readonly #onChange: () => void;
@@ -43,7 +43,9 @@ export class WithdrawalGuard {
     this.#restored = new Map(Object.entries(state));
   }
 
-  /** Returns the services, with those `up` that may not be withdrawn. Equal input gives an equal result. */
+  /**
+   * Returns the services, marking those that must not be withdrawn as `up`. The same input produces the same result.
+   */
   apply(services: ReadonlyMap<string, Service>): Map<string, Service> {
     if (!this.#isRestoredValid()) this.#restored.clear();
     const instances = new Map<string, [string, Service][]>();
@@ -68,7 +70,7 @@ export class WithdrawalGuard {
     }
     const proven = group.filter(([key]) => this.#proven.has(key));
     const failing = proven.filter(([, { state }]) => state === 'failing');
-    // A single instance may always be withdrawn: other agents may run further ones.
+    // One instance may always be withdrawn, because other agents may be running more.
     const allowed = Math.max(1, Math.floor((proven.length * this.#percentMax) / 100));
     let withdrawn = failing.filter(([key]) => this.#withdrawn.has(key)).length;
     for (const [key, service] of failing) {

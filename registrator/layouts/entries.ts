@@ -1,4 +1,4 @@
-/** Combines the keys of all services in all layouts. */
+/** Builds the keys for every service in every layout. */
 import type { Logger } from '../../lib/host/log.ts';
 import type { Service } from '../service/service.ts';
 import type { Layout } from './layout.ts';
@@ -9,14 +9,14 @@ export interface Entry {
   readonly value: string;
   readonly service: Service;
   readonly layout: Layout;
-  /** Whether a change of this key is reported as a change of the service. */
+  /** Whether a change to this key is reported as a service change. */
   readonly told: boolean;
 }
 
-/** Called with a service that a layout cannot write. */
+/** Called when a layout cannot encode a service. */
 export type OnFault = (service: Service, reason: string) => void;
 
-/** Logs each service once, until its source reports it anew. */
+/** Returns a callback that logs once per service, until its source reports it again. */
 export function faultReporter(log: Logger): OnFault {
   const reported = new WeakSet<Service>();
   return (service, reason) => {
@@ -27,7 +27,7 @@ export function faultReporter(log: Logger): OnFault {
   };
 }
 
-/** An unchanged service keeps its identity, so a change of one does not serialize all the others. */
+/** Cached by object identity, so that a change to one service does not reserialize all the others. */
 const cache = new WeakMap<Service, { readonly layouts: readonly Layout[]; readonly entries: readonly Entry[] }>();
 
 function listEntries(service: Service, layouts: readonly Layout[], onFault: OnFault): readonly Entry[] {
@@ -50,8 +50,8 @@ function listEntries(service: Service, layouts: readonly Layout[], onFault: OnFa
 }
 
 /**
- * Returns the entries by key. Only the key in the first layout is used to report changes of a service. If two services
- * have one key, the first service gets it.
+ * Returns the entries by key. Only the first layout's key is used to report service changes. If two services map to the
+ * same key, the first one wins.
  */
 export function entriesOf(
   services: Iterable<Service>,

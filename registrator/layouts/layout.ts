@@ -9,12 +9,12 @@ export interface Pair {
 export interface Layout {
   /** The prefix of every key in the layout. */
   readonly root: string;
-  /** Whether the last part of a key is the service id, which shows which host has written it. */
+  /** Whether the last key segment is the service ID, which identifies the host that wrote the key. */
   readonly endsWithId: boolean;
-  /** Undefined for the layouts of other programs. */
+  /** Undefined for third-party layouts. */
   readonly kind?: InstanceLayout;
-  /** Written by default, without having been selected. Permissions for it are optional. */
+  /** Set if the layout is written by default rather than selected explicitly. Write permission for it is optional. */
   readonly isImplicit?: true;
-  /** Returns undefined if the layout leaves out the service. Throws a LayoutError if it cannot write the service. */
+  /** Returns undefined if the layout omits the service. Throws a LayoutError if it cannot encode the service. */
   pair(service: Service): Pair | undefined;
 }

@@ -1,6 +1,6 @@
 /**
- * Converts services to keys and values for different readers. Several layouts can be written side by side. All except
- * `json` contain only services that are `up`, and that have a port.
+ * Converts services to keys and values for different consumers. Several layouts can be written side by side. All except
+ * `json` contain only services that are `up` and have a port.
  */
 import { createHash } from 'node:crypto';
 import { isUsable } from '../../model/services/catalog.ts';
@@ -17,17 +17,17 @@ import type { Layout, Pair } from './layout.ts';
 import { templateLayout } from './template-layout.ts';
 
 interface LayoutKind {
-  /** The default place, which `--layout NAME:PLACE` overrides; empty if there is none. */
+  /** The default argument, which `--layout NAME:PLACE` overrides. Empty if there is no default. */
   readonly place: string;
   make(place: string): Layout;
 }
 
 /**
- * How long resolvers may cache a record. Without it, CoreDNS takes the id of the lease for the time, which can be
- * years.
+ * How long resolvers may cache a record. Without an explicit TTL, CoreDNS uses the lease ID as the TTL, which can
+ * amount to years.
  */
 const SKYDNS_TTL_SECONDS = 5;
-/** A DNS label holds at most 63 characters. */
+/** DNS labels are limited to 63 characters. */
 const LABEL_CHARS_MAX = 63;
 
 const upOnly =
@@ -50,7 +50,7 @@ function defineInstanceLayout(layout: InstanceLayout): LayoutKind {
 }
 
 const kinds: Readonly<Record<string, LayoutKind>> = {
-  /** The format of gliderlabs/registrator. */
+  /** The gliderlabs/registrator format. */
   address: defineInstanceLayout('address'),
   json: defineInstanceLayout('json'),
   skydns: {
@@ -103,8 +103,8 @@ const kinds: Readonly<Record<string, LayoutKind>> = {
 export const LAYOUT_NAMES = Object.keys(kinds);
 
 /**
- * Parses `json` or `json:/catalog`.
- * @throws Error that lists the layouts, or names the mistake in a template
+ * Parses a layout such as `json` or `json:/catalog`.
+ * @throws Error if the layout is unknown or its template is invalid
  */
 export function parseLayout(text: string): Layout {
   const colon = text.indexOf(':');
@@ -122,10 +122,10 @@ export function parseLayout(text: string): Layout {
   return { ...layout, pair: (service) => (service.port === 0 ? undefined : layout.pair(service)) };
 }
 
-/** Every other `SERVICE_*` variable may be a password, as in `SERVICE_DB_PASSWORD`. */
+/** Other `SERVICE_*` variables are not published because they may be secrets, such as `SERVICE_DB_PASSWORD`. */
 const PUBLIC_CONTAINER_ATTRIBUTES = new Set(['weight', 'priority', 'zone', 'hold']);
 
-/** The layouts of an agent that selects none. */
+/** Returns the layouts to use when none are configured. */
 export function defaultLayouts(): Layout[] {
   const json = parseLayout('json');
   const pair = (service: Service): Pair | undefined => {
@@ -136,10 +136,7 @@ export function defaultLayouts(): Layout[] {
   return [parseLayout('address'), { ...json, isImplicit: true, pair }];
 }
 
-/**
- * Converts a name to a DNS label. A name that is too long is cut and gets a hash, so that different names stay
- * different.
- */
+/** Converts a name to a DNS label. Long names are truncated and suffixed with a hash, so that they remain distinct. */
 export function dnsLabel(text: string): string {
   const label = text
     .toLowerCase()
@@ -149,8 +146,8 @@ export function dnsLabel(text: string): string {
 }
 
 /**
- * Traefik reads servers as a list, and several agents would have to agree on the positions. It accepts gaps, so the
- * position is derived from the id.
+ * Traefik reads servers as an indexed list, so agents would have to coordinate their indexes. It tolerates gaps, so the
+ * index is derived from the ID instead.
  */
 function serverNumber({ id }: Service): string {
   return String(Number.parseInt(hash(id).slice(0, 12), 16));

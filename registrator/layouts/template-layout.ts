@@ -1,4 +1,4 @@
-/** The layout `template`: Go templates for key and value, with the fields of the `json` layout. */
+/** The `template` layout: Go templates for the key and value, evaluated against the `json` layout's fields. */
 import { dataTemplate } from '../../lib/go-template/data-template.ts';
 import { GoTemplateError } from '../../lib/go-template/errors.ts';
 import { isUsable } from '../../model/services/catalog.ts';
@@ -8,22 +8,22 @@ import type { Layout } from './layout.ts';
 
 const EXAMPLE = '"template:/hosts/{{.name}}/{{.id}}={{.ip}}"';
 
-/** A service that a layout cannot write, for example because it lacks an attribute that the template uses. */
+/** Thrown when a layout cannot encode a service, for example because the template uses a missing attribute. */
 export class LayoutError extends Error {
   override name = 'LayoutError';
 }
 
 /**
- * Parses `KEY=VALUE`. `fields` returns what the templates can use of a service.
- * @throws Error that names the mistake
+ * Parses `KEY=VALUE`. `fields` returns the service data that is available to the templates.
+ * @throws Error if either template is invalid
  */
 export function templateLayout(text: string, fields: (service: Service) => object): Layout {
-  // An equals sign inside of braces belongs to a template.
+  // An equals sign inside braces is part of a template action.
   const [, keyText = '', valueText = ''] = /^((?:\{\{(?:(?!\}\}).)*\}\}|[^={]|\{(?!\{))+)=(.+)$/s.exec(text) ?? [];
   if (keyText === '') throw new Error(`Expected a key template and a value template, such as ${EXAMPLE}.`);
   const fixed = keyText.split('{{', 1)[0]!;
   const root = fixed.slice(0, fixed.lastIndexOf('/') + 1);
-  // The agent reads all keys below the fixed part.
+  // The agent lists every key under the fixed prefix, so the prefix must not be the root.
   if (root.replaceAll('/', '') === '')
     throw new Error(`The key template must start with a fixed path, such as ${EXAMPLE}.`);
   const renderKey = compiled('key', keyText);

@@ -1,8 +1,11 @@
-/** Whether a replica's copy of Kubernetes has every change that a leader has written, so that it would undo none. */
+/**
+ * Tracks whether this replica's Kubernetes cache includes every change that a leader has written. If so, the replica
+ * can take over without reverting any of them, even while the API server is unreachable.
+ */
 import type { LastWrite } from './shared-state.ts';
 
 export class Coverage {
-  /** Survives a restore, like the instances that readers hold. */
+  /** The newest write observed. Retained across a restore, like the instances that readers hold. */
   #latest: LastWrite | undefined;
   #highestRevision = 0;
   #isComplete = false;
@@ -12,16 +15,19 @@ export class Coverage {
     return this.#isComplete;
   }
 
-  /** A restore or rebuild has erased the latest write. */
+  /** Whether a restore or rebuild has erased the latest write. */
   get isStoreBehind(): boolean {
     return this.#isStoreBehind;
   }
 
-  /** A copy only moves forward, so one match with `ownDigest` lasts until the next write. */
+  /**
+   * Compares the store's last write with this replica's digest. The cache only moves forward, so a match with
+   * `ownDigest` remains valid until the next write.
+   */
   note(stored: LastWrite | undefined, ownDigest: string | undefined): void {
     const advanceMs = (stored?.writtenMs ?? 0) - (this.#latest?.writtenMs ?? 0);
     const revision = stored?.revision ?? 0;
-    // A restore sets revisions back, and the clock of a new leader may be behind.
+    // Neither value is reliable alone: a restore rewinds revisions, and a new leader's clock may be behind.
     const isNewer = advanceMs > 0 || revision > this.#highestRevision;
     this.#highestRevision = Math.max(this.#highestRevision, revision);
     this.#isStoreBehind = !isNewer && advanceMs < 0;

@@ -1,4 +1,4 @@
-/** Makes the store reject the writes of a deposed leader, including those that were already on their way. */
+/** Fencing: makes the store reject a deposed leader's writes, including those already in flight. */
 import type { Client } from '../../client/etcd/client.ts';
 import { created } from '../../client/kv/txn.ts';
 import type { Place } from '../../client/recipes/line.ts';
@@ -8,7 +8,10 @@ import type { StoreClient } from '../write/registries/etcd-registry.ts';
 
 export type FencedClient = StoreClient & MarkerClient;
 
-/** `place` is the leader's key in the election. */
+/**
+ * Makes every write conditional on `electionKey`, the leader's key in the election. Calls `onDeposed` when that
+ * condition fails.
+ */
 export function fenceClient(client: Client, place: Place, onDeposed: () => void): FencedClient {
   const ifLeading: FencedClient['txn'] = async (request, options) => {
     const response = await client.txn({ ...request, compare: [created(place.key, place.revision)] }, options);
@@ -25,13 +28,15 @@ export function fenceClient(client: Client, place: Place, onDeposed: () => void)
     leaseTimeToLive: client.leaseTimeToLive.bind(client),
     async txn({ compare = [], success = [], failure = [] }, options) {
       const request = { compare, success, failure };
-      // etcd would replicate a nested read like a write.
+      // Skip the fence for read-only transactions, because etcd would replicate a nested read like a write.
       if ([...success, ...failure].every((op) => op.request_range)) return client.txn(request, options);
+      // Nest the caller's transaction, so that a failed fence is distinguishable from a failed comparison of its own.
       const outer = await ifLeading({ success: [{ request_txn: request }] }, options);
       const { succeeded, responses } = outer.responses[0]!.response_txn!;
       return { ...outer, succeeded, responses };
     },
-    // A revocation cannot be conditional, but a lease that was listed before this check is not a successor's.
+    // Revocation cannot be conditional, so check leadership first. A lease listed before a successful check cannot
+    // belong to a successor.
     async leaseRevoke(id, options) {
       await ifLeading({}, options);
       await client.leaseRevoke(id, options);

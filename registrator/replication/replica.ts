@@ -1,8 +1,10 @@
 /**
- * One of the agents of a Kubernetes cluster. The instances' leases belong to the cluster: every replica renews them,
- * even one that cannot reach the API server, and each leader continues them. A failover therefore rewrites no instance.
- * A replica stands for election if its copy of Kubernetes is current. If none is, one whose copy has all changes
- * that were written takes over.
+ * One of several agent replicas for a Kubernetes cluster. The instance leases belong to the cluster: every replica
+ * renews them, even if it cannot reach the API server, and each new leader adopts them. A failover therefore rewrites
+ * no instances.
+ *
+ * A replica campaigns for leadership while its Kubernetes cache is current. If no replica is current, a replica whose
+ * cache includes every written change takes over.
  */
 import { randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
@@ -33,13 +35,13 @@ import {
   type SharedState,
 } from './shared-state.ts';
 
-/** How long changes go unregistered after the leader has died. */
+/** How long changes go unregistered after the leader crashes. */
 const ELECTION_TTL_SECONDS = 5;
 const POLL_MS = 1_000;
 const RENEWALS_PER_TTL = 5;
 /**
- * A stale leader yields to a candidate after this time. If the API server is down for all, the others have withdrawn by
- * then, and the leader stays to apply overrides.
+ * How long a stale leader waits before yielding to another candidate. If the API server is down for every replica, the
+ * other candidates will have withdrawn by then, so the leader stays on and keeps applying overrides.
  */
 const YIELD_AFTER_MS = 7_000;
 
@@ -54,11 +56,11 @@ export interface ReplicaParts {
   readonly log: Logger;
 }
 
-/** Lasts from the campaign to the end of its term. */
+/** Spans a campaign and, if it succeeds, the resulting term. */
 interface Candidacy {
   readonly end: AbortController;
   readonly ended: Promise<void>;
-  /** It began with a stale copy. */
+  /** True if the campaign started with a stale cache. Such a candidate skips the resync when elected. */
   readonly isResuming: boolean;
 }
 
@@ -71,8 +73,10 @@ interface Term {
 
 export class Replica implements Writer {
   readonly #parts: ReplicaParts;
+  /** The UUID distinguishes this process from earlier ones on the same host, whose caches it does not share. */
   readonly #name = `${hostname()}/${randomUUID()}`;
   readonly #stopping = new AbortController();
+  /** Resolvers for pending {@link written} calls. */
   readonly #waiting = new Set<() => void>();
   readonly #polling: Promise<void>;
   #candidacy: Candidacy | undefined;
@@ -80,11 +84,12 @@ export class Replica implements Writer {
   #shared: SharedState | undefined;
   readonly #troubles = { poll: '', election: '' };
   readonly #coverage = new Coverage();
+  /** Whether this replica was the most recent leader, in which case no other replica has written since. */
   #isLastLeader = false;
   #yieldAtMs = 0;
   #renewAtMs = 0;
 
-  /** Renews the leases at once, because they may be about to expire. */
+  /** Starts polling immediately, because the leases may be about to expire. */
   constructor(parts: ReplicaParts) {
     this.#parts = parts;
     this.#polling = this.#run();
@@ -115,7 +120,7 @@ export class Replica implements Writer {
     return written;
   }
 
-  /** Always leaves the instances and their hold markers, because the pods outlive the agent. */
+  /** Always leaves the instances and their hold markers in place, because the pods outlive the agent. */
   async close(): Promise<bigint[]> {
     this.#stopping.abort();
     this.#candidacy?.end.abort();
@@ -136,15 +141,17 @@ export class Replica implements Writer {
     const term = this.#term;
     const { record, candidates } = await this.#readShared(this.#stopping.signal);
     const conflict = this.#findConflict();
+    // Do not renew leases that belong to another Kubernetes cluster with the same name.
     if (conflict !== undefined) return this.#setTrouble('poll', conflict);
     await this.#renew(record?.leases ?? []);
+    // Step down if this term's key is no longer first in the election.
     if (term !== undefined && candidates[0]?.key !== term.key) term.end.abort();
     else if (term !== undefined) await this.#publish(term, term.end.signal);
     else if (record !== undefined && candidates[0]?.replica !== this.#name) {
       if (candidates.some(({ replica }) => replica === this.#name)) this.#standBy();
     }
     this.#troubles.poll = '';
-    // With a standby in place, a dead replica has been replaced.
+    // Once a standby is present, any dead replica has been replaced, so its node record can be removed.
     if (term && candidates.length > 1)
       await this.#parts.reporter?.forgetUnreachableNamesakes(this.#callOptions(term.end.signal));
   }
@@ -164,6 +171,10 @@ export class Replica implements Writer {
     this.#renewAtMs = nowMs + (ttlSeconds * 1_000) / RENEWALS_PER_TTL;
   }
 
+  /**
+   * Starts or withdraws this replica's candidacy. With a stale cache, a replica campaigns only if there are no other
+   * candidates and it would not revert any write.
+   */
   #updateCandidacy(): void {
     if (this.#shared === undefined || this.#stopping.signal.aborted) return;
     if (this.#findConflict() !== undefined) this.#candidacy?.end.abort();
@@ -179,6 +190,10 @@ export class Replica implements Writer {
     }
   }
 
+  /**
+   * Whether this replica can lead from a stale cache without reverting a write. Having been the last leader is not
+   * sufficient after a restore, which may have erased another leader's writes.
+   */
   get #mayResume(): boolean {
     return this.#coverage.isComplete || (this.#isLastLeader && !this.#coverage.isStoreBehind);
   }
@@ -209,14 +224,16 @@ export class Replica implements Writer {
 
   async #lead(leadership: Leadership, end: AbortController, isResuming: boolean): Promise<void> {
     const { source, createReconciler, cluster, log } = this.#parts;
-    // The previous leader may have seen more than this replica, whose copy would then bring back deleted pods.
+    // Resync first: the previous leader may have seen newer state, and an older cache would resurrect deleted pods.
     if (!isResuming) await Promise.race([source.resync(), aborted(end.signal)]);
     const { record } = await this.#readShared(end.signal);
+    // Check again, because the shared state may have changed during the campaign.
     if (end.signal.aborted || this.#findConflict() !== undefined || (isResuming && !this.#mayResume)) return;
     const client = fenceClient(this.#parts.client, leadership, () => end.abort());
     const options = this.#callOptions(end.signal);
-    // Precedes any other write, so that the previous leader cannot resume and undo it.
-    // The lease is denied if the user has lost one of its services, and the reconciler then replaces it.
+    // Record the new leader before any other write, so that the previous leader cannot resume and revert it. If the
+    // user has lost permission for one of the lease's services, this write is denied and the reconciler replaces the
+    // lease.
     if (record) await publishRecord(client, cluster, { ...record, leader: this.#name }, options).catch(ignoreDenial);
     await this.#warnOfRename(options);
     this.#isLastLeader = true;
@@ -235,6 +252,7 @@ export class Replica implements Writer {
     await aborted(end.signal);
     this.#term = undefined;
     log.info({ cluster }, 'stepping down as leader');
+    // The `restart` policy leaves the keys and hold markers in place for the next leader.
     await Promise.all([this.#publish(term), reconciler.close('restart')]);
   }
 
@@ -249,6 +267,7 @@ export class Replica implements Writer {
   }
 
   async #awaitWrite(term: Term): Promise<void> {
+    // Take a snapshot, because callers that arrive later must wait for a later write.
     const waiting = [...this.#waiting];
     await term.reconciler.written();
     await this.#publish(term, term.end.signal).catch((error: unknown) => this.#fail('poll', error));
@@ -259,6 +278,7 @@ export class Replica implements Writer {
     for (const resolve of waiting) if (this.#waiting.delete(resolve)) resolve();
   }
 
+  /** Publishes the leader's lease IDs, so that standbys can renew them and the next leader can adopt them. */
   async #publish({ client, reconciler }: Term, signal?: AbortSignal): Promise<void> {
     const { cluster, source } = this.#parts;
     if (source.uid === undefined || reconciler.status.leases === 0) return;

@@ -1,4 +1,4 @@
-/** Reads and writes the keys that the replicas of one cluster share. */
+/** Reads and writes the keys shared by a cluster's replicas. */
 
 import type { Client } from '../../client/etcd/client.ts';
 import type { CallOptions } from '../../client/kv/api.ts';
@@ -19,7 +19,7 @@ import type { FencedClient } from './fence.ts';
 
 export interface SharedState {
   readonly record: KubernetesRecord | undefined;
-  /** The leader comes first. */
+  /** Ordered by create revision, so the leader comes first. */
   readonly candidates: readonly { readonly key: string; readonly replica: string }[];
 }
 
@@ -37,7 +37,7 @@ export interface LastWrite extends WriterRecord {
   readonly revision: number;
 }
 
-/** Undefined if there is none, or no permission. */
+/** Returns the most recent writer record, or undefined if there is none or permission is denied. */
 export async function readLastWrite(
   client: Client,
   cluster: string,
@@ -50,7 +50,7 @@ export async function readLastWrite(
   return record && { ...record, revision: last.mod_revision };
 }
 
-/** Resolves with the name that the cluster had before, if that is another. */
+/** Stores the cluster's name under its UID. Resolves to the previous name if the cluster has been renamed. */
 export async function recordName(
   client: Client,
   uid: string,
@@ -72,10 +72,11 @@ export async function publishRecord(
   options: CallOptions,
 ): Promise<void> {
   const value = valueBytes(writeKubernetesRecord(record));
+  // Attach the record to an instance lease, so that the cluster name is freed when the instances expire.
   await client.txn({ success: [put(formatKubernetesKey(cluster), value, record.leases[0])] }, options);
 }
 
-/** Returns why the cluster with this UID cannot use the name, if it cannot. */
+/** Returns an error message if a Kubernetes cluster with a different UID already uses this name. */
 export function findNameConflict(
   cluster: string,
   uid: string | undefined,

@@ -1,4 +1,4 @@
-/** Serves the agent's API, on TCP ports and unix sockets. */
+/** Serves the agent's API on TCP ports and Unix sockets. */
 import { Hono, type MiddlewareHandler } from 'hono';
 import type { ListenAddress } from '../../lib/http/address.ts';
 import { CONNECTIONS_MAX, type Listener, type ListenerOptions } from '../../lib/http/listener.ts';
@@ -28,11 +28,11 @@ GET            /health, /ready, /metrics
 Consul API     /v1/agent/..., /v1/catalog/..., /v1/health/..., /v1/kv/..., /v1/session/..., /v1/txn
 `;
 
-/** Requests whose cost grows with the number of instances. The catalog's routes pace themselves. */
+/** Routes whose cost grows with the number of instances. The catalog routes do their own pacing. */
 const PACED = ['/services/*', '/sd/*', '/metrics', '/v1/agent/*'];
 
 export interface ApiOptions extends Omit<ListenerOptions, 'connectionsMax'> {
-  /** Counts the blocking queries of all addresses. */
+  /** Tracks blocking queries across all listeners. */
   readonly waits: Waits;
   /** Checks permissions before any route runs. */
   readonly guard: Hono;
@@ -43,7 +43,7 @@ export interface ApiOptions extends Omit<ListenerOptions, 'connectionsMax'> {
   readonly dnsAddress?: DnsAddress | undefined;
 }
 
-/** `more` holds additional routes. Rejects if the server cannot listen on the address. */
+/** Rejects if the server cannot listen on the address. */
 export function serveApi(
   agent: RunningAgent,
   sources: ApiSources,
@@ -86,7 +86,7 @@ export function serveApi(
   return serveApp(app, address, { ...options, connectionsMax: CONNECTIONS_MAX + WAITING_MAX });
 }
 
-/** The idle connections of rejected queries would otherwise keep heartbeats out. */
+/** Closes the connection after a 429. Otherwise, idle connections from rejected queries could lock out heartbeats. */
 const closeIfOverloaded: MiddlewareHandler = async (context, next) => {
   await next();
   if (context.res.status === 429) context.header('connection', 'close');

@@ -1,7 +1,10 @@
 import { stripVTControlCharacters } from 'node:util';
 import { FAILURE_TEXT_MAX } from '../../model/services/failure.ts';
 
-/** Output of commands can have colours, or characters that would change what a terminal or a page shows. */
+/**
+ * Sanitizes and truncates command output, which can contain color codes or control characters that alter how a terminal
+ * or web page renders.
+ */
 export function safeText(text: string): string {
   const plain = stripVTControlCharacters(text)
     .replaceAll('\r\n', '\n')

@@ -1,16 +1,15 @@
 import type { HostCheck } from '../../model/services/instance.ts';
 import type { Service } from './service.ts';
 
-/** Receives the services of a source. */
+/** Receives the services that a source discovers. */
 export interface Sink {
   /**
-   * Replaces all services of the group; an empty list removes the group. `group` is unique among all sources. With
-   * `complete: false` a part of the group could not be read, and keys of a previous run are not removed until it can
-   * be.
+   * Replaces all services in the group; an empty list removes the group. `group` is unique across sources. `complete:
+   * false` means that part of the group could not be read, so keys left by a previous run are kept until it can be.
    */
   set(group: string, services: readonly Service[], complete?: boolean): void;
-  /** Replaces the checks of the host itself, which count for the services of all sources. */
+  /** Replaces the host-level checks, which apply to services from all sources. */
   checkHost(checks: readonly HostCheck[]): void;
-  /** Called once, when the source has reported everything that exists at its start. */
+  /** Called once, after the source has reported everything that existed at startup. */
   ready(): void;
 }

@@ -1,7 +1,7 @@
 /**
- * The contract between the agent and its sources of services. A source turns what it finds (containers, files, a
- * command, requests) into services and passes them to its sink. Checks, maintenance, draining and the store are the
- * agent's job.
+ * The contract between the agent and its service sources. A source converts what it discovers (containers, files, a
+ * command, API requests) into services and passes them to its sink. The agent handles checks, maintenance, draining and
+ * writing to the store.
  */
 
 import type { ReportedProblem } from '../../model/fleet/node-record.ts';
@@ -12,13 +12,13 @@ import type { Sink } from '../service/sink.ts';
 export interface Source {
   readonly name: string;
   start(sink: Sink, context: SourceContext): void;
-  /** Why some of its definitions are not registered. */
+  /** Errors that prevent some of the source's definitions from being registered. */
   readonly errors?: readonly string[];
-  /** Shown by `rosterctl failing`. Read every second. */
+  /** Shown by `rosterctl failing`. Polled every second. */
   readonly problems?: readonly ReportedProblem[];
   /** Called when the host's addresses have changed. */
   readdress?(): void;
-  /** Reads all definitions again. */
+  /** Reloads all definitions. */
   reload?(): Promise<void>;
   close(): Promise<void>;
 }

@@ -15,7 +15,7 @@ export class Announcer {
     this.#onChange = onChange;
   }
 
-  /** Compares the known keys in the store with those reported before, and reports the differences. */
+  /** Reports the differences between the keys known to be in the store and the keys announced so far. */
   compare(entries: ReadonlyMap<string, Entry>, stored: ReadonlyMap<string, StoredPair>): void {
     for (const [key, { service, value }] of this.#told) {
       if (entries.has(key) || stored.has(key)) continue;
@@ -41,7 +41,7 @@ export class Announcer {
   }
 }
 
-/** Names the state, because the layout `json` also has services that are not up. */
+/** The message includes the state because the `json` layout also stores services that are not up. */
 function changeText(service: Service, before: Service | undefined): string {
   const { state } = service;
   if (state !== before?.state) return state === 'maintenance' ? 'service in maintenance' : `service ${state}`;

@@ -1,15 +1,15 @@
-/** Watches the keys that the agent wants, so that it notices at once when another writer deletes or overwrites one. */
+/** Watches the agent's desired keys to detect immediately when another writer deletes or overwrites them. */
 import type { Registry, StoredKey } from './registries/registry.ts';
 
 /**
- * Each key has its own watch, because a watch on the prefix would send every agent the changes of the whole fleet.
- * Additional keys are only checked periodically.
+ * Each key has its own watch, because a prefix watch would send every change in the fleet to every agent. Keys beyond
+ * this limit are only checked periodically.
  */
 export const WATCHED_KEYS_MAX = 1_000;
-/** Limits the write rate if another program keeps overwriting a key. */
+/** Limits the write rate if another client keeps overwriting a key. */
 export const REPAIR_INTERVAL_MS = 500;
 
-/** Without a value, only a deletion counts. */
+/** If `value` is omitted, only deletion of the key is detected. */
 type Wanted = ReadonlyMap<string, { readonly value?: string }>;
 
 export class KeyWatches {
@@ -21,7 +21,7 @@ export class KeyWatches {
   #timer: NodeJS.Timeout | undefined;
   #lastDoubtMs = Number.NEGATIVE_INFINITY;
 
-  /** `onDoubt` is called when the store may no longer have the wanted keys. */
+  /** `onDrift` is called when the store may no longer match the desired keys. */
   constructor(registry: Pick<Registry, 'watch'>, isOwnLease: (lease: bigint) => boolean, onDoubt: () => void) {
     this.#registry = registry;
     this.#isOwnLease = isOwnLease;

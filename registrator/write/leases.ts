@@ -1,16 +1,16 @@
 /**
- * Manages the leases of this agent. Keys share leases, so that renewals need only a few messages. The keys of a lease
- * are limited, because the store removes all of them at once when it expires.
+ * Manages this agent's leases. Keys share leases to keep renewal traffic low. The number of keys per lease is limited
+ * because the store deletes them all at once when the lease expires.
  */
 import type { KeepLeaseOptions, KeptLease } from '../../client/kv/api.ts';
 import type { Logger } from '../../lib/host/log.ts';
 import type { Registry } from './registries/registry.ts';
 
-/** The limit of kube-apiserver: with more keys, etcd stalls when the lease ends. */
+/** Same limit as kube-apiserver. With more keys, etcd stalls when the lease expires. */
 export const KEYS_PER_LEASE_MAX = 1_000;
 /**
- * Limit on the remembered leases of this run. Lost leases are remembered, because keys on them still belong to this
- * agent.
+ * Maximum number of lease IDs that this process remembers. Lost leases are included, because keys attached to them
+ * still belong to this agent.
  */
 export const OWN_LEASES_MAX = 1_000;
 
@@ -27,15 +27,15 @@ export class Leases {
   readonly #onUnreachable: KeepLeaseOptions['onUnreachable'];
   readonly #kept = new Map<bigint, KeptLease>();
   readonly #own = new Set<bigint>();
-  /** Kept leases that may have expired. */
+  /** Leases that are being renewed but may have expired. */
   readonly #suspect = new Set<bigint>();
   #keys = new Map<bigint, number>();
-  /** Lost leases that the log has not reported yet. */
+  /** Lost leases that have not been logged yet. */
   #unreported: bigint[] = [];
 
   /**
-   * `onDoubt` is called when keys may be missing, because a lease was lost or the connection was interrupted.
-   * `onUnreachable` is called whenever the leases cannot be renewed, because the store is unreachable.
+   * `onPossibleLoss` is called when keys may be missing because a lease was lost or the connection was interrupted.
+   * `onUnreachable` is called whenever renewal fails because the cluster is unreachable.
    */
   constructor(
     registry: Registry,
@@ -69,7 +69,7 @@ export class Leases {
     return [...this.#kept.values()];
   }
 
-  /** Drops lost leases and counts the keys on the others. Grants a new lease if none is left. */
+  /** Drops lost leases and recounts the keys on the rest. Grants a new lease if none remain. */
   async refresh(keys: Iterable<{ readonly lease: bigint }>, signal: AbortSignal): Promise<void> {
     for (const lease of this.live) if (lease.lost.aborted) this.drop(lease.id);
     for (const id of this.#suspect) {
@@ -83,7 +83,7 @@ export class Leases {
     this.#reportLost();
   }
 
-  /** Makes the next {@link refresh} ask the store whether the leases still exist. */
+  /** Makes the next {@link refresh} verify that the leases still exist. */
   doubt(): void {
     for (const id of this.#kept.keys()) this.#suspect.add(id);
     this.#onDoubt();
@@ -97,7 +97,7 @@ export class Leases {
     return id;
   }
 
-  /** Drops a lease that the store no longer has. Its keys need another one. */
+  /** Drops a lease that no longer exists in the store. Its keys must move to another lease. */
   drop(id: bigint): void {
     const lease = this.#kept.get(id);
     if (lease === undefined) return;
@@ -107,7 +107,10 @@ export class Leases {
     this.#unreported.push(id);
   }
 
-  /** Called when the store answers. Before that, the log should say why the lease was lost, not that it was. */
+  /**
+   * Called once the cluster responds. Until then, the log should show the cause of the loss rather than the loss
+   * itself.
+   */
   #reportLost(): void {
     for (const id of this.#unreported.splice(0))
       this.#log.warn({ lease: id.toString(16) }, 'lease lost; rewriting its keys');
@@ -121,13 +124,13 @@ export class Leases {
     await Promise.all(leases.map((lease) => lease.revoke({ timeoutMs })));
   }
 
-  /** Stops the renewals. The keys stay until the leases expire. */
+  /** Stops renewing the leases. The keys remain until the leases expire. */
   close(): void {
     for (const lease of this.live) lease.close();
     this.#kept.clear();
   }
 
-  /** Continues a lease of the previous process. Resolves with false if it has expired or has another TTL. */
+  /** Resumes a lease from the previous process. Resolves to false if it has expired or has a different TTL. */
   async resume(id: bigint, signal: AbortSignal): Promise<boolean> {
     const lease = await this.#registry.resumeLease?.(id, this.#keepOptions(signal));
     if (lease?.ttlSeconds === this.#options.ttlSeconds) this.#add(lease, 'lease resumed');
@@ -148,7 +151,8 @@ export class Leases {
       signal,
       timeoutMs: this.#options.callTimeoutMs,
       onResumed: this.#onDoubt,
-      // A lease survives an outage of the store, and a full store would not grant another one.
+      // Verify the lease instead of dropping it: leases survive a cluster outage, and a full store would not grant a
+      // new lease.
       onOverdue: () => this.doubt(),
       ...(onUnreachable && { onUnreachable }),
     };

@@ -1,4 +1,7 @@
-/** Marks the agent's usable instances, so that readers may hold them if they expire. A failure never blocks registration. */
+/**
+ * Writes hold markers for the agent's usable instances, so that readers can hold them if they expire. A marker failure
+ * never blocks registration.
+ */
 
 import type { CallOptions } from '../../client/kv/api.ts';
 import { isDenial } from '../../client/kv/denial.ts';
@@ -21,17 +24,19 @@ export interface MarkerOptions {
   readonly client: MarkerClient;
   /** Stays the same across restarts. */
   readonly writer: string;
-  /** The instances are meant to expire, and only end the holds of their addresses. */
+  /**
+   * True if the instances are meant to expire. They get no markers and only release existing holds on their addresses.
+   */
   readonly isTransient?: boolean | undefined;
-  /** A replica's first pass deletes instances of the previous leader, so their markers must be retracted before it. */
+  /** A replica's first pass deletes the previous leader's instances, so their markers must be retracted first. */
   readonly isReplica?: boolean;
   readonly readDigest?: (() => string | undefined) | undefined;
 }
 
 export interface MarkerEvents {
-  /** The store has lost acknowledged writes. */
+  /** Called when the store has lost acknowledged writes. */
   onReset(): void;
-  /** The markers must be published again. */
+  /** Called when the markers need to be republished. */
   onRetry(): void;
 }
 
@@ -44,9 +49,9 @@ export class Markers {
   #writer: MarkerWriter;
   readonly #log: Logger;
   readonly #onRetry: () => void;
-  /** After a rejection, only the periodic comparison tries to publish again. */
+  /** After a rejection, only the periodic verification retries publishing. */
   #isRejected = false;
-  /** A complete pass has begun and has not published yet. */
+  /** True if a complete pass has started but has not yet published its markers. */
   #isOverdue: boolean;
   readonly #isReplica: boolean;
   readonly #readDigest: MarkerOptions['readDigest'];
@@ -82,7 +87,7 @@ export class Markers {
     const usable = new Set<string>();
     let last: Service | undefined;
     for (const entry of desired.values()) {
-      // Every removal waits for this loop, so it skips the other layouts of a marked instance.
+      // This loop delays every removal, so skip the remaining layouts of an instance that is already counted.
       if (entry.service === last || !needsMarker(entry, stored.get(entry.key))) continue;
       last = entry.service;
       usable.add(fullName(last));
@@ -98,7 +103,7 @@ export class Markers {
     await this.#tolerate(() => this.#writer.verify(options));
   }
 
-  /** Runs after the instances are written. With `isComplete`, also deletes the markers of a previous run. */
+  /** Runs after the instances are written. With `isComplete`, also deletes markers left by a previous run. */
   async publish(
     desired: Desired,
     stored: Stored,
@@ -123,7 +128,9 @@ export class Markers {
     await this.#tolerate(() => this.#writer.release(options));
   }
 
-  /** Continues on a new lease, because a marker that can no longer be deleted would block changes to the others. */
+  /**
+   * Switches to a new lease, because a marker that can no longer be deleted would block updates to the other markers.
+   */
   startOver(): void {
     this.#writer.close();
     this.#writer = this.#createWriter();

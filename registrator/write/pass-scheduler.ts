@@ -1,14 +1,14 @@
-/** Decides when the reconciler runs its next pass, and tracks the callers that wait for one. */
+/** Schedules the reconciler's passes and tracks the callers waiting for a pass. */
 import { RosterError } from '../../core/errors.ts';
 import { Notifier } from '../../lib/host/notifier.ts';
 import { onAbort } from '../../lib/host/wait.ts';
 
 export interface PassTiming {
-  /** Milliseconds for which changes are collected before they are written together. */
+  /** How long to collect changes before writing them as a batch. */
   coalesceMs: number;
   /**
-   * Milliseconds between two comparisons with the store while nothing changes. They only read, unless something
-   * differs.
+   * Interval between verification passes while nothing changes. These passes are read-only unless they find a
+   * difference.
    */
   verifyMs: number;
 }
@@ -41,18 +41,18 @@ export class PassScheduler {
     return passed;
   }
 
-  /** Waits for a change and for those that are written with it, or for the next periodic comparison. */
+  /** Waits for a change and its coalescing window, or for the next periodic verification. */
   async next(): Promise<'change' | 'periodic'> {
     await this.#waitUntil(() => this.#isDirty, this.#timing.verifyMs);
     const cause = this.#isDirty ? 'change' : 'periodic';
-    // A caller that waits for the write is not delayed. Changes that arrive during the write still form one batch.
+    // Skip the coalescing delay if a caller is waiting. Changes that arrive during the write still form one batch.
     if (this.#isDirty) await this.#waitUntil(() => this.#waiting.length > 0, this.#timing.coalesceMs);
     this.#isDirty = false;
     this.#covered = this.#waiting.length;
     return cause;
   }
 
-  /** Runs reads that can wait for the next quiet period, and abandons them as soon as there is a change to write. */
+  /** Runs low-priority reads while idle, and aborts them as soon as there is a change to write. */
   async runWhileIdle(read: (signal: AbortSignal) => Promise<void>): Promise<void> {
     if (this.#isDirty) return;
     const busy = new AbortController();

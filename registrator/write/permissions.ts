@@ -1,4 +1,7 @@
-/** Narrows the desired state to what the store permits, and gives up the stored keys that can no longer be changed. */
+/**
+ * Narrows the desired state to what the agent is permitted to write, and abandons stored keys that it can no longer
+ * modify.
+ */
 import type { CallOptions } from '../../client/kv/api.ts';
 import type { RosterError } from '../../core/errors.ts';
 import type { Logger } from '../../lib/host/log.ts';
@@ -38,7 +41,7 @@ export class Permissions {
     return this.services.filter(this.#parts.desired(this.layouts.current));
   }
 
-  /** Leaves out at least one more service, layout or key. Resolves with false if none explains the denial. */
+  /** Excludes at least one more service, layout or key. Resolves to false if none of them explains the denial. */
   async narrow(denial: RosterError, options: CallOptions): Promise<boolean> {
     const { current } = this.layouts;
     return (
@@ -63,7 +66,7 @@ export class Permissions {
     return denied.length > 0;
   }
 
-  /** A service can lose its permission and its definition together, and its keys can then no longer be deleted. */
+  /** If a service loses its permission and its definition at the same time, its keys can no longer be deleted. */
   async #dropLeftovers(options: CallOptions): Promise<boolean> {
     const desired = this.listEntries();
     const keys = new Set<string>();

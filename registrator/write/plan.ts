@@ -1,7 +1,7 @@
-/** Compares the desired keys with the stored ones, and plans the writes that apply the difference. */
+/** Diffs the desired keys against the stored keys and plans the writes that reconcile them. */
 import { BATCH_KEYS_MAX, type Write } from './registries/registry.ts';
 
-/** The facts about leases that planning needs. */
+/** The lease state needed for planning. */
 export interface LeaseFacts {
   /** Whether the lease was granted to this agent, even if it has expired. */
   isOwn(id: bigint): boolean;
@@ -13,7 +13,7 @@ export interface StoredPair {
   /** `undefined` if the outcome of the last write is unknown. */
   readonly value: string | undefined;
   readonly lease: bigint;
-  /** Another agent has taken over the key. This agent leaves it alone until the other one releases it. */
+  /** True if another agent has taken over the key. This agent does not write it until the other agent releases it. */
   readonly yielded: boolean;
 }
 
@@ -43,7 +43,7 @@ export function planWrites(
     const lease = pair !== undefined && leases.isLive(holder) ? holder : undefined;
     if (pair?.value !== value || lease === undefined) puts.push({ kind: 'put', key, value, lease, holder });
   }
-  // Clients that read between two transactions then see most services complete.
+  // Sort by key so that clients that read between two transactions see most services in full.
   if (puts.length > BATCH_KEYS_MAX) puts.sort((a, b) => (a.key < b.key ? -1 : 1));
   return [...removals, ...puts];
 }

@@ -1,9 +1,9 @@
 /**
- * Finds the keys that earlier agent processes on this host have left behind, without reading those of other hosts.
+ * Finds keys left behind by previous agent processes on this host, without reading other hosts' keys.
  *
- * A lease is from the previous run if it was handed over, or held a wanted key with a default ID of this host. Other
- * agents on this host, such as `exec`, have leases of their own, so their keys are never removed. Keys that cannot be
- * attributed expire with their lease.
+ * A lease belongs to the previous run if it was handed over, or if it held a desired key with one of this host's
+ * default IDs. Other agents on this host, such as `exec`, have their own leases, so their keys are never removed. Keys
+ * that cannot be attributed expire with their lease.
  */
 import type { CallOptions } from '../../client/kv/api.ts';
 import { ignoreDenial } from '../../client/kv/denial.ts';
@@ -15,16 +15,19 @@ import { isIdOfHost } from '../service/service.ts';
 import { batches, type LeaseFacts, type StoredPair } from './plan.ts';
 import { listLeasedKeys, type Registry, type StoredKey, type Write } from './registries/registry.ts';
 
-/** Keys without a lease can only be found by a scan, which is limited to this unless there is a reason to expect some. */
+/**
+ * Unleased keys can be found only by scanning. The scan stops at this many keys unless there is reason to expect
+ * unleased keys.
+ */
 export const SCANNED_KEYS_MAX = 100;
 
 export interface SweepOptions {
   readonly hostname: string;
   /** Also remove keys without a lease that gliderlabs/registrator wrote for this host name. */
   readonly sweepUnleased: boolean;
-  /** Look for those among all keys, even if no wanted key was one of them. */
+  /** Scan all keys for unleased leftovers, even if none of the desired keys was unleased. */
   readonly scansAll?: boolean | undefined;
-  /** The leases that the previous process has handed over. */
+  /** Leases handed over by the previous process. */
   readonly inheritedLeases?: readonly bigint[];
 }
 
@@ -32,9 +35,11 @@ export class PreviousRun {
   readonly #registry: Registry;
   readonly #options: SweepOptions;
   readonly #own: LeaseFacts;
-  /** Includes 0 if a wanted key had no lease. */
+  /** Includes 0 if a desired key had no lease. */
   readonly #leases: Set<bigint>;
-  /** Leases with an instance of another node, which may use an ID of this host or a copy of its state directory. */
+  /**
+   * Leases that hold another node's instance. That node may be using this host's IDs or a copy of its state directory.
+   */
   readonly #foreign = new Set<bigint>();
 
   constructor(registry: Registry, options: SweepOptions, own: LeaseFacts) {
@@ -44,7 +49,7 @@ export class PreviousRun {
     this.#leases = new Set(options.inheritedLeases);
   }
 
-  /** Must be called before wanted keys are taken over. */
+  /** Must be called before the desired keys are taken over. */
   note(stored: ReadonlyMap<string, StoredPair>): void {
     for (const [key, { value = '', lease }] of stored) {
       if (this.#own.isOwn(lease)) continue;
@@ -53,12 +58,12 @@ export class PreviousRun {
     }
   }
 
-  /** A restore can revive the leases that this process has lost. */
+  /** Restoring a snapshot can revive leases that this process has lost. */
   addLeases(ids: Iterable<bigint>): void {
     for (const id of ids) this.#leases.add(id);
   }
 
-  /** Returns the removals of the keys that are no longer wanted, and of all failure records. */
+  /** Plans the removal of keys that are no longer desired, and of all failure records. */
   async planSweep(
     layouts: readonly Layout[],
     wanted: ReadonlyMap<string, unknown>,

@@ -1,7 +1,6 @@
 /**
- * Keeps the store equal to the desired state. Writes only differences, registers the keys of a lost lease again, and
- * retries until it succeeds. Never changes a key on another agent's lease, except to claim a key that it wants for the
- * first time.
+ * Reconciles the store with the desired state. Writes only differences, re-registers the keys of a lost lease, and
+ * retries until it succeeds. Never modifies a key on another agent's lease, except to claim a newly desired key.
  */
 
 import type { CallOptions } from '../../client/kv/api.ts';
@@ -33,19 +32,24 @@ import type { CloseMode, Writer, WriteStatus } from './writer.ts';
 export interface ReconcilerOptions extends SweepOptions, PassTiming {
   layouts: readonly Layout[];
   ttlSeconds: number;
-  /** The desired state is complete from the start, so inherited leases are continued and their unwanted keys deleted. */
+  /**
+   * Set if the desired state is complete at startup, so inherited leases are resumed and their obsolete keys deleted.
+   */
   adoptsLeases?: boolean;
-  /** The user is known to be an agent's, so a denial is due to a service even if no other service is permitted. */
+  /**
+   * Set if the user is known to be a valid agent user, so a denial is attributed to a service even if no other service
+   * is permitted.
+   */
   isUserVerified?: boolean;
-  /** Limit on one call to the store, and on the removal of the keys at the end, in milliseconds. */
+  /** Timeout for a single store call, and for removing the keys on shutdown. */
   callTimeoutMs: number;
 }
 
 /** A part of the desired state that is itself read from the store. */
 export interface RemoteInput {
-  /** Whether it has been read for all current services. Nothing is written until then. */
+  /** Whether the input has been read for all current services. Nothing is written until it has. */
   isComplete(): boolean;
-  /** Also called before keys are written after an outage. */
+  /** Rereads the input. Also called before writing keys after an outage. */
   refresh(options: CallOptions): Promise<void>;
 }
 
@@ -55,35 +59,37 @@ export interface ReconcilerParts {
   /** Returns the keys that the store should hold. Called before every comparison. */
   desired: (layouts: readonly Layout[]) => ReadonlyMap<string, Entry>;
   remoteInput?: () => RemoteInput | undefined;
-  /** Whether all services of this host are known, so that unwanted keys of a previous run can be removed. */
+  /** Whether all of this host's services are known, so that obsolete keys from a previous run can be removed. */
   complete: () => boolean;
   onChange?: ((change: ServiceChange) => void) | undefined;
-  /** What else to write about the services. */
+  /** Additional records to write about the services. */
   records?: RecordSource | undefined;
   markers?: MarkerOptions | undefined;
 }
 
 /**
- * Why the store may differ from the reconciler's copy of it. Several states can apply at once. In none of them, a pass
- * reads nothing. A state ends only when its remedy has succeeded, so a failed pass leaves it to the next one.
+ * Reasons why the store may differ from the reconciler's cache. Several can apply at once; if none applies, a pass
+ * performs no reads. A state is cleared only after it has been handled successfully, so a failed pass leaves it for the
+ * next pass.
  *
- * - `unverified`: known keys may have changed, because a lease or marker is in doubt or the periodic comparison is due.
- *   The pass reads them again.
- * - `unlisted`: the leases may hold unknown keys, as after a write with an unknown outcome. The pass lists their keys.
- * - `unswept`: a previous run may have left keys. The first pass that knows all services removes them.
- * - `reset`: a restore or rebuild has lost acknowledged writes, and may have revived the keys of previous runs. The pass
- *   discards the copy and continues as `unlisted` and `unswept`.
+ * - `unverified`: known keys may have changed, because a lease or marker is suspect or periodic verification is due.
+ *   The pass rereads them.
+ * - `unlisted`: the leases may hold unknown keys, for example after a write with an unknown outcome. The pass lists
+ *   their keys.
+ * - `unswept`: a previous run may have left keys behind. The first pass that knows all services removes them.
+ * - `reset`: a restore or rebuild has lost acknowledged writes and may have revived keys from previous runs. The pass
+ *   discards the cache and proceeds as for `unlisted` and `unswept`.
  */
 type SyncState = 'unverified' | 'unlisted' | 'unswept' | 'reset';
 
-/** Limit on attempts in a row while other agents take over the keys that are being written. */
+/** Maximum consecutive attempts when other agents keep taking over the keys being written. */
 const ATTEMPTS_MAX = 10;
-/** With more keys, the periodic comparison takes so long that changes interrupt it instead of waiting. */
+/** Above this many keys, periodic verification is slow enough that changes interrupt it instead of waiting for it. */
 const BLOCKING_VERIFY_KEYS_MAX = 1_000;
-/** Constant changes postpone the periodic comparison by at most this long. */
+/** Maximum time that continuous changes can postpone periodic verification. */
 export const UNVERIFIED_MS_MAX = 300_000;
 
-/** Kubernetes agents attach their shared record to a lease of the reconciler. */
+/** Excludes the shared node record, which Kubernetes agents attach to one of the reconciler's leases. */
 const isManaged = (key: string): boolean => !key.startsWith(NODES_PREFIX);
 
 export class Reconciler implements Writer {
@@ -94,7 +100,7 @@ export class Reconciler implements Writer {
   readonly #leases: Leases;
   readonly #stored: StoredKeys;
   readonly #watches: KeyWatches;
-  /** Detects evicted markers and a deletion of the hold prefix. Other damage is found by the periodic comparison. */
+  /** Detects evicted markers and deletion of the hold prefix. Periodic verification finds any other damage. */
   readonly #markerWatch: KeyWatches;
   readonly #announcer: Announcer;
   readonly #rivals: Rivals;
@@ -105,7 +111,10 @@ export class Reconciler implements Writer {
   readonly #inherited: Set<bigint>;
   readonly #previousRun: PreviousRun;
   readonly #states = new Set<SyncState>(['unverified', 'unswept']);
-  /** By this `Date.now()`, a write with an unknown outcome has arrived or never will, so keys are listed again. */
+  /**
+   * When to list the keys again, as a `Date.now()` timestamp. By then, a write with an unknown outcome has either been
+   * applied or never will be.
+   */
   #relistAtMs: number | undefined;
   #verifiedMs = performance.now();
   #trouble = '';
@@ -175,7 +184,7 @@ export class Reconciler implements Writer {
     };
   }
 
-  /** The live leases, followed by the inherited ones that have not been examined yet. */
+  /** The live leases, followed by the inherited leases that have not been examined yet. */
   get leaseIds(): bigint[] {
     return [...this.#leases.live.map(({ id }) => id), ...this.#inherited];
   }
@@ -223,12 +232,12 @@ export class Reconciler implements Writer {
     }
   }
 
-  /** Reports an outage that no write has noticed yet, because nothing had to be written. */
+  /** Reports an outage that would otherwise go unnoticed because there is nothing to write. */
   #unreachable(error: RosterError): void {
     if (this.#trouble !== '' || this.#stopping.signal.aborted) return;
     this.#trouble = refusalText(error);
     this.#parts.log.warn({ reason: this.#trouble }, 'the cluster is unreachable; retrying');
-    // The next pass must read something, because only an answer shows that the outage is over.
+    // Force the next pass to read, because only a response proves that the outage is over.
     this.#states.add(this.#stored.pairs.size > 0 ? 'unverified' : 'unlisted');
     this.trigger();
   }
@@ -272,7 +281,7 @@ export class Reconciler implements Writer {
       );
     } catch (error) {
       if (!(error instanceof RosterError)) throw error;
-      // The pass repeats the comparison, and handles outages and denials.
+      // The regular pass repeats the verification and handles outages and denials.
       this.#states.add('unverified');
     }
   }
@@ -285,19 +294,20 @@ export class Reconciler implements Writer {
       .refresh([...pairs.values(), ...(this.#records?.pairs.values() ?? [])], signal)
       .catch(async (error: unknown) => {
         if (!hasCode(error, 'NoSpace')) throw error;
-        // A full store grants no lease, but must still learn which expired instances are not to be held.
+        // A full store grants no leases, but markers must still be retracted so that readers do not hold those
+        // instances when they expire.
         const { isComplete, desired } = await this.#readDesired();
         await this.#markers?.retract(desired, pairs, isComplete, this.#callOptions());
         throw error;
       });
     if (isVerifying && (await this.#permissions.layouts.recheck(this.#callOptions()))) this.#states.add('unverified');
-    // Constant changes postpone the periodic comparison, but must not keep a service out.
+    // Continuous changes postpone periodic verification, but must not keep a newly permitted service excluded.
     await this.#permissions.services.recheck(isVerifying ? 0 : this.#options.verifyMs, this.#callOptions());
     let { isComplete, desired } = await this.#readDesired();
     await this.#read(desired);
     const mayBeBehind = isVerifying || this.#trouble !== '';
     if (mayBeBehind && planWrites(desired, pairs, this.#leases).some(({ kind }) => kind === 'put')) {
-      // The instance may have been drained while this agent was cut off.
+      // The instance may have been drained while this agent was disconnected.
       await this.#parts.remoteInput?.()?.refresh(this.#callOptions());
       const known = desired;
       ({ isComplete, desired } = await this.#readDesired());
@@ -317,8 +327,8 @@ export class Reconciler implements Writer {
   }
 
   /**
-   * Without `adoptsLeases`, a lease is continued only if all of its instances are still wanted. Otherwise it is left to
-   * expire, and the wanted keys move to a new one, as they do after a crash.
+   * Without `adoptsLeases`, a lease is resumed only if all of its instances are still desired. Otherwise it is left to
+   * expire, and the desired keys move to a new lease, as they do after a crash.
    */
   async #resumeLeases(): Promise<void> {
     for (const id of this.#inherited) {
@@ -336,7 +346,10 @@ export class Reconciler implements Writer {
     }
   }
 
-  /** Both are read together, because the services may be incomplete although all sources report during the pass. */
+  /**
+   * Reads both values together: a source that finishes reporting mid-pass must not make an earlier, partial state look
+   * complete.
+   */
   async #readDesired(): Promise<{ isComplete: boolean; desired: ReadonlyMap<string, Entry> }> {
     const input = this.#parts.remoteInput?.();
     while (input?.isComplete() === false) await input.refresh(this.#callOptions());
@@ -367,7 +380,7 @@ export class Reconciler implements Writer {
     }
   }
 
-  /** A full store rejects any transaction with a put, and an instance that has failed must still leave. */
+  /** A full store rejects any transaction that contains a put, but unhealthy instances must still be removed. */
   async #removeUnusable(desired: ReadonlyMap<string, Entry>): Promise<void> {
     await this.#stored.verify(desired, this.#callOptions());
     const kept = [...desired].filter(([key, { service, value }]) => {
@@ -381,7 +394,7 @@ export class Reconciler implements Writer {
     if (this.#states.has('unswept')) this.#previousRun.note(this.#stored.pairs);
     return planWrites(desired, this.#stored.pairs, this.#leases).filter((write) => {
       if (write.kind !== 'put' || write.holder === 0n || this.#leases.isOwn(write.holder)) return true;
-      // The record of the previous run stays until the checks have a result.
+      // Keep the previous run's record until the checks have a result.
       if (!isComplete && desired.get(write.key)?.service.state === 'starting') return false;
       this.#rivals.add(write.holder, write.key, desired.get(write.key)?.service);
       return true;
@@ -390,7 +403,7 @@ export class Reconciler implements Writer {
 
   async #read(desired: ReadonlyMap<string, Entry>): Promise<void> {
     const relist = this.#relistAtMs !== undefined && Date.now() >= this.#relistAtMs;
-    // Cleared first, because a doubt that arises during the read needs another one.
+    // Cleared before the read, so that a verification requested during the read triggers another.
     const verify = this.#states.delete('unverified');
     try {
       await this.#compare(desired, { verify, relist }, this.#callOptions());
@@ -428,10 +441,11 @@ export class Reconciler implements Writer {
 
   async #sweep(desired: ReadonlyMap<string, Entry>): Promise<void> {
     const writes = await this.#previousRun.planSweep(this.#permissions.layouts.current, desired, this.#callOptions());
-    // The failure records of current instances are continued.
+    // Keep the failure records of current instances.
     const continued = new Set(this.#parts.records?.restorable());
     const records = writes.filter(({ key }) => isRecordKey(key) && !continued.has(key));
-    // Their permissions differ. Keys that the user may not remove expire with their lease.
+    // Instance keys and records need different permissions, so they are removed separately. Keys that the user cannot
+    // remove expire with their lease.
     for (const group of [writes.filter(({ key }) => !isRecordKey(key)), records]) {
       if (group.length === 0 || !(await this.#transactions.write(group).catch(ignoreDenial))) continue;
       this.#parts.log.info({ keys: group.map(({ key }) => key) }, 'removed keys left by a previous run');

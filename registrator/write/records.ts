@@ -1,6 +1,6 @@
 /**
- * Writes what people should know about the services of this agent: keys below `/_roster/`, on the agent's leases. They
- * follow after the services themselves, and a store that refuses them does not affect the services.
+ * Writes informational records about this agent's services under `/_roster/`, attached to the agent's leases. Records
+ * are written after the services, so a rejected record does not affect registration.
  */
 import type { CallOptions } from '../../client/kv/api.ts';
 import { DENIED_RETRY_MS, isDenial } from '../../client/kv/denial.ts';
@@ -17,13 +17,13 @@ import { Transactions } from './transactions.ts';
 
 export const isRecordKey = (key: string): boolean => key.startsWith(FAILURES_PREFIX) || key.startsWith(READS_PREFIX);
 
-/** What the agent wants to tell. */
+/** Supplies the records to publish. */
 export interface RecordSource {
-  /** The keys that are read once at the start, because a previous run may have written them. */
+  /** Keys to read once at startup, because a previous run may have written them. */
   restorable(): string[];
-  /** Called once with these keys and their values. */
+  /** Called once with the restorable keys that were found and their values. */
   restore(found: ReadonlyMap<string, string>): void;
-  /** Returns the records by key. */
+  /** Returns the desired records, keyed by store key. */
   wanted(): ReadonlyMap<string, { readonly value: string }>;
 }
 
@@ -60,7 +60,7 @@ export class Records {
     this.#log = log;
     this.#signal = signal;
     this.#options = options;
-    // What happens to a record is no news for the operator.
+    // Conflicts over these records are not worth logging.
     this.#stored = new StoredKeys(registry, options.hostname, leases, silentLogger);
     const { callTimeoutMs } = options;
     this.#transactions = new Transactions({ registry, leases, stored: this.#stored, signal, callTimeoutMs });
@@ -70,20 +70,20 @@ export class Records {
     return this.#stored.pairs;
   }
 
-  /** Takes on a record that came with a lease of the previous process. */
+  /** Adopts a record attached to a lease inherited from the previous process. */
   assume(key: string, lease: bigint): void {
     this.#stored.assume(key, lease);
     this.#verifyDue = true;
   }
 
-  /** Drops the records of a service that the store denies, and returns their leases. */
+  /** Drops the records of a denied service and returns their leases. */
   forget(name: string): Set<bigint> {
     return this.#stored.forget((key) =>
       [FAILURES_PREFIX, READS_PREFIX].some((root) => key.startsWith(`${root}${name}/`)),
     );
   }
 
-  /** Writes what differs; with `verify`, after a comparison with the store. Rejects only if the agent has a bug. */
+  /** Writes any differences. With `verify`, rereads the store first. Rejects only on a bug. */
   async update(verify: boolean): Promise<void> {
     this.#verifyDue ||= verify;
     if (performance.now() < this.#restsUntilMs) return;
@@ -113,11 +113,11 @@ export class Records {
     this.#verifyDue = false;
     this.#stored.forgetForeign(wanted);
     const isWritten = await this.#transactions.write(planWrites(wanted, this.pairs, this.#leases));
-    // Another agent writes the same keys, and the next comparison leaves them to it.
+    // Another agent is writing the same keys. The next verification yields them to it.
     if (!isWritten) this.#verifyDue = true;
   }
 
-  /** Warns once. If the store does not answer, the agent says so itself. */
+  /** Warns once about a denial. Outages are logged only at debug level, because the reconciler reports them. */
   #failed(error: RosterError): void {
     const isDenied = isDenial(error);
     if (isDenied) this.#restsUntilMs = performance.now() + DENIED_RETRY_MS;

@@ -1,8 +1,8 @@
-/** Explains errors of the store to the operator of an agent. */
+/** Formats store errors for the agent's operator. */
 import { RosterError } from '../../core/errors.ts';
 import { messageOf } from '../../lib/host/log.ts';
 
-/** Returns the reason of a failed call, with advice if there is any. */
+/** Describes why a call failed, with a suggested fix if there is one. */
 export function refusalText(error: unknown, prefixes: readonly string[] = []): string {
   if (!(error instanceof RosterError)) return messageOf(error);
   switch (error.code) {

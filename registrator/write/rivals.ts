@@ -1,6 +1,6 @@
 /**
- * Detects that two running agents use one node id. At its start, an agent takes over the keys of its previous run, whose
- * lease then expires. If that lease is still renewed, its owner is another agent that is alive.
+ * Detects two running agents that share a node ID. At startup, an agent takes over the keys of its previous run, whose
+ * lease then expires. If that lease keeps being renewed, it belongs to another live agent.
  */
 import type { CallOptions } from '../../client/kv/api.ts';
 import { RosterError } from '../../core/errors.ts';
@@ -8,17 +8,23 @@ import type { Logger } from '../../lib/host/log.ts';
 import type { Service } from '../service/service.ts';
 import type { Registry } from './registries/registry.ts';
 
-/** Limit on the leases that are watched. One is enough to notice another agent. */
+/** Maximum number of leases to monitor. One is enough to detect another agent. */
 export const RIVALS_MAX = 10;
-/** A lease that ends this much later than at first has been renewed. TTLs are reported in whole seconds. */
+/**
+ * A lease whose expiry has moved this much later has been renewed. The margin is needed because TTLs are reported in
+ * whole seconds.
+ */
 const RENEWED_MS = 2_000;
 
 interface Rival {
   /** A key that was taken over from the lease. */
   readonly key: string;
-  /** The services of such keys with this node's ID in their own. Other IDs may move between nodes. */
+  /**
+   * Services whose taken-over keys have IDs prefixed with this node's ID. Other IDs may legitimately move between
+   * nodes.
+   */
   readonly services: Set<string>;
-  /** When the lease would end without a renewal, in milliseconds since 1970. */
+  /** When the lease expires unless it is renewed, in Unix milliseconds. */
   endsAtMs: number;
   isAlive: boolean;
 }
@@ -47,7 +53,7 @@ export class Rivals {
     if (service?.id.startsWith(`${this.#hostname}:`)) this.#leases.get(lease)?.services.add(service.name);
   }
 
-  /** Called periodically. Warns once for each lease that is still renewed. */
+  /** Called periodically. Warns once for each lease that is still being renewed. */
   async look(options: CallOptions): Promise<void> {
     for (const [lease, rival] of this.#leases) {
       let restMs: number | undefined;

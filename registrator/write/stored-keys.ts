@@ -1,4 +1,4 @@
-/** Tracks the keys in the store that concern this agent: its own, and those it wants but another agent holds. */
+/** Caches the store keys relevant to this agent: the keys that it owns, and desired keys that another agent holds. */
 
 import type { CallOptions } from '../../client/kv/api.ts';
 import type { Logger } from '../../lib/host/log.ts';
@@ -31,7 +31,7 @@ export class StoredKeys {
     return this.#pairs;
   }
 
-  /** Reads the wanted keys, the known ones and `others`. */
+  /** Reads the desired keys, the cached keys and `others`. */
   verify(wanted: Wanted, options: CallOptions, others: readonly string[] = []): Promise<void> {
     return this.read([...new Set([...wanted.keys(), ...this.#pairs.keys(), ...others])], wanted, options);
   }
@@ -63,14 +63,14 @@ export class StoredKeys {
     this.#pairs.set(key, { value: undefined, lease, yielded: false });
   }
 
-  /** Drops the keys of other agents that are no longer wanted. */
+  /** Drops other agents' keys that this agent no longer needs. */
   forgetForeign(wanted: Wanted): void {
     for (const [key, { lease }] of this.#pairs) {
       if (!wanted.has(key) && !this.#leases.isOwn(lease)) this.#pairs.delete(key);
     }
   }
 
-  /** Drops the keys that are no longer written, and returns their leases. */
+  /** Drops the matching keys and returns their leases. */
   forget(isDropped: (key: string) => boolean): Set<bigint> {
     const leases = new Set<bigint>();
     for (const [key, { lease }] of this.#pairs) {
@@ -85,7 +85,7 @@ export class StoredKeys {
     this.#pairs.clear();
   }
 
-  /** Records the stored value of a key, and detects that another agent has taken over a key of this one. */
+  /** Records a key's stored value, and detects when another agent has taken over the key. */
   #observe(key: string, found: StoredKey | undefined, wanted: Wanted): void {
     const before = this.#pairs.get(key);
     if (found === undefined) {
@@ -111,7 +111,7 @@ export class StoredKeys {
     this.#pairs.set(key, { value, lease, yielded });
   }
 
-  /** An ID that starts with a node's name belongs to that node. Any other ID may move from node to node. */
+  /** An ID that starts with a node's name belongs to that node. Any other ID may move between nodes. */
   #belongsToOtherNode({ key, value }: StoredKey): boolean {
     const record = readInstance(key.split('/').slice(-2).join('/'), value);
     if (record instanceof InvalidRecord) return false;

@@ -1,4 +1,4 @@
-/** Applies planned writes: puts each key on a lease, and records what the store holds afterwards. */
+/** Applies planned writes: assigns each key to a lease and records the resulting store state. */
 import type { CallOptions } from '../../client/kv/api.ts';
 import { splitIntoBatches } from '../../client/kv/batches.ts';
 import { isDenial } from '../../client/kv/denial.ts';
@@ -12,7 +12,7 @@ export interface TransactionParts {
   readonly registry: Registry;
   readonly leases: Leases;
   readonly stored: StoredKeys;
-  /** Aborts calls and waits when the agent stops. */
+  /** Aborts pending calls when the agent stops. */
   readonly signal: AbortSignal;
   readonly callTimeoutMs: number;
   /** Called when the outcome of a write is unknown. */
@@ -29,14 +29,14 @@ export class Transactions {
     this.#parts = parts;
   }
 
-  /** How many were sent. */
+  /** The number of transactions sent. */
   get count(): number {
     return this.#count;
   }
 
   /**
-   * Resolves with false if another agent has taken over a key in the meantime. Each batch uses at most one lease, so
-   * that an error shows which lease was lost.
+   * Resolves to false if another agent has taken over a key in the meantime. Each batch uses at most one lease, so that
+   * an error identifies the lost lease.
    */
   async write(writes: readonly PlannedWrite[]): Promise<boolean> {
     const { leases, signal } = this.#parts;
@@ -66,7 +66,7 @@ export class Transactions {
       if (!(await registry.write(batch, { signal, timeoutMs } satisfies CallOptions))) return false;
     } catch (error) {
       if (error instanceof RosterError && error.code === 'LeaseNotFound' && lease !== undefined) {
-        // The store rejected the whole transaction, and it has no keys on that lease any more.
+        // The whole transaction was rejected, and the lease's keys are gone from the store.
         leases.drop(lease);
       } else if (!isDenial(error)) {
         stored.uncertain(batch);

@@ -1,16 +1,19 @@
-/** The contract between the agent and what writes its services: a reconciler, or a replica that runs one while it leads. */
+/**
+ * The interface through which the agent writes its services. Implemented by the reconciler, and by a replica that runs
+ * a reconciler while it is the leader.
+ */
 import type { MarkerClient } from '../../client/registration/marker-writer.ts';
 import { withTimeout } from '../../lib/host/wait.ts';
 import type { Registry } from './registries/registry.ts';
 
-/** `keep` leaves the instances until their leases expire. `restart` also leaves their hold markers. */
+/** `keep` leaves the instances in place until their leases expire. `restart` also keeps their hold markers. */
 export type CloseMode = 'release' | 'keep' | 'restart';
 
-/** State of the connection to the store, for operators. */
+/** Store write status, as shown to operators. */
 export interface WriteStatus {
-  /** Why the last update of the store failed; empty if it succeeded. */
+  /** Why the last store update failed, or empty if it succeeded. */
   trouble: string;
-  /** Why the store denies single services, by name. The others are not affected. */
+  /** Permission errors, keyed by service name. Other services are not affected. */
   denials: ReadonlyMap<string, string>;
   /** The names of the services that another running agent registers under the same node ID. */
   contested?: readonly string[];
@@ -25,24 +28,24 @@ export interface Writer {
   /** Called when the desired state may have changed. */
   trigger(): void;
   /**
-   * Resolves when the store holds the state that was desired at the time of the call, except for denied services.
-   * Stays pending if the writer is closed first.
+   * Resolves once the store reflects the desired state as of this call, except for denied services. Never resolves if
+   * the writer is closed first.
    */
   written(): Promise<void>;
-  /** Resolves with the leases that a successor can continue. Never rejects. */
+  /** Resolves to the leases that a successor can resume. Never rejects. */
   close(mode: CloseMode): Promise<bigint[]>;
 }
 
-/** Where a reconciler writes, and what it takes over. */
+/** The registry that a reconciler writes to, and the leases that it inherits. */
 export interface WriteTarget {
   readonly registry: Registry;
   readonly markerClient: MarkerClient | undefined;
   readonly inheritedLeases: readonly bigint[];
-  /** Identifies the state of the source, for other replicas to compare with theirs. */
+  /** Returns a digest of the source's state, which other replicas compare with their own. */
   readonly readDigest?: () => string | undefined;
 }
 
-/** Like `written`, but resolves with false after `timeoutMs`, or if `service` (default: any) is denied. */
+/** Like `written`, but resolves to false after `timeoutMs`, or if `service` (by default, any service) is denied. */
 export async function flush(writer: Writer, timeoutMs: number, service?: string): Promise<boolean> {
   const isAccepted = writer.written().then(() => {
     const { denials } = writer.status;

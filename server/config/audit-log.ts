@@ -1,24 +1,24 @@
 /**
- * The file of --audit-log: one JSON object per line, written in the background. The store never waits for it: if the
- * file cannot be written, lines are kept up to a limit, later ones are counted, and the file gets their number.
+ * Writes the --audit-log file in the background, one JSON object per line. The store never blocks on it. If the file
+ * cannot be written, lines are buffered up to a limit; any further lines are dropped, and the number dropped is logged.
  */
 import { type FileHandle, open } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { UsageError } from '../../core/util/usage-error.ts';
 import type { Logger } from './log.ts';
 
-/** Limit on the lines that wait, in characters. */
+/** Maximum size of buffered lines, in characters. */
 export const WAITING_MAX = 8 * 1024 * 1024;
 const FILE_MODE = 0o600;
-/** Time between two attempts while the file cannot be written. */
+/** Retry interval while the file cannot be written. */
 const RETRY_MS = 1000;
-/** Time limit for the last lines when the member stops. */
+/** Timeout for flushing the remaining lines on shutdown. */
 const CLOSE_MS = 2000;
 const LINE_FEED = 0x0a;
 
 export interface AuditSink {
   add(entry: object): void;
-  /** Whether entries cannot be written at present. */
+  /** Whether writes are currently failing. */
   readonly isFailing?: boolean;
 }
 
@@ -28,12 +28,12 @@ export class AuditLog implements AuditSink {
   #file: FileHandle;
   #waiting: string[] = [];
   #length = 0;
-  /** Lines that found no room. */
+  /** Number of lines dropped because the buffer was full. */
   #lost = 0;
-  /** What has been taken from `#waiting`, up to `#at` already written. */
+  /** The batch taken from `#waiting`. Bytes before `#offset` have already been written. */
   #part: Buffer = Buffer.alloc(0);
   #at = 0;
-  /** The length of its lines. */
+  /** Length of the batch, in characters. */
   #partLength = 0;
   #reopening = false;
   #failing = false;
@@ -69,13 +69,13 @@ export class AuditLog implements AuditSink {
     this.#write();
   }
 
-  /** Continues in a new file of the same name, after the current one has been renamed (logrotate). */
+  /** Reopens the file by name after the current file has been renamed (logrotate). */
   reopen(): void {
     this.#reopening = true;
     this.#write();
   }
 
-  /** Writes what is waiting, within a time limit. */
+  /** Flushes buffered lines, subject to a timeout. */
   async close(): Promise<void> {
     if (this.#lost > 0) this.#tellLost();
     this.#write();
@@ -120,7 +120,7 @@ export class AuditLog implements AuditSink {
     const old = this.#file;
     this.#file = file;
     this.#reopening = false;
-    // A line that was cut off in the old file is written whole to the new one.
+    // A line that was only partly written to the old file is rewritten in full to the new file.
     this.#at = this.#at === 0 ? 0 : this.#part.lastIndexOf(LINE_FEED, this.#at - 1) + 1;
     await old.close();
   }

@@ -1,4 +1,4 @@
-/** Translates the names that --cipher-suites accepts (Go's, which are IANA's) to OpenSSL's. */
+/** Translates the Go (IANA) names that --cipher-suites accepts to OpenSSL names. */
 import { getCiphers } from 'node:tls';
 import { UsageError } from '../../core/util/usage-error.ts';
 
@@ -30,10 +30,12 @@ const openSslNames: Readonly<Record<string, string>> = {
   TLS_RSA_WITH_RC4_128_SHA: 'RC4-SHA',
 };
 
-/** The suites of TLS 1.3. All are always enabled, as in Go, whatever the flag says. */
+/** TLS 1.3 suites. As in Go, they are always enabled regardless of the flag. */
 const TLS13 = ['TLS_AES_256_GCM_SHA384', 'TLS_CHACHA20_POLY1305_SHA256', 'TLS_AES_128_GCM_SHA256'];
 
-/** OpenSSL's list for these names; undefined (OpenSSL's default) if there are none. Throws UsageError. */
+/**
+ * Returns the OpenSSL cipher list for `names`, or undefined (OpenSSL's default) if `names` is empty. Throws UsageError.
+ */
 export function openSslCiphers(names: readonly string[]): string | undefined {
   if (names.length === 0) return undefined;
   const here = new Set(getCiphers());

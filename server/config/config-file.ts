@@ -1,6 +1,6 @@
 /**
- * Parses etcd's configuration file (etcd.conf.yml): YAML or JSON with flag names as keys, and a few sections whose keys
- * correspond to flags. Returns flag names and texts, which the flag table interprets.
+ * Parses etcd's configuration file (etcd.conf.yml): YAML or JSON keyed by flag name, plus a few sections whose keys map
+ * to flags. Returns flag names and raw string values for the flag table to interpret.
  */
 import { similarNames } from '../../core/util/similar-names.ts';
 import { UsageError } from '../../core/util/usage-error.ts';
@@ -13,14 +13,14 @@ export interface FileSetting {
   readonly name: string;
   /** The value as it would be given on a command line. */
   readonly text: string;
-  /** Where the setting is, for errors: `key "x" (file:line)`. */
+  /** The setting's location, for error messages: `key "x" (file:line)`. */
   readonly source: string;
 }
 
 export interface KnownKeys {
-  /** All names that a key may have. */
+  /** All valid key names. */
   readonly names: Iterable<string>;
-  /** Returns the kind of the flag, older name or ignored name; undefined if the name is unknown. */
+  /** Returns the kind of a current, legacy or ignored flag, or undefined if the name is unknown. */
   kind(name: string): { readonly duration?: boolean } | undefined;
 }
 
@@ -64,8 +64,8 @@ const SECTIONS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
 };
 
 /**
- * Omits empty values, of which etcd's sample file has many. Throws a UsageError with file, line, key and the nearest
- * known key.
+ * Skips empty values, which are common in etcd's sample file. Throws a UsageError that names the file, line and key,
+ * and suggests the closest known key.
  */
 export function parseConfigFile(content: string, path: string, known: KnownKeys): FileSetting[] {
   const document = readDocument(content, path);

@@ -1,6 +1,6 @@
 /**
- * Flags that find the founding members of a cluster through SRV records or a discovery service, instead of
- * --initial-cluster. They have etcd's names and defaults.
+ * Flags for discovering a cluster's initial members through SRV records or a discovery service instead of
+ * --initial-cluster. Names and defaults match etcd's.
  */
 import { UsageError } from '../../core/util/usage-error.ts';
 import type { FlagTable, FlagValues } from '../../lib/flags/table.ts';
@@ -38,7 +38,7 @@ export const discoveryFlags = {
 
 export type DiscoveryFlags = FlagValues<typeof discoveryFlags>;
 
-/** Returns whether the members have to be discovered. Throws UsageError if the flags contradict each other. */
+/** Returns whether discovery is enabled. Throws UsageError if the flags conflict. */
 export function checkDiscoveryFlags(flags: DiscoveryFlags & { readonly 'initial-cluster': string }): boolean {
   const endpoints = flags['discovery-endpoints'];
   const ways = [flags['initial-cluster'] !== '', endpoints.length > 0, flags['discovery-srv'] !== ''];
@@ -50,7 +50,7 @@ export function checkDiscoveryFlags(flags: DiscoveryFlags & { readonly 'initial-
   if (endpoints.length > 0 !== (flags['discovery-token'] !== '')) {
     throw new UsageError('--discovery-endpoints and --discovery-token must be set together');
   }
-  // The token becomes part of keys.
+  // The token is embedded in key names.
   if (/[/\s]/.test(flags['discovery-token']))
     throw new UsageError('--discovery-token must not contain slashes or spaces');
   if ((flags['discovery-cert'] === '') !== (flags['discovery-key'] === '')) {

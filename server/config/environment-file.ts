@@ -9,11 +9,14 @@ import type { Environment } from '../../lib/flags/environment.ts';
 export interface FileVariable {
   readonly name: string;
   readonly value: string;
-  /** Counted from 1. */
+  /** 1-based. */
   readonly line: number;
 }
 
-/** Returns the variables in the order of the file. `path` is used in errors. Throws a UsageError with path and line. */
+/**
+ * Returns the variables in file order. `path` is used only in error messages. Throws a UsageError that names the path
+ * and line.
+ */
 export function parseEnvironmentFile(content: string, path: string): FileVariable[] {
   return readAssignments(content.replaceAll('\r\n', '\n'), path).map(({ name, value, line }) => ({
     name,
@@ -22,7 +25,7 @@ export function parseEnvironmentFile(content: string, path: string): FileVariabl
   }));
 }
 
-/** Sets variables at the end of the file, removes those that are undefined, and keeps all other lines. */
+/** Appends the changed variables to the file, removes those set to undefined, and preserves all other lines. */
 export function updateEnvironmentFile(content: string, path: string, changes: Environment): string {
   let text = content.replaceAll('\r\n', '\n');
   if (text !== '' && !text.endsWith('\n')) text += '\n';
@@ -65,7 +68,7 @@ function readAssignments(text: string, path: string): Assignment[] {
 /** Reads a value that begins after the `=`. A quote or a backslash can continue it on the next line. */
 function readValue(text: string, begin: number): { value: string; end: number } | undefined {
   let value = '';
-  /** Length of the value without trailing spaces; they belong to it only if something follows. */
+  /** Length of the value without trailing spaces, which count only if more text follows. */
   let kept = 0;
   let at = begin;
   while (at < text.length && text[at] !== '\n') {

@@ -23,10 +23,10 @@ export const FEATURE_GATES: Readonly<Record<string, FeatureGate>> = {
   PriorityRequest: { stage: 'ALPHA', initial: false },
 };
 
-/** Gates that Roster evaluates. For all others it behaves as if they were on, or has no use for them. */
+/** Gates that affect Roster. All other gates are either always on or do not apply. */
 export const GATES_WITH_EFFECT: ReadonlySet<string> = new Set(['InitialCorruptCheck']);
 
-/** Each selects all gates of a stage that are not named themselves. */
+/** Each of these names sets every gate in its stage that is not set explicitly. */
 const STAGES: Readonly<Record<string, FeatureGate['stage']>> = { AllAlpha: 'ALPHA', AllBeta: 'BETA' };
 
 const bool = flag(false, '').parse;

@@ -1,6 +1,5 @@
 /**
- * Computes the IDs of cluster and members from URLs and token as etcd does, so that the same flags result in the same
- * IDs.
+ * Computes cluster and member IDs from the URLs and token as etcd does, so that the same flags produce the same IDs.
  */
 import { createHash } from 'node:crypto';
 
@@ -10,8 +9,8 @@ export interface Identity {
 }
 
 /**
- * First 8 bytes, big endian, of SHA-1 over the sorted peer URLs, the cluster token, and for a member that is added later
- * the time in decimal (etcd membership.NewMember).
+ * Returns the first 8 bytes (big-endian) of the SHA-1 of the sorted peer URLs, the cluster token and, for a member
+ * added at runtime, the time in decimal (etcd membership.NewMember).
  */
 export function memberId(peerUrls: readonly string[], clusterToken: string, unixSeconds?: number): bigint {
   const hash = createHash('sha1');
@@ -21,7 +20,7 @@ export function memberId(peerUrls: readonly string[], clusterToken: string, unix
   return hash.digest().readBigUInt64BE();
 }
 
-/** First 8 bytes, big endian, of SHA-1 over the sorted member ids (etcd membership.RaftCluster.genID). */
+/** Returns the first 8 bytes (big-endian) of the SHA-1 of the sorted member IDs (etcd membership.RaftCluster.genID). */
 export function clusterId(memberIds: readonly bigint[]): bigint {
   const hash = createHash('sha1');
   for (const id of [...memberIds].sort((a, b) => (a < b ? -1 : a > b ? 1 : 0))) {

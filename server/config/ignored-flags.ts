@@ -1,6 +1,6 @@
 /**
- * Flags of etcd that have no effect in Roster, because there is nothing to configure. They are accepted with etcd's
- * values, so that unit files and charts keep working. The log names those that were given.
+ * etcd flags that have no effect because Roster has nothing to configure for them. They accept the same values as in
+ * etcd, so that existing unit files and charts keep working. Any that are set are listed in the log.
  */
 import { UsageError } from '../../core/util/usage-error.ts';
 import type { Flag, FlagTable } from '../../lib/flags/table.ts';
@@ -9,7 +9,7 @@ import { choice, duration, flag, text, whole } from '../../lib/flags/values.ts';
 const COUNT_MAX = Number.MAX_SAFE_INTEGER;
 const MINUTE_MS = 60_000;
 
-/** etcd itself has ignored these since 2.0. They need no value. */
+/** A flag that etcd itself has ignored since 2.0. The value is optional. */
 function forgotten(): Flag<string> {
   return { ...text('', 'ignored by etcd too'), boolean: true };
 }

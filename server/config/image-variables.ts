@@ -1,6 +1,6 @@
 /**
- * Variables that configure the first start in container images of etcd (bitnami/etcd and similar ones). They correspond
- * to no flag.
+ * Environment variables that etcd container images (bitnami/etcd and similar) use to configure the first start. They
+ * have no corresponding flags.
  */
 import { readFileSync } from 'node:fs';
 import { UsageError } from '../../core/util/usage-error.ts';
@@ -12,7 +12,7 @@ const ALLOW_NONE = 'ALLOW_NONE_AUTHENTICATION';
 export const imageVariables: readonly string[] = [PASSWORD, PASSWORD_FILE, ALLOW_NONE];
 
 export interface FirstAccess {
-  /** Password of the user root. The first start of a new cluster sets it and enables authentication. */
+  /** The root user's password. A new cluster sets it and enables authentication on first start. */
   readonly rootPassword?: string;
   /** The operator has confirmed that access without authentication is intended. */
   readonly openOnPurpose: boolean;
@@ -25,7 +25,7 @@ export function readImageVariables(variables: ReadonlyMap<string, string>): Firs
   return { openOnPurpose, ...(rootPassword === undefined ? {} : { rootPassword }) };
 }
 
-/** Containers get secrets as files. An editor may have added a newline at the end. */
+/** Containers receive secrets as files. Strips the trailing newline that an editor may have added. */
 function passwordOf(path: string | undefined): string | undefined {
   if (path === undefined) return undefined;
   let password: string;

@@ -1,20 +1,20 @@
 /**
- * Parses --initial-cluster, the members at the first start, and checks that this member is one of them. As in etcd, it
- * is used only while the data directory is empty; afterwards the directory holds the members.
+ * Parses --initial-cluster, the member list for the first start, and checks that it includes this member. As in etcd,
+ * the flag is used only while the data directory is empty. After that, membership is read from the data directory.
  */
 import { UsageError } from '../../core/util/usage-error.ts';
 import { checkUrl } from '../../lib/flags/values.ts';
 import { memberId } from './identity.ts';
 
 export interface InitialMember {
-  /** The ID that the member has in a new cluster. */
+  /** The member's ID in a new cluster. */
   readonly id: bigint;
   readonly name: string;
   /** Sorted. */
   readonly peerUrls: readonly string[];
 }
 
-/** The flags that are used here. */
+/** The subset of flags that this module reads. */
 export interface InitialFlags {
   readonly name: string;
   readonly 'initial-cluster': string;
@@ -36,9 +36,8 @@ export function parseInitialCluster(value: string): Map<string, string[]> {
 }
 
 /**
- * Returns the initial members, and which of them this one is. Throws a UsageError with etcd's text
- * (config.ServerConfig, VerifyBootstrap) if this member's name is missing, a URL occurs twice, or the advertised URLs
- * differ.
+ * Returns the initial members and this member's entry. Throws a UsageError with etcd's message (config.ServerConfig,
+ * VerifyBootstrap) if this member's name is missing, a URL is duplicated, or the advertised URLs do not match.
  */
 export function initialMembers(flags: InitialFlags): { members: InitialMember[]; own: InitialMember } {
   const token = flags['initial-cluster-token'];

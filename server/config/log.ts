@@ -20,12 +20,11 @@ const DESCRIPTORS: ReadonlyMap<string, number> = new Map([
   ['default', STDERR],
   ['stderr', STDERR],
   ['stdout', STDOUT],
-  // systemd writes the standard error of a service to the journal.
+  // systemd forwards a service's standard error to the journal.
   ['systemd/journal', STDERR],
 ]);
 const FILE_MODE = 0o600;
 
-/** --log-outputs */
 export const logOutputs: Flag<readonly string[]> = {
   initial: ['default'],
   help: "comma-separated log destinations: 'stderr', 'stdout', or file paths",

@@ -1,13 +1,13 @@
 /**
- * Names of etcd's flags in older versions (2.x to 3.6), with their current equivalents. Flags without an equivalent are
- * refused with a reason. The current flags are in serve-flags.ts.
+ * Flag names from older etcd versions (2.x to 3.6) and their current equivalents. Flags with no equivalent are rejected
+ * with an explanation. Current flags are in serve-flags.ts.
  */
 import { UsageError } from '../../core/util/usage-error.ts';
 import type { ArgumentKind } from '../../lib/flags/table.ts';
 import { flag } from '../../lib/flags/values.ts';
 
 export interface OlderFlag extends ArgumentKind {
-  /** The current form, for the log and the help. */
+  /** The current equivalent, for logs and help text. */
   readonly now: string;
   readonly duration?: boolean;
   /** Converts the value to current flags. Throws UsageError. */
@@ -35,7 +35,7 @@ function gate(now: string): OlderFlag {
   };
 }
 
-/** Flags of etcd 0.4 whose value is `host:port`. */
+/** An etcd 0.4 flag whose value is `host:port`. */
 function address(now: string): OlderFlag {
   return {
     ...renamed(now),
@@ -109,8 +109,8 @@ export const olderFlags: Readonly<Record<string, OlderFlag>> = {
 };
 
 /**
- * Flags that are refused, with what to do instead: a user who sets one relies on something that would silently not
- * happen. Empty values are accepted, because charts often set them.
+ * Rejected flags and their suggested alternatives. Ignoring one would silently drop behavior that the user relies on.
+ * Empty values are accepted, because charts often set them.
  */
 export const refusedFlags: Readonly<Record<string, string>> = {
   peers: 'use --initial-cluster',

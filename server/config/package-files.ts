@@ -1,6 +1,6 @@
 /**
- * The files that belong to the programs. They lie in the folder of the package, or inside the program if that is a single
- * executable file (packaging/executable).
+ * Access to the files that ship with Roster. They live in the package directory, or are embedded in the binary when
+ * Roster runs as a single executable (packaging/executable).
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
@@ -8,16 +8,16 @@ import { createRequire } from 'node:module';
 import { join, relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-/** The types do not have `getAssetKeys` yet. */
+/** The Node.js type definitions do not include `getAssetKeys` yet. */
 type Sea = typeof import('node:sea') & { getAssetKeys(): string[] };
 
-/** Undefined if Node.js runs the package. */
+/** Returns the single executable API, or undefined when running under a regular Node.js. */
 function embedded(): Sea | undefined {
   const sea = process.getBuiltinModule('node:sea') as Sea;
   return sea.isSea() ? sea : undefined;
 }
 
-/** The path of a file of this package, for modules that run as sources or from a bundle. */
+/** Resolves a package file's path, whether this module runs from source or from a bundle. */
 function pathOf(file: string): string {
   let folder = new URL('.', import.meta.url);
   while (!existsSync(new URL('package.json', folder))) {
@@ -28,18 +28,20 @@ function pathOf(file: string): string {
   return fileURLToPath(new URL(file, folder));
 }
 
-/** `path` begins at the folder of the package. */
+/** `path` is relative to the package directory. */
 export async function readPackageFile(path: string): Promise<Buffer> {
   const sea = embedded();
   return sea === undefined ? readFile(pathOf(path)) : embeddedFile(sea, path);
 }
 
-/** The memory belongs to the executable: it is not copied, and cannot be written. */
+/** Returns a read-only view of the executable's memory, without copying. */
 function embeddedFile(sea: Sea, path: string): Buffer {
   return Buffer.from(sea.getRawAsset(path) as ArrayBuffer);
 }
 
-/** The paths of all files below `folder`, seen from there. Empty if the folder is missing. */
+/**
+ * Lists all files under `directory`, with paths relative to it. Returns an empty list if the directory does not exist.
+ */
 export function listPackageFiles(folder: string): string[] {
   const sea = embedded();
   if (sea !== undefined) {
@@ -53,8 +55,8 @@ export function listPackageFiles(folder: string): string[] {
 }
 
 /**
- * A package that has only one file, as the text of a function of `exports`, `require` and `module`. For threads, which cannot
- * import from an executable.
+ * Returns the source of a single-file package, wrapped in a function that takes `exports`, `require` and `module`. Used
+ * by worker threads, which cannot import from a single executable.
  */
 export function moduleText(name: string): string {
   const sea = embedded();
@@ -62,7 +64,7 @@ export function moduleText(name: string): string {
   return asFunction(readFileSync(createRequire(import.meta.url).resolve(name), 'utf8'));
 }
 
-/** Like {@link moduleText}, for a CommonJS file of this package. */
+/** Like {@link readModuleSource}, for a CommonJS file in this package. */
 export function bundleText(path: string): string {
   const sea = embedded();
   return asFunction((sea === undefined ? readFileSync(pathOf(path)) : embeddedFile(sea, path)).toString());
@@ -70,12 +72,12 @@ export function bundleText(path: string): string {
 
 const asFunction = (text: string): string => `(function (exports, require, module) {${text}\n})`;
 
-/** The program and its first arguments, which start `roster` as this process was started. */
+/** Returns the executable and leading arguments that start `roster` the same way this process was started. */
 export function rosterCommand(): [program: string, ...args: string[]] {
   return isExecutable() ? [process.execPath] : [process.execPath, pathOf('dist/server/main.js')];
 }
 
-/** Whether the program is a single file that needs no Node.js. */
+/** Whether Roster is running as a standalone binary that bundles Node.js. */
 export function isExecutable(): boolean {
   return embedded() !== undefined;
 }

@@ -1,4 +1,4 @@
-/** --auto-compaction-mode and --auto-compaction-retention, read as etcd reads them (embed.parseCompactionRetention). */
+/** Parses --auto-compaction-mode and --auto-compaction-retention as etcd does (embed.parseCompactionRetention). */
 import { UsageError } from '../../core/util/usage-error.ts';
 import { parseSignedDuration } from '../../lib/flags/values.ts';
 
@@ -8,7 +8,10 @@ export type Retention =
   | { readonly mode: 'periodic'; readonly periodMs: number }
   | { readonly mode: 'revision'; readonly revisions: number };
 
-/** Returns undefined if all history is to be kept. A bare number means hours, or revisions. Throws UsageError. */
+/**
+ * Returns undefined if all history is retained. A bare number means hours or revisions, depending on the mode. Throws
+ * UsageError.
+ */
 export function parseRetention(
   mode: 'periodic' | 'revision',
   text: string,
@@ -39,5 +42,8 @@ function durationOf(text: string, flag: string): number {
   );
 }
 
-/** In seconds or revisions, according to the label `mode`; 0 if all history is kept. `roster join` reads it. */
+/**
+ * Retention in seconds or revisions, depending on the `mode` label, or 0 if all history is retained. Read by `roster
+ * join`.
+ */
 export const RETENTION_METRIC = 'roster_auto_compaction_retention';

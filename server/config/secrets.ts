@@ -1,4 +1,7 @@
-/** Hides passwords in settings that other people see: on screens, in tickets, and at /debug/vars without a login. */
+/**
+ * Redacts passwords from settings that others may see: on screen, in tickets, and at the unauthenticated /debug/vars
+ * endpoint.
+ */
 import type { ArgumentKind } from '../../lib/flags/table.ts';
 import { olderFlags } from './older-flags.ts';
 import { serveFlags } from './serve-flags.ts';
@@ -6,15 +9,15 @@ import { serveFlags } from './serve-flags.ts';
 const HIDDEN = '(hidden)';
 const FLAGS: ReadonlyMap<string, ArgumentKind> = new Map(Object.entries({ ...olderFlags, ...serveFlags }));
 
-/** The value of a flag of `roster serve`, as it may be shown. */
+/** Returns the value of a `roster serve` flag with any password redacted. */
 export function shownValue(flag: string, value: string): string {
   if (flag === 'discovery-password' && value !== '') return HIDDEN;
   return flag === 'discovery-user' ? value.replace(/:.*$/s, `:${HIDDEN}`) : value;
 }
 
 /**
- * The arguments of this process, as they may be shown. It can also be another program with a member inside, so only the
- * flags of `roster serve` are known to be harmless.
+ * Redacts this process's arguments. The process may be another application that embeds a member, so only `roster serve`
+ * flags are known to be safe.
  */
 export function shownArguments(args: readonly string[]): string[] {
   /** The flag whose value comes next. */

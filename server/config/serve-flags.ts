@@ -34,13 +34,13 @@ import { checkTlsFlags, tlsFlags } from './tls-flags.ts';
 const UINT32_MAX = 0xffff_ffff;
 /** A larger request would exceed the limits of a log record. */
 const REQUEST_BYTES_MAX = 64 * 1024 * 1024;
-/** A commit of the database includes a sync, which competes with those of the log. */
+/** Each database commit includes an fsync, which competes with the log's fsyncs. */
 const BATCH_INTERVAL_MS = 5000;
 
 /** etcd's default. */
 export const DEFAULT_PEER_URL = 'http://localhost:2380';
 
-/** The value of --cors that nobody has given. Unlike `--cors '*'`, it can mean fewer origins: see access-control.ts. */
+/** The default for --cors. Unlike an explicit `--cors '*'`, it may allow fewer origins (see access-control.ts). */
 export const ORIGINS_BY_DEFAULT: readonly string[] = ['*'];
 
 export const serveFlags = {
@@ -230,7 +230,7 @@ export const serveFlags = {
 
 export type ServeFlags = FlagValues<typeof serveFlags>;
 
-/** Accepted and checked, but without effect. */
+/** Flags that are accepted and validated but have no effect. */
 const WITHOUT_EFFECT: ReadonlySet<string> = new Set(['snapshot-count']);
 
 export interface ServeConfiguration extends Omit<Sources<typeof serveFlags>, 'values' | 'variables'> {
@@ -238,12 +238,12 @@ export interface ServeConfiguration extends Omit<Sources<typeof serveFlags>, 'va
   readonly access: FirstAccess;
 }
 
-/** Parses and checks. Throws UsageError. */
+/** Parses and validates the flags. Throws UsageError. */
 export function readServeFlags(args: readonly string[], environment: Environment): ServeFlags {
   return readServeConfiguration(args, environment).flags;
 }
 
-/** Also returns where the values come from. Throws UsageError. */
+/** Like {@link readServeFlags}, but also returns the source of each value. Throws UsageError. */
 export function readServeConfiguration(args: readonly string[], environment: Environment): ServeConfiguration {
   const names = {
     table: serveFlags,
@@ -273,8 +273,8 @@ export function readServeConfiguration(args: readonly string[], environment: Env
 }
 
 /**
- * All other flags ignore surrounding spaces. These keep them, because an earlier start may have created the directory
- * with them.
+ * Warns about spaces around directory paths. All other flags are trimmed, but these are not, because an earlier run may
+ * have created a directory whose name includes the spaces.
  */
 function spacesAround(flags: ServeFlags): string[] {
   return (['data-dir', 'wal-dir'] as const)
@@ -285,7 +285,7 @@ function spacesAround(flags: ServeFlags): string[] {
     );
 }
 
-/** Derives values from other flags, and refuses flags that contradict each other. */
+/** Fills in values derived from other flags and rejects conflicting flags. */
 function settle(values: ServeFlags, given: { has(name: string): boolean }): ServeFlags {
   if (values['data-dir'] === '') values['data-dir'] = `${values.name}.etcd`;
   if (values['backend-batch-interval'] === 0) values['backend-batch-interval'] = BATCH_INTERVAL_MS;

@@ -1,11 +1,11 @@
-/** `roster serve --help`: describes all flags, in etcd's groups. */
+/** `roster serve --help`: describes all flags, grouped as in etcd. */
 import { describeFlag, VALUES_HELP, wrapped } from '../../lib/flags/help.ts';
 import type { FlagTable } from '../../lib/flags/table.ts';
 import { ignoredFlags } from './ignored-flags.ts';
 import { olderFlags } from './older-flags.ts';
 import { serveFlags } from './serve-flags.ts';
 
-/** The first pattern that matches a name determines its group. All other flags are in the group Member. */
+/** A flag belongs to the first group whose pattern matches its name. Unmatched flags go in the Member group. */
 const GROUPS: readonly (readonly [title: string, names: RegExp])[] = [
   ['Clustering', /^(?:initial-(?!election)|advertise-|discovery|strict-|pre-vote$|auto-compaction|max-learners$)/],
   ['Security', /cert|key-file|ca-file|crl|tls|^cipher|^cors$|^host-whitelist$|san-verification/],

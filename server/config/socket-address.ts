@@ -1,6 +1,7 @@
 /**
- * Parses the URLs of listeners and members: a TCP port (`http://host:port`, `https://`) or a unix socket
- * (`unix:///run/x.sock`, `unixs://` with TLS; a path without a leading slash is relative to the working directory).
+ * Parses listener and member URLs: a TCP address (`http://host:port`, `https://`) or a Unix socket
+ * (`unix:///run/x.sock`, or `unixs://` with TLS). A socket path without a leading slash is relative to the working
+ * directory.
  */
 
 export interface TcpAddress {
@@ -34,8 +35,8 @@ export function socketAddress(url: string): SocketAddress {
 }
 
 /**
- * The URL and socket path for an HTTP request for `path` to the member at `url`. A unix socket has no host name, so the
- * URL says localhost.
+ * Returns the URL and socket path for requesting `path` from the member at `url`. A Unix socket has no hostname, so the
+ * URL uses localhost.
  */
 export function requestTo(url: string, path: string): { readonly url: URL; readonly socketPath?: string } {
   if (!isUnixUrl(url)) return { url: new URL(path, url) };

@@ -1,7 +1,7 @@
 /**
- * Reads the values of flags from the command line, environment variables, an environment file, a config file and
- * defaults, with etcd's precedence. Handles older, ignored and refused names. Knows no flags itself except the two that
- * name files.
+ * Reads flag values from the command line, environment variables, an environment file, a config file and defaults, with
+ * etcd's precedence. Handles legacy, ignored and unsupported names. Defines no flags itself except --config-file and
+ * --env-file.
  */
 import { readFileSync } from 'node:fs';
 import { decodeText } from '../../core/util/decode-text.ts';
@@ -20,41 +20,41 @@ import { type FileSetting, parseConfigFile } from './config-file.ts';
 import { parseEnvironmentFile } from './environment-file.ts';
 import type { OlderFlag } from './older-flags.ts';
 
-/** All known names, in the order in which they are looked up. */
+/** All known flag names, in lookup order. */
 export interface FlagNames<Table extends FlagTable> {
   readonly table: Table;
   readonly older: Readonly<Record<string, OlderFlag>>;
   readonly ignored: FlagTable;
-  /** Name -> what to do instead. */
+  /** Maps each unsupported flag to a suggested alternative. */
   readonly refused: Readonly<Record<string, string>>;
-  /** Variables that correspond to no flag. */
+  /** Environment variables that have no corresponding flag. */
   readonly variables: readonly string[];
 }
 
 export interface Sources<Table extends FlagTable> {
   readonly values: FlagValues<Table>;
-  /** Flag -> where its value comes from, as text. Flags that have their default are missing. */
+  /** Maps each flag to a description of its source. Flags left at their default are omitted. */
   readonly origins: ReadonlyMap<string, string>;
-  /** Settings without effect, as they were written. */
+  /** Settings that have no effect, as the user spelled them. */
   readonly ignored: readonly string[];
-  /** Settings with an older name: `--debug (now --log-level debug)`. */
+  /** Settings that use a legacy name: `--debug (now --log-level debug)`. */
   readonly older: readonly string[];
   /**
-   * Those of {@link FlagNames.variables} that are set. A config file does not replace them, because it has no keys for
-   * them.
+   * The {@link FlagNames.variables} that are set. A config file does not override them, because it has no equivalent
+   * keys.
    */
   readonly variables: ReadonlyMap<string, string>;
   /** Settings that may not have the effect that the operator expects. */
   readonly warnings: readonly string[];
 }
 
-/** A value before it is parsed. */
+/** An unparsed flag value. */
 interface Setting {
   readonly name: string;
   readonly text: string;
-  /** For errors: `flag --name`. */
+  /** The setting's source, for error messages: `flag --name`. */
   readonly source: string;
-  /** As it was written: `--name`, `ETCD_NAME`. */
+  /** The name as the user spelled it: `--name` or `ETCD_NAME`. */
   readonly written: string;
 }
 
@@ -146,7 +146,7 @@ class Reader<Table extends FlagTable> {
     return kind;
   }
 
-  /** Current names come last, so that they override older ones. */
+  /** Current names come last so that they override legacy names. */
   #allNames(): string[] {
     const { table, older, ignored, refused } = this.#names;
     return [...Object.keys(refused), ...Object.keys(ignored), ...Object.keys(older), ...Object.keys(table)];
@@ -169,7 +169,7 @@ class Reader<Table extends FlagTable> {
     return settings;
   }
 
-  /** Variables of this process override those of the file. */
+  /** The process environment overrides the file. */
   #environmentFile(path: string, environment: Environment): Setting[] {
     const variables = new Map(parseEnvironmentFile(readText(path, ENV_FILE), path).map((one) => [one.name, one]));
     this.#keepVariables((name) => variables.get(name)?.value);

@@ -1,6 +1,6 @@
 /**
- * The TLS flags for clients and between members, with etcd's names and defaults, and the checks that involve several of
- * them. Does not read the files.
+ * Client and peer TLS flags, with etcd's names and defaults, and their cross-flag validation. Does not read the
+ * certificate files.
  */
 
 import { UsageError } from '../../core/util/usage-error.ts';

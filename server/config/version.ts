@@ -4,24 +4,24 @@
  */
 import { ROSTER_VERSION } from '../../core/util/roster-version.ts';
 
-/** The etcd release whose API Roster speaks. */
+/** The etcd version whose API Roster implements. */
 export const ETCD_VERSION = '3.7.1';
 export const STORAGE_VERSION = '3.7.0';
 export { ROSTER_VERSION };
 
 /** Set by packaging/bundle.mjs. */
 declare const BUILD_COMMIT: string | undefined;
-/** The commit from which this program was built; '' if that is unknown. */
+/** The commit that this binary was built from, or '' if unknown. */
 export const ROSTER_COMMIT = typeof BUILD_COMMIT === 'string' ? BUILD_COMMIT : '';
 
-/** The response of /version: etcd's three fields, and those of Roster. */
+/** The /version response: etcd's three fields plus Roster's own. */
 export interface Versions {
   readonly etcdserver: string;
   readonly etcdcluster: string;
   readonly storage: string;
   readonly release: string;
   readonly commit: string;
-  /** The release that every member has at least, as this member knows it; '' while one is older than 0.2.0. */
+  /** The minimum version across all members, as known to this member, or '' while any member is older than 0.2.0. */
   readonly clusterRelease: string;
 }
 

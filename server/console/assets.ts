@@ -1,6 +1,6 @@
 /**
- * The built pages of the console (`npm run build`), read once and kept in memory with their compressed forms. Only files
- * found at that time are served, so no path leads elsewhere.
+ * The console's built assets (`npm run build`), read once and cached in memory along with their compressed variants.
+ * Only files found at load time are served, which rules out path traversal.
  */
 import type { Context } from 'hono';
 import { listPackageFiles, readPackageFile } from '../config/package-files.ts';
@@ -36,7 +36,7 @@ export class Assets {
     return c.body(new Uint8Array(body), 200, {
       'Content-Type': type,
       'Content-Length': String(body.length),
-      // The names of all other files change with their content.
+      // All other files have content-hashed names.
       'Cache-Control': path === 'index.html' ? 'no-cache' : 'public, max-age=31536000, immutable',
       Vary: 'Accept-Encoding',
       ...(encoding === undefined ? {} : { 'Content-Encoding': encoding }),

@@ -1,4 +1,4 @@
-/** The state of the cluster for the console: every member as it reports itself, and the load of this one. */
+/** Cluster state for the console: each member's self-reported status, and this member's load. */
 import type { Member } from '../../core/wire/messages.ts';
 import { alarmText } from '../api/rpc/alarm.ts';
 import type { RpcContext } from '../api/rpc/context.ts';
@@ -8,26 +8,26 @@ import type { MemberStatus } from '../member/peer/peer-app.ts';
 import { Presence } from './presence.ts';
 import type { Traffic } from './traffic.ts';
 
-/** Time that another member has to answer. */
+/** Timeout for another member's status response. */
 const TIMEOUT_MS = 1500;
-/** Several tabs and users share one round of questions. */
+/** Statuses are cached so that multiple tabs and users share one round of requests. */
 const KEPT_MS = 2000;
-/** Samples that the reported latency of the disk is taken from: one minute. */
+/** Number of samples used for the reported disk latency (one minute). */
 const DISK_SAMPLES = 12;
 
-/** Of the members that answer, by their ID. */
+/** Statuses of the members that responded, by member ID. */
 type States = ReadonlyMap<bigint, MemberStatus>;
 
 export interface ClusterOptions {
   readonly context: RpcContext;
   readonly traffic: Traffic;
-  /** Whether messages reach a member at present. */
+  /** Whether a member is currently reachable. */
   readonly reaches: (id: bigint) => boolean;
-  /** Asks another member at its peer URLs. */
+  /** Requests another member's status through its peer URLs. */
   readonly ask: (peerUrls: readonly string[], timeoutMs: number) => Promise<MemberStatus>;
 }
 
-/** What this member tells the others. */
+/** Builds the status that this member reports to its peers. */
 export function ownStatus(context: RpcContext, traffic: Traffic): MemberStatus {
   const recent = traffic.samples.slice(-DISK_SAMPLES).flatMap(({ disk }) => disk ?? []);
   return {

@@ -1,6 +1,7 @@
 /**
- * Serves the web console: its pages, its session, and the store's API behind the guards that browsers need. `/` leads
- * there. Runs before the rest of the HTTP app, whose CORS headers must not apply to anything that a cookie opens.
+ * Serves the web console: its pages, its session, and the store API behind browser-specific guards. `/` redirects to
+ * the console. Mounted before the rest of the HTTP app, whose CORS headers must not apply to cookie-authenticated
+ * routes.
  */
 
 import type { Context, Hono } from 'hono';
@@ -29,9 +30,9 @@ import { StoreApi, type StoreApiOptions } from './store-api.ts';
 
 export interface ConsoleOptions extends StoreApiOptions {
   readonly mode: ConsoleMode;
-  /** Names that the Host header may have; see knownNames. */
+  /** Allowed Host header values; see listKnownHosts. */
   readonly names: ReadonlySet<string>;
-  /** Called when a request is refused because of its Host header. */
+  /** Called when a request is rejected because of its Host header. */
   readonly onRefused: (host: string) => void;
 }
 
@@ -52,7 +53,7 @@ const HEADERS: Readonly<Record<string, string>> = {
 export function mountConsole(app: Hono, options: ConsoleOptions): void {
   const console = new Console(options);
   const { guard } = console;
-  // Other clients ask for `/` as well, and expect etcd's answer.
+  // Non-browser clients also request `/` and expect etcd's response.
   app.get('/', (c, next) => (c.req.header('accept')?.includes('text/html') ? c.redirect(ROOT.slice(1)) : next()));
   app.get('/console', (c) => c.redirect(ROOT.slice(1)));
   app.use(`${ROOT}*`, guard);
@@ -66,13 +67,13 @@ export function mountConsole(app: Hono, options: ConsoleOptions): void {
 }
 
 class Console {
-  /** Refuses requests under a foreign name or from other sites, and adds the security headers. */
+  /** Rejects unknown Host headers and cross-site requests, and adds the security headers. */
   readonly guard = createMiddleware(async (c, next) => {
     const refusal = this.#refusal(c);
     if (refusal === undefined) await next();
     else c.res = refusal;
     for (const [name, value] of Object.entries(HEADERS)) c.res.headers.set(name, value);
-    // What one user has read must not wait in the browser for the next one.
+    // One user's data must not stay in the browser cache for the next user.
     if (c.req.path.startsWith(`${API}/`)) c.res.headers.set('Cache-Control', 'no-store');
   });
   readonly #options: ConsoleOptions;
@@ -94,7 +95,7 @@ class Console {
     return response ?? c.text('not found\n', 404);
   }
 
-  /** Tells the page who uses it and what it can do. */
+  /** Returns the current user and their permissions. */
   async session(c: Context): Promise<Response> {
     const { context, mode } = this.#options;
     const { enabled } = context.machine.auth;
@@ -106,7 +107,7 @@ class Console {
       token: requestToken(session),
       auth: enabled,
       user: user ?? null,
-      // The same person may log in again and continue, unlike after a logout.
+      // Unlike after a logout, the same user can log in again and resume.
       expired: enabled && user === undefined && session.login !== undefined,
       ...permissions(enabled, context.machine.auth.permit(user ?? '')),
       readOnly: readOnlyReason(c, mode, enabled) ?? null,
@@ -118,7 +119,7 @@ class Console {
     });
   }
 
-  /** How many members answer: a person who cannot log in must see why. */
+  /** Reports how many voters are reachable, so that a user who cannot log in can see why. */
   async answering(c: Context): Promise<Response> {
     if (!this.#isOwnPage(c, sessionOf(c, this.#cookie))) return badToken(c);
     const { members } = (await this.#options.cluster.read()) as { members: readonly Answering[] };
@@ -136,7 +137,7 @@ class Console {
     }
     const answer = await this.#api.call(rpcs.authenticate.http[0]!, { name, password }, undefined, connectionOf(c));
     if (answer instanceof RosterError) return failed(c, answer);
-    // Other tabs may still use the login that this one replaces.
+    // Revoke the previous login, which other tabs may still be using.
     if (session.login !== undefined) await this.#logins.end(session.login.token);
     const token = String(answer.token);
     return c.json({ token: requestToken(newSession(c, this.#cookie, { user: name, token })) });
@@ -149,7 +150,7 @@ class Console {
     return c.json({ token: requestToken(newSession(c, this.#cookie)) });
   }
 
-  /** Everything below `/console/api/` that is not the session's: the store's own API. */
+  /** Forwards all other `/console/api/` requests to the store API. */
   async store(c: Context): Promise<Response> {
     const { context, mode } = this.#options;
     const connection = connectionOf(c);
@@ -157,7 +158,7 @@ class Console {
     const target = targetOf(c);
     const path = target.split('?', 1)[0]!;
     if (session === undefined) return badToken(c);
-    // A WebSocket cannot send the header; live.ts checks its first message.
+    // A WebSocket cannot send the header, so live.ts checks the token in its first message.
     if (connection.webSocket === true) {
       if (path !== '/live') return c.text('not found\n', 404);
     } else if (!this.#isOwnPage(c, session)) return badToken(c);
@@ -173,9 +174,9 @@ class Console {
     }
     const environment = { ...connection, requestToken: requestToken(session) };
     const response = await this.#api.forward(c.req.raw, target, token, environment);
-    // The guard adds headers, and those of a response from a fetch cannot be changed.
+    // Copy the response, because the guard adds headers and a fetch response's headers are immutable.
     const answer = new Response(response.body, response);
-    // The browser would ask for a password by itself.
+    // Otherwise the browser would show its own password prompt.
     answer.headers.delete('WWW-Authenticate');
     return answer;
   }
@@ -195,7 +196,7 @@ class Console {
         421,
       );
     }
-    // Links from other sites may lead to the pages, but no other site may use the API.
+    // Other sites may link to the pages but must not call the API.
     if (c.req.path.startsWith(`${API}/`) && isFromOtherSite(c)) {
       return c.json({ error: 'cross-origin requests are not allowed', code: 'OtherSite' }, 403);
     }
@@ -213,18 +214,21 @@ const READ_ONLY = {
   remote: 'the console is read-only: while authentication is disabled, changes are only allowed from localhost',
 };
 
-/** `message` is what earlier versions sent instead of `error`. */
+/** Also sets `message`, which earlier versions sent instead of `error`. */
 function failed(c: Context, error: RosterError): Response {
   const { status, body } = errorAnswer(error, 0);
   return c.json({ error: body.error, code: body.code, message: body.error }, status as 500);
 }
 
-/** The page asks for its session again and repeats the request. */
+/** On this error, the page reloads its session and retries the request. */
 function badToken(c: Context): Response {
   return c.json({ error: `the ${REQUEST_TOKEN} header does not match this session`, code: 'BadToken' }, 403);
 }
 
-/** Path and query below the API, as sent if possible, because keys may contain what URL parsing changes. */
+/**
+ * Returns the path and query relative to the API root. Uses the raw request target if possible, because URL parsing can
+ * alter characters in keys.
+ */
 function targetOf(c: Context): string {
   const { incoming, target } = connectionOf(c);
   const sent = incoming?.url ?? target ?? '';

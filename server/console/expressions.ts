@@ -1,21 +1,21 @@
 /**
- * Searches for regular expressions in threads, because some expressions take forever on some texts. All searches of
- * the member share a few threads.
+ * Runs regular expression searches on worker threads, because some patterns take practically forever on some inputs.
+ * All searches on a member share a small thread pool.
  */
 import { JobThreads, TookTooLong } from '../api/threads/job-threads.ts';
 
 const THREADS_MAX = 2;
-/** Searches that may be open at once. The others wait for their next turn in a thread while two of them have one. */
+/** Maximum number of concurrent searches. Two run at a time, and the rest wait for a free thread. */
 export const EXPRESSION_SEARCHES_MAX = 16;
-/** Time that an expression may take for one piece of the range. */
+/** Timeout for matching an expression against one chunk of the range. */
 export const EXPRESSION_MS = 1000;
 
-/** Position and length of the match; undefined: there is none. */
+/** Position and length of a match, or undefined if there is no match. */
 export type Place = readonly [at: number, length: number] | undefined;
 
-/** What a search looks for. */
+/** Matches strings against a search query. */
 export interface Finder {
-  /** Rejects with the reason if the search has to end. */
+  /** Rejects if the search must be aborted. */
   find(texts: readonly string[]): Promise<readonly Place[]> | readonly Place[];
   /** Called once, when the search has ended. */
   close(): void;
@@ -26,7 +26,7 @@ interface Job {
   readonly texts: readonly string[];
 }
 
-/** Throws for an expression that needs too much memory or stack on one of the texts. */
+/** Throws if the expression runs out of memory or stack on any input. */
 const THREAD = `() => ({ source, texts }) => {
   const expression = new RegExp(source, 'iu');
   return texts.map((text) => {
@@ -39,7 +39,10 @@ export class Expressions {
   readonly #threads = new JobThreads<Job, readonly Place[]>({ code: THREAD, threadsMax: THREADS_MAX });
   #open = 0;
 
-  /** Returns undefined if too many searches are open. Ignores case. `source` must be a valid expression. */
+  /**
+   * Starts a case-insensitive search, or returns undefined if too many are in progress. `source` must be a valid
+   * regular expression.
+   */
   search(source: string): Finder | undefined {
     if (this.#open >= EXPRESSION_SEARCHES_MAX) return undefined;
     this.#open++;

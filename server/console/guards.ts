@@ -1,6 +1,6 @@
 /**
- * Which requests the console accepts: names in the Host header, pages of other sites, and who may change anything while
- * the store has no users. Only looks at headers and addresses; permissions are decided by the store.
+ * Request guards for the console: Host header validation, cross-site request checks, and write restrictions while
+ * authentication is disabled. They inspect only headers and addresses; the store enforces permissions.
  */
 import { hostname } from 'node:os';
 import type { Context } from 'hono';
@@ -9,13 +9,13 @@ import { hostName, isSecure } from '../api/http/access-control.ts';
 
 export type ConsoleMode = 'read-only' | 'on';
 
-/** Why the console cannot change anything; undefined: it can. */
+/** Why the console is read-only. Undefined means that it is writable. */
 export type ReadOnlyReason = 'flag' | 'remote';
 
-/** What a listener adds to the environment of a request. */
+/** Connection details that a listener adds to a request's environment. */
 export interface Connection extends HttpEnvironment {
   readonly incoming?: HttpEnvironment['incoming'] & { readonly url?: string };
-  /** Of an HTTP/2 stream, instead of `incoming`. */
+  /** Set instead of `incoming` for HTTP/2 streams. */
   readonly target?: string;
   readonly remote?: string;
   readonly webSocket?: true;
@@ -25,16 +25,16 @@ export function connectionOf(c: Context): Connection {
   return (c.env ?? {}) as Connection;
 }
 
-/** Headers that proxies add. A proxy on this machine makes every client look local. */
+/** Headers added by proxies. A proxy on the same host makes every client appear local. */
 const PROXY_HEADERS = ['forwarded', 'x-forwarded-for', 'x-forwarded-host', 'x-real-ip', 'via'];
 
-/** IPv4 addresses, and IPv6 addresses without their brackets. A rebinding attack needs a name. */
+/** Matches IPv4 addresses and unbracketed IPv6 addresses. These are safe because DNS rebinding requires a hostname. */
 const ADDRESS = /^(?:\d{1,3}(?:\.\d{1,3}){3}|[0-9a-f]*:[0-9a-f:.]*)$/i;
 const LOOPBACK = /^(?:::ffff:)?127\.\d{1,3}\.\d{1,3}\.\d{1,3}$|^::1$/;
 
 /**
- * Whether the Host header names this member. A page of another site whose name suddenly resolves to this machine (DNS
- * rebinding) sends its own name. Over TLS the certificate protects against that.
+ * Whether the Host header names this member. In a DNS rebinding attack, another site's name resolves to this host, but
+ * its pages still send that site's name. Over TLS, the certificate already prevents this.
  */
 export function isKnownHost(c: Context, names: ReadonlySet<string>): boolean {
   if (isSecure(connectionOf(c))) return true;
@@ -46,19 +46,19 @@ export function hostOf(c: Context): string {
   return hostName(c.req.header('host') ?? new URL(c.req.url).host).toLowerCase();
 }
 
-/** The names under which this member is known: its own, those in its URLs, and those of --host-whitelist. */
+/** Returns the allowed hostnames: the OS hostname, the hosts in this member's URLs, and --host-whitelist. */
 export function knownNames(urls: readonly string[], hostWhitelist: readonly string[]): Set<string> {
   const names = [hostname(), ...urls.map((url) => hostName(new URL(url).host)), ...hostWhitelist];
   return new Set(names.map((name) => name.toLowerCase()));
 }
 
-/** Whether the browser says that a page of another site, or of another port, made the request. */
+/** Whether the browser reports that the request came from another site or port. */
 export function isFromOtherSite(c: Context): boolean {
   const site = c.req.header('sec-fetch-site');
   return site !== undefined && site !== 'same-origin' && site !== 'none';
 }
 
-/** While the store has no users, everybody is allowed everything, so only this machine may change it from a browser. */
+/** While authentication is disabled, everyone has full access, so only browsers on the same host may make changes. */
 export function readOnlyReason(c: Context, mode: ConsoleMode, authEnabled: boolean): ReadOnlyReason | undefined {
   if (mode === 'read-only') return 'flag';
   return authEnabled || isLocal(c) ? undefined : 'remote';

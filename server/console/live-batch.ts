@@ -1,25 +1,25 @@
 /**
- * The responses of a page's watches that wait for its next message. A page that shows only the latest changes says how
- * many it needs, so that a busy store neither encodes nor sends the others.
+ * Batches a page's watch responses until the next WebSocket message. A page that shows only the latest changes sets a
+ * limit, so that a busy store does not encode or send older events.
  */
 import { eventBytes } from '../../core/watch/responses.ts';
 import { toJson } from '../../core/wire/json.ts';
 import { Event, WatchResponse } from '../../core/wire/messages.ts';
 
-/** Limit on the bytes of the latest events of a watch (at least one event). */
+/** Maximum total size of a watch's latest events. One event is always kept, regardless of its size. */
 const NEWEST_BYTES_MAX = 256 * 1024;
 
-/** Returns the events that a page needs even if many others follow them. */
+/** Selects the events that a page needs even if many newer events follow. */
 export type Keeps = (events: readonly Event[]) => readonly Event[];
 
-/** The latest events of a watch, which are sent as one response. */
+/** The latest events of a watch, merged into one response. */
 class Latest {
   readonly #newest: number;
   readonly #keeps: Keeps | undefined;
-  /** Of the lists that are left out. */
+  /** Events retained from the dropped lists. */
   #kept: readonly Event[] = [];
   #last: WatchResponse;
-  /** The events of each response, the oldest first. Pages that watch the same keys share these lists. */
+  /** The events of each response, oldest first. Pages that watch the same keys share these lists. */
   readonly #lists: (readonly Event[])[] = [];
   #count = 0;
   #bytes = 0;
@@ -47,7 +47,7 @@ class Latest {
     }
   }
 
-  /** Whether whole responses are left out. */
+  /** Whether any response has been dropped entirely. */
   get skips(): boolean {
     return this.#skipped > 0;
   }
@@ -69,7 +69,7 @@ class Latest {
     if (found.length > 0) this.#kept = [...this.#kept, ...found].slice(-this.#newest);
   }
 
-  /** Whether the lists after `oldest` are enough. */
+  /** Whether the lists after `oldest` already reach the limit. */
   #isReplaced(oldest: readonly Event[]): boolean {
     return this.#count - oldest.length >= this.#newest || this.#bytes - bytesOf(oldest) >= NEWEST_BYTES_MAX;
   }
@@ -92,27 +92,27 @@ interface Limit {
 }
 
 export class LiveBatch {
-  /** By the id of the watch. */
+  /** Keyed by watch ID. */
   readonly #limits = new Map<bigint, Limit>();
   #waiting: (WatchResponse | Latest)[] = [];
-  /** The latest events of each watch with a limit, until another response of that watch follows them. */
+  /** The latest events of each limited watch. An entry is closed when a response without events follows it. */
   readonly #open = new Map<bigint, Latest>();
-  /** Bytes of events without a limit. */
+  /** Total size of the events from unlimited watches. */
   bytes = 0;
 
   get isEmpty(): boolean {
     return this.#waiting.length === 0;
   }
 
-  /** Whether the message leaves out whole responses. */
+  /** Whether the next message omits any response entirely. */
   get skips(): boolean {
     for (const latest of this.#open.values()) if (latest.skips) return true;
     return false;
   }
 
   /**
-   * From now on, a message has at most the latest `newest` events of this watch, and the number of those left out. As many
-   * earlier ones are not left out if `keeps` returns them.
+   * Limits each future message to the latest `newest` events of this watch, plus a count of the skipped events. Up to
+   * `newest` older events are also included if `keeps` selects them.
    */
   limit(watch: bigint, newest: number, keeps?: Keeps): void {
     this.#limits.set(watch, { newest, keeps });
@@ -137,7 +137,7 @@ export class LiveBatch {
     this.#waiting.push(latest);
   }
 
-  /** Returns all that wait as a list in JSON, and begins anew. */
+  /** Returns the pending responses as a JSON array and resets the batch. */
   take(): string {
     const texts = this.#waiting.map((one) => (one instanceof Latest ? one.toJson() : textOf(one, one.events, 0)));
     this.#waiting = [];
@@ -155,7 +155,7 @@ function textOf(response: WatchResponse, events: readonly Event[], skipped: numb
     : `${envelope.slice(0, -1)}${more},"events":[${events.map(eventText).join(',')}]}`;
 }
 
-/** Pages that watch the same keys get the same events, each encoded once. */
+/** Pages that watch the same keys share event objects, so each event is encoded only once. */
 const eventTexts = new WeakMap<Event, string>();
 
 function eventText(event: Event): string {

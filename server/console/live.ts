@@ -1,8 +1,9 @@
 /**
- * The console's WebSocket: one Watch call whose responses are collected and sent at most ten times a second, so that a
- * busy store costs a page and this member few messages. Also tells the current revision, and when a member comes or goes.
- * The client's first message has its request token, because pages of other sites can open WebSockets; the others are
- * WatchRequests as JSON, or say that a person is using the page.
+ * The console's WebSocket: a single Watch call whose responses are batched and sent at most ten times a second, which
+ * keeps the message rate low when the store is busy. Also reports the current revision and changes in member presence.
+ *
+ * The client's first message carries its request token, because other sites can open WebSockets too. Later messages are
+ * JSON WatchRequests or signals that the user is active.
  */
 
 import type { Context, Hono } from 'hono';
@@ -23,19 +24,22 @@ import { type Keeps, LiveBatch } from './live-batch.ts';
 import { isLoginOver, type Logins } from './logins.ts';
 import type { Presence } from './presence.ts';
 
-/** Interval of messages with responses. All pages get theirs at the same time, so that they share encoded events. */
+/** Interval between batches. All pages are flushed at the same time so that they can share encoded events. */
 const MESSAGE_MS = 100;
-/** Interval after a message that left changes out: more than a person can read arrives anyway. */
+/** Interval after a batch that skipped changes, since changes are already arriving faster than a user can read them. */
 const BUSY_MESSAGE_MS = 300;
-/** Interval at which the revision of the store is sent if it has changed. */
+/** Interval at which the store revision is sent, if it has changed. */
 const REVISION_MS = 1000;
-/** Then it is sent in any case: a page takes a silent connection for a broken one (console/store/live.ts). */
+/**
+ * After this long, the revision is sent even if unchanged, because the page treats an idle connection as broken
+ * (console/store/live.ts).
+ */
 const SILENCE_MAX_MS = 5000;
-/** Limit on collected events, after which the watches have to wait. */
+/** Maximum size of batched events before backpressure is applied to the watches. */
 const COLLECTED_BYTES_MAX = 384 * 1024;
 const REQUEST_BYTES_MAX = 64 * 1024;
 
-/** Serves `/live`. The environment has the request token that the client must send. */
+/** Serves `/live`. The request environment holds the token that the client must send. */
 export function mountLive(app: Hono, context: RpcContext, own: OwnRpcs, logins: Logins, presence: Presence): void {
   const watch = own.stream(rpcs.watch);
   const open = new Set<LiveAnswer>();
@@ -51,7 +55,7 @@ export function mountLive(app: Hono, context: RpcContext, own: OwnRpcs, logins: 
   });
 }
 
-/** Finds what people have changed: programs write far more, and would hide it. */
+/** Selects changes made by users, which automated writes would otherwise drown out. */
 function changesByPeople({ machine }: RpcContext): Keeps {
   const isByPerson = ({ kv }: m.Event) => {
     const author = machine.store.authors.of(kv!.mod_revision);
@@ -104,7 +108,7 @@ async function run(
     answer.leave();
   } catch (error) {
     if (error instanceof AssertionError) throw error;
-    // Any other error is one of the client: an invalid message or a broken connection.
+    // Any other error is caused by the client: an invalid message or a broken connection.
     answer.onCancel();
     answer.end(error instanceof RosterError ? error : undefined);
   } finally {
@@ -115,7 +119,7 @@ async function run(
 class LiveAnswer implements Responder<m.WatchResponse> {
   readonly body = new TextBody();
   onDrain: (() => void) | undefined;
-  /** Tells the watch to release everything; not called after `end`. */
+  /** Cancels the watch and releases its resources. Not called after `end`. */
   onCancel: () => void = () => {};
   readonly #context: RpcContext;
   readonly #presence: Presence;
@@ -126,7 +130,7 @@ class LiveAnswer implements Responder<m.WatchResponse> {
   #flushedMs = 0;
   #intervalMs = MESSAGE_MS;
   #revision = -1;
-  /** The version that the page has. */
+  /** The presence version that the page last received. */
   #members: number;
   #revisionMs = 0;
   #timer: NodeJS.Timeout | undefined;
@@ -185,7 +189,7 @@ class LiveAnswer implements Responder<m.WatchResponse> {
     this.#onOver();
   }
 
-  /** 0 for the first response after a pause. */
+  /** Returns 0 for the first response after an idle period. */
   #delayMs(): number {
     const now = performance.now();
     return now - this.#flushedMs >= this.#intervalMs ? 0 : this.#intervalMs - (now % this.#intervalMs);

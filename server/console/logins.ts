@@ -1,21 +1,23 @@
 /**
- * Logins of the console, and the streams that they have opened. A stream ends when its login ends: by a logout, because
- * nobody has used it for too long, or because its user was deleted or has a new password. etcd's clients log in again by
- * themselves and keep their watches when a token expires, so this applies only to the console.
+ * Tracks console logins and the streams opened under them. A stream is closed when its login ends: on logout, on idle
+ * timeout, or when the user is deleted or changes password. This applies only to the console, because etcd clients
+ * reauthenticate automatically and keep their watches when a token expires.
  */
 import { type RosterError, rosterError } from '../../core/errors.ts';
 import type { CallContext, Method, Responder, StreamHandler } from '../../lib/grpc/call/service.ts';
 import type { RpcContext } from '../api/rpc/context.ts';
 import { StreamInterceptor } from '../api/rpc/stream-interceptor.ts';
 
-/** Interval at which the logins of open streams are checked, for logouts on other members and expired tokens. */
+/** Interval at which the logins of open streams are checked for token expiry and for logouts on other members. */
 const CHECK_MS = 1000;
-/** A logout does not wait longer for a store without a leader. Its token then ends when it expires. */
+/**
+ * Maximum time that a logout waits for a leaderless cluster. After a timeout, the token stays valid until it expires.
+ */
 const LOGOUT_MS = 1000;
 
 const BEARER = 'Bearer ';
 
-/** The header that carries the login token of a session to the store. */
+/** Formats the Authorization header that passes a session's login token to the store. */
 export const bearer = (token: string): string => BEARER + token;
 
 function tokenOf(call: CallContext): string | undefined {
@@ -33,12 +35,15 @@ export class Logins {
     this.#context = context;
   }
 
-  /** Resolves with the user of a token that the store still accepts. `passive`: this is not a use of the token. */
+  /**
+   * Resolves to the token's user, if the token is still valid. With `passive`, the lookup does not count as a use of
+   * the token.
+   */
   userOf(token: string | undefined, passive = false): Promise<string | undefined> {
     return new Promise((resolve) => this.#identify(token, resolve, passive));
   }
 
-  /** Ends a login and all that it has opened. */
+  /** Revokes a login and closes its streams. */
   async end(token: string): Promise<void> {
     for (const stream of [...this.#streams]) if (stream.token === token) stream.loggedOut();
     let timer: NodeJS.Timeout | undefined;
@@ -49,12 +54,12 @@ export class Logins {
     clearTimeout(timer);
   }
 
-  /** Says that a person is using the page that made this call, so that the login does not expire. */
+  /** Records user activity on the page that made this call, so that the login does not expire. */
   renew(call: CallContext): void {
     this.#identify(tokenOf(call), () => {}, false);
   }
 
-  /** The same RPCs, with streams that end together with the login of their caller. */
+  /** Wraps the RPC methods so that each stream closes when its caller's login ends. */
   bind(methods: readonly Method[]): Method[] {
     return methods.map((method) =>
       method.kind === 'unary'
@@ -111,7 +116,7 @@ export class Logins {
 }
 
 class LoginStream extends StreamInterceptor {
-  /** Undefined: it was opened while the store had no users. */
+  /** Undefined if the stream was opened while authentication was disabled. */
   readonly token: string | undefined;
   readonly #logins: Logins;
 
@@ -140,7 +145,7 @@ function loginOver(): RosterError {
   return rosterError('InvalidAuthToken');
 }
 
-/** Whether a stream ended because its login did. */
+/** Whether a stream was closed because its login ended. */
 export function isLoginOver(error: RosterError | undefined): boolean {
   return error?.code === 'InvalidAuthToken';
 }

@@ -1,4 +1,7 @@
-/** The console's own requests for `/openapi.json`. Below `/console/api` are also `/kv/...` and `/v3/...`. */
+/**
+ * OpenAPI definitions of the console's own endpoints, served in `/openapi.json`. `/console/api` also exposes `/kv/...`
+ * and `/v3/...`.
+ */
 
 type Json = Readonly<Record<string, unknown>>;
 

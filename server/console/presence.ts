@@ -1,37 +1,37 @@
-/** Which members this one reaches, since when it does not reach the others, and whether the store accepts changes. */
+/** Tracks which members are reachable, when the others became unreachable, and whether the cluster accepts writes. */
 import type { Member } from '../../core/wire/messages.ts';
 
-/** Interval at which the connections are looked at; nothing is sent. */
+/** Interval at which connection state is polled. Polling sends no traffic. */
 const LOOK_MS = 500;
-/** A new leader is usually found within this time, in which changes only wait. */
+/** Elections usually finish within this time, during which writes are only delayed. */
 const ELECTION_MS = 3000;
 
 export interface PresenceOptions {
   readonly ownId: bigint;
   readonly members: () => readonly Member[];
-  /** Whether messages reach a member at present. */
+  /** Whether a member is currently reachable. */
   readonly reaches: (id: bigint) => boolean;
-  /** 0n while none is known. */
+  /** The leader's ID, or 0n if no leader is known. */
   readonly leader: () => bigint;
   readonly stopping?: AbortSignal | undefined;
 }
 
 export interface Quorum {
-  /** Whether changes can be made through this member. */
+  /** Whether this member can accept writes. */
   readonly accepts: boolean;
-  /** Members that vote, and how many of them answer, and must answer. */
+  /** Number of voters, how many are reachable, and how many are needed for quorum. */
   readonly voters: number;
   readonly answering: number;
   readonly needed: number;
-  /** Since when no changes can be made, in milliseconds since 1970. */
+  /** When writes became unavailable, in Unix milliseconds. */
   readonly since: number | null;
 }
 
 export class Presence {
-  /** Grows with each change, so that pages know when to ask. */
+  /** Incremented on every change, so that pages know when to refetch. */
   version = 0;
   readonly #options: PresenceOptions;
-  /** Members that have been reached. A time before the start of this one would be a guess. */
+  /** Members reached since startup. For any other member, an unreachable-since time would be a guess. */
   readonly #seen = new Set<bigint>();
   readonly #silentSince = new Map<bigint, number>();
   #leaderlessSince: number | undefined;
@@ -53,7 +53,10 @@ export class Presence {
     return id === this.#options.ownId || this.#options.reaches(id);
   }
 
-  /** In milliseconds since 1970; null: it answers, or has not since this member was started. */
+  /**
+   * When the member became unreachable, in Unix milliseconds. Null if it is reachable or has not been reached since
+   * startup.
+   */
   silentSince(id: bigint): number | null {
     return this.#silentSince.get(id) ?? null;
   }

@@ -1,6 +1,6 @@
 /**
- * Searches keys and values for words or a regular expression, at one revision, and sends the matches as lines of JSON while
- * it reads. Needs permission for the whole searched range.
+ * Searches keys and values for words or a regular expression at a single revision, and streams the matches as JSON
+ * lines. Requires read permission on the entire range.
  */
 import type { Hono } from 'hono';
 import type { RosterError } from '../../core/errors.ts';
@@ -14,7 +14,7 @@ import { HttpCall } from '../api/http/http-call.ts';
 import { TextBody } from '../api/http/text-body.ts';
 import { Expressions, type Finder, type Place } from './expressions.ts';
 
-/** Matches after which the search ends. */
+/** The search stops after this many matches. */
 export const MATCHES_MAX = 500;
 /** Characters of a value shown before and after a match. */
 const AROUND = 40;
@@ -23,8 +23,8 @@ const WORDS_MAX = 20;
 const TOO_MANY = 'too many concurrent regular expression searches: wait a moment and try again';
 
 /**
- * Serves `/search?q=TEXT&in=keys|values|both&regex&prefix=BASE64`. Each word has to be in the key or in the value, in any
- * order. Words in quotes belong together.
+ * Serves `/search?q=TEXT&in=keys|values|both&regex&prefix=BASE64`. Every word must appear in the key or the value, in
+ * any order. Quoted words match as a phrase.
  */
 export function mountSearch(app: Hono, own: OwnRpcs): void {
   const range = own.stream(rpcs.rangeStream);
@@ -69,13 +69,13 @@ function expressionError(source: string): string | undefined {
 class Search implements Responder<m.RangeStreamResponse> {
   readonly body = new TextBody();
   onDrain: (() => void) | undefined;
-  /** A pair matches if each of them finds something. */
+  /** A key-value pair matches only if every matcher finds a match. */
   readonly #finders: readonly Finder[];
   readonly #in: string;
   #cancel: () => void = () => {};
   #matches = 0;
   #searched = 0;
-  /** Pieces are handled one after the other. */
+  /** Promise chain that processes chunks sequentially. */
   #last: Promise<void> = Promise.resolve();
   #over = false;
 
@@ -96,7 +96,7 @@ class Search implements Responder<m.RangeStreamResponse> {
     handler.halfClose();
   }
 
-  /** Takes the next piece only when this one has been searched. */
+  /** Applies backpressure until this chunk has been searched. */
   send(response: m.RangeStreamResponse): boolean {
     const kvs = response.range_response?.kvs ?? [];
     if (kvs.length === 0) return true;
@@ -174,7 +174,7 @@ function textOf(key: ByteString): string {
   return Buffer.from(key, 'latin1').toString('utf8');
 }
 
-/** Ignores case. */
+/** Case-insensitive substring matcher. */
 class Word implements Finder {
   readonly #wanted: string;
 

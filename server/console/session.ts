@@ -1,7 +1,7 @@
 /**
- * The console's session: a cookie with the user's login token, and the request token that pages must send back in a
- * header. Pages of other sites can make a browser send the cookie, but cannot read the request token. Both are checked
- * without stored state, so a session continues on every member.
+ * The console session: a cookie with the user's login token, plus a request token that pages must echo in a header.
+ * Other sites can make a browser send the cookie but cannot read the request token. Both checks are stateless, so a
+ * session is valid on every member.
  */
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { Context } from 'hono';
@@ -16,12 +16,12 @@ import { connectionOf } from './guards.ts';
 
 export interface Login {
   readonly user: string;
-  /** Login token of the store. */
+  /** The auth token issued by the store. */
   readonly token: string;
 }
 
 export interface Session {
-  /** Value of the cookie; every visitor has one. */
+  /** The cookie value. Every visitor has one, even before logging in. */
   readonly cookie: string;
   readonly login: Login | undefined;
 }
@@ -30,7 +30,7 @@ export interface Session {
 export const REQUEST_TOKEN = 'x-roster-token';
 const RANDOM_BYTES = 18;
 
-/** Cookies ignore ports, so the name tells clusters on one machine apart. */
+/** Cookies are not scoped by port, so the name includes the cluster ID to distinguish clusters on the same host. */
 export function cookieName(clusterId: bigint): string {
   return `roster-${clusterId.toString(16)}`;
 }
@@ -43,13 +43,13 @@ export function sessionOf(c: Context, name: string): Session | undefined {
   return { cookie, login: { user: Buffer.from(user, 'base64url').toString('utf8'), token } };
 }
 
-/** Sends the cookie of a new session. Without a login it only ties the request token to this browser. */
+/** Starts a session and sets its cookie. Without a login, the cookie only binds the request token to this browser. */
 export function newSession(c: Context, name: string, login?: Login): Session {
   const random = randomBytes(RANDOM_BYTES).toString('base64url');
   const identity = login === undefined ? '' : `~${Buffer.from(login.user).toString('base64url')}~${login.token}`;
   const cookie = random + identity;
   const secure = isSecure(connectionOf(c)) || c.req.header('x-forwarded-proto') === 'https';
-  // Without a path, the cookie belongs to the folder of the API, also behind a proxy that adds a prefix.
+  // Omitting Path scopes the cookie to the API directory, even behind a proxy that adds a prefix.
   c.header('Set-Cookie', `${name}=${cookie}; HttpOnly; SameSite=Strict${secure ? '; Secure' : ''}`);
   return { cookie, login };
 }
@@ -63,7 +63,7 @@ export function isRequestToken(session: Session, sent: string | undefined): bool
   return expected.length === given.length && timingSafeEqual(expected, given);
 }
 
-/** The name that people have given the store; '' if there is none. It is shown before the login. */
+/** Returns the cluster's display name, or '' if none is set. The name is visible before login. */
 export function storeName({ machine }: Pick<RpcContext, 'machine'>): string {
   const result = machine.store.range(NAME_KEY, '');
   const value = typeof result === 'object' && 'kvs' in result ? result.kvs[0]?.value : undefined;
@@ -73,8 +73,8 @@ export function storeName({ machine }: Pick<RpcContext, 'machine'>): string {
 }
 
 /**
- * What the user may do, so that the page offers nothing that the store refuses. Ranges of keys are pairs in base64: the
- * first key, and the exclusive end, which is null if there is none.
+ * Describes the user's permissions, so that the page offers only actions that the store will allow. Each key range is a
+ * base64 pair: the start key and the exclusive end key, which is null if the range is unbounded.
  */
 export function permissions(authEnabled: boolean, permit: Permit | undefined): object {
   const told = (ranges: readonly KeyRange[]) =>

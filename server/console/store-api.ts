@@ -1,6 +1,6 @@
 /**
- * The store as the console sees it: `/kv/...` and the JSON gateway, called within the process with the login token of
- * the session. They check every permission. Says which requests change something.
+ * The console's access to the store: `/kv/...` and the JSON gateway, called in-process with the session's login token.
+ * Those handlers enforce all permissions. Also classifies requests as reads or writes.
  */
 
 import type { Hono } from 'hono';
@@ -22,7 +22,7 @@ import { mountSearch } from './search.ts';
 
 export interface StoreApiOptions {
   readonly context: RpcContext;
-  /** All RPCs, guards included. */
+  /** All RPC methods, wrapped in their guards. */
   readonly methods: readonly Method[];
   readonly maxRequestBytes: number;
   readonly cluster: ClusterState;
@@ -32,7 +32,7 @@ export interface StoreApiOptions {
 
 type Body = Readonly<Record<string, unknown>>;
 
-/** Paths of the JSON gateway that change nothing. All others count as changes. */
+/** Read-only JSON gateway paths. All other paths count as writes. */
 const READS: ReadonlySet<string> = new Set(
   [
     rpcs.range,
@@ -53,7 +53,6 @@ const READS: ReadonlySet<string> = new Set(
   ].flatMap(({ http }) => http),
 );
 
-/** Request headers that are passed on. */
 const HEADERS = ['accept', 'content-type', 'if-match', 'if-none-match', 'grpc-timeout', AUTHOR_HEADER, REASON_HEADER];
 
 export class StoreApi {
@@ -81,7 +80,7 @@ export class StoreApi {
     return path.startsWith('/v3/') ? !READS.has(path) : path !== '/live' && method !== 'GET' && method !== 'HEAD';
   }
 
-  /** Sends `request` to `target`, a path with its query, on behalf of the owner of `token`. */
+  /** Forwards `request` to `target` (a path and query), authenticated with `token`. */
   async forward(
     request: Request,
     target: string,
@@ -109,7 +108,7 @@ export class StoreApi {
     const { method, body, signal } = request;
     const init = { method, headers, signal, ...(body === null ? {} : { body, duplex: 'half' }) };
     const { incoming } = connection;
-    // `/kv/` reads the target as it was sent.
+    // `/kv/` parses the raw request target.
     const sent = incoming === undefined ? {} : { incoming: { socket: incoming.socket, url: target } };
     return this.#app.fetch(new Request(new URL(target, 'http://console'), init as RequestInit), {
       ...connection,
@@ -118,7 +117,7 @@ export class StoreApi {
     });
   }
 
-  /** Calls an RPC of the gateway. Resolves with the parsed response, or with the RPC's error. */
+  /** Calls an RPC through the gateway. Resolves to the parsed response or the RPC's error. */
   async call(
     path: string,
     request: object,

@@ -1,4 +1,4 @@
-/** Requests and latency of this member in the last fifteen minutes, in a ring of samples. */
+/** This member's request rates and latencies over the last 15 minutes, kept as a sliding window of samples. */
 import { rpcs } from '../../core/rpc/table.ts';
 import type { RpcCounts } from '../api/monitoring/call-counts.ts';
 import type { DurationHistogram } from '../member/measurements/duration-histogram.ts';
@@ -13,10 +13,10 @@ export interface Sample {
   /** Requests per second. */
   readonly reads: number;
   readonly writes: number;
-  /** Durations in milliseconds; null: there were no requests. */
+  /** Latencies in milliseconds, or null if there were no requests. */
   readonly p50: number | null;
   readonly p99: number | null;
-  /** Of durable writes to the log. */
+  /** 99th percentile latency of durable log writes. */
   readonly disk: number | null;
 }
 
@@ -36,12 +36,12 @@ export class Traffic {
     stopping?.addEventListener('abort', () => clearInterval(this.#ticker));
   }
 
-  /** The oldest first. */
+  /** Oldest first. */
   get samples(): readonly Sample[] {
     return this.#samples;
   }
 
-  /** Adds a sample of the requests since the last one, which was `elapsedMs` ago. */
+  /** Records a sample covering the `elapsedMs` since the previous sample. */
   sample(elapsedMs: number): void {
     const [before, now] = [this.#before, this.#totals()];
     this.#before = now;
@@ -78,7 +78,7 @@ interface Totals {
   readonly disk: readonly number[];
 }
 
-/** Estimates a quantile from the counts of buckets, as if durations were spread evenly within each. */
+/** Estimates a quantile from histogram bucket counts, interpolating linearly within a bucket. */
 export function quantile(boundsMs: readonly number[], counts: readonly number[], part: number): number | null {
   const total = counts.reduce((sum, count) => sum + count, 0);
   if (total === 0) return null;

@@ -1,6 +1,6 @@
 /**
- * `roster config check`: reads the flags, variables and files that `roster serve` would read, and prints the value of
- * each flag and where it comes from. Starts and creates nothing.
+ * `roster config check`: reads the same flags, environment variables, and files as `roster serve`, and prints each
+ * flag's value and source. Has no side effects.
  */
 
 import { UsageError } from '../../core/util/usage-error.ts';

@@ -1,4 +1,4 @@
-/** `roster convert DIR`: converts the data directory of a stopped etcd, as the first start does. */
+/** `roster convert DIR`: converts the data directory of a stopped etcd member, just as the first startup would. */
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -40,7 +40,7 @@ etcd data directory on startup. The original files are kept in DIR/member.etcd.
 ${describeFlags(flags)}
 `;
 
-/** Runs one command line and returns the text for standard output. Throws UsageError or RosterError. */
+/** Runs the command and returns its standard output. Throws UsageError or RosterError. */
 export async function runConvertCommand(args: readonly string[], onNote: (line: string) => void): Promise<string> {
   if (args.some((arg) => /^--?(?:help|h)$/.test(arg))) return help;
   const { operands, flagArgs } = splitOperands(flags, args);

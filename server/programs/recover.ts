@@ -1,6 +1,6 @@
 /**
- * `roster recover`: opens the data directory of a stopped member as a start does, reports what it contains, and closes
- * it. With --accept-loss, a single member whose log is damaged or missing continues from its database.
+ * `roster recover`: opens a stopped member's data directory as startup would, reports its contents, and closes it. With
+ * --accept-loss, a single-member cluster with a corrupt or missing log resumes from its database.
  */
 import fs from 'node:fs';
 import { join } from 'node:path';
@@ -35,7 +35,7 @@ repairs that roster serve applies on startup.
 ${describeFlags(flags)}
 `;
 
-/** Runs one command line and returns the text for standard output. Throws UsageError or RosterError. */
+/** Runs the command and returns its standard output. Throws UsageError or RosterError. */
 export async function runRecoverCommand(args: readonly string[]): Promise<string> {
   if (args.some((arg) => /^--?(?:help|h)$/.test(arg))) return help;
   const { values } = parseFlags(flags, [...args], {});

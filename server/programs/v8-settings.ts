@@ -1,5 +1,5 @@
 /**
- * Settings of V8's garbage collector and compiler, for a process that runs only a member or only a renderer. They are set
+ * V8 garbage collector and compiler settings for a process that runs only a member or only a renderer. They are set
  * once at startup, because Node.js warns against changing them in a running process.
  */
 import { setFlagsFromString } from 'node:v8';
@@ -7,16 +7,18 @@ import { setFlagsFromString } from 'node:v8';
 type Setting = readonly [name: string, value: number | false];
 
 const MEMBER_SETTINGS: readonly Setting[] = [
-  // Under a calm load, V8 collects the whole heap whenever it has grown by a tenth: every three seconds at 2,000 puts
-  // a second, and each time requests are slow for 50 ms. This is the growth that V8 itself allows under a full load.
+  // Under light load, V8 runs a full collection whenever the heap has grown by 10%. At 2,000 puts per second that
+  // happens every three seconds, and slows requests for 50 ms each time. This value is the growth that V8 itself allows
+  // under full load.
   ['heap-growing-percent', 300],
-  // Few young objects survive, so that waiting for other threads takes longer than doing their work.
+  // Few young objects survive, so waiting for helper threads takes longer than doing the work on the main thread.
   ['parallel-scavenge', false],
-  // The young generation is collected when this percentage of it is full. With V8's own 80, each collection stops a
-  // calm store for 5 to 10 ms, with 15 for one or two. Under a full load, 15 costs a tenth of the throughput.
-  // 40 is a compromise.
+  // The young generation is collected when it is this many percent full. With V8's default of 80, each collection
+  // pauses a lightly loaded store for 5 to 10 ms; with 15, for 1 to 2 ms. Under full load, however, 15 costs 10% of
+  // throughput, so 40 is a compromise.
   ['minor-gc-task-trigger', 40],
-  // V8 optimizes a function after some thousand calls, which takes a calm store hours. Version 12 has no such flag.
+  // V8 optimizes a function after a few thousand calls, which takes hours on a lightly loaded store. V8 12 does not
+  // have this flag.
   ...(Number.parseInt(process.versions.v8, 10) < 12 ? [['interrupt-budget', 6_000] as const] : []),
 ];
 
@@ -24,7 +26,7 @@ const MEMBER_SETTINGS: readonly Setting[] = [
 const RENDERER_SETTINGS: readonly Setting[] = [['heap-growing-percent', 80]];
 const RENDERER_LOAD_MS = 1_000;
 
-/** The flags to set, without those that the operator has given to Node.js. */
+/** Returns the flags to set, excluding any that the operator passed to Node.js. */
 export function v8Flags(nodeArguments: readonly string[], settings = MEMBER_SETTINGS): string[] {
   const given = nodeArguments.join(' ').replaceAll('_', '-');
   return settings
@@ -39,7 +41,7 @@ export function tuneV8ForRenderer(): void {
   }, RENDERER_LOAD_MS).unref();
 }
 
-/** To be called when the member has started, because V8 refuses cached code once a flag has changed. */
+/** Call this after the member has started, because V8 rejects cached code once a flag has changed. */
 export function tuneV8(): void {
   for (const flag of v8Flags(process.execArgv)) setFlagsFromString(flag);
 }

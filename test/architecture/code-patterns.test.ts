@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { parseSync } from 'vite';
 import { expect, it } from 'vitest';
 
-/** Habits that hide faults, and for which the linters have no rule. */
+/** Checks for code patterns that hide bugs and that no lint rule covers. */
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const sources = execFileSync('git', ['ls-files', '-co', '--exclude-standard', '*.ts', '*.tsx', '*.mjs'], { cwd: root })
@@ -24,7 +24,7 @@ function walk(node: Node, parent: Node | undefined, visit: (node: Node, parent: 
   for (const child of Object.values(node).flat()) if (typeof child?.type === 'string') walk(child, node, visit);
 }
 
-/** Spreads of a literal into another one: the compiler does not look for unknown fields in them. */
+/** Finds literals spread into other literals, which bypass the compiler's excess property check. */
 function literalSpreads(name: string, text: string): string[] {
   const found: string[] = [];
   // Parsing every file would take half a minute.
@@ -37,7 +37,7 @@ function literalSpreads(name: string, text: string): string[] {
   return found;
 }
 
-it('no literal is spread into another', () => {
+it('does not spread a literal into another literal', () => {
   expect(literalSpreads('x.ts', 'f({\n  ...{ a: 1 },\n  ...b,\n  ...(c ? { d: 1 } : {}),\n}, ...[1], [...e])')).toEqual(
     ['x.ts:2', 'x.ts:5'],
   );
@@ -45,7 +45,7 @@ it('no literal is spread into another', () => {
     try {
       return literalSpreads(name, readFileSync(`${root}/${name}`, 'utf8'));
     } catch (error) {
-      // Deleted, but not committed yet.
+      // The file was deleted, but the deletion is not committed yet.
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
       throw error;
     }

@@ -1,6 +1,6 @@
 /**
- * Every door to a member bounds what it uses. The doors come from the code, so that a new RPC, route or server is held
- * to the same limits: docs/security.md, "Limits".
+ * Every entry point of a member must bound its resource use. Entry points are discovered from the code, so new RPCs,
+ * routes and servers are held to the same limits. See "Limits" in docs/security.md.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -28,10 +28,10 @@ import { Pending, Rig } from '../server/api/rpc/rig.ts';
 const ALL = { key: '\0', range_end: '\0' };
 const LEASE = 5n;
 const KEYS = 3000;
-/** The keys are a configuration as well. */
+/** The test keys also form this application's configuration. */
 const APP = 'long'.repeat(50);
 
-/** A member whose keys need more memory than a small read may have, and whose budget for others is used up. */
+/** Creates a member whose keys exceed the small-read limit and whose budget for larger reads is exhausted. */
 function exhausted(): Rig {
   const r = new Rig({ reads: new ReadBudget({ bytesMax: 2 ** 20, waitMs: 600_000, waitingMax: 1000 }) });
   r.ok('/etcdserverpb.Lease/LeaseGrant', { ID: LEASE, TTL: 1_000_000n });
@@ -46,13 +46,13 @@ function exhausted(): Rig {
   return r;
 }
 
-/** Requests for as much as possible that the fields alone do not tell. */
+/** Worst-case requests that cannot be derived from the field names alone. */
 const LARGEST: Readonly<Record<string, object>> = {
   '/etcdserverpb.KV/Txn': { success: [{ request_range: { ...defaults(m.RangeRequest), ...ALL } }] },
   '/etcdserverpb.Watch/Watch': { create_request: { ...defaults(m.WatchCreateRequest), ...ALL, start_revision: 1 } },
 };
 
-/** A request that selects everything, whatever the RPC. */
+/** Builds a request that selects everything, for any RPC. */
 function largest({ path, request }: Method): object {
   const fields: Record<string, unknown> = {};
   for (const { name, kind } of planOf(request).fields) {
@@ -63,16 +63,16 @@ function largest({ path, request }: Method): object {
   return { ...defaults(request), ...fields, ...LARGEST[path] };
 }
 
-/** Reads first, because some writes remove what they would return. */
+/** Reads run first because some writes delete the data that the reads would return. */
 const inOrder = <M extends Method>(methods: readonly M[]) =>
   methods.toSorted((a, b) => Number(a.writes) - Number(b.writes)).map((method) => [method.path, method] as const);
 
-describe('while the memory for reads is used up, an RPC waits, is refused or answers little', () => {
+describe('when the read budget is exhausted, an RPC waits, is rejected or sends a small response', () => {
   const r = exhausted();
   const streams = r.methods.filter((method) => method.kind === 'stream');
   const unary = r.methods.filter((method) => method.kind === 'unary');
 
-  it.each(inOrder(streams))('%s, whose client reads nothing', async (_, method) => {
+  it.each(inOrder(streams))('%s with a client that never reads', async (_, method) => {
     let bytes = 0;
     const responder = {
       onDrain: undefined,
@@ -102,7 +102,7 @@ describe('while the memory for reads is used up, an RPC waits, is refused or ans
   });
 });
 
-/** A body without an end. Counts what is read of it. */
+/** Creates an infinite request body and counts the bytes read from it. */
 function endless(): { body: ReadableStream<Uint8Array>; read: () => number } {
   const chunk = Buffer.alloc(256 * 1024, 'a');
   let read = 0;
@@ -116,10 +116,12 @@ function endless(): { body: ReadableStream<Uint8Array>; read: () => number } {
   return { body, read: () => read };
 }
 
-/** What may be read of any body: the largest that is allowed, and what is discarded before it is refused. */
+/**
+ * Upper bound on the bytes read from any body: the largest allowed body plus the bytes discarded before it is rejected.
+ */
 const BODY_BYTES_MAX = DISCARDED_BYTES_MAX + 8 * 2 ** 20;
 
-describe('a route of a member', () => {
+describe('member HTTP routes', () => {
   const r = exhausted();
   const options = {
     context: r.context,
@@ -140,7 +142,7 @@ describe('a route of a member', () => {
   let waited = 0;
   const at = (path: string, query = '') => `http://localhost${path.replace(/\*$/, 'x')}${query}`;
 
-  it.each(paths)('%s reads no body without an end', async (path) => {
+  it.each(paths)('%s stops reading an infinite body', async (path) => {
     for (const method of ['POST', 'PUT']) {
       const { body, read } = endless();
       const headers = { 'content-type': 'application/x-www-form-urlencoded' };
@@ -152,7 +154,7 @@ describe('a route of a member', () => {
     }
   });
 
-  it.each(paths)('%s answers little while the memory for reads is used up', async (path) => {
+  it.each(paths)('%s blocks or sends a small response when the read budget is exhausted', async (path) => {
     for (const query of ['', '?prefix', '?prefix&sort=value', '?children', '?recursive=true']) {
       const target = at(path, query).replace(/\/x(\?|$)/, '/$1');
       const leave = new AbortController();
@@ -165,7 +167,7 @@ describe('a route of a member', () => {
   });
 
   it.each(['/default', '-default.json', '/default/1?useDefaultLabel'])(
-    '/config/APP%s needs that memory',
+    '/config/APP%s is subject to the read budget',
     async (form) => {
       const [response] = await Promise.all([app.fetch(new Request(at(`/config/${APP}${form}`)), {}), r.rest()]);
       expect(response.status).toBe(429);
@@ -173,14 +175,14 @@ describe('a route of a member', () => {
     },
   );
 
-  it('does both, as far as these tests ask', () => {
+  it('the tests above exercised both limits', () => {
     expect(mostRead).toBeGreaterThan(DISCARDED_BYTES_MAX);
-    // Two lists and the children of plain HTTP, at least.
+    // At least the two list queries and the children query of the plain HTTP API.
     expect(waited).toBeGreaterThanOrEqual(3);
   });
 });
 
-describe("the agent's server for gRPC clients", () => {
+describe('agent xDS server', () => {
   let catalog: Catalog;
   let server: XdsServer;
   const usage = new Usage();
@@ -193,7 +195,7 @@ describe("the agent's server for gRPC clients", () => {
     await catalog.close();
   });
 
-  /** Resolves with the status of a stream that asks for these names. */
+  /** Subscribes to `names` and resolves with the stream's final status. */
   async function refusalOf(names: readonly string[]): Promise<string> {
     const client = new AdsClient(server.port);
     client.send({ type_url: ENDPOINTS, resource_names: [...names] });
@@ -202,7 +204,7 @@ describe("the agent's server for gRPC clients", () => {
     return `${end.code} ${end.details}`;
   }
 
-  it('refuses long requests, more streams than it may have, and more names', async () => {
+  it('enforces the limits on request size, streams and subscriptions', async () => {
     const tooLong = 'x'.repeat(REQUEST_BYTES_MAX);
     expect(await refusalOf([tooLong])).toMatch(/^8 .*larger than max/);
     usage.clients = STREAMS_MAX;
@@ -216,9 +218,9 @@ describe("the agent's server for gRPC clients", () => {
   });
 });
 
-it('limits the connections of every server', () => {
+it('limits connections on every server', () => {
   const root = fileURLToPath(new URL('../..', import.meta.url));
-  // A server without options and listeners only looks for a free port.
+  // A server created with no arguments is only used to find a free port.
   const others: Readonly<Record<string, string>> = {
     'server/api/listeners/client-listeners.ts': 'never listens; http2/listener.ts passes connections to it',
     'server/programs/dev/demo-service.ts': 'part of the demo',

@@ -5,7 +5,10 @@ import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
 import { Listening } from '../../server/transport/listen/listen.ts';
 
-/** Node ends the process at an `error` event without a listener. These tests read the sources of all programs. */
+/**
+ * An unhandled `error` event crashes a Node process. These tests scan the source of every component for missing
+ * listeners.
+ */
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const sources = ['server', 'core', 'client', 'ctl', 'registrator', 'exec', 'health-checks', 'confd', 'lib']
@@ -15,13 +18,13 @@ const sources = ['server', 'core', 'client', 'ctl', 'registrator', 'exec', 'heal
   .filter((name) => name.endsWith('.ts'))
   .map((name) => ({ name, text: readFileSync(join(root, name), 'utf8') }));
 
-/** Imports whose results emit errors. */
+/** Matches imports of APIs that return error emitters. */
 const EMITTERS =
   /^import (?!type )\{[^}]*\b(?:Worker|spawn|fork|createServer|createAdaptorServer|createSocket|connect|request|WebSocket|watch|createClient)\b[^}]*\} from '(?:node:(?!.*test)[\w/]+|ws|chokidar|redis|@hono\/node-server)';/m;
-/** `startListening` adds a permanent listener, which the last test checks. */
+/** `startListening` adds a permanent listener, which the last test verifies. */
 const LISTENS = /\.(?:on|once)\('error'|\bstartListening\(/;
 
-/** Files without a listener of their own, and why they need none. */
+/** Files that need no error listener, with the reason for each. */
 const OTHERWISE: Readonly<Record<string, string>> = {
   'server/api/listeners/client-listeners.ts':
     'its HTTP servers never listen; their sockets come from http2/listener.ts',
@@ -29,31 +32,31 @@ const OTHERWISE: Readonly<Record<string, string>> = {
   'server/programs/dev/demo-service.ts': 'a process of its own, which may end',
 };
 
-it('has a listener wherever a program starts a thread or a process, or opens a server or a socket', () => {
+it('has an error listener wherever a thread, process, server or socket is created', () => {
   const emitting = sources.filter(({ text }) => EMITTERS.test(text));
   expect(emitting.length).toBeGreaterThan(25);
   const without = emitting.filter(({ text }) => !LISTENS.test(text)).map(({ name }) => name);
   expect(without.sort()).toEqual(Object.keys(OTHERWISE).sort());
 });
 
-it('starts threads only in job-threads.ts, which turns their errors into answers', () => {
+it('starts worker threads only in job-threads.ts, which converts their errors to responses', () => {
   const starting = sources.filter(({ text }) => /new Worker\(/.test(text)).map(({ name }) => name);
   expect(starting).toEqual(['server/api/threads/job-threads.ts']);
 });
 
-it('keeps the listener of a server for as long as it accepts connections', () => {
-  // A server without options and listeners only looks for a free port.
+it("keeps a server's error listener attached while it accepts connections", () => {
+  // A server created with no arguments is only used to find a free port.
   const creates = /\bcreate(?:Net|Adaptor)?Server\((?!\))/;
   const listening = sources.filter(({ text }) => /\.listen\(|\bstartListening\(/.test(text) && creates.test(text));
   expect(listening.length).toBeGreaterThan(6);
   const without = listening
     .filter(({ text }) => !/\.on\('error'|\bstartListening\(/.test(text))
     .map(({ name }) => name);
-  // A process of its own, which may end.
+  // Runs in a separate process that is allowed to crash.
   expect(without).toEqual(['server/programs/dev/demo-service.ts']);
 });
 
-it('goes on when a connection cannot be accepted', async () => {
+it('keeps listening after an accept error', async () => {
   const server: Server = createServer();
   const listening = new Listening();
   await listening.open([{ url: 'http://127.0.0.1:0', server, serves: 'test' }], (_url, error) => error);

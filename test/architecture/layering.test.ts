@@ -7,7 +7,7 @@ import { describe, expect, it } from 'vitest';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 
-/** The layers of each program, lowest first. A directory imports only its own layer and those below it. */
+/** Each component's layers, lowest first. A directory may only import from its own layer and lower layers. */
 const LAYERS: Record<string, readonly string[]> = {
   server: ['config', 'transport', 'storage', 'member', 'api console', 'programs', 'main.ts'],
   registrator: [
@@ -36,7 +36,7 @@ const LAYERS: Record<string, readonly string[]> = {
   ctl: ['context', 'input', 'connection output', 'changes', 'reading', 'etcdctl', 'commands', 'cli', 'main.ts'],
 };
 
-/** The directories of `test/` that span the product. Every other one has the path of the directory that it tests. */
+/** Cross-cutting suites in `test/`. Every other test directory mirrors the path of the code it tests. */
 const SUITES = 'architecture compatibility conformance contract docs e2e fuzz simulation support'.split(' ');
 
 /** What each component may import besides itself. A file belongs to the component with the longest matching path. */
@@ -54,7 +54,7 @@ const allowed: Record<string, readonly string[]> = {
   'core/auth': ['core/mvcc', 'core/wire', 'core/util', 'core/errors.ts'],
   // The contract between the node and the state machine that it drives.
   'core/machine': ['core/raft', 'core/v2', 'core/wire', 'core/util', 'core/errors.ts'],
-  // What is known of each RPC, for all who serve or call it.
+  // RPC metadata shared by servers and clients.
   'core/rpc': ['core/auth', 'core/wire', 'core/util', 'core/errors.ts'],
   'core/apply': [
     'core/machine',
@@ -72,28 +72,28 @@ const allowed: Record<string, readonly string[]> = {
   ],
   'core/node': ['core/machine', 'core/apply', 'core/raft', 'core/log', 'core/wire', 'core/util', 'core/errors.ts'],
 
-  // The machine that a program runs on.
+  // Access to the host system.
   'lib/host': ['core/util', 'core/errors.ts'],
   'lib/host/docker': ['lib/host'],
   // Runs, signals and stops child processes.
   'lib/process': ['lib/host'],
-  // Flags, environment variables and connection settings of all programs.
+  // Flags, environment variables and connection settings shared by all commands.
   'lib/flags': ['lib/host', 'core/util'],
   'lib/cli': ['lib/flags', 'lib/host', 'core/util'],
-  // The HTTP listener of the agent and the renderer.
+  // The HTTP listener shared by the agent and the renderer.
   'lib/http': ['lib/host'],
-  // Text that may hold any bytes, and Go's rules for it.
+  // Strings that may contain arbitrary bytes, with Go's string semantics.
   'lib/text': ['core/util'],
   'lib/go-template': ['lib/text', 'core/util'],
-  // What people write: YAML, TOML and JSON, for all programs.
+  // User-authored formats shared by all commands: YAML, TOML and JSON.
   'lib/formats': ['lib/text', 'lib/host', 'core/util'],
   'lib/formats/schema': ['lib/formats', 'core/util'],
-  // What one program writes to the store and another reads. The console's pages do, too.
+  // Records that components exchange through the store. The web console uses them too.
   model: [],
 
   // Shared by the client and the server.
   'lib/grpc/framing': ['core/errors.ts'],
-  // A gRPC server that knows no store.
+  // A generic gRPC server, independent of the store.
   'lib/grpc/http2': ['core/util'],
   'lib/grpc/call': ['core'],
   'lib/grpc/server': ['lib/grpc/framing', 'lib/grpc/call', 'lib/grpc/http2', 'core'],
@@ -135,7 +135,7 @@ const allowed: Record<string, readonly string[]> = {
   'server/transport/tls': ['server/config', 'lib/host', 'core/errors.ts'],
   'server/transport/upstream': ['client', 'lib/host', 'core/rpc', 'core/errors.ts'],
 
-  // The file format alone: what the buckets mean is the business of the snapshots.
+  // Only the file format. The snapshot code interprets the buckets.
   'server/storage/bbolt': ['core/util', 'core/errors.ts'],
   'server/storage/disk': ['server/config', 'lib/host', 'core'],
   'server/storage/memory': ['core'],
@@ -271,7 +271,7 @@ const allowed: Record<string, readonly string[]> = {
     'lib/grpc/call',
     'core',
   ],
-  // The pages run in a browser.
+  // The console runs in a browser.
   console: ['model', 'core/util/shell-words.ts', 'lib/formats/toml.ts', 'lib/formats/schema'],
 
   'server/programs/service-manager': [],
@@ -343,7 +343,7 @@ const allowed: Record<string, readonly string[]> = {
     'client',
     'core',
   ],
-  // Commands of one file, which work on the files of a stopped member.
+  // Single-file commands that operate on a stopped member's files.
   'server/programs': [
     'lib/host',
     'server/api/security',
@@ -364,7 +364,8 @@ const allowed: Record<string, readonly string[]> = {
     'core',
   ],
 
-  // Snapshot files and data directories without a server: `rosterctl snapshot` is `roster snapshot`.
+  // Offline access to snapshot files and data directories: `rosterctl snapshot` runs the same code as `roster
+  // snapshot`.
   ctl: [
     'core/auth/permit.ts',
     'server/programs/snapshot',
@@ -384,7 +385,7 @@ const allowed: Record<string, readonly string[]> = {
     'core/errors.ts',
   ],
 
-  // Templates in a container's settings are Go's, as registrator's are.
+  // Container settings use Go templates, as in the original registrator.
   registrator: [
     'exec',
     'health-checks',
@@ -405,7 +406,7 @@ const allowed: Record<string, readonly string[]> = {
     'core/errors.ts',
   ],
 
-  // What the renderer tells others while it works.
+  // Events that the renderer emits while it runs.
   'confd/events.ts': [],
   'confd/keys': ['model', 'client', 'lib/formats', 'lib/text', 'lib/host', 'core/wire', 'core/util', 'core/errors.ts'],
   'confd/services': [
@@ -508,7 +509,7 @@ function roomOf(path: string): string | undefined {
   return rooms.find((room) => isWithin(path, room));
 }
 
-/** The rooms that the table lets `room` import, those within a folder included. */
+/** Lists the components that `component` may import, including those nested in an allowed directory. */
 function importedRooms(room: string): string[] {
   return allowed[room]!.flatMap((name) => {
     const inside = rooms.filter((other) => isWithin(other, name));
@@ -565,11 +566,11 @@ function findCycles(edges: readonly Edge[]): string[] {
 }
 
 describe('layering', () => {
-  it('finds the sources it is meant to check', () => {
+  it('finds the source files to check', () => {
     expect(files.length).toBeGreaterThan(20);
   });
 
-  it('imports run one way', () => {
+  it("every import is on its component's allowlist", () => {
     const wrong: string[] = [];
     for (const file of files) {
       const room = roomOf(file);
@@ -588,16 +589,16 @@ describe('layering', () => {
     expect(wrong).toEqual([]);
   });
 
-  it('no rooms import each other, not even through others', () => {
+  it('components have no import cycles', () => {
     const edges = rooms.flatMap((room) => importedRooms(room).map((other): Edge => [room, other]));
     expect(findCycles(edges)).toEqual([]);
   });
 
-  it('no files import each other, directly or indirectly', () => {
+  it('files have no import cycles', () => {
     expect(findCycles(imports)).toEqual([]);
   });
 
-  it('no directories import each other at any level, directly or indirectly', () => {
+  it('directories have no import cycles at any level', () => {
     expect(findCycles(imports.flatMap(toSiblingEdge))).toEqual([]);
   });
 
@@ -607,12 +608,12 @@ describe('layering', () => {
     expect(findAmong(['a/1.ts', 'a/x/2.ts'], ['a/x/3.ts', 'a/4.ts'])).toEqual(['a/* -> a/x -> a/*']);
   });
 
-  it('lib/ imports neither the model nor a product', () => {
+  it('lib/ imports only from lib/ and core/', () => {
     const imported = rooms.filter((room) => isWithin(room, 'lib')).flatMap(importedRooms);
     expect(imported.filter((room) => !isWithin(room, 'lib') && !isWithin(room, 'core'))).toEqual([]);
   });
 
-  it.each(Object.entries(LAYERS))('no layer of %s/ imports a higher one', (top, layers) => {
+  it.each(Object.entries(LAYERS))('no layer in %s/ imports a higher layer', (top, layers) => {
     const findLayer = (path: string) => layers.findIndex((layer) => layer.split(' ').includes(path.split('/')[1]!));
     expect(files.filter((file) => isWithin(file, top) && findLayer(file) === -1)).toEqual([]);
     const wrong = imports
@@ -627,7 +628,7 @@ describe('layering', () => {
     expect([...directories].filter((path) => !isPlaced(path))).toEqual([]);
   });
 
-  it('lib/formats/ alone reads YAML and TOML, because it adds limits and better messages', () => {
+  it('only lib/formats/, which adds limits and better errors, imports the YAML and TOML parsers', () => {
     const readers = files.filter((path) =>
       /(?:from |\()'(?:yaml|smol-toml)'/.test(readFileSync(join(root, path), 'utf8')),
     );
@@ -639,7 +640,7 @@ describe('layering', () => {
     ]);
   });
 
-  it('core knows no clock, no chance, no process, no package', () => {
+  it('core does not use clocks, randomness, process APIs or external packages', () => {
     const wrong: string[] = [];
     for (const file of files.filter((path) => path.startsWith('core/'))) {
       const text = readFileSync(join(root, file), 'utf8');

@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest';
 import { etcdBinary, etcdVersion, takeEtcdFlag } from '../../bench/support/etcd-binary.ts';
 
-describe('--etcd PATH of the benchmarks', () => {
-  it('leaves other arguments as they are', () => {
+describe('benchmark --etcd flag', () => {
+  it('leaves other arguments unchanged', () => {
     expect(takeEtcdFlag(['--nodes', '3', '--only=etcd', 'file'])).toEqual(['--nodes', '3', '--only=etcd', 'file']);
     expect(etcdBinary()).toBe('etcd');
   });
 
-  it('is taken out in both forms', () => {
+  it('is extracted in both the space and equals forms', () => {
     expect(takeEtcdFlag(['--nodes', '3', '--etcd', '/opt/a/etcd', '--rounds', '1'])).toEqual([
       '--nodes',
       '3',
@@ -19,11 +19,11 @@ describe('--etcd PATH of the benchmarks', () => {
     expect(etcdBinary()).toBe('/opt/b/etcd');
   });
 
-  it('needs a path', () => {
+  it('requires a path', () => {
     expect(() => takeEtcdFlag(['--etcd'])).toThrow('--etcd needs the path of an etcd binary');
   });
 
-  it('names no version of a binary that is missing', () => {
+  it('reports no version for a missing binary', () => {
     takeEtcdFlag(['--etcd', '/nonexistent/etcd']);
     expect(etcdVersion()).toBe('none');
   });

@@ -26,12 +26,12 @@ function call(connection: GrpcConnection, method: string, request: Uint8Array): 
   });
 }
 
-describe('the gRPC client of the load generator', () => {
+describe('load generator gRPC client', () => {
   it('sends and receives messages larger than a frame and the flow-control window', async () => {
     const connection = await GrpcConnection.open(port);
     const value = Buffer.from(Array.from({ length: 300_000 }, (_, i) => i & 0xff));
     const keys = Array.from({ length: 8 }, (_, i) => `large-${i}`);
-    // All at once, so that they exceed the flow-control window of the connection.
+    // Send concurrently to exceed the connection's flow-control window.
     await Promise.all(keys.map((key) => call(connection, 'KV/Put', encode(m.PutRequest, { key, value }))));
     const all = encode(m.RangeRequest, { key: 'large-', range_end: 'large.' });
     const { kvs } = decode(m.RangeResponse, await call(connection, 'KV/Range', all));
@@ -40,7 +40,7 @@ describe('the gRPC client of the load generator', () => {
     for (const kv of kvs) expect(value.equals(kv!.value)).toBe(true);
   });
 
-  it('reports the gRPC status and its message', async () => {
+  it('reports the gRPC status and message', async () => {
     const connection = await GrpcConnection.open(port);
     const future = encode(m.RangeRequest, { key: 'a', revision: 1_000_000 });
     await expect(call(connection, 'KV/Range', future)).rejects.toThrow(
@@ -49,7 +49,7 @@ describe('the gRPC client of the load generator', () => {
     connection.close();
   });
 
-  it('creates many watches with its own ids on one stream', async () => {
+  it('creates many watches with client-assigned IDs on one stream', async () => {
     const connection = await GrpcConnection.open(port);
     const seen = new Map<number, number>();
     let created = 0;
@@ -75,8 +75,8 @@ describe('the gRPC client of the load generator', () => {
   });
 });
 
-describe('messages of a stream', () => {
-  it('are reassembled in order, however the bytes are split', () => {
+describe('stream messages', () => {
+  it('are reassembled in order regardless of how the bytes are split', () => {
     const messages = fc.array(fc.uint8Array({ maxLength: 40 }), { maxLength: 10 });
     fc.assert(
       fc.property(messages, fc.array(fc.integer({ min: 1, max: 20 }), { minLength: 1 }), (sent, cuts) => {
@@ -102,7 +102,7 @@ describe('messages of a stream', () => {
     );
   });
 
-  it('are scanned with the same result as the codec', () => {
+  it('yield the same fields from the scanner as from the codec', () => {
     const ids = fc.integer({ min: 0, max: 2 ** 31 });
     fc.assert(
       fc.property(ids, fc.boolean(), fc.boolean(), fc.nat(5), ids, (id, created, canceled, events, revision) => {

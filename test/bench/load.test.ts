@@ -10,7 +10,7 @@ afterEach(() => {
   server = undefined;
 });
 
-/** A gRPC server on Node's own HTTP/2. `onCall` answers with `reply`. */
+/** Starts a gRPC server on Node's built-in HTTP/2. `onCall` responds by calling `reply`. */
 async function serve(onCall: (stream: ServerHttp2Stream) => void): Promise<number> {
   const started = createServer();
   server = started;
@@ -30,8 +30,8 @@ function reply(stream: ServerHttp2Stream, status = 0, text = ''): void {
 
 const kind: CallKind = { path: '/a.B/C', request: () => Buffer.from('request') };
 
-describe('the load generator', () => {
-  it('counts every call of a closed loop, and has at most one call in progress per client', async () => {
+describe('load generator', () => {
+  it('counts every call in a closed loop and keeps at most one call in flight per client', async () => {
     let [calls, under, most] = [0, 0, 0];
     const port = await serve((stream) => {
       calls++;
@@ -48,11 +48,11 @@ describe('the load generator', () => {
     expect(most).toBeLessThanOrEqual(3);
   });
 
-  it('keeps sending in an open loop while no call is answered', async () => {
+  it('keeps sending in an open loop without waiting for responses', async () => {
     const held: ServerHttp2Stream[] = [];
     const port = await serve((stream) => {
       held.push(stream);
-      // A closed loop with one client would wait forever for the first answer.
+      // A closed loop with one client would wait forever for the first response.
       if (held.length === 20) for (const each of held) reply(each);
     });
     const load = await Load.open({ ports: [port], clients: 1, connections: 1, kinds: [kind] });
@@ -61,7 +61,7 @@ describe('the load generator', () => {
     expect(result.latencyMs.count).toBe(20);
   });
 
-  it('mixes kinds of calls by their weights', async () => {
+  it('mixes call types according to their weights', async () => {
     const paths = new Map<string, number>();
     const port = await serve((stream) => reply(stream));
     server!.on('stream', (_stream, headers) => {
@@ -76,7 +76,7 @@ describe('the load generator', () => {
     expect(paths.get('/a.B/D')!).toBeGreaterThan(paths.get('/a.B/C')!);
   });
 
-  it('ends normally at the expected failure, and with an error at any other', async () => {
+  it('stops cleanly on the expected failure and throws on any other', async () => {
     let calls = 0;
     const port = await serve((stream) => reply(stream, ++calls > 10 ? 8 : 0, 'no%20space'));
     const options = { ports: [port], clients: 2, connections: 1, kinds: [kind] as const, seconds: 60 };
@@ -93,7 +93,7 @@ describe('the load generator', () => {
     await expect(run).rejects.toThrow('answered 2 bytes, not 3 or more');
   });
 
-  it('ends with the error of the callback that decides whether to continue', async () => {
+  it('propagates an error from the continue callback', async () => {
     const port = await serve((stream) => reply(stream));
     const load = await Load.open({ ports: [port], clients: 1, connections: 1, kinds: [kind] });
     const run = load.run((made) => {
@@ -104,7 +104,7 @@ describe('the load generator', () => {
     load.close();
   });
 
-  it('fails if the server does not answer', async () => {
+  it('fails if the server does not respond', async () => {
     const port = await serve(() => {});
     const options = { ports: [port], clients: 1, connections: 1, kinds: [kind] as const, seconds: 60 };
     await expect(runLoad({ ...options, stallMs: 100 })).rejects.toThrow('nothing has been answered for 100 ms');

@@ -36,11 +36,11 @@ describe('outage benchmark results', () => {
     expect(cellsOf(result)).toEqual(['1,200', '0 (7 slow)']);
   });
 
-  it('marks a site that did not recover', () => {
+  it('marks a deployment that did not recover', () => {
     expect(cellsOf({ ...result, recovered: false })).toEqual(['1,200 (stuck)', '0 (7 slow) (stuck)']);
   });
 
-  it('shows no counts for an overloaded or broken site', () => {
+  it('shows no counts for an overloaded or broken deployment', () => {
     expect(cellsOf({ ...result, invalid: 'overloaded' })).toEqual(['invalid', 'invalid']);
     expect(cellsOf(new Error('nginx did not start'))).toEqual(['error', 'error']);
   });

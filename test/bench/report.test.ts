@@ -24,7 +24,7 @@ function row(measurements: readonly Measurement[], what: string): GoalRow {
 const put100 = { nodes: 1, clients: 100, valueBytes: 256 };
 
 describe('goals', () => {
-  it('are compared with the median ratio of all rounds', () => {
+  it('are evaluated against the median ratio across rounds', () => {
     const rates = (values: number[]): Figures[] => values.map((perSecond) => ({ perSecond }));
     const measurements = measured('put', put100, rates([100, 200, 1000]), rates([190, 400, 3000]));
     expect(row(measurements, 'put, 1 node, 100 clients')).toMatchObject({
@@ -35,7 +35,7 @@ describe('goals', () => {
     expect(row(slower, 'put, 1 node, 100 clients').verdict).toBe('missed');
   });
 
-  it('allow no longer p99.9, and a part of the processor time', () => {
+  it('require no worse p99.9 latency and a fraction of the CPU time', () => {
     const used = (p999Ms: number, cpuSecondsPer10k: number): Figures[] => [{ p999Ms, cpuSecondsPer10k }];
     const better = measured('put', put100, used(10, 4), used(10, 1));
     expect(row(better, 'p99.9 of put, 1 node, 100').verdict).toBe('met');
@@ -52,13 +52,13 @@ describe('goals', () => {
     expect(row(measurements, 'put, 1 node, 1 client').verdict).toBe('not measured');
   });
 
-  it('do not mix measurements of one member with those of three', () => {
+  it('do not mix single-member and three-member measurements', () => {
     const figures = [{ perSecond: 1 }];
     const measurements = measured('linearizable range', { nodes: 3, keys: 1, clients: 100 }, figures, figures);
     expect(row(measurements, 'linearizable range of one key, 100').verdict).toBe('not measured');
   });
 
-  it('use the largest store for memory', () => {
+  it('use the largest store for the memory goal', () => {
     const mib = (count: number): Figures[] => [{ residentBytes: count * 1024 ** 2 }];
     const measurements = [
       ...measured('stored keys', { keys: 10 }, mib(10), mib(50)),
@@ -79,7 +79,7 @@ describe('goals', () => {
   });
 });
 
-describe('the report of a run', () => {
+describe('benchmark report', () => {
   const rates = (perSecond: number): Figures[] => [{ perSecond, p50Ms: 1, p99Ms: 2, p999Ms: 3, generatorCpuPart: 0.5 }];
   const measurements = [
     ...measured('put', { ...put100, clients: 1 }, rates(10), rates(20)),
@@ -94,7 +94,7 @@ describe('the report of a run', () => {
     measurements,
   };
 
-  it('shows the goals, all measurements, the failures, and a chart for each measured growth', () => {
+  it('shows goals, measurements, failures and a chart for each scaling series', () => {
     const page = generated(results);
     expect(page).toContain('2026-01-02, 2 cores (P), 8 GiB of memory, Linux 6.1, Node 20.20.2, etcd 3.4.23; 2 minutes');
     expect(page).toMatch(/\| put, 1 node, 100 clients +\| +>= 2x \| 3.00 +\| met/);
@@ -104,7 +104,7 @@ describe('the report of a run', () => {
     expect(page).toContain('](plots/put-clients.svg)');
   });
 
-  it('has a short form with the ratios', () => {
+  it('has a brief form that shows the ratios', () => {
     expect(brief(results)).toMatch(/\| put, 1 node, 100 clients +\| +3\.0x \| +100 \/ 300 \|/);
   });
 
@@ -126,8 +126,8 @@ describe('the report of a run', () => {
     expect(svg).toContain('a &lt; b &amp; c');
     const circles = [...svg.matchAll(/<circle cx="([\d.]+)" cy="([\d.]+)"/g)].map(([, x, y]) => [Number(x), Number(y)]);
     expect(circles).toHaveLength(3);
-    // The x axis is logarithmic, so the distance from 1 to 10 equals that from 10 to 100. The y axis starts at zero and
-    // points upwards.
+    // The x axis is logarithmic, so the distance from 1 to 10 equals the distance from 10 to 100. The y axis starts at
+    // zero and points up.
     expect(circles[1]![0]! - circles[0]![0]!).toBeCloseTo(circles[2]![0]! - circles[1]![0]!, 0);
     expect(circles[0]![1]! - circles[1]![1]!).toBeCloseTo(circles[1]![1]! - circles[2]![1]!, 0);
     expect(circles[2]![1]!).toBeLessThan(circles[0]![1]!);
@@ -141,8 +141,8 @@ describe('the report of a run', () => {
   });
 });
 
-describe('latencies', () => {
-  it('have percentiles accurate to 1 %', () => {
+describe('latency histogram', () => {
+  it('computes percentiles to within 1%', () => {
     const histogram = new Histogram();
     for (let i = 1; i <= 1000; i++) histogram.record(i);
     for (const p of [0.5, 0.99, 0.999]) {

@@ -1,14 +1,12 @@
 import type { EtcdClient, WatchItem } from '../../client/kv/api.ts';
 import { GrpcStatus, otherError } from '../../core/errors.ts';
 
-/**
- * Simulates network problems between a real store and the mirror: watches can be held back, and range calls can fail.
- */
+/** Simulates network problems between a real store and the mirror by stalling watches and failing range calls. */
 export interface StallingClient extends EtcdClient {
-  /** Watches whose range starts with `start` deliver nothing until `release`. */
+  /** Stalls watches whose range begins with `start` until `release` is called. */
   hold(start: string): void;
   release(): void;
-  /** The next `count` range calls reject. */
+  /** Makes the next `count` range calls fail. */
   failRanges(count: number): void;
   readonly ranges: number;
 }

@@ -10,8 +10,8 @@ import { silentLogger } from '../../lib/host/log.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
 
 /**
- * Starts a store, and creates a confd folder with an `out` folder for the targets before each test. Stops the renderers
- * after each test.
+ * Starts a store for the suite. Before each test, creates a confd directory with an `out` subdirectory for targets.
+ * After each test, stops all renderers.
  */
 export class Workshop {
   client!: Client;
@@ -43,7 +43,7 @@ export class Workshop {
     });
   }
 
-  /** `127.0.0.1:port` of the store. */
+  /** The store's address, as `127.0.0.1:port`. */
   get endpoint(): string {
     return this.#store!.endpoint;
   }
@@ -72,7 +72,7 @@ export class Workshop {
     return writeFile(join(this.folder, 'templates', name), text);
   }
 
-  /** `OUT` in the text is replaced by the folder of the targets. */
+  /** Writes a resource file, replacing `OUT` in `text` with the target directory. */
   resource(name: string, text: string): Promise<void> {
     return writeFile(join(this.folder, 'conf.d', `${name}.toml`), text.replaceAll('OUT', join(this.folder, 'out')));
   }

@@ -11,10 +11,10 @@ import { AssertionError } from '../../core/util/assert.ts';
 import { type ByteString, EMPTY_BYTES, fromByteString, toByteString } from '../../core/util/bytes.ts';
 import { runs } from '../support/tier.ts';
 
-/** A place where a backend lives; `open` after a close finds what was committed. */
+/** Storage for a backend under test. Reopening it after a close returns the committed data. */
 export interface BackendPlace {
   open(): Backend;
-  /** Removes the place. The backend is closed by then. */
+  /** Deletes the storage. The backend must already be closed. */
   remove(): void;
 }
 
@@ -47,7 +47,7 @@ function rowsOf(
   return rows;
 }
 
-/** What every Backend must do, run on each implementation. */
+/** Conformance suite that every Backend implementation must pass. */
 export function backendConformance(name: string, makePlace: () => BackendPlace): void {
   describe(`${name}: the backend contract`, () => {
     let place: BackendPlace;
@@ -69,7 +69,7 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
       backend = place.open();
     }
 
-    it('lends the rows that it would give', async () => {
+    it('returns the same rows from borrowing and copying reads', async () => {
       const large = (i: number) => String.fromCharCode(i).repeat(i % 7 === 0 ? 70_000 : 1 + 300 * (i % 3));
       for (let i = 0; i < 50; i += 2) backend.put('key', `k${i + 100}`, bytes(large(i)));
       await commit(backend);
@@ -96,7 +96,7 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
         k106: undefined,
         k200: undefined,
       });
-      // What is given is nobody else's, before as after.
+      // Values returned by `get` and `scan` belong to the caller, so later borrowing reads must not change them.
       const given: Uint8Array[] = [];
       backend.scan('key', 'k100', 'k110', (_key, value) => given.push(value) > 0);
       const got = backend.get('key', 'k107')!;
@@ -108,7 +108,7 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
       );
     });
 
-    it('lends the rows of a view, small and large, whatever is committed later', async () => {
+    it('lets callers borrow small and large rows from a view, regardless of later commits', async () => {
       const rows = [0, 5, 70_000, 3, 1_200_000, 300_000, 9].map((length, i) => [`k${i}`, `${i}`.repeat(length)]);
       for (const [key, value] of rows) backend.put('key', key!, bytes(value!));
       await commit(backend);
@@ -125,7 +125,7 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
       view.close();
     });
 
-    it('gives out large values that later writes and commits do not change', async () => {
+    it('returns large values that are unaffected by later writes and commits', async () => {
       const given: Uint8Array[] = [];
       const value = (round: number) => `${round}`.repeat(100_000);
       for (let round = 0; round < 6; round += 2) {
@@ -155,7 +155,7 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
       expect(backend.get('meta', 'a')).toBeUndefined();
     });
 
-    it('keeps buckets apart', async () => {
+    it('isolates buckets from each other', async () => {
       for (const bucket of BUCKETS) backend.put(bucket, 'same', bytes(bucket));
       await commit(backend);
       for (const bucket of BUCKETS) {
@@ -163,7 +163,7 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
       }
     });
 
-    it('scans in unsigned byte order, from inclusive, to exclusive', async () => {
+    it('scans in unsigned byte order, with an inclusive start and an exclusive end', async () => {
       const keys = ['\0', '\0\0', 'a', 'a\0', 'aa', 'b', '\x7f', '\x80', '\xff', '\xff\xff'];
       for (const key of keys.toReversed()) backend.put('key', key, bytes(`v${key}`));
       const all = keys.map((key) => [key, `v${key}`]);
@@ -177,14 +177,14 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
       expect(rowsOf(backend, 'key', '\xff\xff\xff')).toEqual([]);
     });
 
-    it('stops a scan when asked to', async () => {
+    it('stops a scan when the callback returns false', async () => {
       for (const key of ['a', 'b', 'c']) backend.put('key', key, EMPTY_BYTES);
       await commit(backend);
       expect(rowsOf(backend, 'key', '', undefined, 2).map(([key]) => key)).toEqual(['a', 'b']);
       expect(rowsOf(backend, 'key').length).toBe(3);
     });
 
-    it('merges what is on the disk, on its way and new, the newest first', async () => {
+    it('merges committed, in-flight and pending writes, with the newest taking precedence', async () => {
       for (const key of ['a', 'b', 'c', 'd']) backend.put('key', key, bytes('disk'));
       await commit(backend);
       backend.put('key', 'b', bytes('on its way'));
@@ -207,7 +207,7 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
       expect(rowsOf(backend, 'key')).toEqual(expected);
     });
 
-    it('counts the writes a commit would take', async () => {
+    it('counts pending writes', async () => {
       expect(backend.pendingWrites).toBe(0);
       backend.put('meta', 'a', bytes('1'));
       backend.put('meta', 'a', bytes('2'));
@@ -220,7 +220,7 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
       expect(backend.pendingWrites).toBe(1);
     });
 
-    it('finishes commits in order, later than the call, empty ones too', async () => {
+    it('completes commits asynchronously and in order, including empty commits', async () => {
       const finished: number[] = [];
       const dones: Promise<void>[] = [];
       for (let i = 0; i < 5; i++) {
@@ -233,7 +233,7 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
       expect(backend.get('meta', 'n')).toEqual(bytes('4'));
     });
 
-    it('keeps what was committed over a restart and loses the rest', async () => {
+    it('keeps committed writes across a restart and discards the rest', async () => {
       backend.put('meta', 'committed', bytes('yes'));
       backend.put('key', 'deleted', bytes('yes'));
       await commit(backend);
@@ -246,7 +246,7 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
       expect(rowsOf(backend, 'key')).toEqual([]);
     });
 
-    it('finishes a commit under way before it closes', async () => {
+    it('completes an in-flight commit before closing', async () => {
       backend.put('meta', 'a', bytes('1'));
       const events: string[] = [];
       backend.commit(() => events.push('committed'));
@@ -261,7 +261,7 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
       expect(rowsOf(backend, 'meta')).toEqual([['a', '1']]);
     });
 
-    it('holds values of every size, and what it returned stays as it was', async () => {
+    it('stores values of any size and never mutates returned values', async () => {
       const sizes = [0, 1, 63, 64, 1000, 4096, 40_000, 300_000, 2 ** 21];
       const values = sizes.map((size) => new Uint8Array(size).map((_, i) => (i * 7 + size) & 0xff));
       for (const [i, value] of values.entries()) backend.put('key', `k${i}`, value);
@@ -281,7 +281,7 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
       }
     });
 
-    it('stays readable and exact while a large commit is under way', async () => {
+    it('serves correct reads during a large commit', async () => {
       const rows = 10_001;
       const key = (i: number) => String(i).padStart(8, '0');
       for (let i = 0; i < rows; i++) backend.put('key', key(i), bytes(`first ${i}`));
@@ -310,7 +310,7 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
       expect(rowsOf(backend, 'key').length).toBe(rows - Math.ceil(rows / 3));
     });
 
-    it('says how large it is', async () => {
+    it('reports its size', async () => {
       const empty = backend.size();
       for (let i = 0; i < 200; i++) backend.put('key', `k${i}`, new Uint8Array(1000));
       await commit(backend);
@@ -325,7 +325,7 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
       expect(after.total).toBeGreaterThanOrEqual(after.inUse);
     });
 
-    it('takes keys up to the limit and asserts on longer and on empty ones', async () => {
+    it('accepts keys up to the length limit and asserts on longer or empty keys', async () => {
       const longest = '\xfe'.repeat(BACKEND_KEY_BYTES_MAX);
       backend.put('authUsers', longest, bytes('v'));
       await commit(backend);
@@ -341,7 +341,7 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
       expect(() => backend.commit(() => {})).toThrow(AssertionError);
     });
 
-    it('gives views of what was committed, which nothing changes', async () => {
+    it('provides immutable views of committed data', async () => {
       const empty = backend.view();
       backend.put('key', 'a', bytes('1'));
       backend.put('key', 'b', bytes('1'));
@@ -388,7 +388,7 @@ export function backendConformance(name: string, makePlace: () => BackendPlace):
       expect(rowsOf(stillFirst, 'key')).toEqual(one);
     });
 
-    it('keeps a view as it is while large commits go on, and ends it with itself', async () => {
+    it('keeps a view stable during large commits and invalidates it when the backend closes', async () => {
       const rows = 6_000;
       const key = (i: number) => String(i).padStart(8, '0');
       for (let i = 0; i < rows; i++) backend.put('key', key(i), bytes(`first ${i}`));

@@ -11,15 +11,15 @@ interface Write {
   readonly value: string;
 }
 
-/** So short that it may expire while there is no leader. */
+/** Short enough that the lease may expire while there is no leader. */
 const SHORT_TTL_SECONDS = 3;
-/** Much longer than any cluster needs for a new leader, so that such a lease must survive. */
+/** Much longer than any leader election, so the lease must survive. */
 const LONG_TTL_SECONDS = 300;
-/** Writes that must be confirmed and seen between two faults. */
+/** Number of writes that must be acknowledged and observed between faults. */
 const WRITES_PER_STEP = 10;
-/** Between two writes, because each revision of the history is read in the end. */
+/** Delay between writes. It keeps the history short, because every revision is read back at the end. */
 const PAUSE_MS = 50;
-/** Short, so that a write without an answer does not hold up the others. */
+/** Short, so that a write that gets no response does not block later writes. */
 const WRITE_TIMEOUT_MS = 2_000;
 const PATIENT = { timeoutMs: 60_000, dialTimeoutMs: 60_000 };
 const LAST = 'last';
@@ -33,7 +33,10 @@ const faults: Record<string, (line: Pick<SlowLine, 'answerDelayMs' | 'cut' | 'ha
   'half-closed to the store': (line) => line.halfClose('server'),
 };
 
-/** A program with a bad line to each member: it writes a key, watches that key, and keeps leases. */
+/**
+ * A client application that reaches each member through a faulty proxy. It writes a key, watches that key, and keeps
+ * leases alive.
+ */
 class Program {
   readonly #fault: string;
   readonly #lines: SlowLines;
@@ -64,7 +67,7 @@ class Program {
       const lease = await this.#client.lease(ttlSeconds);
       this.leases.push(lease);
       await this.#observer.put(`lease/${lease.id}`, '', { lease }).catch((error: unknown) => {
-        // On a very slow machine, the short lease may be over already.
+        // On a very slow machine, the short lease may already have expired.
         if (!lease.lost.aborted) throw error;
       });
     }
@@ -78,7 +81,7 @@ class Program {
       }
     };
     this.#watching = watching();
-    // Two writers, so that a fault usually hits a write that is under way.
+    // Use two writers so that a fault usually hits an in-flight write.
     this.#writing = Promise.all([this.#write(), this.#write()]);
     for (const work of [this.#watching, this.#writing]) {
       work.catch((error: unknown) => this.problems.push(String(error)));
@@ -92,19 +95,19 @@ class Program {
         const revision = await this.#client.put(this.#key, value, { timeoutMs: WRITE_TIMEOUT_MS });
         this.confirmed.push({ revision, value });
       } catch (error) {
-        // It may have been applied or not.
+        // The write may or may not have been applied.
         if (!(error instanceof RosterError) || error.kind !== 'unreachable') throw error;
       }
       await delay(PAUSE_MS);
     }
   }
 
-  /** Harms the line to `member`, or all lines. */
+  /** Injects the fault into the connection to `member`, or into all connections. */
   disturb(member?: number): void {
     faults[this.#fault]!(member === undefined ? this.#lines : this.#lines.lines[member]!);
   }
 
-  /** Waits until more writes are confirmed, and more changes seen. */
+  /** Waits until more writes have been acknowledged and more changes observed. */
   async progress(): Promise<void> {
     const [confirmed, seen] = [this.confirmed.length, this.seen.length];
     const more = () => this.problems.length > 0 || Math.min(this.confirmed.length - confirmed, this.seen.length - seen);
@@ -112,7 +115,7 @@ class Program {
     expect(this.problems).toEqual([]);
   }
 
-  /** Ends the writes, and compares what the program was told with what the store has. */
+  /** Stops writing and compares what the client observed with the store's history. */
   async finish(): Promise<void> {
     this.#stop.abort();
     await this.#writing;
@@ -121,13 +124,13 @@ class Program {
     const history = await this.#history();
     expect(this.seen).toEqual(history);
     const revisions = new Map(history.map(({ revision, value }) => [value, revision]));
-    // No write was applied twice, and those that were confirmed are where the client said.
+    // No write was applied twice, and each acknowledged write has the revision that the client reported.
     expect(revisions.size).toBe(history.length);
     expect(this.confirmed.filter(({ revision, value }) => revisions.get(value) !== revision)).toEqual([]);
     await this.#checkLeases();
   }
 
-  /** Every write of the key up to the last one, read revision by revision. */
+  /** Reads every write to the key up to the last observed one, revision by revision. */
   async #history(): Promise<Write[]> {
     const writes: Write[] = [];
     let revision = this.seen.at(-1)!.revision;
@@ -140,7 +143,7 @@ class Program {
     }
   }
 
-  /** Whether the short lease is known as lost. */
+  /** Whether the client has detected the loss of the short lease. */
   get noticedLoss(): boolean {
     return this.leases[0]!.lost.aborted;
   }
@@ -148,7 +151,7 @@ class Program {
   async #checkLeases(): Promise<void> {
     for (const { id, lost, ttlSeconds } of this.leases) {
       const exists = (await this.#observer.get(`lease/${id}`)) !== undefined;
-      // In this order: a lease that the store has ended must be known as lost by now.
+      // Order matters: if the store has expired the lease, the client must already have marked it as lost.
       if (!exists) expect({ id, lost: lost.aborted }).toEqual({ id, lost: true });
       if (ttlSeconds === LONG_TTL_SECONDS)
         expect({ exists, lost: lost.aborted }).toEqual({ exists: true, lost: false });
@@ -161,7 +164,7 @@ class Program {
   }
 }
 
-/** What clients with a bad line to each member must still promise when members are killed. */
+/** Tests the guarantees that clients on faulty connections must uphold when members are killed. */
 export function brokenClusterSuite(running: () => Cluster): void {
   let cluster: Cluster;
   let observer: RosterClient<Client>;
@@ -183,7 +186,7 @@ export function brokenClusterSuite(running: () => Cluster): void {
     return leader === header!.member_id;
   };
 
-  /** The leader first. */
+  /** Returns the members with the leader first. */
   async function membersByRole(): Promise<[leader: Member, follower: Member, follower: Member]> {
     for (;;) {
       const roles = await Promise.all(cluster.members.map(isLeader));
@@ -194,7 +197,7 @@ export function brokenClusterSuite(running: () => Cluster): void {
     }
   }
 
-  /** Starts one program for each fault. They use the first of `members`. */
+  /** Starts one workload per fault. Each initially connects to the first of `members`. */
   async function startPrograms(members: readonly Member[]): Promise<void> {
     for (const fault of Object.keys(faults)) {
       const program = new Program(fault, await slowLines(members.map(({ endpoint }) => endpoint)), observer);
@@ -205,7 +208,10 @@ export function brokenClusterSuite(running: () => Cluster): void {
 
   const all = (step: (program: Program) => Promise<void>) => Promise.all(programs.map(step));
 
-  /** Kills `victims` while their lines fail, starts them again while all lines do, and checks every promise. */
+  /**
+   * Kills `victims` while their connections are failing, restarts them while all connections are failing, and checks
+   * every guarantee.
+   */
   async function lose(victims: readonly Member[], order: readonly Member[], meanwhile: () => Promise<unknown>) {
     await startPrograms(order);
     await all((program) => program.progress());
@@ -223,22 +229,22 @@ export function brokenClusterSuite(running: () => Cluster): void {
 
   const goOn = () => all((program) => program.progress());
 
-  it('no change, write or lease is lost unnoticed with the leader that the clients use', async () => {
+  it('no change, write or lease is silently lost when the leader that clients are connected to is killed', async () => {
     const [leader, ...followers] = await membersByRole();
     await lose([leader], [leader, ...followers], goOn);
   });
 
-  it('no change, write or lease is lost unnoticed with the leader while the clients use a follower', async () => {
+  it('no change, write or lease is silently lost when the leader is killed while clients use a follower', async () => {
     const [leader, ...followers] = await membersByRole();
     await lose([leader], [...followers, leader], goOn);
   });
 
-  it('no change, write or lease is lost unnoticed with the follower that the clients use', async () => {
+  it('no change, write or lease is silently lost when the follower that clients are connected to is killed', async () => {
     const [leader, used, other] = await membersByRole();
     await lose([used], [used, other, leader], goOn);
   });
 
-  it('no change, write or lease is lost unnoticed when the leader hands over', async () => {
+  it('no change, write or lease is silently lost during a leadership transfer', async () => {
     await startPrograms(await membersByRole());
     for (let round = 0; round < 3; round++) {
       await goOn();
@@ -250,17 +256,17 @@ export function brokenClusterSuite(running: () => Cluster): void {
         { targetID: header!.member_id },
         { endpoint: leader.endpoint },
       );
-      // On a busy machine, an election may come first.
+      // On a busy machine, an election may preempt the transfer.
       await handOver.catch(() => {});
     }
     await goOn();
     await all((program) => program.finish());
   });
 
-  it('no change, write or lease is lost unnoticed with the majority', async () => {
+  it('no change, write or lease is silently lost when the cluster loses quorum', async () => {
     const [leader, used, other] = await membersByRole();
     await lose([leader, used], [used, other, leader], async () => {
-      // If it was elected just now, it renews leases until it notices that it is alone.
+      // If the surviving member was just elected, it keeps renewing leases until it detects the loss of quorum.
       await expect.poll(() => isLeader(other)).toBe(false);
       await delay(SHORT_TTL_SECONDS * 1_000);
       expect(programs.map((program) => program.noticedLoss)).toEqual(programs.map(() => true));

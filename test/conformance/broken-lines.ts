@@ -5,12 +5,12 @@ import { type SlowLines, slowLines } from '../support/slow-line.ts';
 import { byTier, setting } from '../support/tier.ts';
 import { endpointsOf, type Store } from './client.ts';
 
-/** Rounds of writes with a fault in each; `ROSTER_LINE_ROUNDS` runs more of them. */
+/** Number of write rounds, each with one fault. Set `ROSTER_LINE_ROUNDS` to run more. */
 const ROUNDS = setting('ROSTER_LINE_ROUNDS', byTier({ ci: 6, soak: 100 }));
 const WRITES_PER_ROUND = 15;
 const TTL_SECONDS = 3;
 
-/** What clients must still promise when a proxy cuts, delays and half-closes their connections. */
+/** Tests the guarantees that clients must uphold when a proxy drops, delays or half-closes their connections. */
 export function brokenLinesSuite(startStore: () => Promise<Store>): void {
   let store: Store;
   const clients: RosterClient[] = [];
@@ -34,7 +34,7 @@ export function brokenLinesSuite(startStore: () => Promise<Store>): void {
   });
   afterAll(() => store?.stop());
 
-  it('no event of a watch is lost or repeated', async () => {
+  it('no watch event is lost or duplicated', async () => {
     const broken = await line();
     const faults: ((round: number) => void)[] = [
       () => broken.cut(),
@@ -44,7 +44,7 @@ export function brokenLinesSuite(startStore: () => Promise<Store>): void {
       },
       () => broken.halfClose('server'),
       () => {
-        // What was sent to the client before the cut is lost as well.
+        // Also drop the data sent to the client just before the connection is cut.
         broken.silent = true;
         setTimeout(() => {
           broken.cut();
@@ -72,7 +72,7 @@ export function brokenLinesSuite(startStore: () => Promise<Store>): void {
         await put(`line/${i % 4}`, `${round}:${i}`);
         if (i === round % WRITES_PER_ROUND) faults[round % faults.length]!(round);
       }
-      // Some faults hit while events arrive, others after the connection has been made again.
+      // Some faults hit while events are arriving, and others after the client has reconnected.
       if (round % 2 === 0) await expect.poll(() => seen.length).toBeGreaterThan(written.length - WRITES_PER_ROUND);
     }
     await put('line/end', '');
@@ -80,7 +80,7 @@ export function brokenLinesSuite(startStore: () => Promise<Store>): void {
     expect(seen).toEqual(written);
   });
 
-  it('no lease is lost without its holder noticing within its TTL', async () => {
+  it('a lease holder detects the loss of its lease within the TTL', async () => {
     const observer = open(endpointsOf(store));
     const faults: Record<string, (broken: SlowLines) => void> = {
       silent: (broken) => {
@@ -105,7 +105,7 @@ export function brokenLinesSuite(startStore: () => Promise<Store>): void {
         const changes = observer.watch(key);
         await changes.started;
         fault(broken);
-        // The holder cannot be told.
+        // The holder cannot be notified of this revocation.
         await observer.etcd.leaseRevoke(revoked.id);
         await delay(revoked.ttlSeconds * 1_000);
         const noticedRevocation = revoked.lost.aborted;
@@ -119,7 +119,7 @@ export function brokenLinesSuite(startStore: () => Promise<Store>): void {
     );
   });
 
-  it('a lease outlasts broken connections', async () => {
+  it('a lease survives broken connections', async () => {
     const broken = await line();
     const holder = open(broken.endpoints);
     const lease = await holder.lease(20);

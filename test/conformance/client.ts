@@ -9,11 +9,11 @@ import { defaults } from '../../core/wire/binary.ts';
 import { RangeRequest, type RequestOp } from '../../core/wire/messages.ts';
 import { freePort } from '../support/ports.ts';
 
-/** A store that speaks etcd v3 and can be killed and started again with its data: all its members together. */
+/** An etcd v3 store whose members can all be killed together and restarted with their data intact. */
 export interface Store {
-  /** That of the first member. */
+  /** The first member's endpoint. */
   readonly endpoint: string;
-  /** Those of all members, if there are several. */
+  /** The endpoints of all members, if there is more than one. */
   readonly endpoints?: readonly string[];
   kill(): Promise<void>;
   start(): Promise<void>;
@@ -36,14 +36,14 @@ async function failure(promise: Promise<unknown>): Promise<RosterError> {
   throw error;
 }
 
-/** The next item, which must be events. */
+/** Returns the next watch item, which must be a batch of events. */
 async function nextEvents(watch: AsyncIterator<WatchItem>): Promise<Events> {
   const { value, done } = await watch.next();
   if (done || value.kind !== 'events') throw new Error(`expected events, got ${JSON.stringify(value)}`);
   return value;
 }
 
-/** Resolves once the server has created the watch. */
+/** Starts a watch. The returned `created` promise resolves once the server has created it. */
 function watchOnceCreated(client: Client, ...[key, options]: Parameters<Client['watch']>) {
   let onCreated = (_revision: number) => {};
   const created = new Promise<number>((resolve) => {
@@ -57,7 +57,7 @@ const puts = (keys: readonly string[], value: Uint8Array = Buffer.from('v')): Re
     request_put: { key, value, lease: 0n, prev_kv: false, ignore_value: false, ignore_lease: false },
   }));
 
-/** What every store must give our client. One suite, run on every server we claim to work with. */
+/** Client conformance suite, run against every server that the client claims to support. */
 export function clientSuite(startStore: () => Promise<Store>): void {
   let store: Store;
   const clients: Client[] = [];
@@ -75,7 +75,7 @@ export function clientSuite(startStore: () => Promise<Store>): void {
   afterAll(() => store?.stop());
 
   describe('keys', () => {
-    it('puts, gets and deletes text and octets', async () => {
+    it('puts, gets and deletes strings and binary data', async () => {
       const client = connect();
       await client.put('kv/ключ', 'значение');
       await client.put(Uint8Array.of(0xff, 0x00, 0x80), Uint8Array.of(0, 1, 0xfe));
@@ -92,7 +92,7 @@ export function clientSuite(startStore: () => Promise<Store>): void {
       expect((await client.delete('kv/', { prefix: true })).deleted).toBe(2);
     });
 
-    it('lists a prefix of many pages at one revision, whatever is written meanwhile', async () => {
+    it('lists a multi-page prefix at one revision despite concurrent writes', async () => {
       const client = connect();
       const total = 2 * PAGE_PAIRS + 1;
       const keys = Array.from({ length: total }, (_, i) => `page/${String(i).padStart(5, '0')}`);
@@ -124,7 +124,7 @@ export function clientSuite(startStore: () => Promise<Store>): void {
       expect((await client.txn({ success: [read] })).responses[0]?.response_range?.count).toBe(1);
     });
 
-    it('carries the errors of the server by code', async () => {
+    it('exposes server errors by code', async () => {
       const client = connect();
       const { header } = await client.put('err/a', '1');
       expect(await failure(client.put('', 'x'))).toMatchObject({ code: 'EmptyKey', status: 3 });
@@ -139,7 +139,7 @@ export function clientSuite(startStore: () => Promise<Store>): void {
   });
 
   describe('calls', () => {
-    it('says which endpoint does not answer, and why', async () => {
+    it('reports which endpoint is unreachable and why', async () => {
       const dead = `127.0.0.1:${await freePort()}`;
       const error = await failure(connect({ endpoints: [dead], dialTimeoutMs: 300 }).put('a', 'b'));
       expect(error.status).toBe(GrpcStatus.UNAVAILABLE);
@@ -147,14 +147,14 @@ export function clientSuite(startStore: () => Promise<Store>): void {
       expect(error.message).toContain('ECONNREFUSED');
     });
 
-    it('goes on to the next endpoint, for reads and writes', async () => {
+    it('fails over to the next endpoint for reads and writes', async () => {
       const dead = `http://127.0.0.1:${await freePort()}`;
       const client = connect({ endpoints: [dead, `http://${store.endpoint}/`] });
       await client.put('over/a', '1');
       expect(textOf((await client.get('over/a'))?.value)).toBe('1');
     });
 
-    it('is cancelled by a signal, before and during', async () => {
+    it('can be canceled by a signal before or during the call', async () => {
       const client = connect();
       const before = client.get('a', { signal: AbortSignal.abort() });
       expect((await failure(before)).status).toBe(GrpcStatus.CANCELLED);
@@ -167,7 +167,7 @@ export function clientSuite(startStore: () => Promise<Store>): void {
       expect((await failure(connecting)).status).toBe(GrpcStatus.CANCELLED);
     });
 
-    it('answers about members and itself', async () => {
+    it('returns the member list, status and alarms', async () => {
       const client = connect();
       const { members } = await client.memberList();
       expect(members).toHaveLength(endpointsOf(store).length);
@@ -178,7 +178,7 @@ export function clientSuite(startStore: () => Promise<Store>): void {
       expect(await client.alarms()).toEqual([]);
     });
 
-    it('refuses everything once closed', async () => {
+    it('rejects all calls once closed', async () => {
       const client = connect();
       const watch = client.watch('closed/');
       const pending = watch.next();
@@ -193,7 +193,7 @@ export function clientSuite(startStore: () => Promise<Store>): void {
   });
 
   describe('watch', () => {
-    it('delivers whole revisions in order, several watches on one stream', async () => {
+    it('delivers whole revisions in order to multiple watches on one stream', async () => {
       const client = connect();
       const one = watchOnceCreated(client, 'w1/', { prefix: true, prev_kv: true });
       const two = watchOnceCreated(client, 'w1/b');
@@ -226,7 +226,7 @@ export function clientSuite(startStore: () => Promise<Store>): void {
       }
     });
 
-    it('filters, watches ranges, and puts fragments together', async () => {
+    it('supports filters and ranges, and reassembles fragments', async () => {
       const client = connect();
       const first = (await client.put('w3/a', Buffer.alloc(1_000_000, 1))).header!.revision;
       for (let i = 2; i <= 5; i++) await client.put('w3/a', Buffer.alloc(1_000_000, i));
@@ -249,7 +249,7 @@ export function clientSuite(startStore: () => Promise<Store>): void {
       expect((await nextEvents(watch)).revision).toBe(header!.revision);
     });
 
-    it('ends with the compaction that overtook it', async () => {
+    it('ends with a compacted item if its start revision has been compacted', async () => {
       const client = connect();
       const old = (await client.put('w4/a', '1')).header!.revision;
       const now = (await client.put('w4/a', '2')).header!.revision;
@@ -259,13 +259,13 @@ export function clientSuite(startStore: () => Promise<Store>): void {
       expect(items).toEqual([{ kind: 'compacted', compactRevision: now }]);
     });
 
-    it('rejects what the server refuses', async () => {
+    it('fails if the server rejects the request', async () => {
       const watch = connect().watch('z', { rangeEnd: 'a' });
       expect((await failure(watch.next())).message).toContain('watcher range is empty');
       expect((await watch.next()).done).toBe(true);
     });
 
-    it('ends by return and by signal, and others go on', async () => {
+    it('ends on return() or abort without affecting other watches', async () => {
       const client = connect();
       const controller = new AbortController();
       const returned = client.watch('w5/a');
@@ -287,7 +287,7 @@ export function clientSuite(startStore: () => Promise<Store>): void {
       expect(textOf((await nextEvents(again.watch)).events[0]!.kv!.value)).toBe('2');
     });
 
-    it('gives a consumer that fell far behind every revision once, and the others theirs at once', async () => {
+    it('delivers every revision exactly once to a slow consumer without delaying others', async () => {
       const client = connect({ timeoutMs: 30_000 });
       const slow = watchOnceCreated(client, 'w6/', { prefix: true });
       const quick = watchOnceCreated(client, 'w6/end');
@@ -308,8 +308,8 @@ export function clientSuite(startStore: () => Promise<Store>): void {
     });
   });
 
-  describe('a server that is killed and comes back', () => {
-    it('watches miss nothing and repeat nothing', async () => {
+  describe('after a server crash and restart', () => {
+    it('watches neither miss nor repeat events', async () => {
       const client = connect({ dialTimeoutMs: 20_000, timeoutMs: 20_000 });
       const { watch, created } = watchOnceCreated(client, 'r1/', { prefix: true });
       const start = await created;
@@ -317,7 +317,7 @@ export function clientSuite(startStore: () => Promise<Store>): void {
       let written = 0;
       for (let round = 0; round < 3; round++) {
         for (let i = 0; i < 20; i++) await client.put(`r1/${i}`, String(written++));
-        // Read a part only, so that queued items cross the break as well.
+        // Leave some items unread so that queued items also have to survive the restart.
         while (seen.length < written - 7) seen.push((await nextEvents(watch)).revision);
         await store.kill();
         await store.start();
@@ -327,25 +327,26 @@ export function clientSuite(startStore: () => Promise<Store>): void {
       expect(seen).toEqual(Array.from({ length: written }, (_, i) => start + 1 + i));
     });
 
-    it('a watch of "now" remembers when that was', async () => {
+    it('a watch without a start revision resumes from the revision at which it was created', async () => {
       const watcher = connect();
       const { watch, created } = watchOnceCreated(watcher, 'r2/a');
       await created;
       await store.kill();
       await store.start();
-      // Whichever comes first, this write or the watch's own reconnect, the write must be seen.
+      // The write must be observed whether it happens before or after the watch reconnects.
       const { header } = await connect({ dialTimeoutMs: 20_000, timeoutMs: 20_000 }).put('r2/a', 'early');
       expect((await nextEvents(watch)).revision).toBe(header!.revision);
     });
 
-    it('leases are kept through it', async () => {
+    it('leases stay alive', async () => {
       const client = connect({ dialTimeoutMs: 20_000, timeoutMs: 20_000 });
-      // Longer than a start may take, so that the lease can survive on the slowest machine.
+      // The TTL exceeds the maximum startup time, so the lease survives even on the slowest machine.
       const lease = await client.keepLease(20);
       await client.put('r3/a', '1', { lease: lease.id });
       await store.kill();
       await store.start();
-      // The time left rises only when the server takes a beat: at once on the new stream, and every third of the TTL.
+      // The remaining TTL increases only when the server receives a keepalive: immediately on the new stream, and then
+      // every third of the TTL.
       let renewals = 0;
       for (let before = Number.MAX_SAFE_INTEGER; renewals < 2; await delay(100)) {
         const { TTL } = await client.leaseTimeToLive(lease.id);
@@ -373,7 +374,7 @@ export function clientSuite(startStore: () => Promise<Store>): void {
     const leaseOf = async (client: Client, key: string): Promise<KeyValue['lease'] | undefined> =>
       (await client.get(key))?.lease;
 
-    it('outlive their TTL while they are kept, and take their keys along when revoked', async () => {
+    it('outlive their TTL while kept alive, and delete their keys when revoked', async () => {
       const client = connect();
       const lease = await client.keepLease(2);
       const other = await client.keepLease(3);
@@ -392,7 +393,7 @@ export function clientSuite(startStore: () => Promise<Store>): void {
       await other.revoke();
     });
 
-    it('run out when no longer kept', async () => {
+    it('expire when no longer kept alive', async () => {
       const client = connect();
       const { watch, created } = watchOnceCreated(client, 'l2/a');
       await created;
@@ -405,7 +406,7 @@ export function clientSuite(startStore: () => Promise<Store>): void {
       expect((await client.leaseTimeToLive(lease.id)).TTL).toBe(-1);
     });
 
-    it('are lost when somebody else revokes them', async () => {
+    it('are reported as lost when revoked externally', async () => {
       const client = connect();
       const lease = await client.keepLease(3);
       const lost = new Promise((resolve) => lease.lost.addEventListener('abort', resolve));
@@ -414,7 +415,7 @@ export function clientSuite(startStore: () => Promise<Store>): void {
       expect((await failure(client.leaseRevoke(lease.id))).code).toBe('LeaseNotFound');
     });
 
-    it('are granted, asked about and renewed by hand', async () => {
+    it('can be granted, inspected and renewed manually', async () => {
       const client = connect();
       const { ID, TTL } = await client.leaseGrant(600, { id: 4711n });
       expect({ id: ID, ttl: TTL }).toEqual({ id: 4711n, ttl: 600 });

@@ -2,18 +2,21 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { KeySource, OpenKeys } from '../../confd/keys/key-source.ts';
 import { silentLogger } from '../../lib/host/log.ts';
 
-/** A backend with content of the test's own. */
+/** A backend whose content is controlled by the test. */
 export interface KeyPlace {
   readonly open: OpenKeys;
-  /** Makes these the only keys. */
+  /** Replaces all keys with `pairs`. */
   fill(pairs: Readonly<Record<string, string | Uint8Array>>): Promise<void>;
-  /** Removes the place; its sources are closed by then. */
+  /** Tears down the backend. Its key sources must already be closed. */
   close(): Promise<void>;
 }
 
-/** What every KeySource must do, run on each backend. `fixed`: the content never changes while the renderer runs. */
+/**
+ * Conformance suite that every KeySource backend must pass. Set `isStatic` if the content cannot change while the
+ * renderer runs.
+ */
 export function keySourceConformance(name: string, makePlace: () => Promise<KeyPlace>, fixed = false): void {
-  describe(`${name}: the contract of key sources`, () => {
+  describe(`${name}: the key source contract`, () => {
     const soon = { timeout: 30_000 };
     const never = new AbortController().signal;
     let place: KeyPlace;
@@ -38,20 +41,20 @@ export function keySourceConformance(name: string, makePlace: () => Promise<KeyP
       Object.fromEntries([...source.tree.keysUnder('')].sort().map((key) => [key, source.tree.node(key)?.value]));
     const loaded = (scopes: readonly string[]) => source.snapshot(scopes, never, content);
 
-    it('holds the keys of its scopes, whole path segments only', async () => {
+    it('loads the keys in its scopes, matching whole path segments only', async () => {
       await place.fill({ '/app/a': '1', '/app/b/c': '2', '/apps/x': '3', '/other': '4' });
       open(['/app']);
       expect(await loaded(['/app'])).toEqual({ '/app/a': '1', '/app/b/c': '2' });
       expect(source.revisionOf(['/app'])).toBeGreaterThan(0);
     });
 
-    it('holds every key for the empty scope', async () => {
+    it('loads every key for the empty scope', async () => {
       await place.fill({ '/app/a': '1', '/other': '2' });
       open(['']);
       expect(await loaded([''])).toMatchObject({ '/app/a': '1', '/other': '2' });
     });
 
-    it('takes on and drops scopes', async () => {
+    it('adds and removes scopes', async () => {
       await place.fill({ '/a/1': 'x', '/b/1': 'y' });
       open(['/a']);
       expect(await loaded(['/a'])).toEqual({ '/a/1': 'x' });
@@ -61,7 +64,7 @@ export function keySourceConformance(name: string, makePlace: () => Promise<KeyP
       expect(await loaded(['/a', '/b'])).toEqual({ '/a/1': 'x', '/b/1': 'y' });
     });
 
-    it('reads when it is told to, without a watch', async () => {
+    it('reloads on refresh() when not watching', async () => {
       await place.fill({ '/app/a': '1' });
       open(['/app'], false);
       await source.refresh(never);
@@ -72,7 +75,7 @@ export function keySourceConformance(name: string, makePlace: () => Promise<KeyP
       expect(content()).toEqual({ '/app/b': '2' });
     });
 
-    it('gives up waiting when it is told to', async () => {
+    it('stops waiting when aborted', async () => {
       open([]);
       const stop = new AbortController();
       const waiting = source.snapshot(['/never/asked/for'], stop.signal, content);
@@ -83,7 +86,7 @@ export function keySourceConformance(name: string, makePlace: () => Promise<KeyP
       );
     });
 
-    it.skipIf(fixed)('follows changes and tells those that are real', async () => {
+    it.skipIf(fixed)('watches for changes and reports only actual changes', async () => {
       await place.fill({ '/app/a': '1', '/app/b': '1', '/app/c': '1' });
       open(['/app']);
       await loaded(['/app']);
@@ -95,7 +98,7 @@ export function keySourceConformance(name: string, makePlace: () => Promise<KeyP
       await expect.poll(() => source.revisionOf(['/app']), soon).toBeGreaterThan(before);
     });
 
-    it.skipIf(fixed)('keeps the bytes of a value', async () => {
+    it.skipIf(fixed)('preserves the bytes of a value', async () => {
       const bytes = Uint8Array.of(0xff, 0, 0x0a);
       await place.fill({ '/app/bytes': bytes, '/app/text': 'é😀\r\n' });
       open(['/app']);

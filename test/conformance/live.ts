@@ -14,7 +14,7 @@ const schema = z.object({
   db: z.object({ host: z.string(), user: z.string() }),
 });
 
-/** What follows the store: configurations and services. */
+/** Conformance suite for live-updating configurations and services. */
 export function liveSuite(startStore: () => Promise<Store>): void {
   let store: Store;
   let folder: string;
@@ -47,7 +47,7 @@ export function liveSuite(startStore: () => Promise<Store>): void {
       await write(client, { ...first, 'website/port': 'of a neighbour' });
     });
 
-    it('is one typed object of several layers, which changes as a whole', async () => {
+    it('merges multiple layers into one typed object that updates atomically', async () => {
       const client = open();
       const config = await client.config(prefixes, { schema });
       expect({ value: config.value, source: config.source, problem: config.problem }).toEqual({
@@ -75,7 +75,7 @@ export function liveSuite(startStore: () => Promise<Store>): void {
       ]);
     });
 
-    it('stays as it is while the keys are not valid, and names the wrong one', async () => {
+    it('keeps its last value while the keys are invalid, and names the invalid key', async () => {
       const client = open();
       const config = await client.config(prefixes, { schema });
       const problems: string[] = [];
@@ -98,7 +98,7 @@ export function liveSuite(startStore: () => Promise<Store>): void {
       await expect(client.config('a', { schema: {} as never })).rejects.toThrow('schema must be a Standard Schema');
     });
 
-    it('starts from its snapshot while the store is away, and goes on when that is back', async () => {
+    it('starts from its snapshot while the store is unreachable, and resumes once it is back', async () => {
       const snapshot = join(folder, 'config.json');
       const client = open();
       const before = await client.config(prefixes, { schema, snapshot });
@@ -152,7 +152,7 @@ export function liveSuite(startStore: () => Promise<Store>): void {
       return client.transaction({ do: pairs.map(({ key: name, value }) => key(name).put(value)) });
     };
 
-    it('has the instances of both layouts of the registrator, with weights and zones', async () => {
+    it('merges instances from both agent layouts, with weights and zones', async () => {
       const client = open();
       const heavy = registration('web', 'a', { ip: '10.0.0.2', attrs: { zone: 'x', weight: '3' } });
       const resting = registration('web', 'b', { attrs: { zone: 'x', weight: '0' } });
@@ -177,7 +177,7 @@ export function liveSuite(startStore: () => Promise<Store>): void {
       await expect.poll(() => web.value.map(({ id }) => id)).toEqual(['a', 'b']);
     });
 
-    it('keeps its instances for a while if over half of them disappear together', async () => {
+    it('temporarily holds its instances if more than half of them disappear at the same time', async () => {
       const client = open();
       const ids = ['a', 'b', 'c', 'd'];
       const snapshot = join(folder, 'api.json');
@@ -192,7 +192,7 @@ export function liveSuite(startStore: () => Promise<Store>): void {
       await expect.poll(state).toEqual([]);
     });
 
-    it('starts from its snapshot while the store is away', async () => {
+    it('starts from its snapshot while the store is unreachable', async () => {
       const snapshot = join(folder, 'db.json');
       await register(open(), 'address', registration('db', 'a'));
       await open().resolve('db', { snapshot });

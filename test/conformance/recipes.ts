@@ -23,7 +23,7 @@ import {
 } from '../../client/index.ts';
 import { type Store, textOf } from './client.ts';
 
-/** The recipes, on every server that the client works with. */
+/** Conformance suite for the recipes, run against every supported server. */
 export function recipesSuite(startStore: () => Promise<Store>): void {
   let store: Store;
   const clients: Client[] = [];
@@ -42,7 +42,7 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
   const countUnder = async (client: Client, prefix: string) => (await client.getPrefix(prefix)).kvs.length;
 
   describe('a lock', () => {
-    it('is held by one at a time, in the order of asking, with growing revisions', async () => {
+    it('is mutually exclusive and granted in request order, with increasing revisions', async () => {
       const revisions: number[] = [];
       let inside = 0;
       await Promise.all(
@@ -60,12 +60,12 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
       expect(await countUnder(connect(), 'lock/one/')).toBe(0);
     });
 
-    it('goes to the next when its holder is gone, and tells a holder whose lease is revoked', async () => {
+    it('passes to the next waiter when its holder dies, and notifies a holder whose lease is revoked', async () => {
       const client = connect();
       const dying = connect();
       const held = await acquireLock(dying, 'lock/dies', { ttlSeconds: 1 });
       const next = acquireLock(client, 'lock/dies');
-      // No keep-alive from here on: as if its process had been killed.
+      // Stop the keepalives, as if the process had been killed.
       dying.close();
       const after = await next;
       expect(after.revision).toBeGreaterThan(held.revision);
@@ -74,7 +74,7 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
       await lost;
     });
 
-    it('is not waited for by who tries, and leaves no place behind when the wait is given up', async () => {
+    it('does not block in tryLock, and leaves no key behind when a wait is aborted', async () => {
       const client = connect();
       const held = (await tryLock(client, 'lock/try'))!;
       expect(await tryLock(client, 'lock/try')).toBeUndefined();
@@ -87,7 +87,7 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
   });
 
   describe('a read-write lock', () => {
-    it('has many readers or one writer, in the order of asking', async () => {
+    it('admits multiple readers or one writer, in request order', async () => {
       const events: string[] = [];
       const readers = [await acquireReadLock(connect(), 'rw/a'), await acquireReadLock(connect(), 'rw/a')];
       const client = connect();
@@ -113,7 +113,7 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
   });
 
   describe('an election', () => {
-    it('has one leader at a time; observers see each, and what it proclaims', async () => {
+    it('has one leader at a time, and observers see every leader and proclaimed value', async () => {
       const watcher = connect();
       const ended = new AbortController();
       const seen: (string | undefined)[] = [];
@@ -129,7 +129,7 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
       await first.proclaim('one again');
       expect(textOf((await leaderOf(watcher, 'elect/a'))!.value)).toBe('one again');
       await expect.poll(() => seen.at(-1)).toBe('one again');
-      // Or nobody would lead for a moment.
+      // Wait for the second candidate, or there would briefly be no leader.
       await expect.poll(() => countUnder(watcher, 'elect/a/')).toBe(2);
       await first.resign();
       const led = await second;
@@ -145,7 +145,7 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
   });
 
   describe('a queue', () => {
-    it('gives each item to one consumer, those of one producer in order', async () => {
+    it('delivers each item to exactly one consumer and preserves per-producer order', async () => {
       const PRODUCERS = 4;
       const ITEMS = 25;
       const taken: KeyValue[][] = [];
@@ -170,7 +170,7 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
       const all = taken.flat().map(({ value }) => textOf(value));
       expect(all).toHaveLength(PRODUCERS * ITEMS);
       expect(new Set(all).size).toBe(PRODUCERS * ITEMS);
-      // Whoever takes several from one producer takes them in order.
+      // Each consumer receives a given producer's items in order.
       for (const own of taken) {
         for (let producer = 0; producer < PRODUCERS; producer++) {
           const numbers = own
@@ -183,7 +183,7 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
       expect(await queue.size()).toBe(0);
     });
 
-    it('waits for an item, and gives the wait up', async () => {
+    it('blocks until an item arrives or the wait is aborted', async () => {
       const queue = new Queue(connect(), 'queue/b');
       const waiting = queue.take();
       await queue.put('late');
@@ -193,7 +193,7 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
   });
 
   describe('a work queue', () => {
-    it('takes nothing more once it is closed, and tells the workers of open items', async () => {
+    it('rejects take() once closed, and notifies workers of in-progress items', async () => {
       const [closing, other] = [new WorkQueue(connect(), 'work/c'), new WorkQueue(connect(), 'work/c')];
       await closing.put('begun');
       const begun = await closing.take();
@@ -207,7 +207,7 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
       await other.close();
     });
 
-    it('gives the most urgent item first, and each to one worker until it is done', async () => {
+    it('delivers the highest-priority item first, and each item to one worker until it is done', async () => {
       const [one, two] = [new WorkQueue(connect(), 'work/a'), new WorkQueue(connect(), 'work/a')];
       await one.put('later');
       await one.put('last', { priority: 999 });
@@ -227,13 +227,13 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
       expect((await waiting).value).toBe('new');
       await expect(one.take({ signal: AbortSignal.timeout(200) })).rejects.toMatchObject({ name: 'TimeoutError' });
       await expect(one.put('x', { priority: 1_000 })).rejects.toThrow('priority must be an integer from 0 to 999');
-      // What a worker has not done goes to the others.
+      // A worker's unfinished items are redelivered to other workers.
       await two.close();
       expect((await one.take()).value).toBe('new');
       await one.close();
     });
 
-    it('gives an item to another worker when its own is gone', async () => {
+    it('redelivers an item to another worker when its worker dies', async () => {
       const dying = connect();
       const job = await (async () => {
         const queue = new WorkQueue(dying, 'work/b', { ttlSeconds: 1 });
@@ -248,7 +248,7 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
   });
 
   describe('a counter', () => {
-    it('counts every addition once', async () => {
+    it('applies every increment exactly once', async () => {
       const counters = Array.from({ length: 5 }, () => new Counter(connect(), 'count/a'));
       const values = await Promise.all(Array.from({ length: 25 }, (_, i) => counters[i % 5]!.add()));
       expect(values.sort((a, b) => a - b)).toEqual(Array.from({ length: 25 }, (_, i) => i + 1));
@@ -261,7 +261,7 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
   });
 
   describe('barriers', () => {
-    it('a gate lets nobody pass while it is shut', async () => {
+    it('a gate blocks all callers while it is shut', async () => {
       const gate = new Gate(connect(), 'gate/a');
       await gate.pass();
       await gate.shut();
@@ -278,7 +278,7 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
       await gate.pass();
     });
 
-    it('a meeting begins when all are there and ends when all have left', async () => {
+    it('a meeting starts when all participants have arrived and ends when all have left', async () => {
       const events: string[] = [];
       const one = async (name: string, workMs: number) => {
         const participant = await meet(connect(), 'meet/a', 3);
@@ -300,7 +300,7 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
   });
 
   describe('a topic', () => {
-    it('brings every message once, in order, and goes on where a subscriber has stopped', async () => {
+    it('delivers every message once and in order, and resumes where a subscriber left off', async () => {
       const client = connect();
       const first = await publish(client, 'topic/a', '0');
       for (let i = 1; i < 10; i++) await publish(client, 'topic/a', String(i));
@@ -323,7 +323,7 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
   });
 
   describe('atomically', () => {
-    it('moves what many move at once, and loses nothing', async () => {
+    it('applies concurrent transfers without losing updates', async () => {
       const accounts = ['stm/a', 'stm/b', 'stm/c'];
       const client = connect();
       for (const account of accounts) await client.put(account, '100');
@@ -344,7 +344,7 @@ export function recipesSuite(startStore: () => Promise<Store>): void {
       expect(kvs.reduce((sum, { version }) => sum + version, 0)).toBe(3 + 60);
     });
 
-    it('reads its own writes, and deletes', async () => {
+    it('reads its own writes and deletes', async () => {
       const client = connect();
       const seen = await atomically(client, async (memory) => {
         memory.put('stm2/x', '1');

@@ -7,19 +7,19 @@ import type { Source } from '../../registrator/sources/source.ts';
 import type { Registry, StoredKey } from '../../registrator/write/registries/registry.ts';
 import { eventually } from '../registrator/wait.ts';
 
-/** A running registry. Every call of `connect` stands for another agent. */
+/** A running registry. Each `connect` call represents a separate agent. */
 export interface RegistryPlace {
   connect(): Promise<{ readonly registry: Registry; close(): void }>;
-  /** Writes a key without a lease, as other programs do. */
+  /** Writes a key without a lease, as an external client would. */
   put(key: string, value: string): Promise<void>;
   close(): Promise<void>;
 }
 
 const NO_LIMITS = {};
 
-/** What every registry must do so that agents can register services in it. */
+/** Conformance suite that every registry must pass for agents to register services in it. */
 export function registryConformance(name: string, openPlace: () => Promise<RegistryPlace>): void {
-  describe(`${name}: the contract of registries`, { timeout: 60_000 }, () => {
+  describe(`${name}: the registry contract`, { timeout: 60_000 }, () => {
     let place: RegistryPlace;
     let registry: Registry;
     let prefix: string;
@@ -55,7 +55,7 @@ export function registryConformance(name: string, openPlace: () => Promise<Regis
       return Object.fromEntries(pairs.map(({ key, value }) => [key.slice(prefix.length), value]).sort());
     };
 
-    it('returns written keys with their lease, one by one and by prefix', async () => {
+    it('returns written keys with their lease, individually and by prefix', async () => {
       const { id } = await lease();
       expect(await put('/a/1', 'x', id)).toBe(true);
       expect(await put('/b-2/1', 'ü', id)).toBe(true);
@@ -71,7 +71,7 @@ export function registryConformance(name: string, openPlace: () => Promise<Regis
       expect(await registry.list(`${prefix}/b-2/`, NO_LIMITS)).toMatchObject([{ value: 'ü', lease: id }]);
     });
 
-    it('writes nothing if one of the keys has another holder than expected', async () => {
+    it('writes nothing if any key has an unexpected holder', async () => {
       const other = await connect();
       const [mine, theirs] = [await lease(), await lease(60, other)];
       await put('/a', 'theirs', theirs.id, 0n, other);
@@ -85,7 +85,7 @@ export function registryConformance(name: string, openPlace: () => Promise<Regis
       expect(await content()).toEqual({ '/a': 'mine' });
     });
 
-    it('deletes a key only from the expected lease, and sweeps only an unchanged key', async () => {
+    it('deletes a key only if it has the expected lease, and sweeps a key only if it is unchanged', async () => {
       const [one, two] = [await lease(), await lease()];
       await put('/a', '1', one.id);
       await place.put(`${prefix}/b`, '1');
@@ -108,7 +108,7 @@ export function registryConformance(name: string, openPlace: () => Promise<Regis
       expect(await content()).toEqual({});
     });
 
-    it('renews a lease beyond its TTL, and removes its keys when the agent has died', async () => {
+    it('keeps a lease alive beyond its TTL, and removes its keys when the agent dies', async () => {
       const connection = await place.connect();
       const kept = await connection.registry.keepLease(2, NO_LIMITS);
       await put('/a', 'x', kept.id, 0n, connection.registry);
@@ -122,7 +122,7 @@ export function registryConformance(name: string, openPlace: () => Promise<Regis
       await eventually('no lease', async () => (await registry.leaseRestMs(kept.id, NO_LIMITS)) === undefined);
     });
 
-    it('refuses keys on a lease that has ended', async () => {
+    it('rejects writes on a revoked lease', async () => {
       const ended = await lease();
       await put('/a', 'x', ended.id);
       await ended.revoke();
@@ -142,7 +142,7 @@ export function registryConformance(name: string, openPlace: () => Promise<Regis
         attrs: {},
         origin: 'test',
       });
-      /** Starts an agent whose services the test sets. */
+      /** Starts an agent whose services are controlled by the test. */
       async function agent(services: readonly Service[], ttlSeconds = 60, through?: Registry) {
         let set = (_services: readonly Service[]): void => {};
         const source: Source = {
@@ -164,7 +164,7 @@ export function registryConformance(name: string, openPlace: () => Promise<Regis
         return { running, set: (wanted: readonly Service[]) => set(wanted) };
       }
 
-      it('holds exactly the services of the agent, and none after it has stopped', async () => {
+      it("contains exactly the agent's services, and none after the agent stops", async () => {
         const many = Array.from({ length: 250 }, (_, at) => service(`h1:c${at}:80`, at + 1));
         const { running, set } = await agent(many);
         expect(Object.keys(await content())).toHaveLength(250);
@@ -175,7 +175,7 @@ export function registryConformance(name: string, openPlace: () => Promise<Regis
         expect(await content()).toEqual({});
       });
 
-      it('lets a restarted agent take over its keys and remove those that are no longer wanted', async () => {
+      it('lets a restarted agent take over its keys and remove obsolete ones', async () => {
         const connection = await place.connect();
         const killed = await agent([service('h1:a:80', 1), service('h1:old:80', 2)], 60, connection.registry);
         await killed.running.close({ kind: 'keep' });

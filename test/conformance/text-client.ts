@@ -12,14 +12,14 @@ import {
 import { freePort } from '../support/ports.ts';
 import { endpointsOf, type Store } from './client.ts';
 
-/** The parts of changes that tests compare. */
+/** Reduces a change to the fields that tests compare. */
 export const brief = (change: Change) => ({
   [change.type]: change.key,
   ...(change.type === 'put' && { value: change.value }),
   ...(change.gap && { gap: true }),
 });
 
-/** The client for applications, on every server that it works with. */
+/** Conformance suite for the application client, run against every supported server. */
 export function textClientSuite(startStore: () => Promise<Pick<Store, 'endpoint' | 'endpoints' | 'stop'>>): void {
   let store: Awaited<ReturnType<typeof startStore>>;
   const clients: RosterClient[] = [];
@@ -36,7 +36,7 @@ export function textClientSuite(startStore: () => Promise<Pick<Store, 'endpoint'
   });
   afterAll(() => store?.stop());
 
-  /** The next `count` changes. */
+  /** Returns the next `count` changes. */
   async function take(changes: AsyncIterator<Change>, count: number) {
     const taken: ReturnType<typeof brief>[] = [];
     while (taken.length < count) {
@@ -47,8 +47,8 @@ export function textClientSuite(startStore: () => Promise<Pick<Store, 'endpoint'
     return taken;
   }
 
-  describe('text', () => {
-    it('goes in and comes out, with bytes and revisions on request', async () => {
+  describe('string values', () => {
+    it('round-trip, with bytes and revisions available on request', async () => {
       const client = open();
       const revision = await client.put('t1/größe', '42 µm');
       await client.put('t1/raw', Uint8Array.of(0xff, 0));
@@ -79,7 +79,7 @@ export function textClientSuite(startStore: () => Promise<Pick<Store, 'endpoint'
       expect(await client.delete('t1/', { prefix: true })).toBe(1);
     });
 
-    it('is listed in pages at one revision', async () => {
+    it('are listed in pages at one revision', async () => {
       const client = open();
       for (let i = 0; i < 7; i++) await client.put(`t2/${i}`, String(i));
       const pages: string[][] = [];
@@ -94,7 +94,7 @@ export function textClientSuite(startStore: () => Promise<Pick<Store, 'endpoint'
       expect(keys).toHaveLength(8);
     });
 
-    it('changes in transactions with typed results', async () => {
+    it('are updated in transactions with typed results', async () => {
       const client = open();
       await client.put('t3/a', '1');
       await client.put('t3/old', '');
@@ -116,7 +116,7 @@ export function textClientSuite(startStore: () => Promise<Pick<Store, 'endpoint'
       expect(second).toEqual({ succeeded: false, revision: first.revision, results: ['2', undefined] });
     });
 
-    it('disappears with its lease', async () => {
+    it('are deleted with their lease', async () => {
       const client = open();
       const lease = await client.lease(30);
       await client.put('t4/a', '1', { lease });
@@ -127,7 +127,7 @@ export function textClientSuite(startStore: () => Promise<Pick<Store, 'endpoint'
   });
 
   describe('a namespace', () => {
-    it('shows only its own keys, to every call and recipe', async () => {
+    it('exposes only its own keys to every call and recipe', async () => {
       const client = open();
       const inner = client.namespace('n1/');
       await client.put('n2/a', 'outside');
@@ -153,7 +153,7 @@ export function textClientSuite(startStore: () => Promise<Pick<Store, 'endpoint'
   });
 
   describe('a watch', () => {
-    it('yields what exists, then each change, and ends with its signal', async () => {
+    it('yields existing keys, then each change, and ends when aborted', async () => {
       const client = open();
       await client.put('w1/a', '1');
       const stop = new AbortController();
@@ -167,7 +167,7 @@ export function textClientSuite(startStore: () => Promise<Pick<Store, 'endpoint'
       expect(seen).toEqual([{ put: 'w1/a', value: '1' }, { put: 'w1/b', value: '2' }, { delete: 'w1/a' }]);
     });
 
-    it('begins at a revision, and ends when the client is closed', async () => {
+    it('starts at a given revision and ends when the client is closed', async () => {
       const client = open();
       const revision = await client.put('w2/a', '1');
       await client.put('w2/a', '2');
@@ -181,12 +181,12 @@ export function textClientSuite(startStore: () => Promise<Pick<Store, 'endpoint'
       expect(await next).toEqual({ value: undefined, done: true });
     });
 
-    it('yields the differences, and says so, when the store has compacted what it missed', async () => {
+    it('yields the differences, flagged as a gap, if the missed events were compacted', async () => {
       const client = open({ dialTimeoutMs: 20_000 });
       for (const name of ['kept', 'changed', 'deleted']) await client.put(`w3/${name}`, '1');
       const changes = client.watch('w3/', { prefix: true });
       await changes.started;
-      // The watch is created at the first event that is asked for.
+      // The watch is not created until the first event is requested.
       await client.put('w3/changed', '2');
       await client.delete('w3/deleted');
       const last = await client.put('w3/new', '3');
@@ -210,7 +210,7 @@ export function textClientSuite(startStore: () => Promise<Pick<Store, 'endpoint'
       return error instanceof RosterError ? error.kind : error;
     };
 
-    it('tell cancelled, unreachable and refused apart', async () => {
+    it('distinguish canceled, unreachable and rejected calls', async () => {
       const client = open();
       const nobody = open({ endpoints: [`127.0.0.1:${await freePort()}`], dialTimeoutMs: 300 });
       expect({
@@ -220,7 +220,7 @@ export function textClientSuite(startStore: () => Promise<Pick<Store, 'endpoint'
       }).toEqual({ cancelled: 'cancelled', unreachable: 'unreachable', refused: 'refused' });
     });
 
-    it('name a wrong argument', async () => {
+    it('name the invalid argument', async () => {
       const client = open();
       const controller = new AbortController();
       const wrong = (value: unknown) => value as never;

@@ -6,11 +6,11 @@ import { clientSuite } from './client.ts';
 import { textClientSuite } from './text-client.ts';
 
 /**
- * Everything that a client must do on a single member, and what only a cluster can show, with a bad line to each member.
- * Without `isComplete`, only the latter.
+ * Runs the single-member client suites and the cluster-only tests, with a faulty connection to each member. If
+ * `isComplete` is false, runs only the cluster-only tests.
  */
 export function threeMembersSuite(startCluster: () => Promise<Cluster>, { isComplete = true } = {}): void {
-  // One cluster for all, because the suites use different keys.
+  // All suites share one cluster, because they use different keys.
   let cluster: Cluster;
   beforeAll(async () => {
     cluster = await startCluster();
@@ -18,7 +18,7 @@ export function threeMembersSuite(startCluster: () => Promise<Cluster>, { isComp
   afterAll(() => cluster?.stop());
   const store = async () => ({ ...storeOf(cluster), stop: async () => {} });
 
-  // The first two count revisions, so they come before those that leave keys with leases behind.
+  // The first two suites count revisions, so they must run before the suites that leave leased keys behind.
   if (isComplete) {
     clientSuite(async () => farAway(await store()));
     textClientSuite(async () => farAway(await store()));

@@ -1,4 +1,4 @@
-/** The requests that the console's page makes, with any change to them. */
+/** Simulates the requests that the console page makes, and lets tests override any part of them. */
 import type { Answer, Asked } from '../server/api/kv/http-requests.ts';
 import { send } from '../server/api/kv/http-requests.ts';
 
@@ -20,7 +20,7 @@ export class Browser {
     return this.#token;
   }
 
-  /** Loads the session, as the page does first. */
+  /** Loads the session, as the page does on startup. */
   async open(headers: Record<string, string> = {}): Promise<Answer> {
     const answer = await this.send('/console/api/session', { headers });
     this.#token = String(answer.json.token);
@@ -37,7 +37,7 @@ export class Browser {
     return this.send(`/console/api${path}`, { method: 'POST', body: JSON.stringify(body), headers });
   }
 
-  /** Keeps the cookie of the answer, as a browser does. */
+  /** Sends a request and stores the response cookie, as a browser does. */
   async send(path: string, asked: Asked = {}): Promise<Answer> {
     const answer = await send(this.#url, path, { ...asked, headers: { ...this.headers, ...asked.headers } });
     const [set] = answer.headers['set-cookie'] ?? [];

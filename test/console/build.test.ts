@@ -2,12 +2,12 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 
-/** The built console, as the package contains it. `npm test` builds it first. */
+/** The built console as shipped in the package. `npm test` builds it first. */
 
 const root = 'dist/console';
 const FIRST_LOAD_BYTES_MAX = 40_000;
 
-it('needs at most 40 KB, compressed, for the first screen', () => {
+it('loads at most 40 KB compressed for the first screen', () => {
   const html = readFileSync(join(root, 'index.html'), 'utf8');
   const linked = [...html.matchAll(/(?:src|href)="\.\/([^"]+)"/g)].map(([, path]) => path!);
   const overview = readdirSync(join(root, 'assets'))
@@ -15,7 +15,7 @@ it('needs at most 40 KB, compressed, for the first screen', () => {
     .map((name) => `assets/${name}`);
   expect(overview).toHaveLength(2);
   const scripts = [...linked, ...overview].filter((path) => path.endsWith('.js'));
-  // A static import of a module loads all that it imports in turn.
+  // Static imports are loaded transitively.
   const imported = new Set<string>();
   for (const script of scripts) follow(script, imported);
   const files = new Set(['index.html', ...linked, ...overview, ...imported]);
@@ -30,7 +30,7 @@ function follow(path: string, seen: Set<string>): void {
   for (const [, name] of text.matchAll(/(?:from|import)\s*["']\.\/([^"']+)["']/g)) follow(`assets/${name}`, seen);
 }
 
-it('has a compressed form of every file, and no address of another host', () => {
+it('includes a compressed copy of every file and references no external hosts', () => {
   const files = readdirSync(root, { recursive: true, encoding: 'utf8' }).filter((name) =>
     /\.(?:html|js|css|svg)$/.test(name),
   );
@@ -39,7 +39,7 @@ it('has a compressed form of every file, and no address of another host', () => 
     for (const end of ['.gz', '.br']) expect(readFileSync(join(root, file + end)).length).toBeGreaterThan(0);
     const text = readFileSync(join(root, file), 'utf8');
     const addresses = [...text.matchAll(/https?:\/\/[\w.-]+/g)].map(([address]) => address);
-    // Names of XML namespaces and an example in a field, which nothing loads.
+    // Allow XML namespace names and an example address in a form field, since neither is fetched.
     expect([file, addresses.filter((address) => !/:\/\/(?:www\.w3\.org|10\.0\.0\.4)$/.test(address))]).toEqual([
       file,
       [],

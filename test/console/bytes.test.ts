@@ -5,7 +5,7 @@ import { TestMember } from '../server/api/security/member.ts';
 import { findPeer } from '../support/peers.ts';
 import { openTab, startChromium } from './chromium.ts';
 
-/** The editor changes only the bytes that a person has typed, and the preview shows each of them. */
+/** The editor changes only the bytes that the user typed, and the preview shows every changed byte. */
 
 const path = findPeer('chromium');
 
@@ -41,7 +41,7 @@ describe.skipIf(path === undefined)('a value in the editor', () => {
     ['crlf', 'a=1\r\nb=2\r\n', 'a=1\r\nb=2\r\nX'],
     ['mixed', 'a=1\r\nb=2\nc\rd', 'a=1\r\nb=2\nc\rdX'],
     ['bom', '\xef\xbb\xbfa=1\r\n', '\xef\xbb\xbfa=1\r\nX'],
-  ])('keeps the other bytes: %s', async (key, before, after) => {
+  ])('preserves unedited bytes: %s', async (key, before, after) => {
     await open(key, before);
     await page.keyboard.press('Control+End');
     await page.keyboard.type('X');
@@ -49,7 +49,7 @@ describe.skipIf(path === undefined)('a value in the editor', () => {
     expect(await stored(key)).toBe(after);
   });
 
-  it('types before the line end, and joins lines as a whole', async () => {
+  it('inserts text before the line ending, and removes the whole CRLF when joining lines', async () => {
     await open('join', 'a\r\nb\r\nc\r\n');
     await page.keyboard.press('Control+Home');
     await page.keyboard.press('End');
@@ -64,7 +64,7 @@ describe.skipIf(path === undefined)('a value in the editor', () => {
     expect(await stored('join')).toBe('aX\r\nYbc\r\n');
   });
 
-  it('shows a line end that changes', async () => {
+  it('shows a changed line ending in the preview', async () => {
     await open('end', 'a\r\nb');
     await page.getByText('CRLF').first().waitFor();
     await page.keyboard.press('Control+End');

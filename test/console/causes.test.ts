@@ -11,13 +11,13 @@ import { findPeer } from '../support/peers.ts';
 import { rosterMain } from '../support/roster.ts';
 import { openTab, startChromium } from './chromium.ts';
 
-/** To whom and to what the console attributes changes, failures and recoveries, with authentication enabled. */
+/** Tests how the console attributes changes, failures and recoveries when authentication is enabled. */
 
 const path = findPeer('chromium');
 const AUTH = '/etcdserverpb.Auth/';
 const GEO_OVERRIDE = '/_roster/overrides/geo/geo-1';
 
-describe.skipIf(path === undefined)('causes in the console', () => {
+describe.skipIf(path === undefined)('change attribution in the console', () => {
   let member: TestMember;
   let browser: Browser;
   let page: Page;
@@ -100,7 +100,7 @@ check_cmd = "grep -q server {{src}}"\nreload_cmd = "true"\nconfirm_reload = "sta
     await rm(folder, { recursive: true, force: true });
   });
 
-  it('lists the changes of users, but not those of an agent that has logged in', async () => {
+  it('lists changes by users but not by an authenticated agent', async () => {
     await rendered('ok', /server/);
     await client.put('/lb/timeout', 'timeout 30');
     await activity('lb/timeout').getByText('Reloaded lb.conf on lb-1').waitFor();
@@ -108,7 +108,7 @@ check_cmd = "grep -q server {{src}}"\nreload_cmd = "true"\nconfirm_reload = "sta
     firstWrite = (await readReport())!.writtenAt!;
   });
 
-  it('blames the change that broke a file, and not an earlier one that rendered', async () => {
+  it('blames the change that broke a file, not an earlier change that rendered successfully', async () => {
     await client.put('/_roster/overrides/web/web-1', '{"state":"maintenance"}');
     await activity('web web-1').getByText('Failed to update lb.conf on lb-1').waitFor();
     await activity('lb/timeout').getByText('Reloaded lb.conf on lb-1').waitFor();
@@ -126,7 +126,7 @@ check_cmd = "grep -q server {{src}}"\nreload_cmd = "true"\nconfirm_reload = "sta
     expect(await activity('lb/retries').textContent()).not.toContain('lb.conf');
   });
 
-  it('shows the render of a key on its page, and no later one', async () => {
+  it("shows the render that a key triggered on the key's page, but not later renders", async () => {
     await open('keys/%2Flb%2Ftimeout');
     const trail = page.getByRole('region', { name: 'Latest change' });
     await trail.getByText('lb.conf updated').waitFor();

@@ -1,4 +1,4 @@
-/** Debian's Chromium, driven by Playwright. */
+/** Launches Debian's Chromium through Playwright. */
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core';
 
 export async function startChromium(executablePath: string): Promise<Browser> {
@@ -8,7 +8,7 @@ export async function startChromium(executablePath: string): Promise<Browser> {
 
 export interface Tab {
   readonly page: Page;
-  /** Messages of the browser and of the page that report something wrong. */
+  /** Console errors and warnings, uncaught page errors and unexpected dialogs. */
   readonly faults: string[];
 }
 

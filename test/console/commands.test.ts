@@ -5,9 +5,9 @@ import { Client, keyBytes } from '../../client/index.ts';
 import { requirePeers } from '../support/peers.ts';
 import { type RunningRoster, rosterctlMain, startRoster } from '../support/roster.ts';
 
-/** What "Copy as" copies does the same as the console. */
+/** Commands from "Copy as" must have the same effect as the console action. */
 
-/** Modules for a browser, whose types the tests do not have. */
+/** Browser modules are imported dynamically because their types are not available to the tests. */
 const load = (name: string) => import(`../../console/store/${name}.ts`);
 const KEYS = ['/app/port', "it's a key", '-flag', 'ключ\n', '\xff\0'];
 const VALUES = ['8080', '-1 "$HOME" \\', '', '@a\nb\n', 'x'];
@@ -39,14 +39,14 @@ async function program(code: string): Promise<void> {
 
 const bytes = (text: string) => Buffer.from(text, [...text].some((unit) => unit > '\xff') ? 'utf8' : 'latin1');
 
-it('keys are saved, read and deleted, whatever their names and values are', async (context) => {
+it('saves, reads and deletes keys with arbitrary names and values', async (context) => {
   requirePeers(context, 'curl');
   const { saveCommands, deleteCommands, readCommands } = await load('commands');
   for (const [i, name] of KEYS.entries()) {
     const [key, value] = [bytes(name).toString('latin1'), bytes(VALUES[i]!).toString('latin1')];
     const stored = async () => (await client.get(bytes(name)))?.value;
     for (const way of ['rosterctl', 'curl', 'TypeScript']) {
-      // The shell cannot pass on the byte 0 as an argument.
+      // The shell cannot pass a NUL byte in an argument.
       if (way === 'rosterctl' && key.includes('\0')) continue;
       const run = way === 'TypeScript' ? program : shell;
       await run(saveCommands(key, value, 0)[way]);
@@ -58,7 +58,7 @@ it('keys are saved, read and deleted, whatever their names and values are', asyn
   }
 });
 
-it('a change has its reason in the history', async (context) => {
+it('records the reason for a change in the history', async (context) => {
   requirePeers(context, 'curl');
   const { saveCommands } = await load('commands');
   for (const way of ['rosterctl', 'curl', 'TypeScript']) {
@@ -70,7 +70,7 @@ it('a change has its reason in the history', async (context) => {
   }
 });
 
-it('calls have the same effect as their request', async (context) => {
+it('generates commands with the same effect as the API request', async (context) => {
   requirePeers(context, 'curl');
   const { callCommands } = await load('call-commands');
   const transaction = {
@@ -94,7 +94,7 @@ it('calls have the same effect as their request', async (context) => {
     expect(Buffer.from((await client.get('a "b"'))!.value).toString()).toBe('one\ntwo');
     await run(callCommands(transaction)[way]);
     expect(await client.get('a "b"')).toBeUndefined();
-    // Each of them fails if the one before had no effect.
+    // Each call fails if the previous one had no effect.
     for (const call of calls) expect(String(await run(callCommands(call)[way]))).not.toContain('"code"');
     const { ID } = await client.leaseGrant(600);
     await run(callCommands({ path: 'lease/revoke', request: { ID: String(ID) } })[way]);

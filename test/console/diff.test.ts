@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { difference, merge } from '../../console/parts/diff.ts';
 
-it('merge() takes changes of many lines', () => {
+it('merge() handles very large changes', () => {
   const many = 'line\n'.repeat(200_000);
   expect(merge('a\nb\nc', `a\nb\n${many}c`, 'A\nb\nc') === `A\nb\n${many}c`).toBe(true);
 });
@@ -12,7 +12,7 @@ const texts = fc
   .chain((lines) => fc.constantFrom('', 'a', 'end').map((end) => lines.join('') + end));
 const linesOf = (text: string): string[] => text.match(/[^\n]*\n|[^\n]+$/g) ?? [];
 
-it('difference() numbers every line, whatever is left out', () => {
+it('difference() numbers lines correctly, even when unchanged lines are collapsed', () => {
   fc.assert(
     fc.property(texts, texts, (before, after) => {
       const { lines, added, removed } = difference(before, after)!;

@@ -7,8 +7,8 @@ const read = (text: string, format: Format) => {
   return found === undefined ? undefined : Object.fromEntries(found);
 };
 
-describe('the settings of a document', () => {
-  it('have the text that stands there', () => {
+describe("a document's settings", () => {
+  it('preserve the source text of each value', () => {
     const text = '{"id": 9007199254740993, "rate": 1.10, "paths": {"/refund": 5}, "tags": ["a", "b"], "none": {}}';
     expect(read(text, 'json')).toEqual({
       id: '9007199254740993',
@@ -19,7 +19,7 @@ describe('the settings of a document', () => {
     });
   });
 
-  it('are the same in YAML, TOML and properties', () => {
+  it('are parsed the same way from YAML, TOML and properties', () => {
     const yaml =
       '# limits\nport: 80\npaths:\n  /refund: 5\n  "a b": "x"\nhosts:\n  - name: a\n    port: &p 1\n  - b\nlast:\n';
     expect(read(yaml, 'yaml')).toEqual({
@@ -54,7 +54,7 @@ describe('the settings of a document', () => {
     ['no setting', 'properties'],
     ['a', 'text'],
     [`${'{"a":'.repeat(200)}1${'}'.repeat(200)}`, 'json'],
-  ] as const)('are unknown for %j in %s', (text, format) => {
+  ] as const)('are undefined for %j parsed as %s', (text, format) => {
     expect(read(text, format)).toBeUndefined();
   });
 });

@@ -18,7 +18,7 @@ const pairOf = (key: Uint8Array, value: Uint8Array) => ({
   version: 1,
 });
 
-it('files of the console equal those of rosterctl export, and are read back unchanged', () => {
+it('console exports match rosterctl exports and round-trip unchanged', () => {
   fc.assert(
     fc.property(fc.array(fc.tuple(bytes, bytes), { maxLength: 5 }), (entries) => {
       const pairs = entries.map(([key, value]) => pairOf(key, value));
@@ -33,7 +33,7 @@ it('files of the console equal those of rosterctl export, and are read back unch
   );
 });
 
-it('reads answers of /kv/ and plain objects, and says what is wrong with other files', () => {
+it('reads /kv/ responses and plain objects, and explains why other files are invalid', () => {
   expect(readFile('{"kvs":[{"key":"/w==","keyEncoding":"base64","value":"1"}]}')).toEqual([
     { key: '\xff', value: '1' },
   ]);

@@ -1,4 +1,7 @@
-/** A service whose port is a key of the store, with an agent that checks it, and nginx and HAProxy in front of it. */
+/**
+ * Test fixture: a service whose port is stored in a key, an agent that health-checks it, and nginx and HAProxy in front
+ * of it.
+ */
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { createServer, type Server } from 'node:http';
 import { join } from 'node:path';
@@ -6,14 +9,14 @@ import { Actor, startNginx, stopNginx } from '../e2e/discovery/stage.ts';
 import { freePort } from '../support/ports.ts';
 import { type RunningCluster, rosterMain } from '../support/roster.ts';
 
-/** The service listens where this key says. */
+/** The key that holds the service's listen port. */
 export const LISTEN = '/config/web/listen.json';
 const ASK_MS = 100;
 
 export interface FleetStage {
-  /** The port at which the agent checks the service. */
+  /** The port on which the agent checks the service. */
   readonly port: number;
-  /** What nginx answers. */
+  /** Sends a request to nginx and returns the response body. */
   ask(): Promise<string>;
   stop(): Promise<void>;
 }
@@ -59,7 +62,7 @@ check = { tcp = true, interval = "200ms", fall = 1, grace = "1ms" }
   };
 }
 
-/** HAProxy refuses a configuration without the backend, which is there only while the service has an instance. */
+/** The backend exists only while the service has an instance, and HAProxy rejects a configuration without it. */
 async function addHaproxy(folder: string, confDir: string, binary: string): Promise<void> {
   const config = join(folder, 'backends.cfg');
   const pid = join(folder, 'haproxy.pid');
@@ -90,7 +93,7 @@ reload_cmd = "${binary} -D -f ${config} -p ${pid} -sf $(cat ${pid} 2>/dev/null)"
   );
 }
 
-/** A web server that moves to another port when the key says so. */
+/** Starts a web server that moves to a new port whenever the listen key changes. */
 async function followKey(cluster: RunningCluster): Promise<{ stop(): void }> {
   let [server, port]: [Server | undefined, number] = [undefined, 0];
   const look = async () => {

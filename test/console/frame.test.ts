@@ -6,12 +6,12 @@ import { TestMember } from '../server/api/security/member.ts';
 import { findPeer } from '../support/peers.ts';
 import { openTab, startChromium } from './chromium.ts';
 
-/** What is around the screens: the bar, its menus, the login, and the focus. */
+/** Tests the console shell: the navigation bar, its menus, the login form and focus handling. */
 
 const path = findPeer('chromium');
 const AUTH = '/etcdserverpb.Auth/';
 
-describe.skipIf(path === undefined)('the frame of the console', () => {
+describe.skipIf(path === undefined)('the console shell', () => {
   let browser: Browser;
   let member: TestMember;
   beforeAll(async () => {
@@ -58,7 +58,7 @@ describe.skipIf(path === undefined)('the frame of the console', () => {
   }
   const focused = (page: Page) => page.evaluate('document.activeElement.textContent');
 
-  it('names the store and the user, and offers a reader only what the store allows', async () => {
+  it('shows the cluster and user names, and offers a read-only user only permitted actions', async () => {
     const page = await enter('mira', 'access');
     await page.getByRole('heading', { name: 'You need the root role to view users and roles.' }).waitFor();
     await page.getByRole('link', { name: 'prod-eu' }).waitFor();
@@ -73,7 +73,7 @@ describe.skipIf(path === undefined)('the frame of the console', () => {
     await page.context().close();
   });
 
-  it('tells a user who cannot read node records so, instead of reporting health', async () => {
+  it('shows a permission notice instead of health to a user who cannot read node records', async () => {
     const page = await enter('mira', 'overview');
     await page.getByRole('heading', { name: 'Health is unknown' }).waitFor();
     await page.getByText(/you do not have permission to read .*\/_roster\/nodes\//).waitFor();
@@ -82,7 +82,7 @@ describe.skipIf(path === undefined)('the frame of the console', () => {
     await page.context().close();
   });
 
-  it('closes a menu with Escape, which returns the focus, and with a click elsewhere', async () => {
+  it('closes a menu on Escape, restoring focus, and on an outside click', async () => {
     const page = await enter('root', 'watch');
     const item = page.getByRole('button', { name: 'Log out' });
     await button(page, 'root').click();
@@ -97,13 +97,13 @@ describe.skipIf(path === undefined)('the frame of the console', () => {
     await page.context().close();
   });
 
-  it('leads from the old address of the templates to the files', async () => {
+  it('redirects the old templates URL to Files', async () => {
     const page = await enter('root', 'templates');
     await expect.poll(() => page.locator('.nav [aria-current=page]').textContent()).toBe('Files');
     await page.context().close();
   });
 
-  it('keeps the focus near what has vanished', async () => {
+  it('keeps focus nearby when the focused element is removed', async () => {
     const page = await enter('root', 'access');
     await button(page, 'Edit leaver…').click();
     await button(page, 'Delete leaver…').click();
@@ -115,7 +115,7 @@ describe.skipIf(path === undefined)('the frame of the console', () => {
   });
 
   it.each(['watch', 'leases', 'access', 'tools'])(
-    '%s has no fault that axe finds, and neither has the login',
+    'has no axe violations on the %s screen or the login form',
     async (hash) => {
       const page = await enter('root', hash, findFaults);
       await page.locator('main h1').first().waitFor();
@@ -124,7 +124,7 @@ describe.skipIf(path === undefined)('the frame of the console', () => {
     },
   );
 
-  it('changes a password and takes a role away', async () => {
+  it('changes a password and revokes a role', async () => {
     const page = await enter('root', 'access');
     await button(page, 'Edit mira…').click();
     await page.getByLabel('New password').fill('new');

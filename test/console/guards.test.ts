@@ -4,7 +4,9 @@ import { send } from '../server/api/kv/http-requests.ts';
 import { TestMember } from '../server/api/security/member.ts';
 import { Browser } from './browser.ts';
 
-/** What protects the console's API from pages of other sites, and the store from visitors without a login. */
+/**
+ * Tests the guards that protect the console API from cross-site requests and the store from unauthenticated visitors.
+ */
 
 const put = { key: btoa('k'), value: btoa('v') };
 let member: TestMember;
@@ -17,8 +19,8 @@ beforeAll(async () => {
 });
 afterAll(() => member.stop());
 
-describe('requests of other sites', () => {
-  it('are refused without the token of the session, which only the own page can read', async () => {
+describe('cross-site requests', () => {
+  it('are rejected without the session token, which only the console page can read', async () => {
     expect((await browser.post('/v3/kv/put', put)).status).toBe(200);
     for (const token of ['', 'wrong', new Browser(member.url).token]) {
       const answer = await browser.post('/v3/kv/put', put, { 'x-roster-token': token });
@@ -29,17 +31,17 @@ describe('requests of other sites', () => {
     expect(withoutCookie.json.code).toBe('BadToken');
   });
 
-  it.each(['cross-site', 'same-site'])('are refused if the browser calls them %s', async (site) => {
+  it.each(['cross-site', 'same-site'])('are rejected if Sec-Fetch-Site is %s', async (site) => {
     const headers = { 'sec-fetch-site': site };
     for (const path of ['/session', '/login', '/v3/kv/put', '/kv/k']) {
       const answer = await browser.post(path, put, headers);
       expect([answer.status, answer.json.code]).toEqual([403, 'OtherSite']);
     }
-    // A link may lead to the page.
+    // Cross-site links to the page itself are allowed.
     expect((await browser.send('/console/', { headers })).status).toBe(200);
   });
 
-  it('get no permission to read an answer, also where --cors allows every page to use the API', async () => {
+  it('cannot read responses, even if --cors allows any origin to use the API', async () => {
     const headers = { origin: 'http://other.example' };
     expect((await send(member.url, '/kv/k', { headers })).headers['access-control-allow-origin']).toBe('*');
     for (const path of ['/console/', '/console/api/session', '/console/api/kv/k', '/console/api/cluster']) {
@@ -69,7 +71,7 @@ describe('requests of other sites', () => {
 });
 
 describe('the Host header', () => {
-  it('must be an address or a name of this member, against DNS rebinding', async () => {
+  it("must be an IP address or one of this member's names, to prevent DNS rebinding", async () => {
     const status = async (host: string) => (await browser.send('/console/api/session', { headers: { host } })).status;
     for (const host of ['127.0.0.1', 'localhost:2379', '[::1]:2379', '10.0.0.7', 'roster.localhost']) {
       expect([host, await status(host)]).toEqual([host, 200]);
@@ -79,7 +81,7 @@ describe('the Host header', () => {
     }
   });
 
-  it('can have the names of --host-whitelist', async () => {
+  it('may be a name listed in --host-whitelist', async () => {
     const named = await TestMember.start('--host-whitelist', 'console.example,127.0.0.1');
     const headers = { host: 'console.example' };
     expect((await send(named.url, '/console/', { headers })).status).toBe(200);
@@ -87,8 +89,8 @@ describe('the Host header', () => {
   });
 });
 
-describe('without users', () => {
-  it('only this machine changes anything; a proxy counts as another one', async () => {
+describe('with authentication disabled', () => {
+  it('allows writes only from the local host, and treats proxied requests as remote', async () => {
     const headers = { 'x-forwarded-for': '10.0.0.9' };
     expect((await browser.open()).json).toMatchObject({ readOnly: null, auth: false });
     expect((await browser.open(headers)).json).toMatchObject({ readOnly: 'remote' });
@@ -114,7 +116,7 @@ describe('without users', () => {
 });
 
 describe('--console', () => {
-  it('read-only refuses all changes', async () => {
+  it('read-only rejects all writes', async () => {
     const readOnly = await TestMember.start('--console', 'read-only');
     const page = new Browser(readOnly.url);
     expect((await page.open()).json).toMatchObject({ readOnly: 'flag' });
@@ -122,7 +124,7 @@ describe('--console', () => {
     await readOnly.stop();
   });
 
-  it('off leaves no trace', async () => {
+  it('off returns 404 for all console paths', async () => {
     const off = await TestMember.start('--console', 'off');
     const headers = { accept: 'text/html' };
     for (const path of ['/', '/console', '/console/', '/console/api/session']) {
@@ -132,14 +134,14 @@ describe('--console', () => {
   });
 });
 
-describe('the pages', () => {
-  it('are where / leads browsers; other clients get the answer of etcd', async () => {
+describe('console pages', () => {
+  it("are the redirect target of / for browsers, while other clients get etcd's response", async () => {
     const browsers = await send(member.url, '/', { headers: { accept: 'text/html,*/*' } });
     expect([browsers.status, browsers.headers.location]).toEqual([302, 'console/']);
     expect((await send(member.url, '/', { headers: { accept: '*/*' } })).status).toBe(404);
   });
 
-  it('allow no script, style or connection of another origin, and no frame around them', async () => {
+  it('block cross-origin scripts, styles and connections, and cannot be framed', async () => {
     const { headers, text } = await send(member.url, '/console/');
     const policy = headers['content-security-policy'];
     expect(policy).toContain("default-src 'none'; script-src 'self'; style-src 'self'");
@@ -148,7 +150,7 @@ describe('the pages', () => {
     expect(text).not.toMatch(/(?:src|href)="(?:https?:)?\/\//);
   });
 
-  it('are sent compressed, and only files of the build are found', async () => {
+  it('are served compressed, and only from the build output', async () => {
     const [, script] = /src="\.\/([^"]+)"/.exec((await send(member.url, '/console/')).text)!;
     const sent = async (encoding: string) =>
       (await send(member.url, `/console/${script}`, { headers: { 'accept-encoding': encoding } })).headers;

@@ -6,13 +6,13 @@ import { findPeer } from '../support/peers.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
 import { openTab, startChromium, type Tab } from './chromium.ts';
 
-/** The screen Keys, as people use it: a real store and a real browser. */
+/** End-to-end tests of the Keys screen, with a real store and a real browser. */
 
 const path = findPeer('chromium');
 const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 const key64 = (text: string) => Buffer.from(text).toString('base64');
 
-describe.skipIf(path === undefined)('the screen Keys', () => {
+describe.skipIf(path === undefined)('the Keys screen', () => {
   let store: RunningRoster;
   let browser: Browser;
   let tab: Tab;
@@ -51,7 +51,7 @@ describe.skipIf(path === undefined)('the screen Keys', () => {
     await store?.stop();
   });
 
-  it('asks before it saves damaged JSON, and does not take it for plain text afterwards', async () => {
+  it('asks for confirmation before saving invalid JSON, and still treats the value as JSON afterward', async () => {
     await put('/app/limits', '{"requests": 1}');
     await open('keys//app/limits');
     await typeAtEnd('{{');
@@ -63,7 +63,7 @@ describe.skipIf(path === undefined)('the screen Keys', () => {
     await page.getByText('Invalid:').waitFor();
   });
 
-  it('keeps unsaved text and its reason over a reload, and marks the key in the tree', async () => {
+  it('keeps an unsaved draft and its reason across a reload, and marks the key in the tree', async () => {
     await put('/app/text', 'first line');
     await open('keys//app/text');
     await typeAtEnd(' UNSAVED');
@@ -77,7 +77,7 @@ describe.skipIf(path === undefined)('the screen Keys', () => {
     await row.getByRole('img', { name: 'Unsaved' }).waitFor({ state: 'detached' });
   });
 
-  it('changes only the typed letter of a value with CRLF, and returns the focus after a save', async () => {
+  it('changes only the typed character in a CRLF value, and restores focus after saving', async () => {
     await put('/app/windows', 'a\r\nb\r\nc\rd\r\n');
     await open('keys//app/windows');
     await page.locator('.cm-line').nth(1).click();
@@ -95,7 +95,7 @@ describe.skipIf(path === undefined)('the screen Keys', () => {
     await button('Discard').click();
   });
 
-  it('reaches the last of 1,000 keys by scrolling, and finds one in the folder', async () => {
+  it('scrolls to the last of 1,000 keys, and searches within the directory', async () => {
     for (let i = 0; i < 1000; i += 100) {
       const names = Array.from({ length: 100 }, (_, j) => `/flat/k${String(i + j).padStart(4, '0')}`);
       await call('kv/txn', { success: names.map((key) => ({ request_put: { key: key64(key), value: key64('v') } })) });
@@ -130,13 +130,13 @@ describe.skipIf(path === undefined)('the screen Keys', () => {
     await tree.waitFor();
   });
 
-  it('shows who changed what and why, and takes the last change back', async () => {
+  it('shows who changed what and why, and undoes the last change', async () => {
     await put('/config/prod/app.json', '{\n  "port": 80,\n  "host": "a"\n}\n', 'ann@pc', 'First version');
     await put('/config/prod/app.json', '{\n  "port": 81,\n  "host": "a"\n}\n', 'bob@pc', 'Port 80 is taken');
     await open('keys//config/prod/app.json');
     const entries = past().getByRole('listitem');
     await expect.poll(() => entries.first().textContent()).toMatch(/^bob\d\d:\d\dPort 80 is taken.*port.*80.*81$/);
-    // The line of the host is still that of the first version.
+    // The host line is still attributed to the first version.
     await expect.poll(() => page.locator('.cm-notes').textContent()).toMatch(/bob, \d\d:\d\d.*ann, \d\d:\d\d/);
     await page.getByRole('region', { name: 'Latest change' }).getByText('Saved by bob').waitFor();
     await button('Undo…').click();
@@ -145,11 +145,12 @@ describe.skipIf(path === undefined)('the screen Keys', () => {
     expect(tab.faults).toEqual([]);
   });
 
-  it('compares with an earlier version and another folder by settings, and copies with the changes shown first', async () => {
+  it('compares settings with an earlier version and a sibling directory, and previews a copy before saving', async () => {
     await put('/config/prod/app.json', '{"port": 81, "host": "a"}');
     await put('/config/prod/app.json', '{"port": 80, "host": "a"}');
     await put('/config/staging/app.json', '{"port": 90, "host": "a", "debug": true}');
-    // The folders beside it are looked up when a key is opened, and an earlier test has left this one open.
+    // Sibling directories are looked up when a key is opened, and an earlier test left this key open, so close it
+    // first.
     await open('keys');
     await page.getByRole('heading', { name: '/config/prod/app.json' }).waitFor({ state: 'detached' });
     await open('keys//config/prod/app.json');
@@ -165,7 +166,7 @@ describe.skipIf(path === undefined)('the screen Keys', () => {
     await past().getByText('Copied from prod').waitFor();
   });
 
-  it('shows all keys as of a time that is in the address, and deleted keys of people', async () => {
+  it('shows keys as of the time in the URL, and lists keys deleted by users', async () => {
     await put('/old/gone', 'x');
     const then = new Date().toISOString();
     await fetch(keyUrl('/old/gone'), { method: 'DELETE', headers: { 'x-roster-author': 'cleo@pc' } });
@@ -184,7 +185,7 @@ describe.skipIf(path === undefined)('the screen Keys', () => {
     await expect.poll(() => get('/old/gone')).toBe('x');
   });
 
-  it('copies and renames a folder, and deletes chosen keys, by keyboard too', async () => {
+  it('copies and renames a directory, and deletes keys selected by mouse and keyboard', async () => {
     for (const name of ['port', 'db/host', 'db/name']) await put(`/moved/old/${name}`, name);
     await put('/moved/new/port', 'there already');
     await open('keys//moved/old/port');
@@ -225,7 +226,7 @@ describe.skipIf(path === undefined)('the screen Keys', () => {
   it.each([
     ['on a screen that has no search', '/8080'],
     ['on the screen Keys, which is just being opened', '3/8080'],
-  ])('keeps what is typed right after / %s', async (_where, typed) => {
+  ])('keeps text typed right after pressing / %s', async (_where, typed) => {
     const { page: fresh } = await openTab(browser, url('leases'));
     let arrive = () => {};
     const arrived = new Promise<void>((resolve) => {
@@ -246,7 +247,7 @@ describe.skipIf(path === undefined)('the screen Keys', () => {
     await fresh.context().close();
   });
 
-  it('opens a found key on a phone with the focus on its title', async () => {
+  it('opens a search result on a phone and focuses its title', async () => {
     const phone = await openTab(browser, url('keys'), { viewport: { width: 390, height: 844 } });
     await phone.page.getByRole('button', { name: 'Skip', exact: true }).click();
     await phone.page.getByLabel('Search keys and values').fill('windows app');
@@ -257,7 +258,7 @@ describe.skipIf(path === undefined)('the screen Keys', () => {
   });
 
   it.each(['keys//config/prod/app.json', 'keys//app/windows?rev=1', 'keys?list=deleted', 'keys//flat/k0000'])(
-    '%s has no fault of accessibility, on a phone either',
+    '%s has no accessibility violations at phone or desktop width',
     async (hash) => {
       await open(hash);
       for (const width of [390, 1440]) {
@@ -275,8 +276,8 @@ describe.skipIf(path === undefined)('the screen Keys', () => {
     },
   );
 
-  /** The last one: afterwards the store wants a login. */
-  it('begins the tree at the only prefix that a user may read, and keeps nothing of the last user', async () => {
+  /** Must run last, because it enables authentication. */
+  it("roots the tree at the only prefix that a user can read, and clears the previous user's data", async () => {
     await put('/team/port', '8080');
     await call('auth/role/add', { name: 'reader' });
     const perm = { permType: 'READ', key: key64('/team/'), range_end: key64('/team0') };
@@ -291,7 +292,7 @@ describe.skipIf(path === undefined)('the screen Keys', () => {
     await open('keys//old/gone');
     await typeAtEnd('SECRET');
     await call('auth/enable', {});
-    // The page begins anew by itself. A reload from here would meet that one.
+    // The page reloads itself, so an explicit reload here would race with it.
     await page.getByRole('textbox', { name: 'Username', exact: true }).fill('mira');
     const kept = () => page.evaluate(() => JSON.stringify((globalThis as unknown as Dom).sessionStorage));
     expect(await kept()).not.toContain('SECRET');
@@ -307,7 +308,7 @@ describe.skipIf(path === undefined)('the screen Keys', () => {
   });
 });
 
-/** What is read in the page; the tests themselves have no DOM. */
+/** The browser globals used in `page.evaluate`. The tests are compiled without DOM types. */
 interface Dom {
   readonly sessionStorage: object;
   readonly document: { readonly documentElement: { readonly scrollWidth: number } };

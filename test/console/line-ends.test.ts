@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { lineEndOf, lineEnds } from '../../console/parts/line-ends.ts';
 
-/** A text in the editor, as a person changes it. */
+/** Simulates a user editing text in the editor. */
 class Editing {
   state: EditorState;
 
@@ -40,7 +40,7 @@ const texts = fc
   .map((all) => all.join(''));
 
 describe('the editor', () => {
-  it('keeps every byte of any text, and changes only what is typed', () => {
+  it('preserves every byte of any text and changes only what is typed', () => {
     fc.assert(
       fc.property(texts, fc.nat(), (text, place) => {
         const editing = new Editing(text, place % (text.length + 1));
@@ -52,7 +52,7 @@ describe('the editor', () => {
     );
   });
 
-  it('never puts the cursor between the two characters of a line end', () => {
+  it('never places the cursor between CR and LF', () => {
     expect(new Editing('a\r\nb', 2).at).toBe(1);
     expect(new Editing('a\r\nb', 2).type('X').text).toBe('aX\r\nb');
     expect(new Editing('a\r', 2).type('X').text).toBe('a\rX');
@@ -65,20 +65,20 @@ describe('the editor', () => {
     ['a\nb\n', 1, 'a\n\nb\n'],
     ['a\r\nb\nc', 4, 'a\r\nb\n\nc'],
     ['a', 1, 'a\n'],
-  ])('ends a new line in %j at %i as its neighbours end', (text, at, expected) => {
+  ])('matches the surrounding line endings when inserting a line in %j at %i', (text, at, expected) => {
     const editing = new Editing(text, at).run(insertNewlineAndIndent);
     expect(editing.text).toBe(expected);
     expect(editing.text.slice(editing.at - 1, editing.at)).toBe('\n');
     expect(editing.run(undo).text).toBe(text);
   });
 
-  it('gives pasted lines the line ends of their new place', () => {
+  it('converts pasted text to the surrounding line endings', () => {
     expect(new Editing('a\nb', 1).type('1\r\n2\r\n', 'input.paste').text).toBe('a1\n2\n\nb');
     expect(new Editing('a\r\nb', 1).type('1\n2\r\n3', 'input.paste').text).toBe('a1\r\n2\r\n3\r\nb');
   });
 });
 
-it('tells what the lines of a text end with', () => {
+it('detects the line ending style of a string', () => {
   expect(['a', 'a\n', 'a\r\nb\r\n', 'a\r\nb\n', 'a\rb'].map(lineEndOf)).toEqual([
     undefined,
     'lf',

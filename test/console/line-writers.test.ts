@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { lineWriters } from '../../console/parts/line-writers.ts';
 
-it('tells which version has written each line', () => {
+it('attributes each line to the version that wrote it', () => {
   const versions = [
     '{\n a: 3\n b: 1\n c: 7\n}',
     '{\n a: 2\n b: 1\n c: 7\n}',
@@ -10,7 +10,7 @@ it('tells which version has written each line', () => {
   ];
   expect(lineWriters(versions, true)).toEqual([3, 0, 3, 1, 3]);
   expect(lineWriters(versions, false)).toEqual([undefined, 0, undefined, 1, undefined]);
-  // A line that was away for a while was written again.
+  // A line that was removed and later restored is attributed to the version that restored it.
   expect(lineWriters(['a\nb', 'a', 'a\nb'], true)).toEqual([2, 0]);
   expect(lineWriters(['x'], true)).toEqual([0]);
   expect(lineWriters([], true)).toEqual([undefined]);

@@ -12,7 +12,7 @@ beforeAll(async () => {
 });
 afterAll(() => member.stop());
 
-/** Opens watches of all keys on one WebSocket, and returns the responses as they arrive. */
+/** Opens watches on all keys over one WebSocket and collects the responses as they arrive. */
 async function watchAll(...requests: readonly { watch_id: string; newest?: number; people?: boolean }[]) {
   const { cookie } = browser.headers;
   const socket = new WebSocket(`${member.url}/console/api/live`, { headers: { cookie: cookie! } });
@@ -28,7 +28,7 @@ async function watchAll(...requests: readonly { watch_id: string; newest?: numbe
   return { socket, of: (id: string) => responses.filter((one) => one.watch_id === id && !one.created) };
 }
 
-it('sends only the latest changes to a watch that asks for it, and tells how many it left out', async () => {
+it('sends only the newest changes if the watch requests it, and reports how many were skipped', async () => {
   const { socket, of } = await watchAll({ watch_id: '1', newest: 2 }, { watch_id: '2' });
   const names = ['a', 'b', 'c', 'd', 'e'];
   const success = names.map((name) => ({ request_put: { key: btoa(name), value: btoa(name) } }));
@@ -45,7 +45,7 @@ it('sends only the latest changes to a watch that asks for it, and tells how man
   socket.close();
 });
 
-it('counts all changes of a flood that it leaves out', async () => {
+it('counts every skipped change during a flood of writes', async () => {
   const { socket, of } = await watchAll({ watch_id: '1', newest: 3 });
   const count = 200;
   await Promise.all(
@@ -58,7 +58,7 @@ it('counts all changes of a flood that it leaves out', async () => {
   socket.close();
 });
 
-it('sends what people have changed even if programs write far more', async () => {
+it('sends changes by users even if automated writes far outnumber them', async () => {
   const { socket, of } = await watchAll({ watch_id: '1', newest: 5, people: true });
   const put = (name: string, author: string) =>
     browser.post('/v3/kv/put', { key: btoa(name), value: '' }, { 'x-roster-author': author });
@@ -79,7 +79,7 @@ it('sends what people have changed even if programs write far more', async () =>
   socket.close();
 });
 
-it('holds no more than some hundred kilobytes of changes for a page, whatever it asks for', async () => {
+it('buffers at most a few hundred kilobytes of changes per page, regardless of the requested count', async () => {
   const { socket, of } = await watchAll({ watch_id: '1', newest: 1_000_000_000 });
   const value = Buffer.alloc(100_000, 'v').toString('base64');
   const success = ['a', 'b', 'c', 'd', 'e'].map((name) => ({ request_put: { key: btoa(name), value } }));

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { TestMember } from '../server/api/security/member.ts';
 import { Browser } from './browser.ts';
 
-/** The console while the store has users: `root`, and `reader`, who may read keys below `r/`. */
+/** Tests the console with authentication enabled and two users: `root`, and `reader`, who can read keys under `r/`. */
 
 const AUTH = '/etcdserverpb.Auth/';
 let member: TestMember;
@@ -29,8 +29,8 @@ async function opened(): Promise<Browser> {
 const AUTH_FAILED = 'etcdserver: authentication failed, invalid user ID or password';
 const range = (key: string) => ({ key: btoa(key) });
 
-describe('the login', () => {
-  it('opens what the store allows the user, and nothing else', async () => {
+describe('a console login', () => {
+  it("grants exactly the user's permissions", async () => {
     const browser = await opened();
     expect((await browser.open()).json).toMatchObject({ root: false, reads: [], writes: [] });
     expect((await browser.post('/v3/kv/range', range('r/a'))).status).toBe(400);
@@ -49,7 +49,7 @@ describe('the login', () => {
     }
   });
 
-  it('also changes keys from other machines, if the store allows it', async () => {
+  it('allows writes from remote hosts if the user has permission', async () => {
     const browser = await opened();
     await browser.login('root', 'root:pass');
     expect((await browser.open()).json).toMatchObject({ root: true, reads: [['', null]], writes: [['', null]] });
@@ -58,7 +58,7 @@ describe('the login', () => {
     expect((await browser.post('/v3/kv/put', { ...range('r/a'), value: btoa('2') }, headers)).status).toBe(200);
   });
 
-  it('is kept in a cookie that scripts and other sites cannot use, and its password nowhere', async () => {
+  it('is stored in an HttpOnly, SameSite cookie that does not contain the password', async () => {
     const browser = await opened();
     const answer = await browser.post(
       '/login',
@@ -71,7 +71,7 @@ describe('the login', () => {
     expect(answer.text).not.toContain('~');
   });
 
-  it('is refused with a wrong password, an invalid body, or from another site', async () => {
+  it('is rejected for a wrong password, an invalid body or a cross-site request', async () => {
     const browser = await opened();
     expect((await browser.login('root', 'wrong')).json).toMatchObject({
       message: AUTH_FAILED,
@@ -84,7 +84,7 @@ describe('the login', () => {
     expect((await browser.post('/login', login, { 'x-roster-token': 'guessed' })).json.code).toBe('BadToken');
   });
 
-  it('is asked for in the form that /openapi.json describes', async () => {
+  it('is requested with the 401 response format documented in /openapi.json', async () => {
     const browser = await opened();
     const refused = [
       ['/cluster', {}, 'UserEmpty', 'etcdserver: user name is empty'],
@@ -94,13 +94,13 @@ describe('the login', () => {
     for (const [path, body, code, error] of refused) {
       const answer = await (body === undefined ? browser.send(`/console/api${path}`) : browser.post(path, body));
       expect([path, answer.status, answer.json.code, answer.json.error]).toEqual([path, 401, code, error]);
-      // Otherwise the browser would ask for a password by itself.
+      // With this header, the browser would show its own password prompt.
       expect(answer.headers).not.toHaveProperty('www-authenticate');
       expect(answer.headers['cache-control']).toBe('no-store');
     }
   });
 
-  it('ends with a logout, and when the user is deleted', async () => {
+  it('ends on logout', async () => {
     const browser = await opened();
     await browser.login('root', 'root:pass');
     await browser.post('/logout', {});

@@ -10,10 +10,10 @@ import { TestMember } from '../server/api/security/member.ts';
 import { TIER } from '../support/tier.ts';
 import { Browser } from './browser.ts';
 
-/** What a login has opened ends with it, in every tab and through every API of the console. */
+/** When a session ends, so does every stream it opened, in every tab and on every console API. */
 
 const AUTH = '/etcdserverpb.Auth/';
-/** Long enough for the requests of a test on a busy machine. */
+/** Long enough for a test's requests to complete on a busy machine. */
 const TTL_SECONDS = 20;
 let member: TestMember;
 let names = 0;
@@ -31,7 +31,7 @@ async function lease(): Promise<bigint> {
   return granted.ID;
 }
 
-/** A browser in which a new user with the role `root` has logged in. */
+/** Creates a user with the `root` role and returns a browser logged in as that user. */
 async function loggedIn(): Promise<{ browser: Browser; name: string }> {
   const [admin, browser] = [new Browser(member.url), new Browser(member.url)];
   await admin.open();
@@ -44,7 +44,7 @@ async function loggedIn(): Promise<{ browser: Browser; name: string }> {
   return { browser, name };
 }
 
-/** Another tab: resolves with all that it has received when the server ends it. */
+/** Simulates another tab. `ended` resolves with everything received once the server closes the WebSocket. */
 async function liveTab(browser: Browser): Promise<{ ended: Promise<string> }> {
   const socket = new WebSocket(`${member.url}/console/api/live`, { headers: browser.headers });
   let got = '';
@@ -59,7 +59,7 @@ async function liveTab(browser: Browser): Promise<{ ended: Promise<string> }> {
   return { ended };
 }
 
-/** Resolves when the server ends the response. */
+/** Resolves with the full body once the server ends the response. */
 function whole(browser: Browser, path: string, body?: object): Promise<string> {
   const asked = body === undefined ? {} : { method: 'POST', body: JSON.stringify(body) };
   return new Promise((resolve, reject) => {
@@ -75,7 +75,7 @@ const ITSELF = { user: '', auth_revision: 0, internal: true };
 const ENDS: Record<string, (browser: Browser, name: string) => Promise<unknown>> = {
   'its user logs out': (browser) => browser.post('/logout', {}),
   'another user logs in': (browser) => browser.login('root', 'pass'),
-  // Waits for the TTL.
+  // Does nothing, so the test waits for the TTL to expire.
   ...(TIER === 'quick' ? {} : { 'nobody uses it': async () => {} }),
   'its user gets another password': async (_, name) => {
     const admin = new Browser(member.url);
@@ -85,7 +85,7 @@ const ENDS: Record<string, (browser: Browser, name: string) => Promise<unknown>>
   },
 };
 
-it.each(Object.keys(ENDS))('ends all streams of a login when %s', async (reason) => {
+it.each(Object.keys(ENDS))("closes all of a session's streams when %s", async (reason) => {
   const { browser, name } = await loggedIn();
   const range = { key: btoa('\0'), range_end: btoa('\0') };
   const { ended } = await liveTab(browser);
@@ -99,7 +99,7 @@ it.each(Object.keys(ENDS))('ends all streams of a login when %s', async (reason)
   for (const got of await Promise.all(streams)) expect(got).toContain('etcdserver: invalid auth token');
 });
 
-it('sends nothing that is written after the logout', async () => {
+it('does not send changes written after logout', async () => {
   const { browser } = await loggedIn();
   const { ended } = await liveTab(browser);
   const other = await loggedIn();
@@ -108,7 +108,7 @@ it('sends nothing that is written after the logout', async () => {
   expect(await ended).not.toContain(btoa('later'));
 });
 
-it('refuses a cookie after the logout', async () => {
+it('rejects the session cookie after logout', async () => {
   const { browser } = await loggedIn();
   const { headers } = browser;
   await browser.post('/logout', {});
@@ -116,7 +116,7 @@ it('refuses a cookie after the logout', async () => {
   expect(answer.json).toMatchObject({ user: null, expired: true });
 });
 
-it('lets a login expire unless a person uses the page', () => {
+it('expires a session unless the user is active on the page', () => {
   const r = new Rig();
   const { context, node } = r;
   const change = (request: object) => {
@@ -144,7 +144,7 @@ it('lets a login expire unless a person uses the page', () => {
     expect(ends).toEqual([]);
     r.ms += 200_000;
     if (used) logins.renew(call);
-    // Any change of users or roles makes the member look at all logins.
+    // Any change to users or roles makes the member recheck all sessions.
     change({ auth_role_add: { name: String(r.ms) } });
   }
   expect(ends).toEqual(['etcdserver: invalid auth token']);

@@ -7,7 +7,7 @@ import { type RunningCluster, startCluster } from '../support/roster.ts';
 import { openTab, startChromium, type Tab } from './chromium.ts';
 import { type FleetStage, LISTEN, startFleet } from './fleet-stage.ts';
 
-/** The first sentence of the console while real services, files and members fail. */
+/** Tests the overview headline while real services, files and members fail. */
 
 const [chromium, nginx, haproxy] = [findPeer('chromium'), findPeer('nginx'), findPeer('haproxy')];
 
@@ -21,7 +21,7 @@ describe.skipIf(chromium === undefined || nginx === undefined || haproxy === und
   const listenAt = async (port: number, author: string) => {
     const url = `http://${cluster.endpoints[0]}/kv/${encodeURIComponent(LISTEN)}`;
     const request = { method: 'PUT', body: JSON.stringify({ port }), headers: { 'x-roster-author': author } };
-    // A cluster on a busy disk may be without a leader for a moment.
+    // A cluster on a busy disk may briefly have no leader.
     while (!(await fetch(url, request)).ok) await delay(100);
   };
 
@@ -38,14 +38,14 @@ describe.skipIf(chromium === undefined || nginx === undefined || haproxy === und
     await cluster?.stop();
   });
 
-  it('says that everything works, with a wire for each service and file', async () => {
+  it('reports all services healthy, with a wire for each service and file', async () => {
     await expect.poll(() => fleet.ask()).toBe('web');
     await heading().getByText('All services healthy').waitFor();
     await page.getByRole('region', { name: 'Services' }).getByRole('link', { name: 'web', exact: true }).waitFor();
     for (const file of ['upstreams.conf', 'backends.cfg']) await page.getByRole('link', { name: file }).waitFor();
   });
 
-  it('names a service that is down, why, and the change before it', async () => {
+  it('shows which service is down, why, and the change that preceded it', async () => {
     await listenAt(await freePort(), 'tomas@laptop');
     await heading()
       .getByText(/^web has been down/)
@@ -54,12 +54,12 @@ describe.skipIf(chromium === undefined || nginx === undefined || haproxy === und
     await page.getByText(`Connection refused on port ${fleet.port}.`, { exact: true }).waitFor();
   });
 
-  it('says which file is refused for it', async () => {
+  it('shows which file fails to update as a result', async () => {
     await page.getByRole('link', { name: /^backends.cfg on web-1 has been failing to update since/ }).waitFor();
     await page.getByText('Update failed', { exact: true }).waitFor();
   });
 
-  it('takes the change back, and everything works again', async () => {
+  it('undoes the change and reports all services healthy again', async () => {
     await page.getByRole('button', { name: 'Undo tomas’s change…' }).click();
     await page.getByRole('dialog').getByRole('button', { name: 'Undo', exact: true }).click();
     await heading().getByText('All services healthy').waitFor();
@@ -67,13 +67,13 @@ describe.skipIf(chromium === undefined || nginx === undefined || haproxy === und
     expect(tab.faults).toEqual([]);
   });
 
-  it('says that the store accepts no changes when two of three members are dead', async () => {
+  it('reports loss of quorum when two of three members are down', async () => {
     await Promise.all(cluster.members.slice(1).map((member) => member.kill()));
     await heading()
       .getByText(/^Cluster has (lost|had no) quorum$/)
       .waitFor();
     await expect.poll(() => heading().textContent()).toMatch(/only 1 of 3 members is reachable\.$/);
-    // A page that is opened now can show what this member has.
+    // A freshly loaded page can still show this member's local data.
     await page.reload();
     await heading()
       .getByText(/^Cluster has (lost|had no) quorum$/)

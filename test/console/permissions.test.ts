@@ -14,7 +14,7 @@ it('allows nothing without a session', () => {
   expect([readable.value, writable.value, mayRead(''), isRoot()]).toEqual([[], [], false, false]);
 });
 
-it('tells which prefixes and keys a user may read', () => {
+it('reports which prefixes and keys a user can read', () => {
   use([range('/one', '/one\0'), range('/team/', '/team0')]);
   expect(readable.value.map(({ prefix }) => prefix)).toEqual([undefined, '/team/']);
   expect([mayRead('/team/'), mayRead('/team/a/'), mayReadKey('/team/a'), mayReadKey('/one')]).toEqual(
@@ -25,7 +25,7 @@ it('tells which prefixes and keys a user may read', () => {
   );
 });
 
-it('takes both ways to write "all keys" for the empty prefix', () => {
+it('treats both encodings of "all keys" as the empty prefix', () => {
   for (const first of ['', '\0']) {
     use([range(first, null)]);
     expect([readable.value[0]!.prefix, mayRead(''), mayRead('\xff'), mayReadKey('/x')]).toEqual(['', true, true, true]);
@@ -34,7 +34,7 @@ it('takes both ways to write "all keys" for the empty prefix', () => {
   expect([readable.value[0]!.prefix, mayRead(''), mayRead('c')]).toEqual([undefined, false, true]);
 });
 
-it('allows no change while the console is read-only', () => {
+it('allows no writes while the console is read-only', () => {
   const all = [range('', null)];
   use(all, all, { readOnly: 'remote' });
   expect([mayWriteKey('a'), mayReadKey('a')]).toEqual([false, true]);

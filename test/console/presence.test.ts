@@ -22,7 +22,7 @@ function presenceOf(voters: number, learners = 0) {
   return { presence, reached, state };
 }
 
-it('accepts changes while a majority of the voters answers, and says since when not', () => {
+it('accepts writes while a majority of voters is reachable, and records when quorum was lost', () => {
   const { presence, reached } = presenceOf(3, 1);
   presence.look(1000);
   expect(presence.quorum).toEqual({ accepts: true, voters: 3, answering: 3, needed: 2, since: null });
@@ -42,7 +42,7 @@ it('accepts changes while a majority of the voters answers, and says since when 
   expect(presence.quorum).toMatchObject({ accepts: true, since: null });
 });
 
-it('gives members time to elect a leader', () => {
+it('allows a grace period for leader election', () => {
   const { presence, state } = presenceOf(3);
   state.leader = 0n;
   presence.look(10_000);
@@ -51,7 +51,7 @@ it('gives members time to elect a leader', () => {
   expect(presence.quorum).toMatchObject({ accepts: false, answering: 3, since: 10_000 });
 });
 
-it('does not guess since when a member is silent that it has never reached', () => {
+it('shows no last-seen time for a member never reached', () => {
   const members = [1n, 2n].map((ID) => ({ ID, name: '', peerURLs: [], clientURLs: [], isLearner: false }));
   const presence = new Presence({ ownId: 1n, members: () => members, reaches: () => false, leader: () => 0n });
   expect(presence.silentSince(2n)).toBeNull();

@@ -1,9 +1,9 @@
 import { beforeEach, expect, it } from 'vitest';
 import { processKeys } from '../model/fleet/keys.ts';
 
-/** What the console says is wrong, from the pairs that agents and renderers have written. */
+/** Tests the problems that the console derives from the keys written by agents and renderers. */
 
-/** Modules for a browser, whose types the tests do not have. */
+/** Browser modules are imported dynamically because their types are not available to the tests. */
 const load = (name: string) => import(`../../console/fleet/${name}.ts`);
 const loadStore = (name: string) => import(`../../console/store/${name}.ts`);
 const [
@@ -75,13 +75,13 @@ beforeEach(() => {
   membersAre(member('a', { role: 'leader' }), member('b'), member('c'));
 });
 
-it('finds nothing wrong with a service that works', () => {
+it('reports no problems for a healthy service', () => {
   store(registered, { '/catalog/geo/h1:geo:80': instance(), '/services/geo/h1:geo:80': '10.0.0.7:80' });
   expect(problems.value).toEqual([]);
   expect(services.value).toMatchObject([{ name: 'geo', instances: [{ node: 'h1', address: '10.0.0.7:80' }] }]);
 });
 
-it('reports a service that a renderer uses and that has no instances', () => {
+it('reports a service that is used by a renderer but has no instances', () => {
   store(nodeRecords, processKeys('lb', { role: 'renderer', uses: ['geo'] }));
   expect(problems.value).toMatchObject([
     { level: 'bad', title: 'geo has no instances', why: 'Templates on lb use it.' },
@@ -93,7 +93,7 @@ it('reports a service whose weights are all 0', () => {
   expect(problems.value).toMatchObject([{ level: 'bad', title: 'geo receives no traffic' }]);
 });
 
-it('says since when a service is down, and why', () => {
+it('reports how long a service has been down and why', () => {
   store(registered, { '/catalog/geo/h1:geo:80': instance({ state: 'failing' }) });
   store(failures, { '/_roster/failures/geo/h1:geo:80': failure() });
   expect(problems.value).toMatchObject([
@@ -102,17 +102,17 @@ it('says since when a service is down, and why', () => {
   expect(sentences()[0]).toMatch(/^geo has been down since .*\d\d:\d\d.*\.$/);
 });
 
-it('knows a failing instance that has no other key than the record of its agent', () => {
+it("detects a failing instance whose only key is its agent's failure record", () => {
   store(failures, { '/_roster/failures/geo/h1:geo:80': failure() });
   expect(problems.value).toMatchObject([{ title: 'geo is down' }]);
 });
 
-it('counts the failing instances of a service that still works', () => {
+it('counts the unhealthy instances of a partially healthy service', () => {
   store(registered, { '/catalog/geo/a': instance({ state: 'failing' }), '/catalog/geo/b': instance({ port: 81 }) });
   expect(problems.value).toMatchObject([{ level: 'warn', title: '1 of 2 geo instances is unhealthy' }]);
 });
 
-it('counts every failing service for the badge, also one that still has healthy instances', () => {
+it('counts every failing service in the badge, even if it still has healthy instances', () => {
   const failing = instance({ state: 'failing' });
   store(registered, { '/catalog/geo/a': failing, '/catalog/web/a': failing, '/catalog/web/b': instance({ port: 81 }) });
   expect(problems.value).toMatchObject([{ kind: 'service' }, { kind: 'service' }]);
@@ -130,7 +130,7 @@ it('reports an unreachable node first, with the services that lost instances', (
   ]);
 });
 
-it('does not take instances for expired while their keys are being read, or cannot be', () => {
+it('does not treat instances as expired while their keys are loading or unreadable', () => {
   store(markers, {
     '/_roster/holds/instances/geo/h2:geo:80': { leases: { '/services/': '7' }, writer: 'h2', writtenMs: 1 },
   });
@@ -164,7 +164,7 @@ it('reports a held service and a stale reader', () => {
   ]);
 });
 
-it('puts the store first, then services, then files, and what still works last', () => {
+it('orders problems by cluster, services and files, with warnings last', () => {
   const file = { resource: 'x', dest: '/etc/x.cfg', prefixes: [], reloads: 0, failedAt: SINCE, writtenAt: SINCE };
   store(templates, {
     '/_roster/renderers/web-1/x': {
@@ -193,7 +193,7 @@ it('puts the store first, then services, then files, and what still works last',
   ]);
 });
 
-it('reports invalid instance records, and ignores invalid reports', () => {
+it('reports invalid instance records and ignores invalid reports', () => {
   store(registered, { '/catalog/geo/a': '{"ip":', '/services/other/b': '' });
   store(failures, { '/_roster/failures/geo/a': '[]', '/_roster/failures/x': failure(), '/_roster/failures/y/z': 'no' });
   store(reads, { '/_roster/reads/geo/a': { keys: 'all' } });

@@ -6,14 +6,17 @@ import { TestMember } from '../server/api/security/member.ts';
 import { findPeer } from '../support/peers.ts';
 import { openTab, startChromium } from './chromium.ts';
 
-/** The console follows rosterctl's rules, for a user with only the publisher preset. Each test continues the last. */
+/**
+ * The console applies the same rules as rosterctl for a user with only the publisher preset. Each test builds on the
+ * previous one.
+ */
 
 const path = findPeer('chromium');
 const AUTH = '/etcdserverpb.Auth/';
 const PREFIX = '/config/web/';
 const SCHEMA = `/_roster/schemas/${PREFIX}`;
 
-describe.skipIf(path === undefined)('a publisher of one configuration', () => {
+describe.skipIf(path === undefined)('a user who can publish only one configuration', () => {
   let member: TestMember;
   let browser: Browser;
   let page: Page;
@@ -72,7 +75,7 @@ describe.skipIf(path === undefined)('a publisher of one configuration', () => {
     await member?.stop();
   });
 
-  it('sees its releases and instances, and is told which key it may not read of another team', async () => {
+  it("sees their own releases and instances, and gets a permission error naming another team's key", async () => {
     await title('Release 1 is stable, running on 1/1 instances.');
     await page.getByRole('row', { name: /1 First \(stable\) .* \(unverified\)/ }).waitFor();
     expect(await page.locator('main').textContent()).not.toContain('pay');
@@ -98,7 +101,7 @@ describe.skipIf(path === undefined)('a publisher of one configuration', () => {
     await title(/^Release 2 has been in canary/);
   });
 
-  it('sees what the canary changes, given the hotfixes', async () => {
+  it("sees the canary's effective changes after hotfixes", async () => {
     const pane = page.getByRole('region', { name: 'Release 2' });
     await put(`${PREFIX}pool`, '15');
     await pane.getByText('Drift overrides the canary’s changes to pool.').waitFor();
@@ -108,7 +111,7 @@ describe.skipIf(path === undefined)('a publisher of one configuration', () => {
     await expect.poll(() => pane.locator('ins').allTextContents()).toEqual(['20']);
   });
 
-  it('promotes only a valid release, and keeps a hotfix', async () => {
+  it('promotes only a valid release and keeps a hotfix', async () => {
     await put(SCHEMA, { required: ['zone'] });
     await click('Promote…');
     await dialog().getByText('The drift in port is kept.').waitFor();
@@ -121,7 +124,7 @@ describe.skipIf(path === undefined)('a publisher of one configuration', () => {
     expect([await get('pool'), await get('port')]).toEqual(['20', '81']);
   });
 
-  it('aborts a canary, and is named in the history of that release', async () => {
+  it("aborts a canary and appears in that release's history", async () => {
     await ctl('config', 'publish', PREFIX, 'pool=30', '-m', 'Too much', '--canary', 'instance=web-1');
     await click('Abort canary…');
     expect(await readCommand()).toMatch(/config abort \/config\/web\/$/);
@@ -178,7 +181,7 @@ describe.skipIf(path === undefined)('a publisher of one configuration', () => {
     await dialog().getByRole('checkbox').check();
     await confirm('Roll back');
     await title(/^Release 4 is stable/);
-    // The remaining keys fit into one transaction.
+    // The remaining keys fit in one transaction.
     expect(commits).toBe(3);
     expect(await ctl('get', PREFIX, '--prefix')).toBe(`${PREFIX}pool\n10\n${PREFIX}port\n80\n`);
   });

@@ -11,20 +11,23 @@ import { findPeer } from '../support/peers.ts';
 import { type RunningRoster, startRoster } from '../support/roster.ts';
 import { openTab, startChromium, type Tab } from './chromium.ts';
 
-/** Releases, as people publish and try them in a browser, with programs that follow them. Each test goes on after the last. */
+/**
+ * End-to-end tests that publish releases and run canaries in a browser while applications watch the configuration. Each
+ * test builds on the previous one.
+ */
 
 const path = findPeer('chromium');
 const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 const PREFIX = '/config/web/';
 
-describe.skipIf(path === undefined)('the screen Releases', () => {
+describe.skipIf(path === undefined)('the Releases screen', () => {
   let store: RunningRoster;
   let browser: Browser;
   let client: RosterClient;
   let tab: Tab;
   let page: Page;
   const folder = temporaryFolders();
-  /** What each program runs. */
+  /** Returns each instance's current `pool` value, keyed by instance name. */
   const pools = new Map<string, () => number>();
   const url = (hash: string) => `http://${store.endpoint}/console/#/${hash}`;
   const open = (hash: string) => page.goto(url(hash));
@@ -63,7 +66,7 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     await store?.stop();
   });
 
-  it('makes the first release, and says who runs it', async () => {
+  it('publishes the first release and shows how many instances run it', async () => {
     await title('No releases yet');
     await button('Publish first release…').click();
     await page.getByLabel('Prefix').fill('/config/none');
@@ -76,10 +79,10 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     await page.getByRole('row', { name: /1 First release \(stable\) ann/ }).waitFor();
   });
 
-  it('a save of a key is a release with a reason, and all programs get it', async () => {
+  it('publishes a release with a reason when a key is saved, and all instances receive it', async () => {
     await type('20', '');
     await button('Publish').click();
-    // The reason is missing.
+    // Nothing is published without a reason.
     expect(await client.get(`${PREFIX}pool`)).toBe('10');
     await page.getByLabel('Reason').fill('More load');
     await button('Publish').click();
@@ -90,7 +93,7 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     expect(said.stdout).toMatch(/\* 2 .* ann \(unverified\) +all +More load/);
   });
 
-  it('tries a release on one program first, then gives it to everyone', async () => {
+  it('runs a canary on one instance and then promotes it', async () => {
     await type('30', 'For the sale');
     await saveAs(3).selectOption('instance=web-2');
     await button('Publish').click();
@@ -106,7 +109,7 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     expect(poolsOf()).toEqual([30, 30, 30]);
   });
 
-  it('names the program that refuses a release and why, and ends the trial', async () => {
+  it('shows which instance rejected a release and why, and aborts the canary', async () => {
     await type('50', 'Even more');
     await saveAs(4).selectOption('instance=web-3');
     await button('Publish').click();
@@ -128,7 +131,7 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     expect(poolsOf()).toEqual([30, 30, 30]);
   });
 
-  it('shows the rule of a schema that refuses a value, for a release and for a trial', async () => {
+  it('shows the schema rule that rejects a value, for both a release and a canary', async () => {
     await client.put(`/_roster/schemas/${PREFIX}`, '{"properties": {"pool": {"type": "integer"}}}');
     for (const [value, trial] of [
       ['many', undefined],
@@ -145,7 +148,7 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     await client.delete(`/_roster/schemas/${PREFIX}`);
   });
 
-  it('goes back by keyboard alone, also over what was changed without a release', async () => {
+  it('rolls back using only the keyboard, overwriting drift', async () => {
     await client.put(`${PREFIX}pool`, '35');
     await page.getByText('Drift detected in pool.').waitFor();
     await page.getByRole('link', { name: 'For the sale' }).focus();
@@ -167,7 +170,7 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     expect(poolsOf()).toEqual([10, 10, 10]);
   });
 
-  it('makes a release of what was changed without one', async () => {
+  it('publishes drifted values as a release', async () => {
     await client.put(`${PREFIX}pool`, '12');
     await button('Publish current values…').click();
     await page.getByLabel('Reason').fill('By hand');
@@ -175,7 +178,7 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     await title('Release 6 is stable, running on 3/3 instances.');
   });
 
-  it('compares any two releases, at an address', async () => {
+  it('compares any two releases specified in the URL', async () => {
     await open(`releases/${PREFIX}?release=3&against=1`);
     const pane = page.getByRole('region', { name: 'Release 3' });
     await pane.getByRole('heading', { name: /Release 3 compared with .* 1 of 2 keys changed/ }).waitFor();
@@ -183,7 +186,7 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     expect(await pane.locator('del').allTextContents()).toEqual(['10']);
   });
 
-  it('speaks Chinese, fits a phone, and has no fault of accessibility', async () => {
+  it('renders in Chinese, fits a phone screen, and has no accessibility violations', async () => {
     expect(tab.faults).toEqual([]);
     const phone = await openTab(browser, url('releases'), { viewport: { width: 390, height: 844 }, locale: 'zh-CN' });
     await phone.page.getByRole('heading', { level: 1, name: '版本 6 已全量发布，3/3 个实例正在运行。' }).waitFor();
@@ -201,7 +204,7 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     await phone.page.context().close();
   });
 
-  it('gives what apply has tried to everyone, so that apply still knows it as its own', async () => {
+  it('promotes a canary created by apply, and apply keeps ownership of its keys', async () => {
     const apply = async (files: Record<string, string>, ...more: string[]) => {
       const words = ['--prefix', PREFIX, '--prune', '-m', 'From git', ...more];
       return rosterctl(['--endpoints', store.endpoint, 'apply', await folder(files), ...words]);
@@ -213,7 +216,7 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     await button('Abort canary…').click();
     await dialog().getByRole('button', { name: 'Abort canary', exact: true }).click();
     await title('Release 6 is stable, running on 3/3 instances.');
-    // Nobody else has seen it yet: it still comes from `apply`.
+    // The release was never promoted, so its keys still count as written by `apply`.
     await button('Roll back to release 7…').click();
     await dialog().getByRole('button', { name: 'Roll back', exact: true }).click();
     await expect.poll(() => client.get(`${PREFIX}mode`)).toBe('fast');
@@ -227,7 +230,7 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
     expect(await client.get(`${PREFIX}zone`)).toBe(undefined);
   });
 
-  it('offers a renderer as a canary, and abort as the main action once it rejects the release', async () => {
+  it('offers a renderer as a canary, and makes abort the primary action once it rejects the release', async () => {
     const confdir = await folder({
       'templates/pool': `{{getv "${PREFIX}pool"}}`,
       'conf.d/pool.toml': `[template]\nsrc = "pool"\ndest = "${await folder({})}/pool"\nkeys = ["${PREFIX}"]\ncheck_cmd = "grep -q 12 {{.src}}"`,
@@ -254,8 +257,8 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
   it.each([
     ['damaged', 12, (key: string) => client.put(key, 'junk')],
     ['deleted', 13, (key: string) => client.delete(key)],
-  ])('reports a %s configuration record, and repairs it with the next release', async (_name, next, damage) => {
-    // Without a prefix in the address, the screen must find the configuration itself.
+  ])('reports a %s configuration record and repairs it with the next release', async (_name, next, damage) => {
+    // With no prefix in the URL, the screen must discover the configuration itself.
     await open('releases');
     await damage(`/_roster/config/${PREFIX}`);
     const notice = page.getByText('The release records are damaged');
@@ -269,7 +272,7 @@ describe.skipIf(path === undefined)('the screen Releases', () => {
   });
 });
 
-/** What is read in the page; the tests themselves have no DOM. */
+/** The browser globals used in `page.evaluate`. The tests are compiled without DOM types. */
 interface Dom {
   document: { documentElement: { scrollWidth: number } };
   axe: { run(): Promise<{ violations: { id: string; nodes: { html: string }[] }[] }> };

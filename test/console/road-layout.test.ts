@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 
-/** Modules for a browser, whose types the tests do not have. */
+/** Browser modules are imported dynamically because their types are not available to the tests. */
 const load = (name: string) => import(`../../console/screens/overview/${name}.ts`);
 const { layoutOf, isBand } = await load('layout');
 
@@ -13,13 +13,13 @@ const files = (hosts: number, each: number) =>
   }));
 const problem = (kind: string, id: string) => ({ kind, level: 'bad', link: ['', id] });
 
-it('gives each service a wire, and a broken one more room', () => {
+it('gives each service a wire, with more room for a failing service', () => {
   const { services: rows, height } = layoutOf(services(3), [], [problem('service', 's1')]);
   expect(rows.map(({ top }: { top: number }) => top)).toEqual([0, 15, 61]);
   expect(height).toBe(76);
 });
 
-it('shrinks what works when there are many services, and limits what is broken', () => {
+it('shrinks healthy services when there are many, and caps the number of failing services shown', () => {
   const broken = Array.from({ length: 30 }, (_, i) => problem('service', `s${i * 100}`));
   const { services: rows, moreBroken, height } = layoutOf(services(5000), [], broken);
   expect(rows.filter((row: unknown) => !isBand(row))).toHaveLength(12);
@@ -27,7 +27,7 @@ it('shrinks what works when there are many services, and limits what is broken',
   expect(height).toBeLessThan(1300);
 });
 
-it('shows the files of hosts that need a look, and counts the others', () => {
+it('lists files for hosts that need attention, and counts the remaining hosts', () => {
   const { hosts, moreHosts } = layoutOf(services(3), files(100, 6), [problem('file', 'f300')]);
   expect(hosts).toHaveLength(16);
   expect(moreHosts).toBe(84);

@@ -1,4 +1,7 @@
-/** Rollouts, agent problems and the last healthy instance, as the console shows them. Each test goes on after the last. */
+/**
+ * Tests how the console shows rollouts, agent problems and the last healthy instance. Each test builds on the previous
+ * one.
+ */
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../client/etcd/client.ts';
@@ -41,7 +44,7 @@ describe.skipIf(path === undefined)('the console', () => {
     await store?.stop();
   });
 
-  it('shows the progress of a rollout, and takes its records for neither instances nor configurations', async () => {
+  it('shows rollout progress without mistaking rollout records for instances or configurations', async () => {
     const values = await change(WEB, '20');
     await ctl('config', 'publish', WEB.prefix, '-m', 'first');
     await put({
@@ -59,7 +62,7 @@ describe.skipIf(path === undefined)('the console', () => {
     await page.keyboard.press('Escape');
   });
 
-  it('leads from the overview to a halt, with its cause and the resume command', async () => {
+  it('links from the overview to a halted rollout, with its cause and the resume command', async () => {
     await page.goto(url('overview'));
     await title('Cluster healthy');
     await put({
@@ -73,7 +76,7 @@ describe.skipIf(path === undefined)('the console', () => {
     await shows(`rosterctl --endpoints ${store.endpoint} config resume ${WEB.prefix}`);
   });
 
-  it('shows an abandoned turn of a prefix without releases', async () => {
+  it('shows an abandoned turn for a prefix that has no releases', async () => {
     await put(turnKeys(DB, 'db-1', await change(DB, 'none'), false));
     await page.goto(url(`releases/${DB.prefix}`));
     await title(`${DB.prefix} has no releases`);
@@ -81,7 +84,7 @@ describe.skipIf(path === undefined)('the console', () => {
     expect(await page.getByText('The rollout of web').count()).toBe(0);
   });
 
-  it('omits halts that were resumed or replaced, although no instance has removed their records', async () => {
+  it('omits halts that were resumed or superseded, even if no instance has removed their records', async () => {
     await page.goto(url('overview'));
     await title(/is halted/);
     expect(await ctl('config', 'resume', DB.prefix)).toMatchObject({ code: 0 });
@@ -89,7 +92,7 @@ describe.skipIf(path === undefined)('the console', () => {
     await title('Cluster healthy');
   });
 
-  it('lists agent problems on the overview and with their node', async () => {
+  it('lists agent problems on the overview and under their node', async () => {
     await put(processKeys('app-1', { problems: [{ subject: 'web.toml', reason: 'the file is empty', services: [] }] }));
     await title('The agent on app-1 has a problem with web.toml.');
     await page.getByRole('link', { name: 'View app-1' }).click();

@@ -25,7 +25,7 @@ afterAll(() => member.stop());
 
 const pathOf = (q: string, more = '') => `/console/api/search?q=${encodeURIComponent(q)}${more}`;
 
-/** Returns the lines of the answer. */
+/** Runs a search and returns the parsed lines of the response. */
 async function search(q: string, more = ''): Promise<Record<string, unknown>[]> {
   const { status, text } = await browser.send(pathOf(q, more));
   expect(status).toBe(200);
@@ -37,7 +37,7 @@ async function search(q: string, more = ''): Promise<Record<string, unknown>[]> 
 
 const prefix = `&prefix=${encodeURIComponent(btoa('fruit/'))}`;
 
-it('finds texts and expressions in keys and values', async () => {
+it('finds strings and regular expressions in keys and values', async () => {
   const apple = { key: btoa('fruit/apple'), before: 'a red ', match: 'Apple', after: '' };
   const end = { more: false, searched: 2 };
   expect(await search('apple', prefix)).toEqual([apple, end]);
@@ -45,7 +45,7 @@ it('finds texts and expressions in keys and values', async () => {
   expect(await search('^fruit/p', `${prefix}&regex&in=keys`)).toEqual([{ key: btoa('fruit/pear') }, end]);
 });
 
-it('finds all words in any order, in the key and in the value', async () => {
+it('matches all words in any order across the key and value', async () => {
   const end = { more: false, searched: 2 };
   const apple = { key: btoa('fruit/apple'), before: 'a ', match: 'red', after: ' Apple' };
   expect(await search('red fruit', prefix)).toEqual([apple, end]);
@@ -57,9 +57,9 @@ it('finds all words in any order, in the key and in the value', async () => {
   expect((await browser.send(pathOf(Array.from({ length: 21 }, (_, i) => i).join(' ')))).status).toBe(400);
 });
 
-it('answers with an error if the expression cannot be used on a text, or takes too long', async () => {
+it('returns an error if a regular expression fails on a value or times out', async () => {
   const deep = `${'('.repeat(300)}a${')'.repeat(300)}*`;
-  // Overflows the stack of the engine, or takes too long on a slow machine.
+  // Overflows the regex engine's stack, or times out on a slow machine.
   expect(await search(deep, '&regex&in=values')).toEqual([
     expect.objectContaining({ error: expect.stringContaining('try a simpler pattern') }),
   ]);
@@ -69,8 +69,8 @@ it('answers with an error if the expression cannot be used on a text, or takes t
   expect(await search('red', '&regex')).toHaveLength(2);
 });
 
-it('refuses an expression while many searches are open, until their pages leave', async () => {
-  // Its range never ends, so the searches stay open.
+it('rejects a regex search while too many are open, until a client disconnects', async () => {
+  // The range stream never ends, so the searches stay open.
   const handler = { message: () => {}, halfClose: () => {}, cancel: () => {} };
   const app = new Hono();
   mountSearch(app, new OwnRpcs([stream(rpcs.rangeStream, () => handler)]));

@@ -9,7 +9,7 @@ import { findPeer } from '../support/peers.ts';
 import { type RunningRoster, rosterMain, startRoster } from '../support/roster.ts';
 import { openTab, startChromium, type Tab } from './chromium.ts';
 
-/** What an operator asks of the screens Services and Files, with real agents and a real browser. */
+/** End-to-end tests of operator tasks on the Services and Files screens, with real agents and a real browser. */
 
 const path = findPeer('chromium');
 
@@ -67,7 +67,7 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
     await rm(folder, { recursive: true, force: true });
   });
 
-  it('says why an instance fails, on which host, and since when', async () => {
+  it('shows why an instance is unhealthy, on which host, and since when', async () => {
     await open('services/geo');
     const row = page.getByRole('row', { name: 'host-7' });
     await row.getByText('Unhealthy').waitFor();
@@ -78,7 +78,7 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
       .waitFor();
   });
 
-  it('finds the instances of a host', async () => {
+  it('finds instances by host', async () => {
     await open('services');
     await page.getByLabel('Search services').fill('host-8');
     await list('Services').getByText('10.0.0.7:80').waitFor();
@@ -86,7 +86,7 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
     await page.getByLabel('Search services').fill('');
   });
 
-  it('keeps what is typed right after / while the services are being read', async () => {
+  it('keeps text typed right after pressing / while services are loading', async () => {
     const { page: fresh } = await openTab(browser, `http://${store.endpoint}/console/#/leases`);
     let arrive = () => {};
     const arrived = new Promise<void>((resolve) => {
@@ -108,7 +108,7 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
     await fresh.context().close();
   });
 
-  it('leads from the search to a service and back with the keyboard alone', async () => {
+  it('navigates from the search to a service and back using only the keyboard', async () => {
     await open('services');
     const focused = () => page.evaluate(() => (globalThis as unknown as Dom).document.activeElement.textContent);
     await list('Services').getByRole('link', { name: 'shop' }).waitFor();
@@ -126,7 +126,7 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
     await page.getByLabel('Search services').fill('');
   });
 
-  it('shows the weight of an instance, and changes it with a reason', async () => {
+  it("shows an instance's weight and changes it with a reason", async () => {
     await open('services/shop');
     await button('Edit weight on host-7, currently 5').click();
     await page.getByLabel('Weight (leave blank').fill('3');
@@ -139,7 +139,7 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
     await list('Services').getByText('Weight 3 on host-7, 5 elsewhere').waitFor();
   });
 
-  it('drains an instance by keyboard, and says who did it and why', async () => {
+  it('drains an instance using the keyboard, and shows who drained it and why', async () => {
     await open('services/shop');
     const row = page.getByRole('row', { name: 'host-8' });
     await row.getByRole('button', { name: 'Drain…' }).focus();
@@ -161,7 +161,7 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
     await expect.poll(() => row.getByRole('listitem').allTextContents()).toEqual(['green']);
   });
 
-  it('keeps the weight of an instance through maintenance, and its state through a change of weight', async () => {
+  it("preserves an instance's weight during maintenance, and its state when the weight changes", async () => {
     await open('services/shop');
     const row = page.getByRole('row', { name: 'host-7' });
     await row.getByRole('button', { name: 'Maintenance…' }).click();
@@ -200,7 +200,7 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
     for (const key of Object.keys(records)) await fetch(url(key), { method: 'DELETE' });
   });
 
-  it('keeps the lines of a diff aligned after the styles of this screen have loaded', async () => {
+  it("keeps diff lines aligned after this screen's styles have loaded", async () => {
     const key = `http://${store.endpoint}/kv/lines`;
     await fetch(key, { method: 'PUT', body: 'one\ntwo' });
     await open('services');
@@ -214,7 +214,7 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
     await button('Discard').click();
   });
 
-  it('says of a file that was never written that it never was, and why', async () => {
+  it('shows that a file has never been written, and why', async () => {
     await open('templates');
     const files = list('Files');
     await files.getByText('The file has never been written.').waitFor();
@@ -227,7 +227,7 @@ describe.skipIf(path === undefined)('services and files in Chromium', () => {
   });
 });
 
-/** What is read in the page; the tests themselves have no DOM. */
+/** The browser globals used in `page.evaluate`. The tests are compiled without DOM types. */
 interface Dom {
   readonly document: { readonly activeElement: { readonly textContent: string } };
 }

@@ -1,4 +1,4 @@
-/** What the console shows: a cluster of three members, a registrator with one service, and a renderer with one file. */
+/** A deployment for console tests: a three-member cluster, an agent with one service, and a renderer with one file. */
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -7,7 +7,7 @@ import { type RunningCluster, rosterMain, startCluster } from '../support/roster
 
 export interface Stage {
   readonly cluster: RunningCluster;
-  /** Of the renderer's file. */
+  /** Path of the rendered file. */
   readonly target: string;
   stop(): Promise<void>;
 }

@@ -1,7 +1,10 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 
-/** The built stylesheets. walk.test.ts checks in a browser that no screen depends on which of them have loaded. */
+/**
+ * Tests the built stylesheets. walk.test.ts checks in a browser that no screen depends on which stylesheets have
+ * loaded.
+ */
 
 const ASSETS = 'dist/console/assets';
 const readRules = (path: string) => readFileSync(path, 'utf8').replaceAll(/\/\*[\s\S]*?\*\//g, '');
@@ -12,7 +15,7 @@ const sources = readdirSync('console/screens', { recursive: true, encoding: 'utf
   name.endsWith('.css'),
 );
 
-it.each(sources)('limits the rules of %s to its screen', (path) => {
+it.each(sources)('scopes the rules in %s to its screen', (path) => {
   const scope = `:where([data-screen=${path.split('/')[0]}])`;
   const classes = [...readRules(`console/screens/${path}`).matchAll(/^\.([\w-]+)/gm)].map(([, name]) => name!);
   expect(classes.length).toBeGreaterThan(0);

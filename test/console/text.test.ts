@@ -3,10 +3,10 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { words } from '../../console/text/zh-cn.ts';
 
-/** Texts in the code: `t('...')`, and the plural of `count(n, 'one', '{n} many')`. */
+/** Matches translatable strings in the source: `t('...')` and the plural form in `count(n, 'one', '{n} many')`. */
 const PATTERNS = [/\bt\(\s*'((?:[^'\\]|\\.)*)'/g, /'\s*,\s*'([^']*\{n\}[^']*)',?\s*\)/g];
 
-it('every text of the console is translated, with the same values in it', () => {
+it('every console string has a translation with the same placeholders', () => {
   const files = readdirSync('console', { recursive: true, encoding: 'utf8' }).filter((name) => /\.tsx?$/.test(name));
   const texts = files.flatMap((name) => {
     const code = readFileSync(join('console', name), 'utf8');

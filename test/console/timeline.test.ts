@@ -1,7 +1,7 @@
-/** The timeline of a healthy instance, from the history of its keys. */
+/** Tests the timeline of a healthy instance, derived from the history of its keys. */
 import { expect, it } from 'vitest';
 
-/** A module for a browser, whose types the tests do not have. */
+/** Browser modules are imported dynamically because their types are not available to the tests. */
 const screen = (name: string) => import(`../../console/screens/services/${name}.ts`);
 const { courseOf } = await screen('spans');
 
@@ -10,30 +10,30 @@ const create = (key: string, time: number) => ({ key, type: 'put', created: true
 const update = (key: string, time: number) => ({ key, type: 'put', created: false, time });
 const remove = (key: string, time: number) => ({ key, type: 'delete', created: false, time });
 
-/** `changes` begin with the oldest. The timeline shows the times from 100 to 200. */
+/** `changes` are ordered oldest first. The timeline covers times 100 to 200. */
 function describeCourse(changes: readonly object[], completeSince = 0): [string, number | undefined] {
   const past = { registered: changes.toReversed(), failures: [], decided: [], completeSince };
   const { spans, since } = courseOf({ id: 'a', state: 'up' }, past, 100, 200);
   return [spans.map(({ kind, from, to }: Record<string, unknown>) => `${kind} ${from}-${to}`).join(', '), since];
 }
 
-it('shows an expiry as a gap, and dates health from its end', () => {
+it('shows an expiry as a gap and reports the instance healthy since the gap ended', () => {
   const inBoth = (change: typeof create, time: number) => [change(ADDRESS, time), change(JSON_KEY, time)];
   const changes = [...inBoth(create, 10), ...inBoth(remove, 120), ...inBoth(create, 160), update(JSON_KEY, 170)];
   expect(describeCourse(changes)).toEqual(['ok 100-120, off 120-160, ok 160-200', 160]);
 });
 
-it('dates health from a gap that is too old to be drawn', () => {
+it('reports the instance healthy since a gap that is too old to be drawn', () => {
   expect(describeCourse([create(ADDRESS, 10), remove(ADDRESS, 20), create(ADDRESS, 30)])).toEqual(['ok 100-200', 30]);
 });
 
-it('ignores a change of layouts, and other instances', () => {
+it('ignores layout changes and other instances', () => {
   const other = [remove('/services/web/b', 140), create('/services/web/b', 150)];
   const changes = [create(ADDRESS, 10), create(JSON_KEY, 120), remove(ADDRESS, 130), ...other];
   expect(describeCourse(changes)).toEqual(['ok 100-200', 10]);
 });
 
-it('claims no health for a time whose history was not read', () => {
+it('does not report health for a period whose history was not loaded', () => {
   expect(describeCourse([create(ADDRESS, 10)], 150)).toEqual(['ok 150-200', undefined]);
   expect(describeCourse([], Number.POSITIVE_INFINITY)).toEqual(['', undefined]);
 });

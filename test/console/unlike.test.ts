@@ -1,8 +1,8 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 
-/** What sets services apart, and how they are found, from the documents that agents write. */
+/** Tests outlier detection and service search, based on the documents that agents write. */
 
-/** Modules for a browser, whose types the tests do not have. */
+/** Browser modules are imported dynamically because their types are not available to the tests. */
 const fleet = (name: string) => import(`../../console/fleet/${name}.ts`);
 const screen = (name: string) => import(`../../console/screens/services/${name}.ts`);
 const store = (name: string) => import(`../../console/store/${name}.ts`);
@@ -37,7 +37,7 @@ const pairs = (documents: Readonly<Record<string, unknown>>) =>
     ]),
   );
 
-/** `n` instances on hosts `h1`, `h2`, ... in zones a and b. `fields` are of the instances from the first one on. */
+/** Builds `n` instances on hosts `h1`, `h2`, ... in zones a and b. `fields[i]` overrides the fields of instance `i`. */
 const service = (name: string, n: number, ...fields: readonly Document[]) =>
   Object.fromEntries(
     Array.from({ length: n }, (_, i) => {
@@ -60,8 +60,8 @@ beforeEach(() => {
   overrides.pairs.value = new Map();
 });
 
-describe('services unlike the others', () => {
-  it('says what differs, the worst first', () => {
+describe('outlier services', () => {
+  it('are described by how they differ, worst first', () => {
     register(
       ...alike,
       service('heavy', 3, { weight: 2 }),
@@ -89,21 +89,21 @@ describe('services unlike the others', () => {
     expect(commonOf(sorted(services.value).alike)).toEqual(['each in at least 2 zones', 'weight 10']);
   });
 
-  it('says nothing of what most services share', () => {
+  it('exclude services whose traits are shared by most others', () => {
     register(service('a', 1), service('b', 1), service('c', 1));
     expect(sentences()).toEqual([]);
     register(...['a', 'b', 'c'].map((name) => service(name, 2, {}, { attrs: { zone: 'a' } })));
     expect(sentences()).toEqual([]);
   });
 
-  it('takes the weight that a drained instance will have again for its weight', () => {
+  it("use a drained instance's configured weight rather than 0", () => {
     const attrs = { weight: '10' };
     register(...alike, service('y', 2, { state: 'draining', weight: 0, attrs }, { attrs }));
     expect(services.value.at(-1).instances.map((instance: Document) => instance.weight)).toEqual([10, 10]);
   });
 });
 
-it('finds services by all words of the search, in any order', () => {
+it('finds services that match all search terms, in any order', () => {
   register(service('shop', 3), service('search', 1));
   const found = (text: string) =>
     find(services.value, text).map((each: Named & { instances: unknown[] }) => [

@@ -4,12 +4,12 @@ import { TestMember } from '../server/api/security/member.ts';
 import { findPeer } from '../support/peers.ts';
 import { startChromium } from './chromium.ts';
 
-/** Several people at one browser: nobody sees what belongs to another. */
+/** When multiple users share a browser, none of them can see another's data. */
 
 const path = findPeer('chromium');
 const AUTH = '/etcdserverpb.Auth/';
 
-describe.skipIf(path === undefined)('the users of one browser', () => {
+describe.skipIf(path === undefined)('users sharing a browser', () => {
   let browser: Browser;
   let member: TestMember;
   let context: BrowserContext;
@@ -49,18 +49,18 @@ describe.skipIf(path === undefined)('the users of one browser', () => {
     await page.getByRole('button', { name: 'Log out' }).click();
   }
   const type = (page: Page, text: string) => page.locator('.cm-content').pressSequentially(text);
-  /** Ends all tokens of root, as their TTL does, but at once. */
+  /** Invalidates all of root's tokens immediately, to simulate TTL expiry. */
   async function endLogin(): Promise<void> {
     const root = { name: 'root', password: 'pass' };
     const { token } = (await member.ok(`${AUTH}Authenticate`, root)) as { token: string };
     await member.ok(`${AUTH}UserChangePassword`, root, { token });
   }
 
-  /** Marks the page itself, which holds the state of all modules. */
+  /** Marks the page's global object, which holds all module state, so that tests can detect a reload. */
   const mark = (page: Page) => page.evaluate(() => Object.assign(globalThis, { marked: true }));
   const isMarked = (page: Page) => page.evaluate(() => 'marked' in globalThis);
 
-  it('all tabs ask for a login after a logout, and no module keeps anything of the last user', async () => {
+  it('are prompted to log in on every tab after logout, with no state left from the previous user', async () => {
     await start();
     const one = await open('keys//secret/a');
     await login(one, 'root');
@@ -69,7 +69,7 @@ describe.skipIf(path === undefined)('the users of one browser', () => {
     await other.getByRole('button', { name: 'Watch', exact: true }).click();
     await mark(one);
     await mark(other);
-    // A tab can show the form just before it reloads, when one of its requests is rejected first.
+    // A tab may show the login form just before it reloads if one of its requests is rejected first.
     await Promise.all([one.waitForEvent('load'), other.waitForEvent('load'), logout(one)]);
     for (const tab of [one, other]) {
       await form(tab).waitFor();
@@ -82,7 +82,7 @@ describe.skipIf(path === undefined)('the users of one browser', () => {
     expect(await one.locator('body').textContent()).not.toMatch(/SECRET|DRAFT/);
   });
 
-  it('keeps text that was typed just before the login ended, also over a reload', async () => {
+  it('keep text typed just before the session expired, even across a reload', async () => {
     await start();
     const page = await open('keys//secret/a');
     await login(page, 'root');
@@ -95,7 +95,7 @@ describe.skipIf(path === undefined)('the users of one browser', () => {
     await page.locator('.cm-content', { hasText: 'LAST' }).waitFor();
   });
 
-  it('a user continues after an expired login, but another one does not', async () => {
+  it('keep the page state after an expired session only if the same user logs back in', async () => {
     await start();
     const page = await open('keys//secret/a');
     await login(page, 'root');

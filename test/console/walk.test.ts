@@ -9,17 +9,20 @@ import { findPeer } from '../support/peers.ts';
 import { openTab, startChromium, type Tab } from './chromium.ts';
 import { type Stage, startStage } from './stage.ts';
 
-/** People at the console: a real cluster with its agents, and a real browser. */
+/** End-to-end walkthrough of the console, with a real cluster, its agents and a real browser. */
 
 const path = findPeer('chromium');
 const SCRIPT = '<img src=x onerror=alert(1)>';
-/** Adds the stylesheets that the page has not loaded by itself. */
+/** Loads the stylesheets that the page has not already loaded. */
 const LOAD_SHEETS = `(names) => Promise.all(names
   .filter((name) => document.querySelector('link[href$="' + name + '"]') === null)
   .map((name) => new Promise((onload) => document.head.append(
     Object.assign(document.createElement('link'), { rel: 'stylesheet', href: 'assets/' + name, className: 'foreign', onload }),
   ))))`;
-/** The selectors in those stylesheets that match an element, at any window size. Rules of the open screen may load later. */
+/**
+ * Lists selectors in the added stylesheets that match an element at any window size. Rules for the current screen are
+ * excluded, because they may load late.
+ */
 const FIND_FOREIGN_RULES = `[...document.querySelectorAll('link.foreign')]
   .flatMap(({ sheet }) => [...sheet.cssRules])
   .flatMap((rule) => (rule instanceof CSSMediaRule ? [...rule.cssRules] : rule))
@@ -38,13 +41,13 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
   const button = (name: string) => page.getByRole('button', { name, exact: true });
   const dialog = (name: string) => page.getByRole('dialog').getByRole('button', { name, exact: true });
   const keyUrl = (key: string) => `http://${server().endpoint}/kv/${encodeURIComponent(key)}`;
-  /** Repeats the request until it succeeds: a cluster on a busy disk may be without a leader for a moment. */
+  /** Retries until the request succeeds, because a cluster on a busy disk may briefly have no leader. */
   const put = async (key: string, value: string, query = '') => {
     while (!(await fetch(keyUrl(key) + query, { method: 'PUT', body: value })).ok) await delay(100);
   };
   const get = async (key: string) => (await fetch(keyUrl(key))).text();
 
-  /** Repeats the put, because a watch may begin after it. */
+  /** Repeats the put until `shown` appears, because the watch may start after the first put. */
   const seesPutOf = (key: string, value: string, shown: Locator) =>
     expect
       .poll(async () => {
@@ -68,7 +71,7 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
     await stage?.stop();
   });
 
-  it('asks once for a name, gives it with changes, and shows who wrote a key', async () => {
+  it('asks for a display name once, attaches it to changes, and shows who wrote a key', async () => {
     await page.getByLabel('Display name (shown next to your changes)').fill('Änn');
     await button('Save name').click();
     await expect.poll(() => button('Skip').count()).toBe(0);
@@ -86,7 +89,7 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
   });
 
   describe('keys', () => {
-    it('browses, edits, compares and saves with the keyboard alone', async () => {
+    it('browses, edits, compares and saves using only the keyboard', async () => {
       await put('/config/app/limits.json', '{\n  "burst": 600\n}\n');
       await page.keyboard.press('3');
       const tree = page.getByRole('tree');
@@ -94,7 +97,7 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
       await row('/config/').waitFor();
       await tree.focus();
       await page.keyboard.press('Home');
-      // Other keys of the store come first.
+      // Skip the keys that sort before it.
       while ((await row('/config/').getAttribute('class'))?.includes('active') !== true) {
         await page.keyboard.press('ArrowDown');
       }
@@ -131,7 +134,7 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
       await expect.poll(() => get('/fresh/ключ')).toBe('value');
     });
 
-    it('shows both changes when somebody else was faster, and merges them', async () => {
+    it('shows both changes after a concurrent edit, and merges them', async () => {
       await put('list', 'a\nb\nc\nd\n');
       await open('keys/list');
       await page.locator('.cm-line', { hasText: 'a' }).click();
@@ -145,7 +148,7 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
       await expect.poll(() => get('list')).toMatch(/^(?:a1|1a)\nb\nc\nd2\n$/);
     });
 
-    it('compares revisions, and restores a deleted key from its history', async () => {
+    it('compares revisions and restores a deleted key from its history', async () => {
       await put('gone', 'first\n');
       await put('gone', 'second\n');
       await open('keys/gone');
@@ -165,12 +168,13 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
       await expect.poll(() => get('gone')).toBe('first\n');
     });
 
-    it('finds text in keys and values, also by expression', async () => {
+    it('searches keys and values by text or regular expression', async () => {
       await open('keys');
       const field = page.getByLabel('Search keys and values');
       const isFocused = () => field.evaluate((element) => element.matches(':focus'));
       await page.getByRole('tree').waitFor();
-      // A screen that has just been opened moves the focus, later than any person could press a key.
+      // A newly opened screen moves focus after a short delay. The test can press a key before that, though no user
+      // could.
       await expect
         .poll(async () => {
           if (!(await isFocused())) await page.keyboard.press('/');
@@ -189,7 +193,7 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
       await page.getByLabel('Search keys and values').blur();
     });
 
-    it('draws few rows, however many keys there are', async () => {
+    it('renders a bounded number of rows regardless of the key count', async () => {
       await open('keys//many/250');
       const rows = page.getByRole('treeitem');
       await rows.first().waitFor();
@@ -210,7 +214,7 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
     await expect.poll(() => readFile(stage.target, 'utf8')).toContain('10.0.0.8');
   });
 
-  it('drains an instance, and uses it again', async () => {
+  it('drains and resumes an instance', async () => {
     const key = '/services/shop/host1:shop:8080';
     await open('services/shop');
     const row = page.getByRole('row', { name: 'host1' });
@@ -236,7 +240,7 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
     ['leases', 'attached'],
     ['access', 'Authentication'],
     ['tools', 'Export'],
-  ])('shows %s the same way whichever stylesheets other screens have loaded', async (hash, text) => {
+  ])('renders %s identically regardless of which stylesheets other screens have loaded', async (hash, text) => {
     const { page: fresh } = await openTab(browser, url(hash), { reducedMotion: 'reduce' });
     await fresh.getByRole('main').getByText(text).first().waitFor();
     const sheets = readdirSync('dist/console/assets').filter((name) => name.endsWith('.css'));
@@ -245,8 +249,8 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
     await fresh.context().close();
   });
 
-  it('treats keys, values and names as text', async () => {
-    // New rows of the overview wait while the pointer is over them.
+  it('escapes HTML in keys, values and names', async () => {
+    // The overview holds back new rows while the pointer is over the list.
     await page.mouse.move(5, 5);
     for (const hash of ['overview/changes', `keys/${encodeURIComponent(SCRIPT)}`, 'services', 'templates', 'watch']) {
       await open(hash);
@@ -255,7 +259,7 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
     expect(tab.faults).toEqual([]);
   });
 
-  it('lets the recent changes wait under the pointer, but not after another screen was open', async () => {
+  it('pauses recent changes on hover, but not after returning from another screen', async () => {
     const recent = page.getByRole('region', { name: 'All changes' });
     await open('overview/changes');
     await recent.hover();
@@ -271,13 +275,13 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
     expect(await recent.getByText('failures').count()).toBe(0);
   });
 
-  it('shows the release of each member', async () => {
+  it("shows each member's version", async () => {
     await open('overview/store');
     await page.getByRole('columnheader', { name: 'Version' }).waitFor();
     await expect.poll(() => page.getByRole('cell', { name: ROSTER_VERSION, exact: true }).count()).toBe(3);
   });
 
-  it('continues a watch across a restart of the server, without a gap', async () => {
+  it('resumes a watch without gaps after a server restart', async () => {
     await open('watch');
     await page.getByLabel('Prefix').fill('w/');
     await button('Watch').click();
@@ -298,7 +302,7 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
     expect([...new Set(names)]).toEqual(['w/3', 'w/2', 'w/1']);
   });
 
-  it('shows every change since a revision, also if they come in many responses', async () => {
+  it('shows every change since a revision, even across multiple responses', async () => {
     await open('watch');
     await page.getByLabel('Prefix').fill('/many/');
     await page.getByLabel('Start revision').fill('1');
@@ -306,11 +310,11 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
     await page.getByText('300 changes').waitFor();
   });
 
-  it('counts a lease down, and revokes it with its key', async () => {
+  it("counts down a lease's TTL, and revokes the lease along with its key", async () => {
     await put('leased', 'x', '?ttl=3600');
     await open('leases');
     const row = page.getByRole('row', { name: 'leased' });
-    // At first it is "1 h".
+    // The initial text is "1 h".
     await row.getByText(/^5\d min$/).waitFor();
     await row.getByRole('link').click();
     await button('Revoke…').click();
@@ -319,7 +323,7 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
     expect(await get('leased')).toContain('key not found');
   });
 
-  it('adds a member, lets it vote, and removes it', async () => {
+  it('adds a learner, promotes it to voter, and removes it', async () => {
     const added = await stage.cluster.place('m4');
     await open('overview/store');
     await button('Manage members…').click();
@@ -328,7 +332,7 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
     await page.getByRole('cell', { name: 'Unreachable' }).waitFor();
     await added.start();
     const vote = page.getByRole('button', { name: 'Promote to voter…' });
-    // The store refuses until the member has received the log.
+    // The cluster rejects the promotion until the learner has caught up with the log.
     await expect
       .poll(async () => {
         if ((await vote.count()) === 0) return true;
@@ -348,7 +352,7 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
   describe('tools', () => {
     const tool = (name: string) => page.getByRole('region', { name, exact: true });
 
-    it('runs a transaction, whose conditions hold only once', async () => {
+    it('runs a transaction whose conditions hold only the first time', async () => {
       await open('tools');
       await tool('Transaction')
         .getByRole('textbox', { name: 'Transaction' })
@@ -389,8 +393,8 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
     });
   });
 
-  it('offers no change to a reader', async () => {
-    // As behind a proxy, which makes this browser one of another machine.
+  it('offers no write actions in read-only mode', async () => {
+    // Simulate a proxy, so that this browser is treated as remote.
     const reader = await openTab(browser, url('keys/list'), { extraHTTPHeaders: { 'x-forwarded-for': '10.0.0.9' } });
     await reader.page.getByText('Read-only:').waitFor();
     await reader.page.locator('.cm-content', { hasText: 'd2' }).waitFor();
@@ -405,7 +409,7 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
     await reader.page.context().close();
   });
 
-  describe('looks', () => {
+  describe('appearance', () => {
     const hashes = [
       'overview',
       'overview/store',
@@ -419,13 +423,13 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
     ];
     const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 
-    it.each([...hashes, 'access', 'tools'])('%s is accessible and fits its window', async (hash) => {
+    it.each([...hashes, 'access', 'tools'])('%s is accessible and fits the viewport', async (hash) => {
       for (const colorScheme of ['light', 'dark'] as const) {
-        // Colours that fade would be measured on their way.
+        // Disable transitions, or colors would be measured mid-fade.
         await page.emulateMedia({ colorScheme, reducedMotion: 'reduce' });
         await open(hash);
         await page.waitForLoadState('networkidle');
-        // Evaluated by the test's protocol, which the page's security policy does not concern.
+        // Injected through the DevTools protocol, so the page's Content Security Policy does not apply.
         await page.evaluate(axe);
         const violations = await page.evaluate(async () => {
           const { violations: all } = await (
@@ -445,8 +449,8 @@ describe.skipIf(path === undefined)('the console in Chromium', () => {
     });
   });
 
-  /** The last one: afterwards the agents have no access. */
-  it('adds a role and a user, and gives the user what the role allows after the login', async () => {
+  /** Must run last, because enabling authentication locks out the agents. */
+  it("adds a role and a user, and enforces the role's permissions after login", async () => {
     await open('access');
     const field = (name: string) => page.getByRole('dialog').getByLabel(name, { exact: true });
     await button('New role…').click();
@@ -479,7 +483,7 @@ interface Violation {
   readonly nodes: readonly { readonly html: string }[];
 }
 
-/** What is read in the page; the tests themselves have no DOM. */
+/** The browser globals used in `page.evaluate`. The tests are compiled without DOM types. */
 interface Dom {
   readonly navigator: { readonly clipboard: { readText(): Promise<string> } };
   readonly document: {

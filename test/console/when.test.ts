@@ -1,6 +1,6 @@
 import { afterEach, expect, it } from 'vitest';
 
-/** Modules for a browser, whose types the tests do not have. */
+/** Browser modules are imported dynamically because their types are not available to the tests. */
 const load = (name: string) => import(`../../console/text/${name}.ts`);
 const [{ language }, { day, when }] = await Promise.all(['text', 'when'].map(load));
 
@@ -8,7 +8,7 @@ afterEach(() => {
   language.value = 'en';
 });
 
-it('says past moments as people do', () => {
+it('formats past times in a human-friendly way', () => {
   const now = new Date(2026, 2, 10, 9, 5);
   const at = (year: number, month: number, date: number, hours: number, minutes: number) =>
     new Date(year, month, date, hours, minutes).getTime();

@@ -1,4 +1,4 @@
-/** A table of stored configuration keys, and what every reader must make of them. */
+/** Table-driven tests of how every reader must interpret stored configuration keys. */
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -19,15 +19,18 @@ interface Case {
   readonly own: Keys;
   /** The keys that remain after the merge. Default: `own`. */
   readonly effective?: Keys;
-  /** What `client.config` returns with `schema`, and `/config/APP-PROFILE.json`. */
+  /** The expected result of both `client.config` with `schema` and `/config/APP-PROFILE.json`. */
   readonly document: object;
-  /** The store checks the keys against the same schema. */
+  /** The store validates the keys against the same schema. */
   readonly schema: z.ZodType;
-  /** The error of `client.config`, if it rejects keys that the store accepts one by one. */
+  /** The expected `client.config` error, if it rejects keys that the store accepts individually. */
   readonly error?: string;
-  /** Where JSON over HTTP rightly differs: it has no schema, and splits names at dots. */
+  /** The expected JSON over HTTP, where it differs by design: it has no schema and splits names at dots. */
   readonly json?: object;
-  /** Where Spring's rule differs: a list replaces a list as a whole, and a value never hides a directory. */
+  /**
+   * The expected Spring output, where its rules differ: a list replaces another list entirely, and a value never
+   * shadows a directory.
+   */
   readonly spring?: { readonly yaml: object; readonly properties: Keys };
 }
 
@@ -129,7 +132,7 @@ const CASES: readonly Case[] = [
   },
 ];
 
-/** Keys that the store's check and `client.config` must both reject under one schema. */
+/** Keys that both the store's validation and `client.config` must reject under the same schema. */
 const INVALID: readonly (readonly [title: string, schema: z.ZodType, key: string, value: string])[] = [
   ['a name in a list', z.object({ hosts: list }), 'hosts/first', 'a'],
   ['an index with a leading zero', z.object({ hosts: list }), 'hosts/00', 'a'],
@@ -195,32 +198,32 @@ describe.for(CASES.map((row, i) => [row.title, row, `app${i}`] as const))('%s', 
   const { shared, own, effective = own, document, schema, error, json = document, spring } = row;
   const prefixes = [`/config/${app}/`, `/config/${app},prod/`];
 
-  it('client.config without a schema has no lists', async () => {
+  it('client.config without a schema returns lists as objects', async () => {
     expect(await readConfig(prefixes)).toEqual(withoutLists(document));
   });
 
-  it('client.config with a schema', async () => {
+  it('client.config with a schema returns the document or the expected error', async () => {
     if (error === undefined) expect(await readConfig(prefixes, schema)).toEqual(document);
     else await expect(readConfig(prefixes, schema)).rejects.toThrow(error);
   });
 
-  it('rosterctl config show', async () => {
+  it('rosterctl config show prints the effective keys', async () => {
     expect(JSON.parse((await ctl('config', 'show', ...prefixes, '-w', 'json')).stdout)).toEqual(effective);
   });
 
-  it('JSON over HTTP', async () => {
+  it('the HTTP API returns the merged JSON', async () => {
     expect(JSON.parse(await get(`${app}-prod.json`))).toEqual(json);
   });
 
-  it("Spring's formats", async () => {
+  it("the Spring formats follow Spring's merge rules", async () => {
     expect(parseYaml(await get(`${app}-prod.yaml`))).toEqual(spring?.yaml ?? json);
     expect(parseLines(await get(`${app}-prod.properties`))).toEqual(toSpringNames(spring?.properties ?? effective));
-    // Spring's client merges these itself.
+    // Spring's client merges the property sources itself.
     const { propertySources } = JSON.parse(await get(`${app}/prod`)) as { propertySources: { source: Keys }[] };
     expect(propertySources.map(({ source }) => source)).toEqual([own, shared ?? []].flat().map(toSpringNames));
   });
 
-  it('apply --flatten turns the document back into the keys', async () => {
+  it('apply --flatten converts the document back into keys', async () => {
     const file = join(directory, `${app}.json`);
     await writeFile(file, JSON.stringify(document));
     expect(await ctl('apply', file, '--flatten', '--prefix', `/copy/${app}/`)).toMatchObject({ code: 0 });

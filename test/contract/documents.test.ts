@@ -1,4 +1,4 @@
-/** A document that is imported without loss has the same meaning in every reader. */
+/** A losslessly imported document must mean the same thing to every reader. */
 import { execFileSync } from 'node:child_process';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -45,7 +45,7 @@ const apply = async (app: string, suffix: string, text: string, ...flags: string
 const request = (path: string) => fetch(`http://${store.endpoint}/config/${path}`);
 const get = async (path: string) => (await request(path)).text();
 
-/** The configuration with the profile `p`, from each reader that returns a tree. */
+/** Reads the configuration for profile `p` from each reader that returns a tree. */
 async function readTrees(app: string, typed = false) {
   const prefixes = [`/config/${app}/`, `/config/${app},p/`];
   const config = await client.config(prefixes, { typed });
@@ -85,7 +85,7 @@ describe('a generated document', () => {
     ['json', JSON.stringify, fc.option(typed)],
     ['yaml', (data: unknown) => toYaml(data, { defaultStringType: 'QUOTE_DOUBLE' }), fc.option(typed)],
     ['toml', toToml, typed],
-  ])('comes back from %s', (suffix, write: (data: unknown) => string, scalar) =>
+  ])('round-trips through %s', (suffix, write: (data: unknown) => string, scalar) =>
     fc.assert(
       fc.asyncProperty(documents(scalar), async (data) => {
         const app = `app${apps++}`;
@@ -100,7 +100,7 @@ describe('a generated document', () => {
     ),
   );
 
-  it('comes back from properties, or is rejected', () =>
+  it('round-trips through properties or is rejected', () =>
     fc.assert(
       fc.asyncProperty(
         fc.dictionary(
@@ -123,7 +123,7 @@ describe('a generated document', () => {
       RUNS,
     ));
 
-  it('comes back from .env, also in a shell', () =>
+  it('round-trips through .env, including when sourced by a shell', () =>
     fc.assert(
       fc.asyncProperty(text, text, async (A, B_1) => {
         const app = `app${apps++}`;
@@ -137,7 +137,7 @@ describe('a generated document', () => {
     ));
 });
 
-it('lets empty values and shorter lists override, in a layer and in a later import', async () => {
+it('lets empty values and shorter lists override, both in a higher layer and in a later import', async () => {
   const before = 'origins: [a, b]\nbanner: x\nl: [x, y, z]';
   const after = 'origins: []\nbanner:\nl: [x, null]';
   for (const [app, text] of [
@@ -153,7 +153,7 @@ it('lets empty values and shorter lists override, in a layer and in a later impo
   }
 });
 
-it('reports list items of other writers as conflicts', async () => {
+it('reports list items from other writers as conflicts', async () => {
   for (const index of [0, 1]) await client.put(`/config/adopted/l/${index}`, 'a');
   await apply('adopted', 'yaml', 'l: [a, a]');
   await client.put('/config/adopted/l/2', 'a');
@@ -169,7 +169,7 @@ it('warns about a hidden .env file and shell-style placeholders', async () => {
   expect(stderr).toMatch(/\/\.env: skipped.*\n.*a\.env: has shell-style placeholders/);
 });
 
-it('lets a later layer override a property or variable that is stored under another key', async () => {
+it('lets a later layer override a property or environment variable stored under a different key', async () => {
   await apply('spelled', 'properties', 'log=INFO\nlog.file=base\ndb.host=base');
   await apply('spelled,p', 'properties', 'log.file=prod\nDB_HOST=prod');
   for (const tree of await readTrees('spelled'))
@@ -178,7 +178,7 @@ it('lets a later layer override a property or variable that is stored under anot
   expect(exported.trim().split('\n').sort()).toEqual(['DB_HOST=prod', 'LOG=INFO', 'LOG_FILE=prod']);
 });
 
-it('validates markers and quoted names, and returns the types of the schema on request', async () => {
+it('validates markers and quoted names, and returns schema-typed values on request', async () => {
   const properties = {
     ports: { type: 'array', items: { $ref: '#/$defs/port' }, minItems: 1 },
     'a.io/on': { type: 'boolean' },
@@ -209,7 +209,7 @@ it('validates markers and quoted names, and returns the types of the schema on r
   await expect(client.put('/config/typed/all.yaml', 'kind: a\n---\nb: 1')).rejects.toThrow('kind');
 });
 
-it("answers Spring's lists, labels and placeholders", async () => {
+it("supports Spring's lists, labels and placeholders", async () => {
   const keys = {
     'web/v': 'web',
     'web/pages/404': 'a',
@@ -235,7 +235,7 @@ it("answers Spring's lists, labels and placeholders", async () => {
   expect(await get(`${Array.from({ length: 64 }, (_, i) => `a${i}`).join()}/p`)).toContain('more than 128 prefixes');
 });
 
-it('rejects two keys for one environment variable, and export formats in other commands', async () => {
+it('rejects two keys that map to one environment variable, and rejects export formats in other commands', async () => {
   await apply('twice', 'yaml', 'db: {host: a}\ndb-host: b');
   await expect(ctl('config', 'show', '/config/twice/', '-w', 'env')).rejects.toThrow(
     'both map to the environment variable DB_HOST',

@@ -1,4 +1,4 @@
-/** One table of stored release records, and what every reader must make of it. */
+/** A shared table of stored release records, with the result that every reader must derive from them. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect } from '../../client/index.ts';
@@ -49,7 +49,7 @@ const inCanary = (selector: object): Keys => ({
 });
 const canaryOn = (instance: string): Keys => inCanary({ labels: { instance } });
 
-/** What rosterctl and the console show. */
+/** The status that rosterctl and the console show. */
 interface Status {
   readonly release: number;
   readonly canary?: number | undefined;
@@ -58,7 +58,7 @@ interface Status {
   readonly subscribers?: readonly string[];
 }
 
-/** What an application and a renderer, both named web-1, use and report. */
+/** The value and release that an application and a renderer, both named web-1, use and report. */
 interface Outcome {
   readonly pool: string;
   readonly runs: number | undefined;
@@ -275,7 +275,7 @@ async function readWithConsole(): Promise<Status & { isCanaryRejected: boolean }
   };
 }
 
-/** Undefined until the report exists. */
+/** Returns undefined until the report exists. */
 async function readOutcome(reportKey: string, pool: string | undefined): Promise<object | undefined> {
   const text = await getText(reportKey);
   if (text === undefined) return undefined;
@@ -286,7 +286,7 @@ async function readOutcome(reportKey: string, pool: string | undefined): Promise
 
 describe('release records', () => {
   beforeAll(async () => {
-    // What a browser adds to the console's requests: the page's address and its cookie.
+    // Emulate a browser: add the page's origin and cookie to the console's requests.
     const send = fetch;
     let cookie = '';
     vi.stubGlobal('fetch', async (path: string, init: RequestInit = {}) => {
@@ -296,7 +296,7 @@ describe('release records', () => {
       cookie = response.headers.get('set-cookie')?.split(';')[0] ?? cookie;
       return response;
     });
-    // Node.js 20 has none. The test reads initial lists only, so no socket is opened.
+    // Node.js 20 has no global WebSocket. The test reads only initial lists, so no socket is opened.
     vi.stubGlobal('WebSocket', WebSocket);
     await (await load('store/session')).loadSession();
   });
@@ -334,7 +334,7 @@ describe('release records', () => {
     }
   });
 
-  it('lists a configuration that has lost its record, until an overlapping one replaces it', async () => {
+  it('lists a configuration whose record is missing until an overlapping configuration replaces it', async () => {
     await putKeys({ ...STABLE, [CONFIGURATION]: undefined });
     const { reader } = await load('releases/reader');
     expect(await reader.listConfigurations()).toEqual([P]);
@@ -344,14 +344,14 @@ describe('release records', () => {
     expect(await ctl('config', 'status')).toMatchObject({ code: 0 });
   });
 
-  it('names a damaged canary release instead of promoting it', async () => {
+  it('reports a damaged canary release instead of promoting it', async () => {
     await putKeys({ ...canaryOn('web-1'), [RELEASE_2]: 'junk' });
     const { stderr } = await ctl('config', 'publish', `${P}@2`);
     expect(stderr).toContain(`release 2 of ${P} is missing or damaged`);
     expect(stderr).toContain(`abort the canary first: rosterctl config abort ${P}`);
   });
 
-  it('the console overwrites drift in a rollback only with force', async () => {
+  it('require force to overwrite drift in a console rollback', async () => {
     await putKeys({ ...STABLE, [`${P}pool`]: '11' });
     const { reader } = await load('releases/reader');
     const { rollBack } = await load('releases/publish');
@@ -362,7 +362,7 @@ describe('release records', () => {
     expect(await getText(`${P}pool`)).toBe('10');
   });
 
-  it('the console names the schema to remove if it rejects a value of a rollback', async () => {
+  it('reports which schema to remove when it blocks a console rollback', async () => {
     await putKeys({
       ...STABLE,
       [`${P}pool`]: '11',
@@ -387,7 +387,7 @@ describe('release records', () => {
   };
 
   describe.each(Object.entries(aborters))('%s', (_name, abort) => {
-    it.each([RELEASE_1, RELEASE_2])('aborts a canary although %s is damaged', async (key) => {
+    it.each([RELEASE_1, RELEASE_2])('aborts a canary even if %s is damaged', async (key) => {
       await putKeys({ ...canaryOn('web-1'), [key]: 'junk' });
       await abort();
       expect([await getText(CANARY), await getText(`${P}pool`)]).toEqual([undefined, '10']);

@@ -1,4 +1,4 @@
-/** Tables of stored service records and overrides, and what every reader must make of them. */
+/** Tables of stored service records and overrides, with the result that every reader must derive from them. */
 import { Resolver } from 'node:dns/promises';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { Client, connect } from '../../client/index.ts';
@@ -16,18 +16,18 @@ type Reader = 'resolve' | 'dns' | 'consul' | 'prometheus' | 'xds';
 
 interface InstanceCase {
   readonly title: string;
-  /** The values of one instance, by layout. */
+  /** The instance's stored value in each layout. */
   readonly address?: string;
   readonly json?: object | string;
-  /** Default `i`. */
+  /** Defaults to `i`. */
   readonly id?: string;
-  /** The endpoints that every reader hands out. */
+  /** The endpoints that every reader returns. */
   readonly endpoints: readonly string[];
-  /** Readers that rightly differ. */
+  /** Readers that intentionally return different endpoints. */
   readonly except?: Partial<Record<Reader, readonly string[]>>;
-  /** The state in the console. */
+  /** The state shown in the console. */
   readonly state: string;
-  /** Part of the reason that the console gives for an invalid record. */
+  /** A substring of the error that the console shows for an invalid record. */
   readonly error?: string;
 }
 
@@ -50,11 +50,11 @@ const INSTANCES: readonly InstanceCase[] = [
     address: A,
     json: { ...DOCUMENT, state },
     endpoints: [],
-    // Prometheus scrapes every instance and gets the state as a label.
+    // Prometheus scrapes every instance and receives the state as a label.
     except: { prometheus: [A] },
     state,
   })),
-  // xDS has no weight 0.
+  // xDS does not allow a weight of 0.
   { title: 'weight 0', json: { ...DOCUMENT, weight: 0 }, endpoints: [A], except: { xds: [] }, state: 'up' },
   {
     title: 'UDP',
@@ -67,7 +67,7 @@ const INSTANCES: readonly InstanceCase[] = [
     title: 'no port',
     json: { ...DOCUMENT, port: 0 },
     endpoints: [],
-    // Consul lists such an instance too.
+    // Consul also lists instances without a port.
     except: { consul: ['127.0.0.1:0'] },
     state: 'up',
   },
@@ -96,7 +96,7 @@ const INSTANCES: readonly InstanceCase[] = [
 
 interface OverrideCase {
   readonly value: string;
-  /** What the agent publishes and the console shows. */
+  /** The state that the agent publishes and the console shows. */
   readonly state: string;
   readonly weight: number;
   readonly error?: string;
@@ -114,7 +114,7 @@ const OVERRIDES: readonly OverrideCase[] = [
   { value: 'draining', state: 'up', weight: 1, error: 'JSON' },
 ];
 
-/** Browser modules, whose types the tests do not have. */
+/** Loads a console module. Types for browser modules are not available to the tests. */
 const load = (directory: string, name: string) => import(`../../console/${directory}/${name}.ts`);
 const [fleet, records, overrides, steps] = await Promise.all([
   load('fleet', 'services'),
@@ -193,7 +193,7 @@ const READERS: Record<Reader, (name: string, agent: Agent) => Promise<string[]>>
   },
 };
 
-/** Fills the console's mirrors from the store, and returns the instance that its screens get for `<name>/<id>`. */
+/** Populates the console's mirrors from the store and returns the instance that the UI shows for `<name>/<id>`. */
 async function readConsole(fullName: string) {
   const read = async (...prefixes: string[]) => {
     const ranges = await Promise.all(prefixes.map((prefix) => client.getPrefix(prefix)));
@@ -290,7 +290,7 @@ describe('overrides', () => {
   it.for([
     ['drain', { state: 'draining' }, { state: 'draining', weight: 1 }],
     ['weigh', { weight: 3 }, { state: 'up', weight: 3 }],
-  ] as const)('the console replaces an invalid override with one that applies (%s)', async ([name, change, result]) => {
+  ] as const)('are replaced by the console with a valid override if invalid (%s)', async ([name, change, result]) => {
     const fullName = `${name}/json:${name}:80`;
     await client.put(OVERRIDES_PREFIX + fullName, '{"state":"maintenance","reason":"disk swap"}');
     await register(name);
@@ -300,7 +300,7 @@ describe('overrides', () => {
     await expect.poll(() => readPublished(name)).toEqual(result);
   });
 
-  it('the console does not show an instance as drained while no agent has applied the override', async () => {
+  it('are not shown as drained in the console until an agent has applied them', async () => {
     await client.put('/services/static/i', A);
     await client.put(`${OVERRIDES_PREFIX}static/i`, '{"state":"draining"}');
     expect(await READERS.resolve('static', agents.address)).toEqual([A]);

@@ -2,7 +2,7 @@ import type { Client } from '../../client/index.ts';
 import { defaults } from '../../core/wire/binary.ts';
 import { PutRequest } from '../../core/wire/messages.ts';
 
-/** Puts many small pairs, 100 in each transaction. */
+/** Writes many small key-value pairs in transactions of 100. */
 export async function fill(client: Client, pairs: readonly { key: string; value: string }[]): Promise<void> {
   for (let at = 0; at < pairs.length; at += 100) {
     const success = pairs.slice(at, at + 100).map(({ key, value }) => ({

@@ -3,7 +3,10 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll } from 'vitest';
 
-/** Returns a function that creates folders with the given files. They are removed after the tests of the file. */
+/**
+ * Returns a function that creates a temporary directory containing the given files. The directories are removed after
+ * all tests have run.
+ */
 export function temporaryFolders(): (files?: Record<string, string | Uint8Array>) => Promise<string> {
   const made: string[] = [];
   afterAll(async () => {

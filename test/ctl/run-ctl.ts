@@ -32,24 +32,23 @@ class Collected extends Writable {
 export interface RunOptions {
   stdin?: string;
   /**
-   * Makes standard input a terminal. Called with each prompt on standard error (text that ends in `] `); returns the
-   * typed answer.
+   * Makes stdin a terminal. Called with each prompt on stderr (text that ends in `] `), and returns the input to type.
    */
   answer?: (question: string) => Promise<string>;
   /** Makes standard output a terminal. */
   isTerminal?: boolean;
-  /** Keeps standard input open after `stdin`. */
+  /** Keeps stdin open after `stdin` has been written. */
   stdinOpen?: boolean;
-  /** Typed every 100 ms until the command ends. */
+  /** Text written to stdin every 100 ms until the command exits. */
   keepTyping?: string;
   env?: Record<string, string>;
   signal?: AbortSignal;
-  /** Called with the whole of stdout after each write. */
+  /** Called after each write with all of stdout so far. */
   onStdout?: (text: string) => void;
   onStderr?: (text: string) => void;
 }
 
-/** Runs rosterctl inside this process. */
+/** Runs rosterctl in-process. */
 export async function rosterctl(args: readonly string[], options: RunOptions = {}): Promise<Outcome> {
   const stdout = new Collected(options.onStdout);
   if (options.isTerminal === true) Object.assign(stdout, { isTTY: true });
@@ -106,7 +105,7 @@ export const rosterctlRun: Run = async (endpoint, args, step, whenStarted) => {
   return outcome;
 };
 
-/** Runs steps with Debian's etcdctl and its v2 commands. */
+/** Runs steps with Debian's etcdctl in v2 mode. */
 export const etcdctl2Run =
   (binary: string): Run =>
   (endpoint, args, step, whenStarted) =>
@@ -134,12 +133,12 @@ export const etcdctl2Run =
         clearTimeout(timer);
         void Promise.resolve(inner).then(() => resolve({ ...output, code }), reject);
       });
-      // A command that does not read its input may have ended already.
+      // Ignore write errors, because a command that does not read stdin may already have exited.
       child.stdin.on('error', () => {}).end(step.stdin ?? '');
       if (step.during !== undefined) void watcherAt(endpoint).then(begin, reject);
     });
 
-/** Runs steps with the v2 commands of rosterctl. */
+/** Runs steps with rosterctl in v2 mode. */
 export const rosterctl2Run: Run = async (endpoint, args, step, whenStarted) => {
   const interrupt = new AbortController();
   let inner: Promise<void> | undefined;
@@ -159,7 +158,7 @@ export const rosterctl2Run: Run = async (endpoint, args, step, whenStarted) => {
   return outcome;
 };
 
-/** Waits until the server has registered a watch of the v2 API. */
+/** Waits until the server has registered a v2 watch. */
 async function watcherAt(endpoint: string): Promise<void> {
   for (;;) {
     const { watchers } = (await (await fetch(`http://${endpoint}/v2/stats/store`)).json()) as { watchers: number };

@@ -10,6 +10,6 @@ export interface Store {
 
 const etcd = findPeer('etcd');
 
-/** Roster and, if it is installed, etcd, for `describe.each`. */
+/** The stores to run `describe.each` against: Roster, plus etcd if it is installed. */
 export const stores: [string, () => Promise<Store>][] = [['Roster', () => startRoster()]];
 if (etcd !== undefined) stores.push(['etcd', () => startEtcd(etcd)]);

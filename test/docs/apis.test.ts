@@ -3,7 +3,7 @@ import { requirePeers } from '../support/peers.ts';
 import { startRoster } from '../support/roster.ts';
 import { followPage } from './pages.ts';
 
-it('the examples for the JSON gateway and the v2 API write, list and watch keys', async (context) => {
+it('the JSON gateway and v2 API examples write, list and watch keys', async (context) => {
   requirePeers(context, 'curl');
   const store = await startRoster();
   const v3Change = 'rosterctl put foo new; grep \'"events"\' $out';

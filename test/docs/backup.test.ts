@@ -3,11 +3,11 @@ import { freePort } from '../support/ports.ts';
 import { startRoster } from '../support/roster.ts';
 import { followPage, waitFor } from './pages.ts';
 
-it('the commands on the page about backups work as written', async () => {
+it('the commands on the backup page work as written', async () => {
   const store = await startRoster();
   const archived = (value: string) =>
     `rosterctl put color ${value} > /dev/null; ${waitFor(`grep -q ${value} /backups/changes-*`)}`;
-  // The name of a snapshot has a time in whole seconds, rounded up.
+  // The timestamp in a snapshot's name is rounded up to a whole second.
   const later = waitFor('[[ snapshot-$(date -u +%Y%m%dT%H%M%SZ) > $(cd /backups; ls snapshot-*) ]]');
   try {
     await followPage('docs/backup.md', {

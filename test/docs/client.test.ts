@@ -11,7 +11,7 @@ const PACKAGE = fileURLToPath(new URL('../..', import.meta.url));
 const ADDRESS = "'127.0.0.1:2379'";
 const SEPARATOR = '-- next example --';
 
-it('the examples of docs/client.md compile under strict, and print what the page says', async () => {
+it('the examples in docs/client.md compile in strict mode and print the documented output', async () => {
   const page = await readFile(join(PACKAGE, 'docs/client.md'), 'utf8');
   const examples = [...page.matchAll(/^```ts\n(.*?)^```\n(?:\n```text\n(.*?)^```)?/gms)];
   expect(examples.length).toBeGreaterThan(10);
@@ -43,7 +43,9 @@ it('the examples of docs/client.md compile under strict, and print what the page
   }
 });
 
-/** The first example makes the client. Each of the others has names of its own. */
+/**
+ * Joins the examples into one program. The first example creates the client, and each of the others gets its own scope.
+ */
 function programOf(examples: readonly string[]): string {
   const imports: string[] = [];
   const blocks = examples.map((code, i) => {

@@ -8,7 +8,7 @@ import { rosterMain } from '../support/roster.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 
-/** The words of each `roster` and `rosterctl` command of a page, in code blocks and in running text. */
+/** Returns the words of each `roster` and `rosterctl` command on a page, from both code blocks and inline code. */
 function commandsOf(text: string): string[][] {
   const blocks = [...text.matchAll(/^```sh\n(.*?)^```$/gms)].flatMap(([, block]) =>
     block!.replaceAll('\\\n', ' ').split('\n'),
@@ -34,7 +34,7 @@ async function outputOf(program: string, args: string[]): Promise<string> {
 }
 
 const helps = new Map<string, Promise<string>>();
-/** The output of `--help` for a command of one or two words. */
+/** Returns the `--help` output for a one- or two-word command. */
 function helpOf([program, ...words]: string[]): Promise<string> {
   const flag = words.findIndex((word) => !/^[a-z][a-z-]*$/.test(word));
   const command = words.slice(0, Math.min(2, flag < 0 ? words.length : flag));
@@ -46,7 +46,7 @@ function helpOf([program, ...words]: string[]): Promise<string> {
   return helps.get(line)!;
 }
 
-it('the documentation names only commands and flags that exist', async () => {
+it('the documentation mentions only commands and flags that exist', async () => {
   const unknown: { page: string; command: string; missing: string[] }[] = [];
   const everywhere = await outputOf('rosterctl', ['options']);
   const pages = ['README.md', 'CONTRIBUTING.md'].concat(

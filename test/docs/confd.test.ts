@@ -7,23 +7,23 @@ echo '{{range getvs "/services/web/*"}}server {{.}};{{end}}' > /etc/confd/templa
 printf '[template]\\nsrc = "web.tmpl"\\ndest = "web.conf"\\nkeys = ["/services"]\\n' > /etc/confd/conf.d/web.toml
 rosterctl put /services/web/a 10.0.0.7:80 > /dev/null`;
 
-describe('the page for those who come from confd', () => {
+describe('the confd migration page', () => {
   it('shows the actual output of its commands', () => followPage('docs/from-confd.md', {}));
 });
 
-describe("the renderer's manual", () => {
+describe('the renderer manual', () => {
   it('shows the actual output of its commands', async () => {
     const store = await startRoster();
     try {
       await followPage('docs/confd.md', {
         endpoint: store.endpoint,
-        // Where the page names no folder, it is /etc/confd.
+        // Commands that do not specify a directory default to /etc/confd.
         env: { CONFD_CONFDIR: 'etc/confd' },
         replace: { '10.0.0.1:2379': store.endpoint, '/etc/confd': 'etc/confd' },
         steps: {
           'roster confd --watch --node 10.0.0.1:2379 --confdir': {
             before: UPSTREAMS,
-            // The key that comes when the renderer has ended is what --noop shows.
+            // Add a key after the renderer exits, so that --noop has a change to show.
             forever: {
               'roster confd --watch':
                 'grep "server 10.0.0.7:80;" web.conf && finish && rosterctl put /services/web/b 10.0.0.8:80',

@@ -2,14 +2,14 @@ import { it } from 'vitest';
 import { startRoster } from '../support/roster.ts';
 import { followPage } from './pages.ts';
 
-it('the page on configuration from git shows the actual output of its commands', async () => {
+it('the config-from-git page shows the actual output of its commands', async () => {
   const store = await startRoster();
   const folder = 'config/prod';
   try {
     await followPage('docs/config-from-git.md', {
       endpoint: store.endpoint,
       steps: {
-        // A pull request adds a key. The plan ends with exit code 2.
+        // Simulate a pull request that adds a key. The plan exits with code 2.
         'rosterctl apply config/prod --prefix /config/prod/ --plan       ': {
           before: `printf me > ${folder}/owner; set +e`,
           after: `set -e; rm ${folder}/owner; rosterctl apply ${folder} --prefix /config/prod/ --prune | tail -n 1`,

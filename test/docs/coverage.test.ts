@@ -15,10 +15,10 @@ const pages = execFileSync('git', ['ls-files', '--cached', '--others', '--exclud
 const isLeftOut = (page: string, commands: string) =>
   LEFT_OUT.some((block) => block.page === page && commands.startsWith(block.begins));
 
-/** Patterns for the pages that the tests follow. A variable in a path stands for any name. */
+/** Patterns for the pages that the tests execute. A template variable in a path matches any name. */
 const followed = readdirSync(join(ROOT, 'test/docs'))
   .filter((name) => name.endsWith('.test.ts'))
-  // This guide is tested with the other tests that need an API server.
+  // This guide is tested alongside the other tests that need a Kubernetes API server.
   .concat('../registrator/sources/kubernetes/cluster.test.ts')
   .flatMap((name) => [
     ...readFileSync(join(ROOT, 'test/docs', name), 'utf8').matchAll(/(?:followPage|readRunbook)\(\s*['`]([^'`]+)/g),
@@ -26,7 +26,7 @@ const followed = readdirSync(join(ROOT, 'test/docs'))
   .map(([, path]) => new RegExp(`^${path!.replaceAll('.', '\\.').replace(/\$\{\w+\}/, '[^/]+')}$`));
 
 describe('the commands in the documentation', () => {
-  it('all run in a test, except those in LEFT_OUT', () => {
+  it('are all run by a test, except those in SKIPPED_BLOCKS', () => {
     const neverRun = pages
       .filter((page) => !followed.some((pattern) => pattern.test(page)))
       .flatMap((page) => commandsOf(readPage(page)).map(({ commands }) => ({ page, commands })))
@@ -34,7 +34,7 @@ describe('the commands in the documentation', () => {
     expect(neverRun).toEqual([]);
   });
 
-  it('are left out only with a reason, one block each', () => {
+  it('are skipped only with a reason, one block per entry', () => {
     for (const { page, begins, reason } of LEFT_OUT) {
       const blocks = commandsOf(readPage(page)).filter(({ commands }) => commands.startsWith(begins));
       expect(blocks, `${page}: ${begins}`).toHaveLength(1);
@@ -42,13 +42,13 @@ describe('the commands in the documentation', () => {
     }
   });
 
-  it('are in blocks that the tests find', () => {
+  it('are all in code blocks that the test parser recognizes', () => {
     const hidden = pages.filter((page) => {
       const text = readPage(page);
       const marks = text.match(/^\s*(?:```|~~~)\s*(?:sh|bash|shell|zsh|console)\b/gm) ?? [];
       return marks.length !== commandsOf(text).length;
     });
-    // test/server/api/kv/docs.test.ts runs the examples of this page.
+    // The examples on this page are run by test/server/api/kv/docs.test.ts.
     expect(hidden).toEqual(['docs/http.md']);
   });
 });

@@ -8,17 +8,17 @@ import { requirePeers } from '../support/peers.ts';
 import { followPage } from './pages.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
-/** Changes of /etc go to a folder in memory that only the shell of the page sees. */
+/** Redirects writes to /etc to an in-memory overlay that only the page's shell can see. */
 const OWN_ETC = `mount -t tmpfs tmpfs /mnt && mkdir /mnt/new /mnt/work &&
 mount -t overlay overlay -o lowerdir=/etc,upperdir=/mnt/new,workdir=/mnt/work /etc && exec "$@"`;
-/** Stand in for programs whose servers do not run here: they check that the files exist. */
+/** Stubs for tools whose daemons do not run in the test. They only check that the referenced files exist. */
 const STAND_INS = {
   systemctl: `[ "$1 $2" != 'enable --now' ] || { shift 2; for unit; do cat /etc/systemd/system/$unit.service || exit 1; done; }`,
   kubectl: `[ "$1" != apply ] || cat "$3/kustomization.yaml"`,
   docker: `[ "$1 $2" = 'compose --file' ] && cat "$3"`,
 };
 
-it('the commands for services of the deployment page work', async (context) => {
+it('the service commands on the deployment page work', async (context) => {
   requireNamespaces(context, 'mount');
   requirePeers(context, 'systemd-sysusers');
   const folder = mkdtempSync(join(tmpdir(), 'roster-deploy-'));

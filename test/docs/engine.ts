@@ -4,8 +4,8 @@ import { requireNamespaces } from '../support/namespaces.ts';
 import { requirePeers } from '../support/peers.ts';
 
 /**
- * A Docker engine that publishes ports on all addresses, as on the pages, but only in a network of its own. Skips the
- * test if that is not possible here.
+ * Starts a Docker engine that publishes ports on all addresses, as the docs do, but inside its own network namespace.
+ * Skips the test if the environment does not support this.
  */
 export function startIsolatedDocker(context: TestContext): Promise<RunningDocker> {
   const { dockerd, busybox } = requirePeers(context, 'dockerd', 'busybox');

@@ -5,10 +5,10 @@ import { followPage, readPage, waitFor } from './pages.ts';
 
 const FIRST = 'rosterctl --endpoints 10.0.0.1:2379';
 
-it('the page on data directories leads from etcd to Roster', async (context) => {
+it('the data directory page converts etcd to Roster', async (context) => {
   requirePeers(context, 'etcd', 'etcdctl');
   const [, settings] = /^```conf\n(.*?)^```$/ms.exec(readPage('docs/etcd-directory.md'))!;
-  // Every machine has a folder, in which the shell is when it runs the commands of that machine.
+  // Each machine is simulated by a directory, which the shell changes into before running that machine's commands.
   const machine = (n: number, members: string) => `mkdir -p machine${n} && cd machine${n}
 cat > /etc/default/etcd <<'END'
 ${settings!

@@ -4,7 +4,7 @@ import { freePort } from '../support/ports.ts';
 import { startRoster } from '../support/roster.ts';
 import { followPage } from './pages.ts';
 
-it('the page for users of Consul shows the actual output of its commands', async (context) => {
+it('the Consul migration page shows the actual output of its commands', async (context) => {
   requirePeers(context, 'curl');
   const store = await startRoster();
   const api = await freePort();

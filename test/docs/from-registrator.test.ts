@@ -4,13 +4,16 @@ import { freePort } from '../support/ports.ts';
 import { startRoster } from '../support/roster.ts';
 import { followPage } from './pages.ts';
 
-/** Stands in for gliderlabs/registrator, with what version 7.4.0 sends for a container. Its last argument is the URI. */
+/**
+ * Stub for gliderlabs/registrator that sends the same request as version 7.4.0 does for a container. Its last argument
+ * is the registry URI.
+ */
 const REGISTRATOR = `registrator() {
   curl -s -X PUT "http://\${!##consul://}/v1/agent/service/register" -d '{"ID": "vm:web-1:80", "Name": "shop",
     "Tags": ["blue"], "Port": 8080, "Address": "10.0.0.7", "Check": null, "Checks": null}'
 }`;
 
-it('the unmodified registrator registers with the agent, as the page for its users says', async (context) => {
+it('an unmodified gliderlabs/registrator registers with the agent, as the migration page describes', async (context) => {
   requirePeers(context, 'curl');
   const store = await startRoster();
   const api = await freePort();

@@ -7,7 +7,7 @@ import { followPage, waitFor } from './pages.ts';
 
 const PACKAGES = fileURLToPath(new URL('../../node_modules/@grpc', import.meta.url));
 
-it('the page on gRPC clients shows the actual output of its commands', async () => {
+it('the gRPC clients page shows the actual output of its commands', async () => {
   const [service, xds, xdsTls] = [await freePort(), await freePort(), await freePort()];
   const store = await startRoster();
   try {
@@ -23,7 +23,7 @@ it('the page on gRPC clients shows the actual output of its commands', async () 
       },
       steps: {
         'GRPC_XDS_BOOTSTRAP=xds.json node client.mjs': {
-          // It is registered a moment after its start.
+          // The service is registered shortly after it starts.
           before: waitFor('GRPC_XDS_BOOTSTRAP=xds.json node client.mjs | grep -q hello'),
           prints: `hello Ada, from port ${service}\n`,
         },

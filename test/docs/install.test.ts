@@ -12,7 +12,7 @@ import { commandsOf, followPage, ownPorts, readPage, waitFor } from './pages.ts'
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const TIMEOUT_MS = byTier({ ci: 180_000, soak: 1_200_000 });
-/** The page times out before the test does, so that the error shows how far it got. */
+/** Extra time for the test, so that the page times out first and the error shows how far it got. */
 const REPORT_MS = 30_000;
 
 let prefix = '';
@@ -21,7 +21,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(prefix, { recursive: true, force: true }));
 
-/** The prefix of global packages is a folder of the test. */
+/** Returns an environment that installs global npm packages into the test's temporary directory. */
 const npm = () => ({
   PATH: `${prefix}/bin:${process.env.PATH}`,
   npm_config_prefix: prefix,
@@ -29,12 +29,12 @@ const npm = () => ({
 });
 
 // The page clones and compiles the package twice.
-it('every command of the install page works', { timeout: 3 * TIMEOUT_MS + REPORT_MS }, async (context) => {
+it('every command on the install page works', { timeout: 3 * TIMEOUT_MS + REPORT_MS }, async (context) => {
   requireDownload(context, 'npm');
   await followPage('docs/install.md', {
     env: {
       ...npm(),
-      // The address on the page leads to this repository.
+      // Redirect the page's Git URL to this repository.
       GIT_CONFIG_COUNT: '1',
       GIT_CONFIG_KEY_0: `url.file://${ROOT}.insteadOf`,
       GIT_CONFIG_VALUE_0: 'https://git.example.org/roster.git',
@@ -50,7 +50,7 @@ it('every command of the install page works', { timeout: 3 * TIMEOUT_MS + REPORT
   });
 });
 
-it('every command of the README works in a clone', { timeout: TIMEOUT_MS + REPORT_MS }, async (context) => {
+it('every command in the README works in a fresh clone', { timeout: TIMEOUT_MS + REPORT_MS }, async (context) => {
   requireNamespaces(context, 'net');
   requireDownload(context, 'npm');
   const { endpoint, env } = await ownPorts();
@@ -61,13 +61,13 @@ it('every command of the README works in a clone', { timeout: TIMEOUT_MS + REPOR
     isBare: true,
     timeoutMs: TIMEOUT_MS,
     replace: {
-      // The demo uses port 2379, here in a network of its own. Only npm gets the signal that ends it.
+      // The demo uses port 2379, so run it in its own network namespace. Only npm receives the termination signal.
       '\nnpm start': "\nTMPDIR=$PWD timeout --foreground 10m unshare --net sh -c 'ip link set lo up; exec npm start'",
       'exec --name web --port 8080': `exec --ip 10.0.0.7 --name web --port ${port}`,
     },
     steps: {
       'npm ci\nnpm start': {
-        // With a current `dist`, nothing is compiled again.
+        // Copy an up-to-date `dist` to avoid recompiling.
         before: `${cloneCommands('clone')}; cd clone; cp -r ${ROOT}dist .`,
         forever: { 'npm start': "grep '# web-1' $out" },
         after: `finish; ${waitFor('! kill -0 -- -$!')}; ls -d roster-dev-* 2> /dev/null || echo nothing left`,

@@ -14,7 +14,7 @@ const pages = execFileSync('git', ['ls-files', '--cached', '--others', '--exclud
   .split('\n')
   .filter((path) => path !== '' && existsSync(join(root, path)));
 
-/** The anchors that Markdown renderers derive from a page's headings. */
+/** Returns the anchors that Markdown renderers derive from a page's headings. */
 function anchorsOf(text: string): string[] {
   return [...text.replace(/^```.*?^```$/gms, '').matchAll(/^#+ (.+)$/gm)].map((match) =>
     match[1]!
@@ -42,7 +42,7 @@ describe('documentation', () => {
     expect(broken).toEqual([]);
   });
 
-  it('leads from the README to every page', () => {
+  it('makes every page reachable from the README', () => {
     const reached = new Set(['README.md']);
     for (const page of reached) {
       for (const [, target] of read(page).matchAll(/\]\(([^)#\s]+\.md)[^)]*\)/g)) {
@@ -52,7 +52,7 @@ describe('documentation', () => {
     expect(pages.filter((page) => !page.startsWith('test/') && !reached.has(page))).toEqual([]);
   });
 
-  it('lists every error code with its status and text', () => {
+  it('lists every error code with its status and message', () => {
     const source = read('core/errors.ts');
     const table = source.slice(source.indexOf('const TABLE'), source.indexOf('as const satisfies'));
     const codes = [...table.matchAll(/^ {2}(\w+): \[/gm)].map((match) => match[1]!);

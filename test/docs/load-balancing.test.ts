@@ -10,7 +10,7 @@ import { followPage, readPage, waitFor } from './pages.ts';
 
 const page = readPage('docs/load-balancing.md');
 
-/** The first code block of a language after a heading. */
+/** Returns the first code block in `language` after `heading`. */
 function blockAfter(heading: string, language: string): string {
   return new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, 'ms').exec(page.slice(page.indexOf(`## ${heading}\n`)))![1]!;
 }
@@ -26,7 +26,7 @@ afterEach(async () => {
   for (const backend of backends.splice(0)) backend.close();
 });
 
-/** Returns a function that registers an instance, which answers with its ID. */
+/** Starts a backend that responds with its ID, and returns a function that registers it. */
 async function startBackend(id: string, zone: string, tag = 'blue') {
   const server = createServer((_request, response) => void response.end(id)).listen(0, '127.0.0.1');
   backends.push(server);
@@ -49,8 +49,8 @@ function request(port: number): Promise<string> {
   });
 }
 
-describe.each(['nginx', 'HAProxy'])('the %s configuration of the load balancing guide', (heading) => {
-  it('applies tags, weights, backups, drains, an empty list and failing open', async (context) => {
+describe.each(['nginx', 'HAProxy'])('the %s configuration in the load balancing guide', (heading) => {
+  it('handles tags, weights, backups, drains, an empty instance list and fail-open', async (context) => {
     const name = heading === 'nginx' ? 'nginx' : 'haproxy';
     const program = requirePeers(context, name)[name];
     const port = await freePort();
@@ -107,7 +107,7 @@ describe.each(['nginx', 'HAProxy'])('the %s configuration of the load balancing 
   });
 });
 
-it('the deploy script restarts each node only while it is out of the rendered file', async () => {
+it('the deploy script restarts each node only while it is absent from the rendered file', async () => {
   await shop.template('web', '{{range service "web"}}{{.Node}} {{end}}');
   await shop.resource('web', '[template]\nsrc = "web"\ndest = "OUT/web"');
   const store = `--log-level warn --endpoints ${shop.endpoint}`;

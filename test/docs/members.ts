@@ -1,9 +1,9 @@
-/** Three members on the pages: `a`, `b` and `c` at 10.0.0.1 to 10.0.0.3. */
+/** The three members used in the docs: `a`, `b` and `c`, at 10.0.0.1 to 10.0.0.3. */
 import { freePort } from '../support/ports.ts';
 
 const NAMES = ['a', 'b', 'c'];
 
-/** Free ports on 127.0.0.1 in place of the members' addresses on the pages. */
+/** Maps each member address in the docs to a free port on 127.0.0.1. */
 export async function memberAddresses(): Promise<Record<string, string>> {
   const found: Record<string, string> = {};
   for (const i of NAMES.keys())
@@ -11,7 +11,10 @@ export async function memberAddresses(): Promise<Record<string, string>> {
   return found;
 }
 
-/** Starts `b` and `c`. The page starts `a` and says that the others run the same command with their own addresses. */
+/**
+ * Returns commands that start `b` and `c`. The page starts only `a`, and says to run the same command on the other
+ * members with their own addresses.
+ */
 export function startOthers(flags: string): string {
   const commands = NAMES.slice(1).map((name, i) => {
     const [peer, client] = [`http://10.0.0.${i + 2}:2380`, `http://10.0.0.${i + 2}:2379`];
@@ -23,5 +26,5 @@ export function startOthers(flags: string): string {
 }
 
 export const INITIAL_CLUSTER = `--initial-cluster ${NAMES.map((name, i) => `${name}=http://10.0.0.${i + 1}:2380`).join(',')}`;
-/** Succeeds when all three members are healthy. */
+/** A command that succeeds once all three members are healthy. */
 export const ALL_HEALTHY = 'rosterctl --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379 endpoint health';

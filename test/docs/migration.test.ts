@@ -6,7 +6,7 @@ import { commandsOf, followPage, readPage, waitFor } from './pages.ts';
 const HERE = 'rosterctl --endpoints 10.0.0.1:2379';
 const BESIDE = 'rosterctl --endpoints 10.0.0.1:4379';
 
-it('the page on moves leads from etcd to Roster and back, with all data', async (context) => {
+it('the migration page moves all data from etcd to Roster and back', async (context) => {
   requirePeers(context, 'etcd', 'etcdctl');
   const page = readPage('docs/migration.md');
   const [, settings] = /^```conf\n(.*?)^```$/ms.exec(page)!;

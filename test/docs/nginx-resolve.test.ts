@@ -1,4 +1,4 @@
-/** The `resolve` example of docs/load-balancing.md, with a real agent and nginx. */
+/** Tests the `resolve` example in docs/load-balancing.md with a real agent and nginx. */
 import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
@@ -14,7 +14,7 @@ import { readPage } from './pages.ts';
 const shop = new Workshop();
 const TEMP_PATHS = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${name};`);
 
-/** Returns a function that registers an instance, which responds with its ID. */
+/** Starts an instance that responds with its ID, and returns a function that registers it. */
 async function startInstance(id: string, tag = 'blue') {
   const server = createServer((_request, response) => void response.end(id));
   onTestFinished(() => server.close().closeAllConnections());

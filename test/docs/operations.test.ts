@@ -10,7 +10,7 @@ import { followPage, ownPorts } from './pages.ts';
 
 const DISCOVERY = '--discovery-token TOKEN --discovery-endpoints http://meet.example.org:2379';
 
-it('the page on running the store starts a member, a cluster, a learner, and a cluster by a discovery service', async (context) => {
+it('the operations page starts a member, a cluster, a learner, and a cluster bootstrapped through a discovery service', async (context) => {
   requirePeers(context, 'etcdctl', 'curl');
   const folder = mkdtempSync(join(tmpdir(), 'roster-socket-'));
   const { env } = await ownPorts();
@@ -42,14 +42,14 @@ it('the page on running the store starts a member, a cluster, a learner, and a c
           prints: /^a\n1\n\{"health":"true"/,
         },
         'roster join': {
-          // Variables would override the file.
+          // Environment variables would override the config file.
           before: `export ETCDCTL_ENDPOINTS=10.0.0.1:2379; export -n ${Object.keys(env).join(' ')}; mkdir d; cd d`,
           forever: { 'roster serve': 'rosterctl member list | grep "started, d, .*false"' },
           after: `export ${Object.keys(env).join(' ')}; cd ..; finish`,
           prints: /^added d as a learner/,
         },
         etcdctl: {
-          // etcdctl refuses a flag beside its variable.
+          // etcdctl rejects a flag if the corresponding environment variable is also set.
           before: `unset ETCDCTL_ENDPOINTS; rm -r /var/lib/roster member-*\n${startOthers(DISCOVERY)}`,
           forever: { 'roster serve': ALL_HEALTHY },
           prints: 'OK\n',

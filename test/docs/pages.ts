@@ -1,4 +1,4 @@
-/** Runs the commands of a page of the documentation in one shell, and compares what they print with the page. */
+/** Runs the commands on a documentation page in a single shell and compares their output with the page. */
 import { spawn, spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { chmod, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
@@ -10,16 +10,16 @@ import { freePort } from '../support/ports.ts';
 import { MEMBER_NODE_FLAGS, rosterctlMain, rosterMain } from '../support/roster.ts';
 
 const PACKAGE = fileURLToPath(new URL('../..', import.meta.url));
-/** For a whole page. It is below the timeout of a test, so that the error shows how far the page got. */
+/** Timeout for a whole page. It is shorter than the test timeout so that the error shows how far the page got. */
 const TIMEOUT_MS = 110_000;
 
-/** A ```sh block, and the ```text block after it with the expected output. */
+/** A ```sh block and its expected output, taken from the ```text block that follows it. */
 export interface Commands {
   readonly commands: string;
   readonly printed: string | undefined;
 }
 
-/** Blocks that {@link followPage} leaves out, by their beginnings. */
+/** Blocks that {@link followPage} skips, identified by their leading text. */
 export const LEFT_OUT: readonly { page: string; begins: string; reason: string }[] = [
   { page: 'README.md', begins: 'npm test', reason: 'runs this test' },
   { page: 'CONTRIBUTING.md', begins: 'npm ci\nnpm test', reason: 'runs this test' },
@@ -36,31 +36,31 @@ export const LEFT_OUT: readonly { page: string; begins: string; reason: string }
   { page: 'docs/start.md', begins: 'mkdir ~/shop', reason: 'test/e2e/install.test.ts runs it' },
 ];
 
-/** What a test adds to a block of a page. All texts are in the shell's language, with the addresses of the page. */
+/** Test-only additions to a block on a page. All commands are shell code and use the page's addresses. */
 export interface Step {
-  /** Commands before the block. */
+  /** Commands to run before the block. */
   readonly before?: string;
   /**
-   * Commands of the block that do not end by themselves, by their beginnings. Each runs in the background, and the block
-   * goes on when the condition holds. `finish` stops all of them, as does the end of the page.
+   * Long-running commands in the block, keyed by their leading text. Each runs in the background, and the block
+   * continues once its condition holds. `finish` stops them all, as does the end of the page.
    */
   readonly forever?: Readonly<Record<string, string>>;
-  /** Commands of the block after which it waits for a condition. */
+  /** Conditions to wait for after specific commands in the block, keyed by each command's leading text. */
   readonly until?: Readonly<Record<string, string>>;
-  /** Commands after the block, which show its effect. */
+  /** Commands to run after the block to show its effect. */
   readonly after?: string;
-  /** What to type on the terminal, by the commands that ask and their questions. */
+  /** Terminal input to type, keyed by command and then by prompt. */
   readonly answers?: Readonly<Record<string, Readonly<Record<string, string>>>>;
-  /** The output of block and additions, if it is not the one on the page. */
+  /** Expected output of the block and its additions, if it differs from the output shown on the page. */
   readonly prints?: string | RegExp;
 }
 
 export interface PageTest extends PageOptions {
-  /** `ETCDCTL_ENDPOINTS` of the shell. By default, no store is there. */
+  /** The shell's `ETCDCTL_ENDPOINTS`. Defaults to an address where nothing is listening. */
   readonly endpoint?: string;
-  /** Addresses and folders on the page, and what takes their places, one after the other. */
+  /** Maps addresses and directories on the page to their replacements, which are applied in order. */
   readonly replace?: Readonly<Record<string, string>>;
-  /** By the beginnings of the blocks. */
+  /** Steps, keyed by the leading text of their block. */
   readonly steps?: Readonly<Record<string, Step>>;
 }
 
@@ -68,7 +68,7 @@ export function readPage(page: string): string {
   return readFileSync(join(PACKAGE, page), 'utf8');
 }
 
-/** The blocks of a page, also those in lists. */
+/** Returns a page's command blocks, including those nested in lists. */
 export function commandsOf(text: string): Commands[] {
   const found: { commands: string; printed: string | undefined }[] = [];
   for (const [, indent, language, content] of text.matchAll(/^( *)```(sh|text)\n(.*?)^\1```$/gms)) {
@@ -80,8 +80,8 @@ export function commandsOf(text: string): Commands[] {
 }
 
 /**
- * Runs every block of a page in one shell, except those in {@link LEFT_OUT}, and compares the output of each with the
- * page. A block without output on the page must print nothing, unless its step says otherwise.
+ * Runs every block on a page in a single shell, except those in {@link SKIPPED_BLOCKS}, and compares each block's
+ * output with the page. A block with no documented output must print nothing, unless its step overrides that.
  */
 export async function followPage(
   page: string,
@@ -103,7 +103,7 @@ export async function followPage(
     commands: places.reduce((text, place) => text.replaceAll(place, replace[place]!), script),
     printed: undefined,
   }));
-  // A store that happens to run on this machine is left alone.
+  // Never connect to a real store that happens to be running on this machine.
   for (const { commands } of adapted) expect(commands).not.toMatch(/:23(?:79|80)\b/);
   const printed = await runPage(adapted, endpoint, options);
   for (const [i, { commands, printed: shown = '' }] of blocks.entries()) {
@@ -118,7 +118,7 @@ function withStep(commands: string, step: Step): string {
   const changeCommand = (begins: string, change: (command: string) => string): void => {
     const at = `\n${block}`.indexOf(`\n${begins}`);
     if (at < 0) throw new Error(`no command begins with ${begins} in\n${commands}`);
-    // Lines that end with a backslash go on.
+    // Include backslash continuation lines.
     const [command] = /^(?:.*\\\n)*.*/.exec(block.slice(at))!;
     block = block.slice(0, at) + change(command) + block.slice(at + command.length);
   };
@@ -140,12 +140,14 @@ function withStep(commands: string, step: Step): string {
   return `${step.before ?? ''}\n${block}\n${step.after ?? ''}`;
 }
 
-/** A loop in the shell that ends when `condition` holds, or with an error when `mayWait` fails. */
+/** Returns a shell loop that waits until `condition` holds, and fails if `guard` fails. */
 export function waitFor(condition: string, mayWait = ':'): string {
   return `until { ${condition}; } > /dev/null 2>&1; do ${mayWait}; sleep 0.1; done`;
 }
 
-/** Variables that give a member free ports on 127.0.0.1, for pages where it has the default ones. */
+/**
+ * Returns environment variables that bind a member to free ports on 127.0.0.1, for pages that use the default ports.
+ */
 export async function ownPorts(): Promise<{ endpoint: string; env: Record<string, string> }> {
   const endpoint = `127.0.0.1:${await freePort()}`;
   const peerUrl = `http://127.0.0.1:${await freePort()}`;
@@ -159,16 +161,16 @@ export async function ownPorts(): Promise<{ endpoint: string; env: Record<string
 }
 
 export interface PageOptions {
-  /** Variables, which override those of this process. */
+  /** Environment variables that override those of this process. */
   env?: Readonly<Record<string, string>>;
   timeoutMs?: number;
-  /** Nothing is installed when the page begins. */
+  /** Starts the page with nothing installed. */
   isBare?: boolean;
-  /** The command that runs the shell, such as `unshare --mount`. */
+  /** A command that wraps the shell, such as `unshare --mount`. */
   wrapper?: readonly string[];
 }
 
-/** Runs the blocks and returns the output of each, without the trailing newline. Throws when the shell fails. */
+/** Runs the blocks and returns the output of each. Throws if the shell fails. */
 export async function runPage(
   blocks: readonly Commands[],
   endpoint: string,
@@ -198,7 +200,7 @@ export async function runPage(
   }
 }
 
-/** Puts `roster` and `rosterctl` on the PATH, and the package into node_modules. */
+/** Puts `roster` and `rosterctl` on the PATH, and links the package into node_modules. */
 async function prepare(folder: string): Promise<void> {
   await mkdir(join(folder, 'bin'));
   await mkdir(join(folder, 'work', 'node_modules'), { recursive: true });
@@ -214,7 +216,7 @@ async function prepare(folder: string): Promise<void> {
   await symlink(process.execPath, join(folder, 'bin', 'node'));
 }
 
-/** Resolves with an error message, or undefined on success. Kills all processes that the script has left. */
+/** Resolves with an error message, or undefined on success. Kills any processes that the script leaves behind. */
 function shell(
   [program, ...args]: readonly string[],
   cwd: string,
@@ -231,7 +233,7 @@ function shell(
       try {
         process.kill(-child.pid!, 'SIGKILL');
       } catch {
-        // No process of the group is left.
+        // The process group has already exited.
       }
     };
     const timer = setTimeout(() => {

@@ -1,6 +1,7 @@
 /**
- * usage: node production-load.mjs CLIENT-LIBRARY BUNDLE PROXY-URL ENDPOINT...
- * An application on a test host. Logs acknowledged keys to /run/writes, and the result of each request to /run/responses.
+ * Usage: node production-load.mjs CLIENT-LIBRARY BUNDLE PROXY-URL ENDPOINT...
+ * Generates load from a test host. Logs acknowledged keys to /run/writes, and the result of each request to
+ * /run/responses.
  */
 import { appendFileSync } from 'node:fs';
 import { get } from 'node:http';

@@ -38,12 +38,12 @@ it('the production guide needs at most 15 Roster commands, none of them in a loo
   expect(SETUP.match(/^(?:for | ).*/gm)!.join('\n')).not.toMatch(command);
 });
 
-// The bridge must not appear on the machine's own network.
+// The test bridge must not be created in the host's network namespace.
 const isIsolated = process.env.ROSTER_TEST_NETWORK !== 'host';
 const isPossible = isIsolated && findExecutable() !== undefined && BootedSystemd.obstacle() === undefined;
 const root = isPossible ? findDownload('debianRoot') : undefined;
 
-// Each test continues where the previous one ended, so none can be retried.
+// Each test builds on the state left by the previous one, so retries are disabled.
 describe.skipIf(root === undefined)('the production guide on five Debian hosts', { timeout: 240_000, retry: 0 }, () => {
   let directory = '';
   let hosts: DebianHosts;
@@ -70,7 +70,7 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
     rmSync(directory, { recursive: true, force: true });
   });
 
-  /** The application shares the agent's certificate, so that the guide rotates it. */
+  /** The load generator shares the agent's certificate, so the guide's rotation steps cover it too. */
   async function startLoad() {
     hosts.install(AGENT, process.execPath);
     await run(`scp -r '${PACKAGE}'{package.json,dist/client,dist/chunks,test/docs/production-load.mjs} root@${AGENT}:/opt/
@@ -82,7 +82,10 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
     await hosts.run(AGENT, `touch /run/writes; systemd-run --unit roster-load node /opt/production-load.mjs ${args}`);
   }
 
-  /** A change travels from the agent to the proxy, every member has the writes, and no request has failed. */
+  /**
+   * Asserts that a change propagates from the agent to the proxy, every member has the writes, and no request has
+   * failed.
+   */
   async function expectWorking(writes?: readonly string[]) {
     const count = await countWrites();
     await hosts.run(AGENT, `echo '${service(++weight)}' > /web.toml; mv /web.toml /etc/roster/services.d/`);
@@ -147,7 +150,7 @@ describe.skipIf(root === undefined)('the production guide on five Debian hosts',
     await expectWorking();
   });
 
-  it('resumes a join that is killed at each call to systemd', async () => {
+  it('resumes a join that is killed at any of its systemd calls', async () => {
     await hosts.run(MEMBERS.b, 'systemctl disable --now roster; rm -r /var/lib/roster; mkdir /opt/fault');
     await run(`scp -r tls/root root@${MEMBERS.b}:/run/`);
     const command = `roster join ${MEMBERS.a} --replace b --tls /etc/roster/b --cert /run/root/cert.pem --key /run/root/key.pem`;

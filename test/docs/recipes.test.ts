@@ -2,13 +2,13 @@ import { it } from 'vitest';
 import { startRoster } from '../support/roster.ts';
 import { followPage, ownPorts, waitFor } from './pages.ts';
 
-it('the page on the first service shows the actual output of its commands', async () => {
+it('the getting started page shows the actual output of its commands', async () => {
   const { endpoint, env } = await ownPorts();
   const servers = (count: number) => waitFor(`test "$(grep -c 'server 127.0.0.1:.*;' hello.conf)" = ${count}`);
   await followPage('docs/start.md', {
     endpoint,
     env,
-    // A reader takes a moment before the next block.
+    // A human reader pauses between blocks, so wait for each one to take effect.
     steps: {
       'roster serve': { after: waitFor('rosterctl endpoint health') },
       'cat > hello.mjs': { after: waitFor('rosterctl get --prefix /services/hello/ | grep 127.0.0.1') },

@@ -4,7 +4,7 @@ import { freePort } from '../support/ports.ts';
 import { startRoster } from '../support/roster.ts';
 import { followPage, waitFor } from './pages.ts';
 
-it("the page on the registrator's API shows the actual output of its commands", async (context) => {
+it('the agent API page shows the actual output of its commands', async (context) => {
   requirePeers(context, 'dig', 'curl');
   const [api, dns] = [await freePort(), await freePort()];
   const store = await startRoster();
@@ -19,7 +19,7 @@ it("the page on the registrator's API shows the actual output of its commands", 
         '/run/roster/': './',
       },
       steps: {
-        // The DNS server follows the store, and the state of a service its reports, a moment later.
+        // DNS lags slightly behind the store, and a service's state lags slightly behind its health reports.
         dig: { before: waitFor('dig @127.0.0.1 -p 8600 +short shop.service.roster | grep -q .') },
         'curl -s localhost:8500/services -d \'{"name": "worker"': {
           until: {

@@ -8,7 +8,7 @@ import { commandsOf, followPage, readPage } from './pages.ts';
 
 const PROGRAM = "require('http').createServer((_, answer) => answer.end()).listen(process.env.PORT)";
 
-it("the registrator's manual shows the actual output of its examples", async (context) => {
+it('the agent manual shows the actual output of its examples', async (context) => {
   const engine = await startIsolatedDocker(context);
   const store = await startRoster();
   try {
@@ -28,7 +28,7 @@ it("the registrator's manual shows the actual output of its examples", async (co
       replace: {
         'unix:///var/run/docker.sock': engine.host,
         '--port 8080 --drain 5s': `--port ${await freePort()} --ip 10.0.0.7 --drain 1s`,
-        // Services that are registered once stay until the test ends.
+        // Keep services registered with --once alive until the test ends.
         '--once': '--once --ttl 600',
       },
       steps: {

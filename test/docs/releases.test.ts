@@ -2,7 +2,7 @@ import { it } from 'vitest';
 import { startRoster } from '../support/roster.ts';
 import { followPage, waitFor } from './pages.ts';
 
-it('the page on releases shows the actual output of its commands', async () => {
+it('the releases page shows the actual output of its commands', async () => {
   const store = await startRoster();
   const shows = (text: string) => `rosterctl config status /config/web/ | grep '${text}'`;
   try {

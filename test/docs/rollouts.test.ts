@@ -2,7 +2,7 @@ import { it } from 'vitest';
 import { startRoster } from '../support/roster.ts';
 import { followPage, waitFor } from './pages.ts';
 
-it('the page on rollouts shows the actual output of its commands', async () => {
+it('the rollouts page shows the actual output of its commands', async () => {
   const store = await startRoster();
   try {
     await followPage('docs/rollouts.md', {

@@ -4,7 +4,7 @@ import { followPage } from './pages.ts';
 
 const AGREED = { 'Apply ': 'y' };
 
-it("the examples of rosterctl's page read, restore, export, import and watch keys", async () => {
+it('the examples on the rosterctl page read, restore, export, import and watch keys', async () => {
   const cluster = await startCluster(3);
   const [a, b, c] = cluster.endpoints as [string, string, string];
   try {

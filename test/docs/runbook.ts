@@ -1,8 +1,8 @@
-/** Runs a page section by section, unchanged, so that a test can act in between. */
+/** Runs a page's commands unmodified, one section at a time, so that a test can act between sections. */
 import { execFile } from 'node:child_process';
 import { commandsOf, readPage } from './pages.ts';
 
-/** Returns the commands of each section that has any, by heading. */
+/** Returns each section's commands, keyed by heading. Sections without commands are omitted. */
 export function readRunbook(page: string): Record<string, string> {
   const sections = readPage(page)
     .split(/^## /m)

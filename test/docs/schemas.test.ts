@@ -2,7 +2,7 @@ import { it } from 'vitest';
 import { startRoster } from '../support/roster.ts';
 import { followPage } from './pages.ts';
 
-it('the page on schemas shows the actual output of its commands', async () => {
+it('the schemas page shows the actual output of its commands', async () => {
   const store = await startRoster();
   try {
     await followPage('docs/schemas.md', { endpoint: store.endpoint, replace: { 'localhost:2379': store.endpoint } });

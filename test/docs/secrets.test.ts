@@ -2,7 +2,7 @@ import { it } from 'vitest';
 import { startRoster } from '../support/roster.ts';
 import { followPage } from './pages.ts';
 
-it('the page on secrets shows the actual output of its commands', async () => {
+it('the secrets page shows the actual output of its commands', async () => {
   const store = await startRoster();
   try {
     await followPage('docs/secrets.md', {

@@ -2,7 +2,7 @@ import { it } from 'vitest';
 import { startRoster } from '../support/roster.ts';
 import { followPage, ownPorts } from './pages.ts';
 
-it('the page on users starts a store with a root password, and turns on auth in a running one', async () => {
+it('the security page starts a server with a root password, and enables authentication on a running server', async () => {
   const { endpoint, env } = await ownPorts();
   const running = await startRoster();
   const asRoot = `rosterctl --endpoints ${endpoint} --user root:... put a 1`;

@@ -8,7 +8,7 @@ import { serviceFunctions } from '../../lib/go-template/service-functions.ts';
 import { utilityFunctions } from '../../lib/go-template/utility-functions.ts';
 import { readPage } from './pages.ts';
 
-it('docs/templates.md names every template function', () => {
+it('docs/templates.md documents every template function', () => {
   const named = new Set(
     [...readPage('docs/templates.md').matchAll(/`([^`\n]+)`/g)].flatMap(([, code]) => code!.match(/\w+/g) ?? []),
   );

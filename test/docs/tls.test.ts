@@ -13,7 +13,7 @@ const PEER_PORT = `for name in a/peer- root/ a/; do
   curl -sf -o /dev/null --cacert tls/peer-ca.pem --cert tls/"$name"cert.pem --key tls/"$name"key.pem https://127.0.0.1:2380/members && echo "$name accepted" || echo "$name rejected"
 done`;
 
-it('the commands of the page on TLS make a member that only its own clients can use', async (context) => {
+it('the commands on the TLS page set up a member that accepts only its own clients', async (context) => {
   requirePeers(context, 'curl');
   await followPage('docs/tls.md', {
     timeoutMs: 200_000,
@@ -24,7 +24,7 @@ it('the commands of the page on TLS make a member that only its own clients can 
         after: PEER_PORT,
         prints: 'OK\nhello\na/peer- accepted\nroot/ rejected\na/ rejected\n',
       },
-      // The renderer reads the variables of the block before.
+      // The renderer uses the environment variables exported by the previous block.
       'ETCDCTL_CERT= ETCDCTL_KEY= ': { after: RENDER, prints: 'the server requires a client certificate\na=1\n' },
     },
   });

@@ -6,7 +6,7 @@ import { expect, it } from 'vitest';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 
-it('the ways in docs/architecture.md lead through files that exist', () => {
+it('the code paths in docs/architecture.md reference only files that exist', () => {
   const page = readFileSync(join(root, 'docs/architecture.md'), 'utf8');
   const ways = [...page.matchAll(/^```files\n(.*?)^```$/gms)].map(([, lines]) =>
     lines!
@@ -22,23 +22,26 @@ it('the ways in docs/architecture.md lead through files that exist', () => {
   expect(ways.flat().filter((file) => !existsSync(join(root, file)))).toEqual([]);
 });
 
-it.each(['CONTRIBUTING.md', 'docs/architecture.md', 'docs/decisions.md'])('%s names only paths that exist', (page) => {
-  const text = readFileSync(join(root, page), 'utf8').replace(/^```.*?^```$/gms, '');
-  const named = [...text.matchAll(/`([\w.-]+\/[\w./-]*\w)`/g)]
-    .map(([, path]) => path!)
-    .filter((path) => existsSync(join(root, path.split('/')[0]!)));
-  expect(named.length).toBeGreaterThan(0);
-  expect(named.filter((path) => !existsSync(join(root, path)))).toEqual([]);
-});
+it.each(['CONTRIBUTING.md', 'docs/architecture.md', 'docs/decisions.md'])(
+  '%s mentions only paths that exist',
+  (page) => {
+    const text = readFileSync(join(root, page), 'utf8').replace(/^```.*?^```$/gms, '');
+    const named = [...text.matchAll(/`([\w.-]+\/[\w./-]*\w)`/g)]
+      .map(([, path]) => path!)
+      .filter((path) => existsSync(join(root, path.split('/')[0]!)));
+    expect(named.length).toBeGreaterThan(0);
+    expect(named.filter((path) => !existsSync(join(root, path)))).toEqual([]);
+  },
+);
 
-it('the layout in docs/architecture.md names every folder at the top, and only folders that exist', () => {
+it('the layout in docs/architecture.md lists every top-level directory, and only directories that exist', () => {
   const page = readFileSync(join(root, 'docs/architecture.md'), 'utf8');
   const [, tree] = /^## Layout\n+```\n(.*?)^```$/ms.exec(page)!;
   const above: string[] = [];
   const found: string[] = [];
   for (const line of tree!.trimEnd().split('\n')) {
     const [, indent, names] = /^( *)((?:[\w.-]+(?:\/|\.ts),? ?)+)/.exec(line) ?? [];
-    // Other lines continue the description above them.
+    // Skip lines that continue the previous entry's description.
     if (names === undefined) continue;
     above.length = indent!.length / 2;
     for (const name of names.trim().split(' ')) found.push(join(...above, name));

@@ -1,6 +1,6 @@
 /**
- * Two agents serve Consul's API. One is killed and started again, while clients read services and share a lock. A client
- * whose agent is away goes on at the other one, with the index that it has.
+ * Two agents serve the Consul API. They are killed and restarted in turn while clients read services and contend for a
+ * lock. When a client's agent is unreachable, the client fails over to the other agent and keeps its current index.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -55,7 +55,7 @@ afterAll(async () => {
   await rm(folder, { recursive: true, force: true });
 });
 
-/** A program that asks one agent until it fails, and then the other one. */
+/** A client that uses one agent until a request fails, then switches to the other. */
 class Program {
   #at: number;
 
@@ -63,7 +63,7 @@ class Program {
     this.#at = at;
   }
 
-  /** Asks again until somebody answers, like Consul's clients do. */
+  /** Retries until an agent responds, as Consul clients do. */
   async ask(path: string, request: RequestInit = {}): Promise<{ index: number; body: unknown }> {
     for (;;) {
       const { url } = agents[this.#at % agents.length]!;
@@ -82,7 +82,7 @@ class Program {
   }
 }
 
-/** Counts what all programs have done, so that the test can wait for more of it. */
+/** Operations completed by all clients, so that the test can wait for progress. */
 const done = { reads: 0, locks: 0 };
 const mistakes: string[] = [];
 
@@ -119,7 +119,7 @@ async function shareLock(at: number, over: AbortSignal): Promise<void> {
   await program.put(`session/destroy/${session}`);
 }
 
-it('clients see no empty list, no lower index, and no lock with two owners', async () => {
+it('clients never see an empty list, a decreasing index, or a lock with two owners', async () => {
   const over = new AbortController();
   const running = [
     ...Array.from({ length: READERS }, (_, at) => readServices(at, over.signal)),

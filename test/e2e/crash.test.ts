@@ -6,8 +6,8 @@ import { type RunningRoster, startRoster } from '../support/roster.ts';
 import { byTier } from '../support/tier.ts';
 
 /**
- * Kills the server repeatedly while 100 clients write. After every restart, each acknowledged put must be there and the
- * revision must not be lower. Watchers that resume by revision must see every event exactly once.
+ * Kills the server repeatedly while 100 clients write. After every restart, each acknowledged put must be present and
+ * the revision must not have decreased. Watchers that resume by revision must see every event exactly once.
  */
 const KILLS = byTier({ ci: 6, soak: 100 });
 const CLIENTS = 100;
@@ -16,7 +16,7 @@ const SEED = 20_261_122;
 
 let server: RunningRoster;
 beforeAll(async () => {
-  // A short log and frequent commits, so that some kills hit a change of segment or a commit of the database.
+  // Use a short log and frequent commits so that some kills land during a segment rotation or a database commit.
   server = await startRoster([
     '--backend-batch-limit',
     '500',
@@ -29,7 +29,8 @@ beforeAll(async () => {
 afterAll(() => server.stop());
 
 /**
- * Puts one value after another until `stop` fires. After an error the outcome is unknown, and the next value follows.
+ * Writes successive values until `stop` fires. The outcome of a failed put is unknown, so the loop moves on to the next
+ * value.
  */
 async function write(client: Client, key: string, ledger: Ledger, stop: AbortSignal): Promise<void> {
   for (let n = 0; !stop.aborted; n++) {
@@ -51,7 +52,7 @@ async function follow(client: Client, record: WatchRecord, stop: AbortSignal): P
   }
 }
 
-it(`loses no acknowledged write over ${KILLS} kills`, async () => {
+it(`loses no acknowledged writes across ${KILLS} kills`, async () => {
   const prng = new Prng(SEED);
   const ledger = new Ledger();
   const records = Array.from({ length: WATCHERS }, () => new WatchRecord());

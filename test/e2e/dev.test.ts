@@ -34,7 +34,7 @@ function startDemo() {
   return { child, gone, says, kill, output: () => output };
 }
 
-it('roster dev suggests commands that work in the order given, and cleans up at Ctrl-C', async () => {
+it('roster dev suggests commands that work in the order given, and cleans up on Ctrl-C', async () => {
   const { child, gone, says, kill, output } = startDemo();
   try {
     const [, url] = await says(READY);
@@ -60,21 +60,21 @@ it('roster dev suggests commands that work in the order given, and cleans up at 
       return result.stdout;
     };
     expect(runNext()).toMatch(/web-1 .* 127\.0\.0\.1:\d+ .* healthy.*\nweb-2 /);
-    // The canary.
+    // Start the canary.
     expect(runNext()).toMatch(/1 of 2 \w+ \(web-1\)/);
     await says(/config applied +web-1: greeting="ahoy"/);
     expect(runNext()).toMatch(/^ahoy from web-1 .*\nhello from web-2 /);
     expect(output()).not.toContain('web-2: greeting');
-    // The promotion.
+    // Promote the canary.
     runNext();
     await says(/config applied +web-2: greeting="ahoy"/);
     expect(runNext()).toMatch(/^ahoy from web-1 .*\nahoy from web-2 /);
-    // The drain.
+    // Drain web-2.
     expect(runNext()).toContain('upstreams.conf');
     expect(readFileSync(file!, 'utf8')).not.toContain('web-2');
     runNext();
     await expect.poll(() => readFileSync(file!, 'utf8')).toContain('web-2');
-    // Stopping web-1.
+    // Stop web-1.
     runNext();
     await says(
       /instance unhealthy +web\/web-1 at 127\.0\.0\.1:\d+, tags: blue[\s\S]*upstream web \{\n\s+\| {3}server 127\.0\.0\.1:\d+; # web-2\n\s+\| \}/,
@@ -93,7 +93,7 @@ it('roster dev suggests commands that work in the order given, and cleans up at 
 });
 
 it.skipIf(chromium === undefined)(
-  'the console of roster dev opens on a working fleet, without a name prompt',
+  'the roster dev console shows a healthy fleet without prompting for a name',
   async () => {
     const browser = await startChromium(chromium!);
     const { child, gone, says } = startDemo();
@@ -131,7 +131,7 @@ it.each([
 ] as const)('roster dev removes its files when %s', async (_, signals) => {
   const folder = mkdtempSync(join(tmpdir(), 'roster-dev-test-'));
   const isTerminal = signals[0] === 'SIGKILL';
-  // `script` has the other end of the terminal, which is closed with it.
+  // `script` holds the master side of the terminal, so killing it closes the terminal.
   const command = isTerminal
     ? ['script', '-qec', `exec '${process.execPath}' '${rosterMain}' dev`, '/dev/null']
     : [process.execPath, rosterMain, 'dev'];

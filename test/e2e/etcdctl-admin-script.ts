@@ -1,5 +1,5 @@
 /**
- * etcdctl commands for users, roles, permissions and maintenance, and for locks and elections with auth on.
+ * etcdctl commands for users, roles, permissions and maintenance, and for locks and elections with auth enabled.
  * etcdctl-script.ts runs them and masks their output.
  */
 import { type Step, w } from './etcdctl-script.ts';
@@ -12,8 +12,9 @@ const root = (line: string, more: Omit<Step, 'args'> = {}) => as('root:secret', 
 const alice = (line: string, more: Omit<Step, 'args'> = {}) => as("alice:alice's", line, more);
 
 /**
- * Commands that etcd 3.4 permits or rejects with another message, and Roster's message. Roster follows later versions
- * of etcd. For compaction and for the keys of a lease it is stricter: both need permission for the keys concerned.
+ * Maps commands that etcd 3.4 permits, or rejects with a different message, to Roster's error message. Roster matches
+ * later etcd versions. It is stricter about compaction and listing a lease's keys: both require permission on the
+ * affected keys.
  */
 export const stricter: ReadonlyMap<string, string> = new Map([
   ['member list', 'etcdserver: user name is empty'],
@@ -78,7 +79,7 @@ export const adminScript: Step[] = [
   w('user get alice'),
   w('user get alice --detail'),
   w('user get alice -w json'),
-  // auth on
+  // auth enabled
   w('auth disable'),
   w('auth enable'),
   w('user grant-role root root'),

@@ -1,27 +1,30 @@
 /**
- * Runs `etcdctl` (API 3) commands against a store and returns a transcript. `$NAME` stands for a value that an earlier
- * command has printed. The transcript masks everything that may differ between two servers: ids, terms, sizes,
+ * Runs `etcdctl` (v3 API) commands against a store and returns a transcript. `$NAME` expands to a value captured from
+ * an earlier command's output. The transcript masks everything that may differ between two servers: IDs, terms, sizes,
  * versions, times and addresses.
  */
 import { spawn } from 'node:child_process';
 
 export interface Step {
-  /** Arguments of etcdctl. */
+  /** etcdctl arguments. */
   args: string[];
   stdin?: string;
-  /** Stores the first group that the pattern matches in the output under this name. */
+  /** Saves the pattern's first capture group from the output under `name`. */
   capture?: { name: string; pattern: RegExp };
-  /** For commands that do not end: interrupts them once the output contains this text. */
+  /** Interrupts a long-running command once its output contains this string. */
   until?: string;
-  /** Commands to run while this one runs, once its output contains `after`. By then it has printed the past events. */
+  /**
+   * Steps to run concurrently once this command's output contains `after`, which shows that it has printed the
+   * historical events.
+   */
   during?: Step[];
   after?: string;
 }
 
-/** A step from a command line. */
+/** Builds a step from a command line. */
 export const w = (line: string, more: Omit<Step, 'args'> = {}): Step => ({ args: words(line), ...more });
 
-/** Splits at spaces, except within single quotes. */
+/** Splits on spaces, except inside single quotes. */
 function words(line: string): string[] {
   return [...line.matchAll(/'([^']*)'|(\S+)/g)].map((match) => match[1] ?? match[2]!);
 }
@@ -103,7 +106,7 @@ export const script: Step[] = [
   w('txn', { stdin: '\n\nput /txn/same 1\ndel /txn/ /txn0\n\n\n' }),
   w('txn', { stdin: '\n\nput /txn/l x --lease=123\n\n\n' }),
   w('txn', { stdin: '\n\n\n\n' }),
-  // watch: past events, new events, --interactive, and a command for each event
+  // watch: historical events, new events, --interactive, and running a command per event
   w('watch --rev=2 /app/port', {
     after: '8084',
     until: 'sentinel-1',
@@ -192,10 +195,10 @@ export interface Output {
   stderr: string;
 }
 
-/** Runs one command, either as a program or with rosterctl inside the test. */
+/** Runs one command, either as a child process or with in-process rosterctl. */
 export type Run = (endpoint: string, args: string[], step: Step, whenStarted: () => Promise<void>) => Promise<Output>;
 
-/** Time limit of a command. A server that does not answer leaves its output empty, which fails the test. */
+/** Per-command timeout. If the server does not respond, the output is empty and the test fails. */
 const COMMAND_TIMEOUT_MS = 10_000;
 
 /** Runs the steps. The transcript has one block of text for each command. */
@@ -270,10 +273,10 @@ function runProgram(
     child.once('error', reject);
     child.once('close', (code) => {
       clearTimeout(timer);
-      // Commands that ran meanwhile precede this one in the transcript.
+      // Commands that ran concurrently precede this one in the transcript.
       void Promise.resolve(inner).then(() => resolve({ ...output, code }));
     });
-    // `watch -i` ends when its input ends, so that stays open.
+    // `watch -i` exits on EOF, so keep its stdin open.
     child.stdin.on('error', () => {});
     if (step.stdin !== undefined) child.stdin.write(step.stdin);
     if (!step.args.includes('--interactive')) child.stdin.end();
@@ -282,7 +285,7 @@ function runProgram(
 }
 
 const masks: readonly [RegExp, string][] = [
-  // ids, terms and indexes
+  // IDs, terms and indexes
   [
     /("(?:cluster_id|member_id|raft_term|ID|raftIndex|raftTerm|raftAppliedIndex|leader|dbSize|dbSizeInUse)":)\d+/g,
     '$1#',
@@ -301,10 +304,10 @@ const masks: readonly [RegExp, string][] = [
   [/took = [^\s"]+/g, 'took = #'],
   [/"took":"[^"]+"/g, '"took":"#"'],
   [/http:\/\/(?:127\.0\.0\.1|localhost):\d+/g, '<url>'],
-  // Log lines of the Go client contain the time and a source line.
+  // The Go client's log lines include a timestamp and a source location.
   [/\{"level":"warn","ts":"[^"]*","caller":"[^"]*"/g, '{"level":"warn"'],
   [/"target":"[^"]*"/g, '"target":"#"'],
-  // the status table: version, size, term, index
+  // Status table: version, size, term and index
   [/(<endpoint>(?: \||,) <id>(?: \||,)\s+)[\d.]+((?: \||,)\s+)[\d.]+ [kM]?B/g, '$1#$2#'],
   [/((?:true|false)(?: \||,)\s+(?:true|false)(?: \||,)\s+)\d+((?: \||,)\s+)\d+((?: \||,)\s+)\d+/g, '$1#$2#$3#'],
 ];
@@ -313,6 +316,6 @@ function mask(text: string, endpoint: string, values: ReadonlyMap<string, string
   let masked = text.replaceAll(endpoint, '<endpoint>');
   for (const [name, value] of values) masked = masked.replaceAll(value, `<${name}>`);
   for (const [pattern, replacement] of masks) masked = masked.replace(pattern, replacement);
-  // The width of a column depends on the text that was masked.
+  // Column widths depend on the text that was masked.
   return masked.replace(/[-+]{3,}/g, '---').replace(/ {2,}/g, ' ');
 }

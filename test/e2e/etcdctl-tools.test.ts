@@ -8,13 +8,13 @@ import { findPeer } from '../support/peers.ts';
 import { rosterMain, startRoster } from '../support/roster.ts';
 import { TIER } from '../support/tier.ts';
 
-/** Long-running commands of Debian's `etcdctl`: mirrors, snapshots, alarms, locks and elections. */
+/** Tests the long-running commands of Debian's `etcdctl`: mirrors, snapshots, alarms, locks and elections. */
 const etcd = findPeer('etcd') ?? '';
 const etcdctl = findPeer('etcdctl') ?? '';
-/** Off by default, because the load takes a minute and its result depends on the machine. */
+/** Off by default, because the load test takes a minute and its result depends on the machine. */
 const PERF = process.env.ROSTER_CHECK_PERF === '1';
 const COMMAND_TIMEOUT_MS = 30_000;
-/** Each attempt starts etcdctl. */
+/** Poll infrequently, because each attempt spawns etcdctl. */
 const WAIT = { timeout: 30_000, interval: 500 };
 const VALUE_BYTES = 100_000;
 
@@ -97,9 +97,9 @@ describe.skipIf(etcd === '' || etcdctl === '')('etcdctl make-mirror', () => {
     ...(TIER === 'soak' ? [['roster', 'roster'] as const] : []),
     ['roster', 'etcd'],
     ['etcd', 'roster'],
-  ] as const)('copies %s to %s, and follows its changes', async (from, to) => {
+  ] as const)('copies %s to %s and replicates later changes', async (from, to) => {
     const [source, target] = await Promise.all([start(from), start(to)]);
-    // make-mirror copies more than one page at first.
+    // Write enough keys that the initial sync needs more than one page.
     for (let i = 0; i < 12; i++) {
       await txn(
         source,
@@ -170,8 +170,8 @@ describe.skipIf(etcdctl === '')('etcdctl snapshot save', () => {
 
 describe.skipIf(etcd === '' || etcdctl === '')('etcdctl alarm', () => {
   /**
-   * Fills the store up to its quota, then frees space and disarms the alarm. Roster disarms it by itself unless told
-   * otherwise, so its flag --quota-manual-disarm makes it act like etcd.
+   * Fills the store to its quota, then frees space and disarms the alarm. Roster disarms the alarm automatically by
+   * default, so --quota-manual-disarm is needed to match etcd.
    */
   async function session(kind: 'etcd' | 'roster'): Promise<string[]> {
     const manual = kind === 'roster' ? ['--quota-manual-disarm'] : [];
@@ -212,7 +212,7 @@ describe.skipIf(etcd === '' || etcdctl === '')('etcdctl alarm', () => {
     );
   }
 
-  it('raises, lists and disarms NOSPACE as with etcd', async () => {
+  it('raises, lists and disarms NOSPACE as etcd does', async () => {
     const [expected, actual] = [await session('etcd'), await session('roster')];
     expect(expected.join('\n')).toContain('alarm:NOSPACE');
     expect(actual).toEqual(expected);
@@ -220,7 +220,7 @@ describe.skipIf(etcd === '' || etcdctl === '')('etcdctl alarm', () => {
 });
 
 describe.skipIf(etcdctl === '')('etcdctl', () => {
-  it('admits one client at a time with lock', async () => {
+  it('grants a lock to one client at a time', async () => {
     const server = await start('roster');
     const journal = join(folder, 'journal');
     appendFileSync(journal, '');
@@ -235,14 +235,14 @@ describe.skipIf(etcdctl === '')('etcdctl', () => {
     expect((await run(server, ['lock', '/lock', '--', 'sh', '-c', 'exit 3'])).code).not.toBe(0);
   });
 
-  it('elects the next candidate when the leader leaves, and informs listeners', async () => {
+  it('elects the next candidate when the leader resigns, and notifies observers', async () => {
     const server = await start('roster');
     const listener = go(server, ['elect', '-l', '/mayor']);
     const first = go(server, ['elect', '/mayor', 'one']);
     await expect.poll(() => first.said(), WAIT).toMatch(/^\/mayor\/[0-9a-f]+\none\n/);
     const second = go(server, ['elect', '/mayor', 'two']);
     await expect.poll(() => listener.said(), WAIT).toContain('one');
-    // Sorted, because the order of the keys depends on random lease ids.
+    // Sort the values, because key order depends on random lease IDs.
     const candidates = async () =>
       (await ok(server, 'get', '/mayor', '--prefix', '--print-value-only')).split('\n').sort();
     await expect.poll(candidates, WAIT).toEqual(['', 'one', 'two']);
@@ -256,7 +256,7 @@ describe.skipIf(etcdctl === '')('etcdctl', () => {
 });
 
 describe.skipIf(etcdctl === '' || !PERF)('etcdctl check perf', () => {
-  it.each(['s', 'm'])('runs load %s to the end, and removes its keys', async (load) => {
+  it.each(['s', 'm'])('runs load %s to completion and removes its keys', async (load) => {
     const server = await start('roster');
     const { stdout, stderr } = await run(
       server,

@@ -7,14 +7,14 @@ import { adminScript, stricter } from './etcdctl-admin-script.ts';
 import { runScript, script } from './etcdctl-script.ts';
 
 describe('etcdctl', () => {
-  it('prints the same for users, roles and maintenance of Roster as of etcd', async (context) => {
+  it('prints the same output against Roster and etcd for users, roles and maintenance', async (context) => {
     const { etcd, etcdctl } = requirePeers(context, 'etcd', 'etcdctl');
     const reference = await startEtcd(etcd);
     const roster = await startRoster();
     try {
       const reply = await runScript(etcdctl, reference.endpoint, adminScript);
       const actual = await runScript(etcdctl, roster.endpoint, adminScript);
-      // For commands on which Roster is stricter, only its own message is checked.
+      // Where Roster is stricter, check only its error message.
       const expected = reply.map((block, i) => {
         const said = stricter.get(/^\$ etcdctl (.*)/.exec(block)![1]!);
         if (said === undefined) return block;
@@ -33,7 +33,7 @@ describe('etcdctl', () => {
     }
   });
 
-  it('prints the same for keys, watches and leases of Roster as of etcd', async (context) => {
+  it('prints the same output against Roster and etcd for keys, watches and leases', async (context) => {
     const { etcd, etcdctl } = requirePeers(context, 'etcd', 'etcdctl');
     const reference = await startEtcd(etcd);
     const roster = await startRoster();

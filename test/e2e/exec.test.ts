@@ -1,4 +1,4 @@
-/** Real programs under `roster exec` and `roster registrator exec --config`. */
+/** Runs real processes under `roster exec` and `roster registrator exec --config`. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
@@ -54,7 +54,7 @@ afterEach(async () => {
   await store.stop();
 });
 
-it('takes a Python and a shell program through a crashing canary, a good one, and a start without the store', async (context) => {
+it('runs a Python and a shell command through a crashing canary, a healthy canary, and a start without the store', async (context) => {
   const { python3 } = requirePeers(context, 'python3');
   const folder = await newFolder();
   const keyFile = join(folder, 'team.key');
@@ -118,7 +118,7 @@ it('promotes and aborts PREFIX@N only if N is the canary', async () => {
   expect((await ctl('get', `${P}pool`, '--print-value-only')).stdout).toBe('3\n');
 });
 
-it('returns to the stable release if a canary crashes during an outage', async () => {
+it('reverts to the stable release if a canary crashes during an outage', async () => {
   await publish('pool=10');
   const wrapper = new Wrapper(['exec'], ['sh', '-c', SHELL]);
   await poll(readRunning).toEqual([1]);
@@ -130,7 +130,7 @@ it('returns to the stable release if a canary crashes during an outage', async (
   await wrapper.prints('10', '20', '10');
 });
 
-it('rejects a canary on which a server exits cleanly, and can keep the case of names', async () => {
+it('rejects a canary that makes a server exit cleanly, and preserves variable name case with --keep-case', async () => {
   await publish('pool=10');
   const wrapper = new Wrapper(['exec', '--keep-case'], ['sh', '-c', 'echo $pool; [ $pool = 20 ] || exec sleep 600']);
   await poll(readRunning).toEqual([1]);
@@ -139,7 +139,7 @@ it('rejects a canary on which a server exits cleanly, and can keep the case of n
   await wrapper.prints('10', '20', '10');
 });
 
-it('returns to the release, also in its snapshot, if the command cannot start with drifted keys', async () => {
+it('reverts the command and its snapshot to the release if drifted keys prevent startup', async () => {
   await publish('pool=10');
   await ctl('put', `${P}pool`, '50');
   const snapshot = join(await newFolder(), 'snapshot');
@@ -163,7 +163,7 @@ it('neither starts nor restarts with an invalid configuration', async () => {
   await wrapper.prints('10', '30');
 });
 
-it('reports a release after a signal only once the command has restarted', async () => {
+it('does not report a signaled release as running until the command restarts', async () => {
   await publish('pool=10');
   const script = `trap 'echo HUP $POOL' HUP; trap 'exit 0' USR2; echo $POOL; while [ $((i += 1)) -lt 600 ]; do sleep 1; done`;
   const wrapper = new Wrapper(['exec', '--on-change', 'HUP'], ['sh', '-c', script]);
@@ -180,7 +180,7 @@ it('reports a release after a signal only once the command has restarted', async
 it.each([
   ['at once', AT_ONCE],
   ['in turn', ['--min-healthy', '100ms', '--healthy-deadline', '5s']],
-])('drains a registered command for a restart %s, and checks the health of its successor', async (_name, pacing) => {
+])('drains a registered command when restarting %s, and health-checks the new process', async (_name, pacing) => {
   await publish('status=200', 'port=1');
   const server = `const { STATUS, PORT } = process.env;
     process.once('SIGTERM', () => console.log('stopping'));

@@ -110,7 +110,7 @@ async function member(context: TestContext, flags: (small: string) => readonly s
 }
 
 describe('a member whose disk is full', { timeout: 4 * TIMEOUT_MS }, () => {
-  it('rejects writes, serves reads, and accepts writes again when there is space', async (context) => {
+  it('rejects writes, serves reads, and accepts writes again once space is freed', async (context) => {
     const one = await member(context, (small) => ['--data-dir', join(small, 'data')]);
     for (let i = 0; i < 10; i++) expect(await one.put()).toBe('ok');
 
@@ -148,14 +148,14 @@ describe('a member whose disk is full', { timeout: 4 * TIMEOUT_MS }, () => {
     await one.putUntil('ok');
   });
 
-  it('keeps writing to its existing log files when only the disk of --wal-dir is full', async (context) => {
+  it('keeps writing to its existing log files when only the --wal-dir disk is full', async (context) => {
     const data = `${folder}-data`;
     try {
       const one = await member(context, (small) => ['--data-dir', data, '--wal-dir', join(small, 'wal')]);
       const logFiles = () => fs.readdirSync(join(disk!.path, 'wal')).filter((name) => name.endsWith('.wal'));
       await expect.poll(logFiles, { timeout: TIMEOUT_MS }).toHaveLength(2);
       disk!.fill(BALLAST);
-      // More data than fits into the existing log files at once.
+      // Write more data than the existing log files can hold at one time.
       for (let i = 0; i < 200; i++) await one.putUntil('ok');
       await one.stop();
       await one.start();
@@ -165,7 +165,7 @@ describe('a member whose disk is full', { timeout: 4 * TIMEOUT_MS }, () => {
     }
   });
 
-  it('rejects writes when only the disk of the database is full', async (context) => {
+  it('rejects writes when only the database disk is full', async (context) => {
     const log = `${folder}-log`;
     try {
       const one = await member(context, (small) => ['--data-dir', join(small, 'data'), '--wal-dir', log]);

@@ -18,21 +18,25 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-it('a checkout compiles after npm ci --omit=dev, which installs neither compiler nor types', BUILD, async (context) => {
-  requireDownload(context, 'npm');
-  const options = { ...BUILD, cwd: folder, env: { ...process.env, ...NPM_OFFLINE } };
-  await promisify(execFile)('bash', ['-ec', `${cloneCommands('clone')}\ncd clone\nnpm ci --omit=dev`], options);
-  const clone = join(folder, 'clone');
-  expect(existsSync(join(clone, 'node_modules/typescript'))).toBe(false);
-  const told = execFileSync(process.execPath, ['dist/server/main.js', 'version'], { cwd: clone, encoding: 'utf8' });
-  expect(told).toMatch(/^roster \d/);
-  expect(readdirSync(join(clone, 'dist/console'))).toContain('index.html');
-  // The same packages in the same versions as with the development tools, although the build ran elsewhere.
-  for (const file of ['dist/roster.cdx.json', 'dist/licenses.txt', 'dist/man/roster.1'])
-    expect(readFileSync(join(clone, file), 'utf8'), file).toBe(readFileSync(join(PACKAGE, file), 'utf8'));
-});
+it(
+  'a checkout builds after npm ci --omit=dev, which omits the compiler and type definitions',
+  BUILD,
+  async (context) => {
+    requireDownload(context, 'npm');
+    const options = { ...BUILD, cwd: folder, env: { ...process.env, ...NPM_OFFLINE } };
+    await promisify(execFile)('bash', ['-ec', `${cloneCommands('clone')}\ncd clone\nnpm ci --omit=dev`], options);
+    const clone = join(folder, 'clone');
+    expect(existsSync(join(clone, 'node_modules/typescript'))).toBe(false);
+    const told = execFileSync(process.execPath, ['dist/server/main.js', 'version'], { cwd: clone, encoding: 'utf8' });
+    expect(told).toMatch(/^roster \d/);
+    expect(readdirSync(join(clone, 'dist/console'))).toContain('index.html');
+    // The package list and versions must match those of a development build, even though this build ran elsewhere.
+    for (const file of ['dist/roster.cdx.json', 'dist/licenses.txt', 'dist/man/roster.1'])
+      expect(readFileSync(join(clone, file), 'utf8'), file).toBe(readFileSync(join(PACKAGE, file), 'utf8'));
+  },
+);
 
-it('the install commands for a first service provide roster, rosterctl and the client', () => {
+it('the getting-started install commands provide roster, rosterctl and the client', () => {
   const home = mkdtempSync(join(folder, 'home-'));
   symlinkSync(PACKAGE, join(home, 'roster'));
   const [install] = commandsOf(readFileSync(join(PACKAGE, 'docs/start.md'), 'utf8'));
@@ -43,7 +47,7 @@ node --input-type=module -e "import { Client } from 'rosterd'; console.log(typeo
   const told = execFileSync('bash', ['-c', script], {
     cwd: home,
     encoding: 'utf8',
-    // Downloads nothing, and does not compile this checkout, because other tests use it.
+    // Stay offline, and do not rebuild this checkout, because other tests are using it.
     env: { ...process.env, ...NPM_OFFLINE, HOME: home, npm_config_ignore_scripts: 'true' },
   });
   const bin = join(home, 'shop', 'node_modules', '.bin');

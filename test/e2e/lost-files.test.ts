@@ -5,7 +5,7 @@ import { Client } from '../../client/etcd/client.ts';
 import { runRecoverCommand } from '../../server/programs/recover.ts';
 import { type RunningCluster, type RunningMember, startCluster } from '../support/roster.ts';
 
-/** Removes or damages parts of a data directory, while the member runs or is stopped. */
+/** Removes or corrupts parts of a data directory while the member is running or stopped. */
 
 let cluster: RunningCluster;
 let clients: Client[] = [];
@@ -36,7 +36,7 @@ async function expectAll(member: RunningMember): Promise<void> {
   expect(kvs).toHaveLength(100);
 }
 
-/** Starts a member that must refuse to start, and returns its log. */
+/** Launches a member that is expected to fail at startup, and returns its log. */
 async function refusal(member: RunningMember): Promise<string> {
   member.launch();
   expect(await member.gone).toBe(1);
@@ -44,7 +44,7 @@ async function refusal(member: RunningMember): Promise<string> {
 }
 
 describe('a single member', () => {
-  it('stops without confirming a write when its log is removed, and recovers at the next start', async () => {
+  it('exits without acknowledging a write when its log is removed, and recovers on restart', async () => {
     const { members, client } = await start(1);
     const member = members[0]!;
     rmSync(wal(member), { recursive: true });
@@ -60,7 +60,7 @@ describe('a single member', () => {
     await expectAll(member);
   });
 
-  it('stops when its database is removed, and rebuilds it from the log', async () => {
+  it('exits when its database is removed, and rebuilds it from the log', async () => {
     const { members, client } = await start(1);
     const member = members[0]!;
     rmSync(database(member), { recursive: true });
@@ -72,7 +72,7 @@ describe('a single member', () => {
     await expectAll(member);
   });
 
-  it('starts without its lost log only after roster recover --accept-loss', async () => {
+  it('starts after losing its log only once roster recover --accept-loss has run', async () => {
     const { members } = await start(1);
     const member = members[0]!;
     await member.terminate();
@@ -88,8 +88,8 @@ describe('a single member', () => {
   });
 });
 
-describe('a member of three', () => {
-  it('recovers lost or damaged data from the others, or says what to do', async () => {
+describe('a member of a three-member cluster', () => {
+  it('recovers lost or corrupt data from its peers, or prints recovery instructions', async () => {
     const { members, client } = await start(3);
     const [, second, third] = members as [RunningMember, RunningMember, RunningMember];
     const restart = async (member: RunningMember, lose: () => void) => {
@@ -100,12 +100,12 @@ describe('a member of three', () => {
     };
     await restart(second, () => rmSync(wal(second), { recursive: true }));
     await restart(second, () => damage(second));
-    // The log of this member begins with the first entry. It must still rejoin its cluster instead of founding one.
+    // This member's log starts at the first entry. It must still rejoin its cluster instead of bootstrapping a new one.
     await restart(third, () => rmSync(database(third), { recursive: true }));
     await clientOf(third.endpoint).put('through', 'it');
     expect(Buffer.from((await client.get('through'))!.value).toString()).toBe('it');
     expect((await clientOf(third.endpoint).memberList()).members).toHaveLength(3);
-    // Version 0.1 wrote a marker without the identity of the member.
+    // Version 0.1 wrote a marker without the member's identity.
     await third.terminate();
     rmSync(wal(third), { recursive: true });
     writeFileSync(join(third.dataDir, 'roster.json'), '{"format":1}\n');

@@ -21,14 +21,14 @@ const executable = findExecutable();
 describe.each([
   ['Node.js', [process.execPath, rosterMain]],
   ['the executable', executable === undefined ? [] : [executable]],
-])('the renderer as process 1 of a container, run by %s', (_, program) => {
+])('the renderer as PID 1 in a container, run by %s', (_, program) => {
   const shop = new Workshop();
 
   it.skipIf(program.length === 0)('reaps the daemons that reload commands leave behind', async (context) => {
     requireNamespaces(context, 'pid');
     await shop.put({ '/app/a': '0' });
     await shop.template('x', '{{getv "/app/a"}}');
-    // The process id makes the name unique on this machine.
+    // Include the PID to make the name unique on this host.
     const daemon = `d${process.pid}`;
     await shop.resource(
       'x',

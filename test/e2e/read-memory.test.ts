@@ -14,7 +14,7 @@ afterEach(async () => {
   await roster?.stop();
 });
 
-it('lives while many clients read all keys at once, over every API', async () => {
+it('stays up while many clients read all keys concurrently through every API', async () => {
   vi.stubEnv('NODE_OPTIONS', `--max-old-space-size=${HEAP_MIB}`);
   roster = await startRoster();
   const { endpoint } = roster;

@@ -29,7 +29,7 @@ function resetPassword(dataDir: string, input: string | Buffer, ...flags: string
 }
 
 describe('roster recover --reset-root-password', () => {
-  it('changes the password on every member, once, and waits for quorum', async () => {
+  it('waits for quorum, then changes the password on every member exactly once', async () => {
     const cluster = await startCluster(3);
     onTestFinished(() => cluster.stop());
     const member = cluster.members[0]!;
@@ -55,7 +55,7 @@ describe('roster recover --reset-root-password', () => {
     await succeed(member, 'get a', 'root:later');
   });
 
-  it('rejects unusable passwords, and survives a damaged request', async () => {
+  it('rejects invalid passwords, and tolerates a corrupt reset request', async () => {
     const member = await startRoster();
     onTestFinished(() => member.stop());
     for (const line of ['user add root:old', 'auth enable']) await succeed(member, line);
@@ -92,7 +92,7 @@ it('a cluster keeps its data when all members change address', async () => {
   await expect.poll(async () => (await ctl(first, 'doctor')).code, SOON).toBe(0);
 });
 
-it.skipIf(process.getuid?.() !== 0)("root's tools leave files to the owner of the data directory", async () => {
+it.skipIf(process.getuid?.() !== 0)("tools run as root create files owned by the data directory's owner", async () => {
   const source = await startRoster();
   onTestFinished(() => source.stop());
   const place = (name: string) => join(dirname(source.dataDir), name);

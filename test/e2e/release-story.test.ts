@@ -8,11 +8,11 @@ import { rosterctlMain } from '../support/roster.ts';
 const P = '/config/web/';
 const WATCHER = fileURLToPath(new URL('release-watcher.mjs', import.meta.url));
 
-/** All programs are processes, as they are for users. */
-describe.each(stores)('releases for 20 programs on %s', (_name, start) => {
+/** The applications run in real child processes, as they do in production. */
+describe.each(stores)('releases to 20 instances on %s', (_name, start) => {
   let store: Store;
   const children: ChildProcess[] = [];
-  /** The present value of `pool` in each program. */
+  /** The current value of `pool` in each instance. */
   const pools = new Map<string, string>();
   const counts = () => {
     const found: Record<string, number> = {};
@@ -36,7 +36,7 @@ describe.each(stores)('releases for 20 programs on %s', (_name, start) => {
     await store?.stop();
   });
 
-  it('begin with two of them, end by themselves when one refuses, and lead back', async () => {
+  it('start as a canary on two instances, abort automatically on a rejection, and roll back', async () => {
     expect(await publish(P, 'pool=10', '-m', 'First')).toMatchObject({ code: 0 });
     for (let group = 0; group < 4; group++) {
       const names = Array.from({ length: 5 }, (_, i) => `web-${group * 5 + i}`);
@@ -50,7 +50,7 @@ describe.each(stores)('releases for 20 programs on %s', (_name, start) => {
       });
     }
     await expect.poll(counts, { timeout: 60_000 }).toEqual({ 10: 20 });
-    // Until all of them have told who they are.
+    // Wait until all instances have subscribed.
     await expect
       .poll(async () => (await publish(P, 'pool=1', '-m', 'x', '--canary', 'zone=none')).stderr)
       .toContain('(20 subscribed)');

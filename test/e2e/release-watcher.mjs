@@ -1,4 +1,5 @@
-// Follows a configuration as several programs, and prints each of its states as a line of JSON. They refuse a `pool` above 40.
+// Watches a configuration as several instances and prints each update as a line of JSON. The instances reject a `pool`
+// above 40.
 import { connect } from '../../dist/client/index.js';
 
 const [endpoints, prefix, ...names] = process.argv.slice(2);

@@ -5,14 +5,17 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type RunningCluster, rosterctlMain, startCluster } from '../support/roster.ts';
 import { byTier } from '../support/tier.ts';
 
-/** Releases while members, publishers and programs are killed. Options `a`, `b` and `c` have the same value in each. */
+/**
+ * Publishes releases while members, publishers and applications are killed. Within each release, the options `a`, `b`
+ * and `c` have the same value.
+ */
 const P = '/config/web/';
 const ROUNDS = byTier({ ci: 3, soak: 24 });
 const WATCHER = fileURLToPath(new URL('release-watcher.mjs', import.meta.url));
 
 let cluster: RunningCluster;
 const children = new Set<ChildProcess>();
-/** The latest state of each program, and all that were no release. */
+/** The latest value that each instance saw. `mixed` collects the states that match no release. */
 const latest = new Map<string, string>();
 const mixed: string[] = [];
 
@@ -47,7 +50,7 @@ function startPrograms(group: number): ChildProcess {
   return child;
 }
 
-/** Runs a command, and kills it after `killMs`. Resolves with its exit code; null if it was killed. */
+/** Runs `config publish` and kills it after `killMs`. Resolves with its exit code, or null if it was killed. */
 async function ctl(args: readonly string[], killMs?: number): Promise<number | null> {
   const flags = ['--endpoints', cluster.endpoints.join(','), '--command-timeout', '60s', '--dial-timeout', '60s'];
   const { child, gone } = start(rosterctlMain, [...flags, 'config', 'publish', ...args]);
@@ -58,7 +61,7 @@ async function ctl(args: readonly string[], killMs?: number): Promise<number | n
   return code;
 }
 
-it('no program ever sees half a release, whoever is killed', async () => {
+it('no instance ever sees a partial release, regardless of which process is killed', async () => {
   const all = (n: number) => ['a', 'b', 'c'].map((name) => `${name}=${n}`);
   expect(await ctl([P, ...all(0), '-m', 'first'])).toBe(0);
   const groups = [0, 1, 2, 3].map(startPrograms);
@@ -69,11 +72,11 @@ it('no program ever sees half a release, whoever is killed', async () => {
     const isDown = n % 2 === 0;
     if (isDown) await member.kill();
     groups[n % 4]!.kill('SIGKILL');
-    // Killed at any time from its start to after its end, and then repeated.
+    // Kill the command at a point ranging from startup to after completion, then retry it.
     await ctl([P, ...all(n), '-m', `${n}`, '--canary', '25%'], (1_200 * n) / ROUNDS);
     groups[n % 4] = startPrograms(n % 4);
     if (isDown) await member.start();
-    // The trial has begun, or it has not: both ways lead to this release for everyone.
+    // The canary may or may not have started. Either way, publish this release to all instances.
     const tried = `${P}@${n + 1}`;
     if ((await ctl([tried, '-m', 'for everyone'])) !== 0) expect(await ctl([P, ...all(n), '-m', `${n}`])).toBe(0);
     await expect.poll(() => [...new Set(latest.values())]).toEqual([String(n)]);

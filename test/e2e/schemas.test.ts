@@ -4,7 +4,7 @@ import { connect } from '../../client/app/roster-client.ts';
 import { requirePeers } from '../support/peers.ts';
 import { startCluster } from '../support/roster.ts';
 
-it('every member refuses a wrong value from etcdctl', async (context) => {
+it('every member rejects an invalid value from etcdctl', async (context) => {
   const { etcdctl } = requirePeers(context, 'etcdctl');
   const cluster = await startCluster(3);
   const client = connect(cluster.endpoints);

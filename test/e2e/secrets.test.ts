@@ -1,6 +1,6 @@
 /**
- * A sealed value goes from rosterctl through the store to a program and to a renderer's file. Then every other place is
- * searched for the secret. A plain value takes the same way, and shows that the search finds what is there.
+ * Sends an encrypted value from rosterctl through the store to an application and a rendered file, then searches
+ * everywhere else for the secret. A plaintext value takes the same path as a control, proving that the search works.
  */
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -18,7 +18,7 @@ const SECRET = 'correct-horse-battery-staple';
 const PLAIN = 'anyone-may-read-this-value';
 const P = '/config/web/';
 
-/** Finds a text as it is, as hex digits, and in base64 at each of the three offsets. */
+/** Checks whether the content contains `text` verbatim, as hex, or as base64 at any of the three offsets. */
 function has(place: string, text: string): boolean {
   const bytes = Buffer.from(text);
   const base64 = [0, 1, 2].map((offset) => bytes.subarray(offset).toString('base64').slice(0, -4));
@@ -32,7 +32,7 @@ let line: SlowLine;
 let client: RosterClient;
 let renderer: Actor;
 let monitor: string;
-/** What each side of each connection has sent. */
+/** The bytes sent by each side of each connection. */
 const wire = new Map<object, string>();
 let printed = '';
 
@@ -101,7 +101,7 @@ afterAll(async () => {
   await store?.stop();
 });
 
-it('a secret is in the program and in the target, and nowhere else', async () => {
+it('a secret appears only in the application and the rendered file', async () => {
   const options = { instance: 'web-1', secretKeyFile: join(folder, 'team.key'), snapshot: join(folder, 'web.json') };
   const config = await client.config(P, options);
   expect(config.value).toEqual({ password: SECRET, user: PLAIN, port: '80' });
@@ -117,7 +117,10 @@ it('a secret is in the program and in the target, and nowhere else', async () =>
   await ctl(['config', 'show', `${P}@1`]);
   await ctl(['snapshot', 'save', join(folder, 'store.db')]);
 
-  /** Each with a text that it must have. Logs and metrics have no values at all, so that is a name. */
+  /**
+   * Each location has a control string that it must contain. Logs and metrics contain no values, so their control is a
+   * name.
+   */
   const places: [name: string, content: string, control: string][] = [
     ['snapshot of the store', await read('store.db'), PLAIN],
     ['snapshot of the program', await read('web.json'), PLAIN],

@@ -11,8 +11,8 @@ import { rosterMain } from '../support/roster.ts';
 import { runs, setting } from '../support/tier.ts';
 
 /**
- * A rolling deployment on one volume: the new container starts while the old one still serves. `ROSTER_TAKEOVERS` sets
- * the number of rounds.
+ * Simulates a rolling deployment on a shared volume: the new container starts while the old one is still serving.
+ * `ROSTER_TAKEOVERS` sets the number of rounds.
  */
 const TAKEOVERS = setting('ROSTER_TAKEOVERS', runs(2));
 const WRITERS = 16;
@@ -66,8 +66,8 @@ async function write(client: Client, key: string, ledger: Ledger, stop: AbortSig
   }
 }
 
-describe('two containers on one data directory', () => {
-  it('have one owner at a time, and lose no acknowledged write', async (context) => {
+describe('two containers sharing a data directory', () => {
+  it('never own it at the same time, and lose no acknowledged writes', async (context) => {
     requireNamespaces(context, 'pid', 'mount');
     const ledger = new Ledger();
     const stop = new AbortController();
@@ -105,7 +105,7 @@ describe('two containers on one data directory', () => {
     }
   });
 
-  it('detect each other without a common network, and the waiting one stops at SIGTERM', async (context) => {
+  it('detect each other without a shared network, and the waiting container exits on SIGTERM', async (context) => {
     requireNamespaces(context, 'pid', 'mount', 'net');
     const owner = start('pid', 'mount', 'net');
     await expect.poll(() => owner.output).toContain(SERVING);

@@ -15,7 +15,10 @@ import { freePort } from '../support/ports.ts';
 const POLL = { timeout: 30_000 };
 const DESCRIPTORS_MAX = 128;
 const MAIN = fileURLToPath(new URL('../../dist/server/main.js', import.meta.url));
-/** Makes SIGWINCH take all free descriptors, again and again, or release them. */
+/**
+ * Preload script. The first SIGWINCH starts continuously consuming all free file descriptors, and the second releases
+ * them.
+ */
 const LEAK = `
   import { closeSync, openSync } from 'node:fs';
   let timer;
@@ -49,7 +52,7 @@ async function startLimitedAgent(checks: Record<string, object>) {
   return { agent, api, run, listed };
 }
 
-it('keeps the results of all kinds of checks while the agent has no file descriptors', async () => {
+it('preserves the results of every check type while the agent is out of file descriptors', async () => {
   const web = createServer((_request, response) => response.end()).listen(0, '127.0.0.1');
   await once(web, 'listening');
   const { port } = web.address() as AddressInfo;
@@ -91,7 +94,7 @@ it('keeps the results of all kinds of checks while the agent has no file descrip
   expect(await stored()).toEqual(before);
 });
 
-it('rejects blocking queries and connections before they use up the file descriptors', async () => {
+it('rejects blocking queries and connections before they exhaust the file descriptors', async () => {
   const { api, run } = await startLimitedAgent({ web: {} });
   const open = () => {
     const socket = connect(api, '127.0.0.1').on('error', () => {});
@@ -101,7 +104,7 @@ it('rejects blocking queries and connections before they use up the file descrip
   const path = '/v1/health/service/other';
   const index = (await fetch(`http://127.0.0.1:${api}${path}`)).headers.get('x-consul-index');
   const responses: string[] = [];
-  // 60% of the descriptors.
+  // The limit of 76 is 60% of the descriptors.
   for (let count = 0; count < 76 + 5; count++) {
     const socket = open();
     let text = '';

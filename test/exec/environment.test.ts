@@ -14,7 +14,7 @@ it.each([
   ['sets LD_PRELOAD', { ld: { preload: 'x.so' } }, { allowEnv: ['LD_PRELOAD'] }],
   ['URL is encrypted', { url: 'db://sealed(k1.abc)' }, { allowEncrypted: true }],
   ['TOKEN is encrypted', { token: '{cipher}ab' }, { allowEncrypted: true }],
-])('rejects a configuration unless it is allowed: %s', (message, configuration, rules) => {
+])('rejects a configuration unless explicitly allowed: %s', (message, configuration, rules) => {
   expect(() => buildEnvironment(configuration, {}, {})).toThrow(message);
   expect(Object.keys(buildEnvironment(configuration, {}, rules))).toHaveLength(1);
 });

@@ -1,4 +1,4 @@
-/** What a wrapped command inherits from `roster exec`: the terminal, descriptors and signals. */
+/** Tests what a wrapped command inherits from `roster exec`: the terminal, file descriptors and signals. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -30,7 +30,7 @@ afterAll(async () => {
   await store?.stop();
 });
 
-/** An interactive shell in a pseudoterminal, in which `wrap COMMAND...` runs the wrapper. */
+/** Opens an interactive shell in a pseudoterminal, where `wrap COMMAND...` runs the wrapper. */
 async function openTerminal(context: TestContext, flags = 'exec') {
   const { python3 } = requirePeers(context, 'python3');
   const folder = await newFolder();
@@ -106,7 +106,7 @@ describe('in a terminal', () => {
     expect(log.events[1]).toBe('SIGINT');
   });
 
-  it('signals that are sent only to the wrapper are still forwarded', async (context) => {
+  it('signals sent only to the wrapper are still forwarded', async (context) => {
     const { log, type, shows, findWrapper } = await openTerminal(context);
     type(`wrap ${log.server('prefork').join(' ')}\n`);
     await log.waitFor('start');
@@ -119,7 +119,7 @@ describe('in a terminal', () => {
     expect(log.running).toEqual([]);
   });
 
-  it('a restart stops all processes of the command, and no others in the pipeline', async (context) => {
+  it("a restart stops all of the command's processes but not the rest of the pipeline", async (context) => {
     const { folder, log, change, type, shows } = await openTerminal(context);
     const orphan = `(sleep 600 & echo "$! fork" >> orphans)`;
     await write(folder, { script: `echo "value $N"; ${orphan}; ${log.server('prefork').join(' ')}; exit $?` });
@@ -133,7 +133,7 @@ describe('in a terminal', () => {
     expect(readProcess(Number(firstOrphan))?.isZombie ?? true).toBe(true);
   });
 
-  it('a script that runs kill 0 when it is stopped is restarted', async (context) => {
+  it('a script that runs `kill 0` on shutdown is still restarted', async (context) => {
     const { folder, change, type, shows } = await openTerminal(context);
     await write(folder, { script: `trap 'trap - TERM; kill 0' TERM; echo "value $N"; sleep 600 & wait` });
     type('wrap sh script\n');
@@ -142,7 +142,7 @@ describe('in a terminal', () => {
     await shows('value 1');
   });
 
-  it.for(['exec', 'registrator exec --port 1'])('Ctrl-Z suspends %s with its command', async (flags, context) => {
+  it.for(['exec', 'registrator exec --port 1'])('Ctrl-Z suspends %s along with its command', async (flags, context) => {
     const { folder, type, shows, findWrapper } = await openTerminal(context, flags);
     await write(folder, { script: 'echo "running"; exec sleep 600' });
     type('wrap sh script\n');
@@ -153,7 +153,7 @@ describe('in a terminal', () => {
     await eventually('the command', () => findCommand() !== undefined);
     const command = findCommand()!.pid;
     const areStopped = () => [command, wrapper].map((pid) => readProcess(pid)?.isStopped);
-    // Ctrl-Z follows `fg` closely, so that it arrives while the wrapper is still handling SIGCONT.
+    // Send Ctrl-Z right after `fg`, so that it arrives while the wrapper is still handling SIGCONT.
     for (let round = 0; round < 20; round++) {
       type('\x1a');
       await shows('Stopped');
@@ -199,18 +199,21 @@ it('forwards SIGTSTP and other signals without a terminal', async (context) => {
   expect(log.events).toEqual(['start', 'SIGTSTP', 'SIGABRT', 'SIGUSR2']);
 });
 
-it.for(['exec', 'registrator exec --port 1'])('%s passes on the inherited descriptors and no others', async (flags) => {
-  const wrapper = `${process.execPath} ${rosterMain} ${flags} --endpoints ${store.endpoint} --config /fixed/ --`;
-  const command = `sh -c 'ls /proc/$$/fd >&7; test $LISTEN_PID = $$ && cat <&3 >&7'`;
-  const run = async (prefix: string) => {
-    const redirections = '3<&0 7>&2 < /dev/null 2> /dev/null';
-    const actor = new Actor('sh', [
-      '-c',
-      `echo piped | sh -c 'LISTEN_PID=$$ exec "$@"' sh ${prefix} ${command} ${redirections}`,
-    ]);
-    expect(await actor.gone).toBe(0);
-    await actor.says('piped');
-    return actor.errors;
-  };
-  expect(await run(wrapper)).toBe(await run(''));
-});
+it.for(['exec', 'registrator exec --port 1'])(
+  '%s passes through only the inherited file descriptors',
+  async (flags) => {
+    const wrapper = `${process.execPath} ${rosterMain} ${flags} --endpoints ${store.endpoint} --config /fixed/ --`;
+    const command = `sh -c 'ls /proc/$$/fd >&7; test $LISTEN_PID = $$ && cat <&3 >&7'`;
+    const run = async (prefix: string) => {
+      const redirections = '3<&0 7>&2 < /dev/null 2> /dev/null';
+      const actor = new Actor('sh', [
+        '-c',
+        `echo piped | sh -c 'LISTEN_PID=$$ exec "$@"' sh ${prefix} ${command} ${redirections}`,
+      ]);
+      expect(await actor.gone).toBe(0);
+      await actor.says('piped');
+      return actor.errors;
+    };
+    expect(await run(wrapper)).toBe(await run(''));
+  },
+);

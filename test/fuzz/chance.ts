@@ -1,14 +1,14 @@
 /**
- * Random input for fuzz targets: numbers, mutated bytes and text, and messages of any type. The seed determines all of
- * it.
+ * Generates random input for fuzz targets: numbers, mutated bytes and strings, and messages of any type. The output is
+ * fully determined by the seed.
  */
 import { Prng } from '../../core/util/prng.ts';
 import type { Field, MessageType } from '../../core/wire/schema.ts';
 
-/** Boundary values: lengths of varints and fields, signs, and the limits of integer types. */
+/** Boundary values for varint and field lengths, signs, and integer limits. */
 const EDGES = [0, 1, 2, 127, 128, 255, 256, 16_383, 16_384, 65_535, 65_536, 2 ** 31 - 1, 2 ** 31, 2 ** 32 - 1];
 const BIG_EDGES = [-(2n ** 63n), -1n, 0n, 1n, 2n ** 31n, 2n ** 53n, 2n ** 63n - 1n];
-/** Bytes with a meaning in one of the formats. */
+/** Bytes that have a special meaning in at least one of the formats. */
 const BYTES = [
   0x00, 0x01, 0x0a, 0x0d, 0x1a, 0x20, 0x22, 0x2c, 0x3a, 0x5b, 0x5c, 0x5d, 0x7b, 0x7d, 0x7f, 0x80, 0xc0, 0xff,
 ];
@@ -63,12 +63,12 @@ export class Chance {
     this.#prng = new Prng(seed);
   }
 
-  /** An integer from 0 to n - 1. */
+  /** Returns an integer from 0 to n - 1. */
   int(n: number): number {
     return this.#prng.int(n);
   }
 
-  /** True once in n calls on average. */
+  /** Returns true with probability 1/n. */
   one(n: number): boolean {
     return this.#prng.int(n) === 0;
   }
@@ -83,7 +83,7 @@ export class Chance {
     return bytes;
   }
 
-  /** `valid` with a few random changes, which may insert a piece of `other`. */
+  /** Returns a copy of `valid` with a few random mutations, which may splice in part of `other`. */
   mutated(valid: Uint8Array, other: Uint8Array = valid): Buffer {
     let bytes: Buffer = Buffer.from(valid);
     for (let n = 1 + this.int(CHANGES_MAX); n > 0; n--) bytes = this.#change(bytes, other);
@@ -120,7 +120,7 @@ export class Chance {
     }
   }
 
-  /** Like `mutated`, for JSON text: also inserts tokens. */
+  /** Like `mutate`, but for JSON strings. Also inserts JSON tokens. */
   mutatedText(valid: string): string {
     let text = valid;
     for (let n = 1 + this.int(CHANGES_MAX); n > 0; n--) {
@@ -141,7 +141,7 @@ export class Chance {
     return this.pick(TEXTS);
   }
 
-  /** A random message of this type, in the form that the codecs take. Fields may be missing. */
+  /** Generates a random message of the given type, in the form that the codecs accept. Fields may be missing. */
   message<T extends object>(type: MessageType<T>, depth = DEPTH_MAX): T {
     const made: Record<string, unknown> = {};
     const oneofs = new Set<string>();

@@ -1,5 +1,5 @@
 /**
- * Fuzz targets for files: snapshots, databases of etcd and log segments. Readers return what was written or throw a
+ * Fuzz targets for files: snapshots, etcd databases and log segments. Readers must return what was written or throw a
  * RosterError.
  */
 import { createHash } from 'node:crypto';
@@ -23,8 +23,8 @@ import type { Target } from './runner.ts';
 import { mustBe } from './wire-targets.ts';
 
 /**
- * A snapshot without its hash. Pieces may be mutated before they get their checksum, so that only the reader of the
- * rows can detect it.
+ * Generates a snapshot without its trailing hash. Pieces may be mutated before they are checksummed, so that only the
+ * row decoder can detect the corruption.
  */
 function file(chance: Chance): { bytes: Buffer; pieces: Uint8Array[]; isWhole: boolean } {
   const isWhole = chance.one(2);
@@ -69,7 +69,7 @@ const snapshots: Target = {
   },
 };
 
-/** Reads the snapshot from a file with a valid hash. */
+/** Writes the snapshot to a file with a valid hash, and reads its status. */
 async function status(bytes: Buffer): Promise<void> {
   const path = join(tmpdir(), `roster-fuzz-${process.pid}.db`);
   writeFileSync(path, Buffer.concat([bytes, createHash('sha256').update(bytes).digest()]));
@@ -82,7 +82,7 @@ async function status(bytes: Buffer): Promise<void> {
   }
 }
 
-/** A database of etcd whose buckets have a few rows or many, some larger than a page. */
+/** Generates an etcd database whose buckets hold either a few or many rows, some larger than a page. */
 function database(chance: Chance): Buffer {
   const buckets = ['auth', 'authUsers', 'key', 'lease', 'meta'].map((name) => {
     const count = chance.int(chance.pick([3, 300]));
@@ -110,7 +110,7 @@ const bbolt: Target = {
   },
 };
 
-/** A log of several segments, not closed, as after a power failure. */
+/** Builds a multi-segment log that was never closed, as after a power failure. */
 function someLog(): Map<string, Uint8Array> {
   const { disk, wal } = fresh({ segmentBytes: 2048 });
   for (let i = 0; i < 30; i++)

@@ -1,7 +1,7 @@
 /**
- * Runs every parser of external input on mutated input. `ROSTER_FUZZ_EXECUTIONS` sets the executions of a long run,
- * scaled by the share of each target. `ROSTER_FUZZ_SEED` sets the first seed. `ROSTER_FUZZ_REPLAY=target:seed` runs
- * only the input that a report names.
+ * Fuzzes every parser of external input. `ROSTER_FUZZ_EXECUTIONS` sets the execution count for a long run, scaled by
+ * each target's share. `ROSTER_FUZZ_SEED` sets the first seed. `ROSTER_FUZZ_REPLAY=target:seed` replays a single input
+ * from a report.
  */
 import { describe, expect, it } from 'vitest';
 import { runs, setting } from '../support/tier.ts';

@@ -1,6 +1,6 @@
 /**
- * Fuzz targets for HTTP/2 frames, header blocks, and gRPC and JSON calls of all RPCs. Limits must hold, every stream
- * must close once, nothing may stay queued, and only errors of the client may be thrown.
+ * Fuzz targets for HTTP/2 frames, header blocks, and gRPC and JSON calls to every RPC. Limits must be enforced, every
+ * stream must close exactly once, nothing may stay queued, and only client errors may be thrown.
  */
 import { Hono } from 'hono';
 import { encode } from '../../core/wire/binary.ts';
@@ -20,7 +20,10 @@ import { mustBe } from './wire-targets.ts';
 const LIST_BYTES_MAX = 2000;
 const STREAMS_MAX = 3;
 const REQUEST_BYTES_MAX = 1_000_000;
-/** Turns of the event loop to wait for a response. A call without one after that is blocked, such as a lock. */
+/**
+ * Number of event loop turns to wait for a response. A call that is still pending after that is blocking, such as a
+ * lock request.
+ */
 const TURNS_MAX = 20;
 
 const NAMES = [
@@ -68,13 +71,13 @@ const hpack: Target = {
         mustBe(!isWhole, `a valid block is rejected: ${error.message}`);
         return;
       }
-      // After a mutated block, the tables of encoder and decoder differ.
+      // After a mutated block, the encoder and decoder tables are out of sync.
       if (!isWhole) return;
     }
   },
 };
 
-/** Valid and mutated frames in random order. */
+/** Generates valid and mutated frames in random order. */
 function frames(chance: Chance, encoder: HpackEncoder, call: (chance: Chance) => [HeaderField[], Buffer]): Buffer {
   const made: Buffer[] = [];
   for (let n = 1 + chance.int(20); n > 0; n--) {
@@ -122,8 +125,8 @@ function frames(chance: Chance, encoder: HpackEncoder, call: (chance: Chance) =>
 }
 
 /**
- * Sends mutated frames to a server whose streams `serve` handles, and checks that nothing is left when the connection
- * ends.
+ * Sends mutated frames to a server that handles streams with `serve`, and checks that nothing leaks once the connection
+ * closes.
  */
 async function connect(
   chance: Chance,
@@ -189,7 +192,7 @@ const http2: Target = {
   },
 };
 
-/** A call of a random RPC with a valid or mutated message. */
+/** Generates a call to a random RPC with a valid or mutated message. */
 function grpcCall(rig: Rig, chance: Chance): [HeaderField[], Buffer] {
   const method = chance.pick(rig.methods);
   const valid = Buffer.from(encode(method.request, chance.message(method.request, 3)));

@@ -1,5 +1,5 @@
 /**
- * Restores snapshot files with a valid format and mutated rows. The result must be a readable member or a RosterError.
+ * Restores well-formed snapshot files that contain mutated rows. The result must be a readable member or a RosterError.
  */
 import { createHash } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -19,7 +19,7 @@ import type { Chance } from './chance.ts';
 import type { Target } from './runner.ts';
 import { mustBe } from './wire-targets.ts';
 
-/** The snapshot rows of a member with history, leases, a role and an alarm. */
+/** Builds the snapshot rows for a member with history, leases, a role and an alarm. */
 function someState(): StateRow[] {
   const rig = new Rig();
   const KV = '/etcdserverpb.KV';
@@ -41,7 +41,7 @@ function someState(): StateRow[] {
   return rows;
 }
 
-/** Changes, removes or adds some rows, and mostly keeps them sorted. */
+/** Changes, removes or adds some rows, and usually keeps the result sorted. */
 function nearly(chance: Chance, rows: readonly StateRow[]): StateRow[] {
   const oneIn = chance.pick([8, 40, 150]);
   const changed = rows.flatMap((row): StateRow[] => {

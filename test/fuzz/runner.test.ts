@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { fuzz, type Target } from './runner.ts';
 
-/** A target with a planted error, to test the runner itself. */
+/** Creates a target with a planted bug, for testing the runner itself. */
 const target = (run: Target['run']): Target => ({ name: 'planted', executions: 1, share: 1, run });
 
 describe('the fuzz runner', () => {
-  it('reports the seeds of errors, rejections and hangs, and nothing else', async () => {
+  it('reports seeds only for errors, rejections and hangs', async () => {
     const thrown = await fuzz(
       target((chance) => {
         if (chance.int(50) === 7) throw new TypeError('planted');

@@ -1,17 +1,17 @@
 /**
- * Runs a target once for each seed, and reports the number of executions and the first seeds that failed or took too
- * long. For an endless execution, a watchdog thread prints the seed and kills the process.
+ * Runs a target once per seed, and reports the execution count and the first seeds that failed or took too long. If an
+ * execution never returns, a watchdog thread prints the seed and kills the process.
  */
 import { Worker } from 'node:worker_threads';
 import { Chance } from './chance.ts';
 
 export interface Target {
   readonly name: string;
-  /** Executions in a short run. */
+  /** Number of executions in a short run. */
   readonly executions: number;
-  /** Executions in a long run, relative to the other targets. */
+  /** Number of executions in a long run, relative to the other targets. */
   readonly share: number;
-  /** Throws or rejects when the tested code misbehaves. */
+  /** Throws or rejects if the code under test misbehaves. */
   run(chance: Chance): void | Promise<void>;
 }
 
@@ -21,20 +21,21 @@ export interface Report {
   readonly crashes: string[];
   /** `target:seed`, followed by the duration. */
   readonly hangs: string[];
-  /** Processor time of the slowest execution. */
+  /** CPU time of the slowest execution. */
   slowestMs: number;
 }
 
-/** Processor time above which an execution counts as a hang. Under load, the same work takes several times as much. */
+/** CPU time above which an execution counts as a hang. Under load, the same work takes several times as long. */
 const HANG_MS = 5000;
 /**
- * Elapsed time above which an execution counts as endless. It is long because other processes may use the processor.
+ * Wall-clock time after which an execution is considered stuck. The limit is generous because other processes may
+ * compete for the CPU.
  */
 const ENDLESS_MS = 60_000;
-/** Failures after which the run stops. */
+/** The run stops after this many failures. */
 const FAILURES_MAX = 5;
 
-/** Runs in its own thread, because an endless execution blocks this one. Prints the seed and kills the process. */
+/** Runs in its own thread, because a stuck execution blocks this one. Prints the seed and kills the process. */
 const WATCHDOG = `
   const { workerData, parentPort } = require('node:worker_threads');
   const { name, state, limitMs } = workerData;
@@ -48,7 +49,7 @@ const WATCHDOG = `
   }, 100);
 `;
 
-/** Runs `target` with the seeds from `seed` on. */
+/** Runs `target` with consecutive seeds, starting at `seed`. */
 export async function fuzz(target: Target, seed: number, executions: number, hangMs = HANG_MS): Promise<Report> {
   const report: Report = { executions: 0, crashes: [], hangs: [], slowestMs: 0 };
   // The current seed; 0 between runs.
@@ -77,7 +78,7 @@ async function once(target: Target, seed: number, report: Report, hangMs: number
   } catch (error) {
     report.crashes.push(`${which}: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`);
   }
-  // cpuUsage() takes longer than many executions, so it is only called for the slowest.
+  // cpuUsage() costs more than many executions do, so measure only those that may be the slowest so far.
   if (performance.now() - before < report.slowestMs) return;
   const { user, system } = process.cpuUsage(cpuBefore);
   const ms = (user + system) / 1000;

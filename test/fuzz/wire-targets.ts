@@ -1,7 +1,4 @@
-/**
- * Fuzz targets for codecs: protobuf, JSON and the frames between members. Decoders return a value or throw a
- * RosterError.
- */
+/** Fuzz targets for codecs: protobuf, JSON and peer frames. Decoders must return a value or throw a RosterError. */
 
 import { RosterError } from '../../core/errors.ts';
 import { PeerMessage } from '../../core/node/peer-message.ts';
@@ -19,7 +16,7 @@ const LIMITS = { maxTxnOps: 128, depthMax: TXN_DEPTH_MAX };
 const SEQUENCE_BYTES_MAX = 2000;
 const MESSAGES_MAX = 20;
 
-/** The result of `run`, or undefined when it throws a RosterError. */
+/** Returns the result of `run`, or undefined if it throws a RosterError. */
 export function allowed<T>(run: () => T): T | undefined {
   try {
     return run();
@@ -37,7 +34,7 @@ export function mustBe(condition: boolean, what: string): void {
 function nested(chance: Chance, core: Uint8Array, levels: number): Uint8Array {
   let bytes = Buffer.from(core);
   for (let i = 0; i < levels; i++) {
-    // The field request_txn of RequestOp, then the field success or failure of TxnRequest.
+    // Wrap in RequestOp.request_txn, then in TxnRequest.success or TxnRequest.failure.
     const op = Buffer.concat([Buffer.from([0x22]), varint(bytes.length), bytes]);
     bytes = Buffer.concat([Buffer.from([chance.one(2) ? 0x12 : 0x1a]), varint(op.length), op]);
   }
@@ -52,7 +49,7 @@ function varint(value: number): Buffer {
   }
 }
 
-/** Checks that encoding the decoded message is stable. */
+/** Checks that re-encoding the decoded message is stable. */
 function decoded(type: AnyType, bytes: Uint8Array): void {
   const message = allowed(() => decode(type, bytes));
   if (message === undefined) return;
@@ -115,7 +112,7 @@ const json: Target = {
   },
 };
 
-/** Checks that the parser finds the same objects however the bytes are split. */
+/** Checks that the parser finds the same objects regardless of how the bytes are split. */
 function sequence(chance: Chance, text: string): void {
   const bytes = Buffer.from(`${text}${chance.pick(['', ' ', '\n', '{}'])}${text}`);
   const cut = (sizeOf: () => number): string[] => {

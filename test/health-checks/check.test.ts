@@ -54,7 +54,7 @@ describe('Verdict', () => {
     );
   });
 
-  it('reports a service as starting until enough checks in a row have passed or failed', () => {
+  it('reports a service as starting until enough consecutive checks pass or fail', () => {
     const verdict = new Verdict({ rise: 2, fall: 2, initiallyUp: false });
     const healths = [false, true, false, false, true, true].map((passed) => {
       verdict.count(passed);
@@ -91,7 +91,7 @@ describe('probes', () => {
     expect(new Set(ends)).toEqual(new Set(['end']));
   });
 
-  it('HTTP: passes on 2xx and 3xx, fails on other statuses and on a timeout, and sends method and headers', async () => {
+  it('HTTP: passes on 2xx and 3xx, fails on other statuses or a timeout, and sends the configured method and headers', async () => {
     const seen: string[] = [];
     const server = createHttpServer((request, response) => {
       seen.push(`${request.method} ${request.headers['x-check']}`);
@@ -110,7 +110,7 @@ describe('probes', () => {
     server.closeAllConnections();
   });
 
-  it('HTTP as Consul: passes on 2xx only, warns on 429, and follows redirects to allowed addresses', async () => {
+  it('HTTP in Consul mode: passes on 2xx only, warns on 429, and follows redirects to allowed addresses', async () => {
     const seen: string[] = [];
     const server = createHttpServer((request, response) => {
       const [, status = '', ...rest] = request.url!.split('/');
@@ -140,7 +140,7 @@ describe('probes', () => {
     server.closeAllConnections();
   });
 
-  it('HTTP as Consul: a redirect leads to no forbidden address', async () => {
+  it('HTTP in Consul mode: does not follow a redirect to a forbidden address', async () => {
     let forbidden = 0;
     const secret = await listen(createServer(() => forbidden++));
     const location = `http://localhost:${secret}/`;
@@ -155,7 +155,7 @@ describe('probes', () => {
     expect(forbidden).toBe(0);
   });
 
-  it('TLS: asks the server for the chosen name', async () => {
+  it('TLS: sends the configured server name', async () => {
     const names: unknown[] = [];
     const server = createHttpsServer(pem.member, (_request, response) => response.end());
     server.on('secureConnection', ({ servername }) => void names.push(servername));
@@ -203,7 +203,7 @@ describe('probes', () => {
     await expect(run({ grpc: true }, port)).rejects.toThrow();
   });
 
-  it('command as Consul: status 1 is a warning, with which the service stays up', async () => {
+  it('command in Consul mode: treats exit status 1 as a warning and keeps the service healthy', async () => {
     const command = ['sh', '-c', 'echo nearly full; exit 1'] as const;
     await expect(run({ command })).rejects.not.toThrow(CheckWarning);
     await expect(run({ command, consul: true })).rejects.toThrow(new CheckWarning('status 1: nearly full'));
@@ -214,7 +214,7 @@ describe('probes', () => {
     running.close();
   });
 
-  it('command: passes with status 0, and reports the output of a failure', async () => {
+  it('command: passes on exit status 0, and reports the output on failure', async () => {
     await run({ command: ['true'] });
     await expect(run({ command: ['sh', '-c', 'echo no database; exit 3'] })).rejects.toThrow('status 3: no database');
     await expect(run({ command: ['sh', '-c', 'sleep 60'] }, 80, 50)).rejects.toThrow(
@@ -227,12 +227,12 @@ describe('probes', () => {
     await expect(run({ command: ['no-such-command'] })).rejects.toThrow(/ENOENT/);
   });
 
-  it('heartbeat: with an initial status, there is time for the first one', async () => {
+  it('heartbeat: an initial status allows time for the first heartbeat', async () => {
     await run({ ttl: 60_000, initial: 'up' });
     await expect(run({ ttl: -1, initial: 'up' })).rejects.toThrow('no heartbeat for -1 ms');
   });
 
-  it('heartbeat: passes while the service reports in time', async () => {
+  it('heartbeat: passes while heartbeats arrive within the TTL', async () => {
     await expect(run({ ttl: 60_000 })).rejects.toThrow('no heartbeat yet');
     context.heartbeats.beat('web/a');
     await run({ ttl: 60_000 });
@@ -253,7 +253,7 @@ describe('probes', () => {
     expect(isForbidden(address)).toBe(forbidden);
   });
 
-  it('a forbidden address is refused before a connection is made', async () => {
+  it('rejects a forbidden address before connecting', async () => {
     let connections = 0;
     const port = await listen(createServer(() => connections++));
     const strict = { ...context, resolve: guardedResolver((address) => address === '127.0.0.1') };
@@ -269,7 +269,7 @@ describe('probes', () => {
     expect(connections).toBe(0);
   });
 
-  it('tries every allowed address of a name', async () => {
+  it('tries every allowed address that a hostname resolves to', async () => {
     const port = await listen(createHttpServer((_, response) => response.end()));
     const runAt = (addresses: string[], definition: CheckDefinition, forbidden = '') => {
       const resolve = guardedResolver(
@@ -305,7 +305,7 @@ describe('probes', () => {
 });
 
 describe('RunningCheck', () => {
-  it('reads a heartbeat at once, not at the next interval', async () => {
+  it('applies a heartbeat immediately instead of at the next interval', async () => {
     const heartbeats = new Heartbeats();
     const check = { ...CHECK_DEFAULTS, intervalMs: 3_600_000, fall: 1, probe: heartbeats.probe('web', 3_600_000) };
     const seen: string[] = [];
@@ -323,7 +323,7 @@ describe('RunningCheck', () => {
 
   const quick = { interval: 10, rise: 2, fall: 2 };
 
-  it('follows a server that stops and starts again', async () => {
+  it('tracks a server that stops and restarts', async () => {
     let server = createServer();
     const port = await listen(server);
     const healths: string[] = [];
@@ -339,7 +339,7 @@ describe('RunningCheck', () => {
     expect(healths).toEqual(['up', 'failing', 'up']);
   });
 
-  it('is decided after enough failures, and when it is closed', async () => {
+  it('resolves `decided` after enough failures or on close', async () => {
     const failing = new RunningCheck(check({ command: ['false'], ...quick }), () => {});
     await failing.decided;
     expect(failing.health).not.toBe('up');

@@ -1,6 +1,7 @@
 /**
- * A store full of mutated records of every kind, read by every reader. Each reader must survive and still see the valid
- * records that are written last. `FC_SEED` selects other mutations, and `ROSTER_MUTATIONS` their number for each kind.
+ * Fills a store with mutated records of every kind and runs every reader against it. Each reader must survive and still
+ * see the valid records, which are written last. `FC_SEED` selects different mutations, and `ROSTER_MUTATIONS` sets how
+ * many are generated per kind.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { Resolver } from 'node:dns/promises';
@@ -56,7 +57,7 @@ function start(command: string): { log: string } {
   return output;
 }
 
-/** A configuration whose release 2 is in canary on every instance. */
+/** Writes a configuration whose release 2 is in canary on every instance. */
 async function putCanary(prefix: string): Promise<void> {
   await Promise.all([
     client.put(`${prefix}pool`, '10'),
@@ -102,7 +103,7 @@ it('the agent serves DNS, xDS, Prometheus and the Consul API', async () => {
   await expect.poll(() => get('/v1/catalog/service/shop')).toContain('127.0.0.9');
   await expect.poll(() => agent.log).toContain('invalid service record skipped');
 
-  // The same mutations arrive over the watch.
+  // Deliver the same kinds of mutations through the watch.
   const live = fc.sample(fc.oneof(mutation('address'), mutation('instance')), 4 * MUTATIONS);
   await Promise.all(live.map((value, i) => client.put(`/catalog/shop/live-${i}`, value)));
   await put('/catalog/shop/last', { ip: '127.0.0.10', port: 81 });
@@ -156,7 +157,7 @@ it('the client library resolves the service and loads every configuration', asyn
   }
 });
 
-it('an application does not claim to run a canary that it cannot read', async () => {
+it('an application does not report running a canary that it cannot read', async () => {
   await putCanary('/config/unreadable/');
   await put('/_roster/releases//config/unreadable/2', { ...RELEASE, values: { pool: { base64: '!!' } } });
   const library = connect(store.endpoint);
@@ -172,7 +173,7 @@ it('an application does not claim to run a canary that it cannot read', async ()
   }
 });
 
-it('rosterctl lists the valid records and warns about the others', async () => {
+it('rosterctl lists the valid records and warns about invalid ones', async () => {
   const status = await ctl('config status');
   expect(status.stdout).toContain('/config/good/\n  Release 1');
   expect(status).toMatchObject({
@@ -184,7 +185,7 @@ it('rosterctl lists the valid records and warns about the others', async () => {
     expect(failing).toMatchObject({ code: 1, stdout: expect.stringContaining('tcp 127.0.0.1:80: refused') });
     expect(failing.stderr).toContain('Warning: skipped invalid record /_roster/failures/');
   }
-  // A crash rejects the call.
+  // A crash would reject the promise and fail the test.
   for (const prefix of prefixes) {
     for (const command of [`history ${prefix}`, `config show ${prefix}@2`, `config publish ${prefix}@2 --plan`]) {
       const { code, stderr } = await ctl(command);
@@ -205,22 +206,28 @@ it.each([
   ['counter', '/_roster/config/PREFIX', '{"release":1,"previous":0,"last":1}'],
   ['overflow', '/_roster/config/PREFIX', '{"release":2,"previous":1,"last":9007199254740991}'],
   ['deletion', '/_roster/config/PREFIX', undefined],
-])('a new release repairs a damaged configuration (%s), and overwrites no release', async (name, key, value) => {
-  const prefix = `/repair/${name}/`;
-  for (const pool of [1, 2]) await ctl(`config publish ${prefix} pool=${pool} -m why`);
-  const damaged = key.replace('PREFIX', prefix);
-  await (value === undefined ? client.deleteRange({ key: damaged }) : client.put(damaged, value));
-  expect(await ctl(`config status ${prefix}`)).toMatchObject({
-    code: 2,
-    stderr: expect.stringContaining(`the release records of ${prefix} are damaged`),
-  });
-  expect((await ctl(`config show ${prefix}@1`)).stdout).toMatch(/pool\W+1/);
-  expect(await ctl(`config publish ${prefix} -m repair`)).toMatchObject({ code: 0 });
-  expect(await ctl(`config status ${prefix}`)).toMatchObject({ code: 0, stdout: expect.stringMatching(/^Release 3/) });
-  expect((await ctl(`config show ${prefix}@1`)).stdout).toMatch(/pool\W+1/);
-});
+])(
+  'a new release repairs a corrupt configuration (%s) without overwriting existing releases',
+  async (name, key, value) => {
+    const prefix = `/repair/${name}/`;
+    for (const pool of [1, 2]) await ctl(`config publish ${prefix} pool=${pool} -m why`);
+    const damaged = key.replace('PREFIX', prefix);
+    await (value === undefined ? client.deleteRange({ key: damaged }) : client.put(damaged, value));
+    expect(await ctl(`config status ${prefix}`)).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining(`the release records of ${prefix} are damaged`),
+    });
+    expect((await ctl(`config show ${prefix}@1`)).stdout).toMatch(/pool\W+1/);
+    expect(await ctl(`config publish ${prefix} -m repair`)).toMatchObject({ code: 0 });
+    expect(await ctl(`config status ${prefix}`)).toMatchObject({
+      code: 0,
+      stdout: expect.stringMatching(/^Release 3/),
+    });
+    expect((await ctl(`config show ${prefix}@1`)).stdout).toMatch(/pool\W+1/);
+  },
+);
 
-it('the console shows every screen', async (context) => {
+it('the console renders every page', async (context) => {
   const browser = await startChromium(requirePeers(context, 'chromium').chromium);
   try {
     const url = (hash: string) => `http://${store.endpoint}/console/#/${hash}`;

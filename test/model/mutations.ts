@@ -77,7 +77,7 @@ export const VALID = {
 
 export type Kind = keyof typeof VALID;
 
-/** As JSON text, because some of them are too deep or too large for JSON.stringify to write. */
+/** Stored as JSON strings, because some values are too deep or too large for JSON.stringify. */
 const HOSTILE = [
   null,
   true,
@@ -128,7 +128,7 @@ function pathsOf(value: unknown): string[][] {
   return [[], ...Object.entries(value).flatMap(([name, child]) => pathsOf(child).map((path) => [name, ...path]))];
 }
 
-/** Replaces the value at `path` with JSON text, or removes it. */
+/** Replaces the value at `path` with raw JSON, or removes it if `json` is undefined. */
 function replaced(record: unknown, path: readonly string[], json: string | undefined): string {
   if (path.length === 0) return json ?? '';
   const copy = structuredClone(record);
@@ -137,7 +137,7 @@ function replaced(record: unknown, path: readonly string[], json: string | undef
   return JSON.stringify(copy).replace('"<replaced>"', () => json!);
 }
 
-/** Every record that differs from the valid one in one field. */
+/** Yields the records that differ from the valid record in a single field. */
 export function* singleMutations(kind: Kind): Generator<string> {
   if (kind === 'address') yield* ADDRESSES;
   for (const path of pathsOf(VALID[kind])) {
@@ -145,7 +145,7 @@ export function* singleMutations(kind: Kind): Generator<string> {
   }
 }
 
-/** One field replaced, or the text cut off or overwritten with any bytes. */
+/** Generates records with one field replaced, or with the encoding truncated or overwritten by arbitrary bytes. */
 export function mutation(kind: Kind): fc.Arbitrary<Buffer> {
   const record = VALID[kind];
   const text = Buffer.from(typeof record === 'string' ? record : JSON.stringify(record));

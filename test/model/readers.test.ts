@@ -1,4 +1,7 @@
-/** Whatever a parser accepts, the code behind it can use. damaged-store.test.ts checks the running programs. */
+/**
+ * Checks that downstream code can handle any record that a parser accepts. damaged-store.test.ts covers the running
+ * processes.
+ */
 import { decode } from 'dns-packet';
 import { expect, it } from 'vitest';
 import { SkippedKeys } from '../../client/mirror/skipped-keys.ts';
@@ -10,7 +13,7 @@ import { readInstance } from '../../model/services/layout.ts';
 import { RecordCache } from '../../registrator/serve/dns/records.ts';
 import { singleMutations } from './mutations.ts';
 
-/** A response with one answer, to a question for the root name. */
+/** The start of a DNS response with one answer to a query for the root name. */
 const RESPONSE_HEAD = Buffer.from([0, 0, 128, 0, 0, 1, 0, 1, 0, 0, 0, 0, 0, 0, 16, 0, 1]);
 
 it('every accepted instance has valid DNS records', () => {

@@ -1,13 +1,16 @@
-/** A root folder with the executable and the libraries that it needs, and nothing else. Starting programs there needs root. */
+/**
+ * A root directory that contains only the executable and its required libraries. Running commands in it requires root
+ * privileges.
+ */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { Actor } from '../e2e/discovery/stage.ts';
 
-/** glibc's own libraries, and the three of GCC. */
+/** The glibc libraries and the three GCC runtime libraries. */
 const LIBRARIES = /^(?:ld-linux-.*|lib(?:c|m|dl|pthread|stdc\+\+|gcc_s|atomic))\.so/;
-/** `$0` is the root. The system gives native addons to the program through /proc. */
+/** `$0` is the root directory. The executable loads native addons through /proc. */
 const ENTER = 'mount --bind /proc "$0/proc" && exec env -i PATH=/usr/bin "$(command -v chroot)" "$0" "$@"';
 
 export class BareRoot {
@@ -26,7 +29,7 @@ export class BareRoot {
     }
   }
 
-  /** Writes a file, and the folders above it. */
+  /** Writes a file, creating its parent directories. */
   write(path: string, text: string): void {
     const file = join(this.folder, path);
     mkdirSync(dirname(file), { recursive: true });
@@ -39,13 +42,13 @@ export class BareRoot {
     return actor;
   }
 
-  /** Returns the output of a command that ends by itself. */
+  /** Runs a command to completion and returns its exit status and output. */
   run(...command: string[]): { status: number | null; output: string } {
     const { status, stdout, stderr } = spawnSync('unshare', this.#words(command), { encoding: 'utf8' });
     return { status, output: stdout + stderr };
   }
 
-  /** All files but those of the running system. */
+  /** Lists all files, excluding the running system's virtual files. */
   files(): string[] {
     return readdirSync(this.folder, { recursive: true, encoding: 'utf8' }).sort();
   }

@@ -82,7 +82,7 @@ systemd-run --unit checked --service-type forking nginx -c /etc/nginx/checked.co
 
 const isPossible = BootedSystemd.obstacle() === undefined && (TIER !== 'soak' || findDownload('npm') !== undefined);
 
-describe.skipIf(!isPossible)('the units under systemd', () => {
+describe.skipIf(!isPossible)('systemd units', () => {
   let folder = '';
   let systemd: BootedSystemd;
   beforeAll(async () => {
@@ -102,20 +102,21 @@ describe.skipIf(!isPossible)('the units under systemd', () => {
     rmSync(folder, { recursive: true, force: true });
   });
 
-  it('become ready, and the renderer checks, runs and reloads other services', async (context) => {
+  it('become ready and let the renderer check, run and reload other services', async (context) => {
     requirePeers(context, 'nginx', 'haproxy');
     const state = () => systemd.run('systemctl is-system-running || true').catch(() => '');
     await expect.poll(state, SOON).toMatch(/running|degraded/);
     await systemd.run(PREPARE);
-    // Returns when all have reported that they are ready.
+    // Blocks until every unit has reported readiness.
     await systemd.run(`systemctl start ${UNITS.join(' ')}`);
     await expect.poll(() => systemd.run('cat /run/loaded'), SOON).toBe('10.0.0.7:80\n');
-    // nginx could bind port 80, and HAProxy has changed its user and root folder.
+    // Verify that nginx could bind port 80 and that HAProxy switched user and entered its chroot.
     await expect.poll(() => systemd.run('grep -c 10.0.0.7:80 /etc/nginx/checked.conf || true'), SOON).toBe('1\n');
     await expect.poll(() => systemd.run('ps -C haproxy -o user= | sort -u'), SOON).toBe('haproxy\nroot\n');
     const records = 'ls /etc/nginx/.checked.conf.roster-confirmed /etc/haproxy/.child.cfg.roster-confirmed | wc -l';
     await expect.poll(() => systemd.run(records).catch(() => ''), SOON).toBe('2\n');
-    // HAProxy has port 81. The sandbox hides nginx's descriptors, so the renderer finds its log by the directive.
+    // HAProxy already listens on port 81. The sandbox hides nginx's file descriptors, so the renderer locates the log
+    // through the error_log directive.
     await systemd.run("sed -i 's/listen 80;/& listen 81;/' /etc/confd/templates/nginx.tmpl");
     const journal = () => systemd.run('journalctl --unit roster-confd --output cat');
     await expect.poll(journal, SOON).toMatch(/nginx rejected the reload: \[emerg\] bind\(\) to 0.0.0.0:81 failed/);
@@ -125,7 +126,7 @@ describe.skipIf(!isPossible)('the units under systemd', () => {
     expect(await systemd.run('systemctl list-units --failed --plain --no-legend "roster*"')).toBe('');
   });
 
-  it('keep services registered across a restart of the agent, but not after a stop', async () => {
+  it('keep services registered across an agent restart, but not after a stop', async () => {
     const body = JSON.stringify({ key: btoa('/services/'), range_end: btoa('/services0') });
     const script = `fetch("http://127.0.0.1:2379/v3/kv/range", { method: "POST", body: process.argv[1] })
       .then((response) => response.text()).then(console.log)`;
@@ -142,7 +143,7 @@ describe.skipIf(!isPossible)('the units under systemd', () => {
     await systemd.run('systemctl stop roster');
   });
 
-  it('become ready without koffi, too', async () => {
+  it('become ready without koffi', async () => {
     rmSync(join(folder, 'project/node_modules/koffi'), { recursive: true });
     await systemd.run(`systemctl start ${UNITS.join(' ')}`);
     expect(await systemd.run(`systemctl is-active ${UNITS.join(' ')}`)).toBe('active\n'.repeat(UNITS.length));

@@ -1,5 +1,5 @@
 /**
- * Boots systemd in namespaces of its own, on a copy of a root folder whose changes stay in memory. It needs root and
+ * Boots systemd in dedicated namespaces, on an in-memory overlay of a root directory. Requires root privileges and
  * writable cgroups.
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
@@ -11,10 +11,10 @@ import { childOf } from '../e2e/discovery/stage.ts';
 const CGROUPS = '/sys/fs/cgroup';
 const SYSTEMD = '/lib/systemd/systemd';
 const PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
-/** Units that would change more than files, or need hardware. */
+/** Units that need hardware or have side effects beyond the file system. */
 const MASKED = ['systemd-udevd', 'systemd-udev-trigger', 'systemd-sysctl', 'systemd-modules-load', 'systemd-networkd'];
 
-/** `$1` is a folder with a program, which appears as /opt/program. `$2` is the root. */
+/** `$1` is the directory to mount at /opt/program. `$2` is the root directory. */
 const BOOT = `set -e
 mount --make-rprivate /
 mount -t tmpfs tmpfs /mnt
@@ -38,7 +38,7 @@ cd /
 umount -l oldroot
 exec env -i container=test PATH=${PATH} ${SYSTEMD} --system --unit=basic.target`;
 
-/** A cgroup of its own in each hierarchy, so that systemd changes no others. */
+/** Creates a dedicated cgroup in each hierarchy, so that systemd leaves other cgroups alone. */
 function makeCgroups(name: string): string[] {
   const hierarchies = existsSync(join(CGROUPS, 'cgroup.procs'))
     ? [CGROUPS]
@@ -46,7 +46,7 @@ function makeCgroups(name: string): string[] {
   return hierarchies.map((hierarchy) => {
     const folder = join(hierarchy, name);
     mkdirSync(folder);
-    // A cpuset takes no process before it has processors and memory.
+    // A cpuset rejects processes until it has been assigned CPUs and memory nodes.
     for (const file of ['cpuset.cpus', 'cpuset.mems'])
       if (hierarchy.endsWith('cpuset')) writeFileSync(join(folder, file), readFileSync(join(hierarchy, file)));
     return folder;
@@ -63,14 +63,14 @@ export class BootedSystemd {
     this.#cgroups = cgroups;
   }
 
-  /** The reason why it cannot boot here, or undefined. */
+  /** Returns the reason why systemd cannot boot on this host, or undefined if it can. */
   static obstacle(): string | undefined {
     if (process.getuid?.() !== 0) return 'booting systemd needs root';
     if (!existsSync(SYSTEMD)) return 'systemd is not installed: apt-get install systemd';
     return undefined;
   }
 
-  /** `root` is that of this machine, or a folder with another system. */
+  /** `root` is either the host's root directory or a directory that contains another system. */
   static async boot(program: string, root = '/'): Promise<BootedSystemd> {
     const cgroups = makeCgroups(`roster-test-${process.pid}-${++BootedSystemd.#count}`);
     const enter = cgroups.map((folder) => `echo $$ > ${folder}/cgroup.procs`).join('; ');
@@ -80,12 +80,12 @@ export class BootedSystemd {
     return new BootedSystemd(unshare, cgroups);
   }
 
-  /** The process ID of systemd, as seen from outside. */
+  /** The PID of systemd in the host's namespace. */
   get pid(): number {
     return childOf(this.#unshare.pid!);
   }
 
-  /** Runs a shell script there. Resolves with its output, and rejects if it fails. */
+  /** Runs a shell script in the booted system. Resolves with its output, or rejects if it fails. */
   async run(script: string): Promise<string> {
     const args = ['-t', `${this.pid}`, '-a', '-r', '-w', 'env', '-i', `PATH=${PATH}`, 'sh', '-e', '-c', script];
     return (await promisify(execFile)('nsenter', args)).stdout;
@@ -94,8 +94,8 @@ export class BootedSystemd {
   async stop(): Promise<void> {
     const gone = new Promise((resolve) => this.#unshare.once('exit', resolve));
     if (this.#unshare.exitCode === null) {
-      // Its end is that of all its processes, for which `unshare` waits.
-      // Before `unshare` has forked, the ID is 0, which would signal this process group.
+      // Killing systemd terminates every process in its namespace, and `unshare` waits for that. Until `unshare` has
+      // forked, the PID is 0, which would signal our own process group.
       process.kill(this.pid || this.#unshare.pid!, 'SIGKILL');
       await gone;
     }

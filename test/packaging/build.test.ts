@@ -1,4 +1,4 @@
-/** Tests when `npm run build` runs a step, in a small checkout whose steps only report that they have run. */
+/** Tests which steps `npm run build` reruns, using a minimal checkout with stub steps that report when they run. */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -49,7 +49,7 @@ function commit(): void {
   execFileSync('git', [...settings, 'commit', '--quiet', '--allow-empty', '--message=test'], { cwd: at('') });
 }
 
-/** Returns the steps that have run. */
+/** Runs the build and returns the steps that ran. */
 function build(failing?: string): string[] {
   const env = { ...process.env, FAILING_STEP: failing };
   const { status, stdout, stderr } = spawnSync(process.execPath, [at('packaging/build.mjs')], {
@@ -95,7 +95,7 @@ it.each<[string, () => void, string[]]>([
   expect(build()).toEqual([]);
 });
 
-it('repeats the steps of a failed build, even after the edit is reverted', () => {
+it('reruns the steps of a failed build, even after the edit is reverted', () => {
   write('core/a.ts', 'wrong');
   expect(build('compile')).toEqual(['compile']);
   write('core/a.ts', '');

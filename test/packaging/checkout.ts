@@ -5,14 +5,14 @@ import { fileURLToPath } from 'node:url';
 
 const PACKAGE = fileURLToPath(new URL('../..', import.meta.url));
 
-/** Copies the compiled package to `folder`, where commands of the documentation may write. */
+/** Copies the compiled package to `directory`, so that commands from the documentation can write to it. */
 export async function copyCheckout(folder: string): Promise<void> {
   await mkdir(folder, { recursive: true });
   for (const name of ['package.json', 'README.md', 'CHANGELOG.md', 'LICENSE', 'docs', 'packaging', 'dist'])
     await cp(join(PACKAGE, name), join(folder, name), { recursive: true });
 }
 
-/** Puts what the programs need at run time where `npm install` would, in a fraction of the time of packing and installing. */
+/** Copies the runtime files to where `npm install` would put them. Much faster than packing and installing. */
 export async function copyInstallation(project: string): Promise<void> {
   const copy = (path: string, to: string) => cp(join(PACKAGE, path), join(to, path), { recursive: true });
   for (const path of ['package.json', 'dist/server/main.js', 'dist/chunks', 'dist/threads', 'dist/console'])
@@ -22,7 +22,9 @@ export async function copyInstallation(project: string): Promise<void> {
     if (path !== '' && !dev && existsSync(join(PACKAGE, path))) await copy(path, project);
 }
 
-/** Shell commands that clone this repository to `directory`, with its uncommitted changes and without `dist`. */
+/**
+ * Returns shell commands that clone this repository to `directory`, including uncommitted changes and excluding `dist`.
+ */
 export function cloneCommands(directory: string): string {
   return `git clone --quiet --shared --no-checkout '${PACKAGE}' '${directory}'
 git -C '${PACKAGE}' ls-files -z --cached --others --exclude-standard |

@@ -7,10 +7,10 @@ import { expect, it } from 'vitest';
 
 const PACKAGE = fileURLToPath(new URL('../..', import.meta.url));
 const { exports } = JSON.parse(readFileSync(join(PACKAGE, 'package.json'), 'utf8'));
-/** What tools get that know neither `module-sync` nor ES modules in `require`, as Jest. */
+/** Resolves the entry point for tools, such as Jest, that support neither `module-sync` nor `require` of ES modules. */
 const fileOf = (entry: string): string => join(PACKAGE, exports[entry].require.default);
 
-it('tools that can only require CommonJS get the client and the embedded store', async () => {
+it('CommonJS-only tools can load the client and the embedded store', async () => {
   const require = createRequire(import.meta.url);
   const { connect, RosterError } = require(fileOf('.')) as typeof import('../../client/index.ts');
   const { startNode } = require(fileOf('./embedded')) as typeof import('../../server/programs/embedded/embedded.ts');
@@ -19,7 +19,7 @@ it('tools that can only require CommonJS get the client and the embedded store',
   try {
     await client.put('a', '1');
     expect(await client.get('a')).toBe('1');
-    // Loaded at first use, which must not need `import()`.
+    // The resolver is loaded lazily, which must work without `import()`.
     (await client.resolve('web')).close();
     await expect(client.put('a', '2', { ifRevision: 0 })).rejects.toBeInstanceOf(RosterError);
   } finally {
@@ -28,7 +28,7 @@ it('tools that can only require CommonJS get the client and the embedded store',
   }
 });
 
-it('Node.js gives require and import the same classes', () => {
+it('require and import return the same classes in Node.js', () => {
   const script = `const { RosterError } = require('rosterd');
     import('rosterd').then((module) => console.log(module.RosterError === RosterError));`;
   const { stdout, stderr } = spawnSync(process.execPath, ['-e', script], { cwd: PACKAGE, encoding: 'utf8' });

@@ -1,4 +1,4 @@
-/** Runs the services of compose.yaml through the Engine API, with what they set there. */
+/** Runs the services in compose.yaml, with their configured settings, through the Docker Engine API. */
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -46,15 +46,15 @@ export async function inspect(docker: RunningDocker, name: string): Promise<Insp
 
 const volumeName = (name: string): string => `roster_${name}`;
 
-/** The folder of a volume on this machine. */
+/** Returns the host directory that backs a volume. */
 export async function volumePath(docker: RunningDocker, name: string): Promise<string> {
   return ((await docker.api('GET', `/volumes/${volumeName(name)}`)) as { Mountpoint: string }).Mountpoint;
 }
 
-/** The container of a service, as Compose names it. */
+/** Returns the container name that Compose assigns to a service. */
 export const containerName = (service: string): string => `roster-${service}-1`;
 
-/** Creates the network and starts all services. Resolves with the names of the containers. */
+/** Creates the network and starts all services. Resolves with the container names. */
 export async function startServices(docker: RunningDocker): Promise<string[]> {
   const { services } = readCompose();
   await docker.api('POST', '/networks/create', { Name: NETWORK, Driver: 'bridge' });
@@ -69,7 +69,7 @@ export async function startServices(docker: RunningDocker): Promise<string[]> {
 function containerOf(name: string, service: Service, socketPath: string): object {
   const seconds = (text: string) => Number.parseInt(text, 10) * NS_PER_S;
   const { healthcheck, ports = [], volumes = [] } = service;
-  // The containers see the socket of the test's engine. Paths are relative to compose.yaml.
+  // Mount the test engine's socket into the containers. Paths are relative to compose.yaml.
   const binds = volumes.map((volume) =>
     volume
       .replace(/^\/var\/run\/docker\.sock/, socketPath)

@@ -26,18 +26,18 @@ const MEGABYTE = 1e6;
 const SOON = { timeout: 120_000 };
 const LIMIT_MS = 300_000;
 
-describe.skipIf(!isPossible || dockerObstacle() !== undefined)('the image', { timeout: LIMIT_MS }, () => {
+describe.skipIf(!isPossible || dockerObstacle() !== undefined)('container image', { timeout: LIMIT_MS }, () => {
   let engine: RunningDocker;
   let folder = '';
   beforeAll(async () => {
     folder = await mkdtemp(join(tmpdir(), 'roster-containers-'));
-    // The engine has a network of its own, because the page publishes port 2379, which may be in use here. It chooses its
-    // storage driver itself: copying whole images, as `vfs` does, takes minutes.
+    // Isolate the engine's network, because the docs publish port 2379, which may be in use on this host. Let the
+    // engine choose its storage driver: `vfs` copies whole images, which takes minutes.
     engine = await startDocker(dockerd, busybox, { isolated: true, flags: ['--storage-driver='] });
     const [, base] = /^ARG BASE=(.*)$/m.exec(await readFile(DOCKERFILE, 'utf8'))!;
     await importBaseImage(engine, base!, executable!, busybox!);
     await cp(dirname(DOCKERFILE), join(folder, 'checkout/packaging/docker'), { recursive: true });
-    // The page has made it on a machine of the most common kind.
+    // The docs assume that the executable was built on linux-x64, the most common platform.
     await cp(release, join(folder, 'checkout/release/linux-x64'), { recursive: true });
   }, LIMIT_MS);
   afterAll(async () => {
@@ -45,7 +45,7 @@ describe.skipIf(!isPossible || dockerObstacle() !== undefined)('the image', { ti
     await rm(folder, { recursive: true, force: true });
   });
 
-  it('is built and runs as the page says', async () => {
+  it('builds and runs as documented', async () => {
     const [, section] = (await readFile(PAGE, 'utf8')).split(/^## Containers$/m);
     const [, build] = commandsOf(section!);
     const enter = { commands: `cd ${join(folder, 'checkout')}`, printed: undefined };
@@ -56,13 +56,13 @@ describe.skipIf(!isPossible || dockerObstacle() !== undefined)('the image', { ti
     const sizeOf = async (image: string) =>
       ((await engine.api('GET', `/images/${image}/json`)) as { Size: number }).Size;
     process.stdout.write(`image: ${Math.round((await sizeOf('roster')) / MEGABYTE)} MB\n`);
-    // The file, and the libraries that it needs.
+    // The image should contain only the executable and its required libraries.
     expect(await sizeOf('roster')).toBeLessThan(statSync(executable!).size + 8 * MEGABYTE);
     expect(await engine.api('GET', '/containers/roster/logs?stderr=1')).not.toContain('is accessible to other users');
     await engine.api('DELETE', '/containers/roster?force=1');
   });
 
-  it("is also built from npm's archive, as in 0.1.0", async (context) => {
+  it('also builds from the npm tarball, as in version 0.1.0', async (context) => {
     await importNodeImage(engine, 'node:26-slim', requireDownload(context, 'imageCache'), busybox!);
     await copyCheckout(join(folder, 'checkout'));
     const build = 'npm pack --silent && docker build --quiet --file packaging/docker/Dockerfile --tag roster-npm .';
@@ -89,7 +89,7 @@ describe.skipIf(!isPossible || dockerObstacle() !== undefined)('the image', { ti
     expect(printed).toContain('rosterctl version: ');
   });
 
-  it('replaces Consul and registrator with the Compose file of the migration guide', async (context) => {
+  it('replaces Consul and registrator using the Compose file from the migration guide', async (context) => {
     const { 'docker-compose': program } = requirePeers(context, 'docker-compose');
     const options = { cwd: folder, env: { PATH: process.env.PATH, DOCKER_HOST: engine.host, HOME: folder } };
     const compose = async (...args: string[]) =>
@@ -131,7 +131,7 @@ describe.skipIf(!isPossible || dockerObstacle() !== undefined)('the image', { ti
     }
   });
 
-  it('runs the services of compose.yaml, with a read-only root and without privileges', async () => {
+  it('runs the compose.yaml services unprivileged, with a read-only root file system', async () => {
     const names = await startServices(engine);
     for (const name of ['a', 'b', 'c'].map(containerName))
       await expect.poll(() => inspect(engine, name), SOON).toMatchObject({ State: { Health: { Status: 'healthy' } } });
@@ -146,7 +146,7 @@ describe.skipIf(!isPossible || dockerObstacle() !== undefined)('the image', { ti
     const rendered = join(await volumePath(engine, 'rendered'), 'upstreams.conf');
     await expect.poll(() => readFile(rendered, 'utf8'), SOON).toContain(`server ${address}:8080;`);
 
-    // Signals have no default action for process 1: a program that does not handle SIGTERM would be killed.
+    // PID 1 has no default signal actions, so a process that does not handle SIGTERM would be killed after the timeout.
     for (const name of names.reverse()) {
       await engine.api('POST', `/containers/${name}/stop?t=60`);
       const log = await engine.api('GET', `/containers/${name}/logs?stderr=1&tail=20`);

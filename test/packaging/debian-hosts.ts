@@ -7,7 +7,7 @@ import { release } from '../support/executable.ts';
 import { BootedSystemd } from './booted.ts';
 
 const BRIDGE = 'roster-hosts';
-/** The hosts run no SSH server. These enter their namespaces instead. */
+/** The hosts run no SSH server, so these stubs enter their namespaces instead. */
 const STAND_INS = {
   ssh: `[ "$1" != -n ] || shift
 pid=$(cat "$(dirname "$0")/$1"); shift
@@ -39,12 +39,12 @@ export class DebianHosts {
     const suffix = process.arch === 'x64' ? '_amd64.deb' : '_arm64.deb';
     const archive = readdirSync(dirname(release)).find((name) => name.endsWith(suffix))!;
     cpSync(join(dirname(release), archive), join(this.#shared, 'roster.deb'));
-    // A bridge without its own MAC address changes it when a host leaves.
+    // Pin the MAC address. Otherwise the bridge changes it when a host leaves.
     shell(`ip link add ${BRIDGE} address 02:00:00:00:01:00 type bridge
       ip address add 10.0.0.100/24 dev ${BRIDGE}; ip link set ${BRIDGE} up`);
   }
 
-  /** `address` is one of 10.0.0.1 to 10.0.0.9. */
+  /** `address` must be in the range 10.0.0.1 to 10.0.0.9. */
   async boot(address: string): Promise<void> {
     const host = await BootedSystemd.boot(this.#shared, this.#root);
     this.#hosts.set(address, host);
@@ -62,7 +62,7 @@ export class DebianHosts {
     return this.#hosts.get(address)!.run(script);
   }
 
-  /** Copies a program from this machine, with the libraries that the host lacks. */
+  /** Copies an executable from the local machine, along with any libraries that the host lacks. */
   install(address: string, program: string): void {
     const root = `/proc/${this.#hosts.get(address)!.pid}/root`;
     const libraries = execFileSync('ldd', [program], { encoding: 'utf8' }).match(/(?<==> )\S+/g) ?? [];
@@ -70,7 +70,7 @@ export class DebianHosts {
     cpSync(program, join(root, 'usr/sbin', basename(program)), { dereference: true });
   }
 
-  /** Disconnects the host first, so that its peers see no connection close. */
+  /** Disconnects the host before stopping it, so that its peers do not see their connections close. */
   async destroy(address: string): Promise<void> {
     shell(`ip link delete host${address.at(-1)} || true`);
     await this.#hosts.get(address)!.stop();

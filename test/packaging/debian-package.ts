@@ -2,7 +2,7 @@ import { dirname, join } from 'node:path';
 import { ROSTER_VERSION } from '../../server/config/version.ts';
 import { release } from '../support/executable.ts';
 
-/** The path of the package that `npm run package` has built for this machine. */
+/** Returns the path of the package that `npm run package` built for this architecture. */
 export function debianPackage(directory = dirname(release), version: string = ROSTER_VERSION): string {
   return join(directory, `roster_${version}_${process.arch === 'x64' ? 'amd64' : 'arm64'}.deb`);
 }

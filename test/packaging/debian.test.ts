@@ -15,7 +15,7 @@ const SOON = { timeout: 60_000 };
 const isPossible = findExecutable() !== undefined && BootedSystemd.obstacle() === undefined;
 const root = isPossible ? findDownload('debianRoot') : undefined;
 
-/** A copy of the package with a higher version. */
+/** Copies the package and gives the copy a higher version number. */
 function makeNewer(file: string, newer: string): void {
   const content = `${newer}.content`;
   execFileSync('dpkg-deb', ['--raw-extract', file, content]);
@@ -25,16 +25,16 @@ function makeNewer(file: string, newer: string): void {
   rmSync(content, { recursive: true });
 }
 
-// lintian needs most of a minute to scan the executable.
+// lintian takes almost a minute to scan the executable.
 it.skipIf(TIER !== 'soak' || !findExecutable())('the package passes lintian', { timeout: 900_000 }, (context) => {
   const { lintian } = requirePeers(context, 'lintian');
-  // It rejects the zstd compression of `--fast`.
+  // lintian rejects the zstd compression that `--fast` uses.
   const flags = ['--fail-on', 'error', '--suppress-tags', 'malformed-deb-archive'];
   const { status, stdout } = spawnSync(lintian, [...flags, debianPackage()], { encoding: 'utf8' });
   expect(status, stdout).toBe(0);
 });
 
-describe.skipIf(root === undefined)('the package on a fresh Debian', () => {
+describe.skipIf(root === undefined)('Debian package on a fresh install', () => {
   let folder = '';
   let systemd: BootedSystemd;
   const run = (script: string) => systemd.run(script);
@@ -53,7 +53,7 @@ describe.skipIf(root === undefined)('the package on a fresh Debian', () => {
     rmSync(folder, { recursive: true, force: true });
   });
 
-  it('makes users and folders, and starts nothing', async () => {
+  it('creates users and directories without starting any service', async () => {
     await expect
       .poll(() => run('systemctl is-system-running || true').catch(() => ''), SOON)
       .toMatch(/running|degraded/);
@@ -69,20 +69,20 @@ describe.skipIf(root === undefined)('the package on a fresh Debian', () => {
     expect(await run('rosterctl put /a apple')).toBe('OK\n');
   });
 
-  it('installs the SBOM of the executable', async () => {
+  it("installs the executable's SBOM", async () => {
     expect(await run('cat /usr/share/roster/roster.cdx.json')).toBe(
       readFileSync(join(release, 'roster.cdx.json'), 'utf8'),
     );
   });
 
-  it('installs private settings, the manual, the alert rules and the dashboard', async () => {
+  it('installs root-only settings files, the docs, the alert rules and the dashboard', async () => {
     expect(await run('stat --format "%U %a" /etc/default/roster*')).toBe('root 600\n'.repeat(4));
     await run(
       'cd /usr/share; ls doc/roster/docs/backup.md roster/monitoring/roster-rules.yaml roster/monitoring/*.json',
     );
   });
 
-  it('saves, prunes and reports backups, also after root has used the directory', async () => {
+  it('saves, prunes and reports backups, even after root has written to the directory', async () => {
     await run('rosterctl backup /var/backups/roster && rosterctl put /b banana');
     await run('echo BACKUP_FLAGS=--keep 1 >> /etc/default/roster-backup && systemctl start roster-backup');
     expect(await run('stat --format "%U %a" /var/backups/roster/*.db')).toBe('roster 600\n');
@@ -91,7 +91,7 @@ describe.skipIf(root === undefined)('the package on a fresh Debian', () => {
     expect(await run('systemctl list-timers --no-legend roster-backup.timer')).toMatch(/left.*roster-backup.service/);
   });
 
-  it('finishes booting without a cluster, and restarts a member until its address exists', async () => {
+  it('finishes booting without a cluster, and keeps restarting a member until its address is available', async () => {
     await run(`echo ETCD_LISTEN_PEER_URLS=http://10.0.0.1:2380 > /etc/default/roster
       echo REGISTRATOR_FLAGS=--no-docker --files /etc/roster/services.d > /etc/default/roster-registrator
       echo '{{getv "/a"}}' > /etc/confd/templates/a
@@ -124,7 +124,7 @@ describe.skipIf(root === undefined)('the package on a fresh Debian', () => {
     expect(await pid()).toBe(before);
   });
 
-  it('goes on with the new program after an upgrade, with all settings and data', async () => {
+  it('runs the new binary after an upgrade, with settings and data intact', async () => {
     const settings = 'ETCD_NAME=changed\nETCD_AUTO_COMPACTION_RETENTION=24\n';
     await run(`printf '${settings}' > /etc/default/roster`);
     const before = await pid();
@@ -135,7 +135,7 @@ describe.skipIf(root === undefined)('the package on a fresh Debian', () => {
     expect(await run('rosterctl member list')).toContain('changed');
   });
 
-  it('leaves the settings when it is removed, and only the data when it is purged', async () => {
+  it('keeps the settings on removal, and only the data on purge', async () => {
     await run('dpkg --remove roster');
     expect(await run('ls /usr/bin/roster* /usr/lib/systemd/system/roster* 2>/dev/null || true')).toBe('');
     expect(await run('systemctl list-units --state active --plain --no-legend "roster*"')).toBe('');

@@ -18,14 +18,14 @@ import { fullName, readLicenseTitles, readSbom, titleOf } from './sbom.ts';
 const SOON = { timeout: 60_000 };
 const executable = findExecutable();
 
-/** A web server that answers with `name`. */
+/** Starts a web server that responds with `name`. */
 async function serveName(name: string): Promise<{ port: number; server: Server }> {
   const server = createServer((_, response) => response.end(name));
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   return { port: (server.address() as AddressInfo).port, server };
 }
 
-describe.skipIf(executable === undefined)('the executable', () => {
+describe.skipIf(executable === undefined)('standalone executable', () => {
   let folder = '';
   beforeAll(() => {
     folder = mkdtempSync(join(tmpdir(), 'roster-executable-'));
@@ -38,7 +38,7 @@ describe.skipIf(executable === undefined)('the executable', () => {
     ['rosterctl', ['get', '--help']],
     ['roster', ['serve', '--help']],
     ['roster', ['confd', '--help']],
-  ])('has the code cache that V8 accepts for %s %j', (argv0, args) => {
+  ])('embeds a code cache that V8 accepts for %s %j', (argv0, args) => {
     const env = { NODE_DEBUG: 'roster' };
     const { status, stdout, stderr } = spawnSync(executable!, args, { argv0, env, encoding: 'utf8' });
     expect(status).toBe(0);
@@ -48,14 +48,14 @@ describe.skipIf(executable === undefined)('the executable', () => {
     expect(stderr).not.toMatch(/rejected|missing/);
   });
 
-  it('writes a unit that starts itself', () => {
+  it('writes a systemd unit that runs the same executable', () => {
     const [config, unit] = [join(folder, 'roster.yaml'), join(folder, 'roster.service')];
     const { status, stderr } = spawnSync(executable!, ['init', '--name', 'a', '--config', config, '--unit', unit]);
     expect({ status, stderr: `${stderr}` }).toEqual({ status: 0, stderr: '' });
     expect(readFileSync(unit, 'utf8')).toContain(`\nExecStart=${executable} serve --config-file ${config}\n`);
   });
 
-  it('runs the demo and its services, and leaves no file', async () => {
+  it('runs the demo and its services, and leaves no files behind', async () => {
     const actor = new Actor(executable!, ['dev'], { TMPDIR: folder });
     let output = '';
     actor.child.stdout!.setEncoding('utf8').on('data', (text: string) => {
@@ -70,7 +70,7 @@ describe.skipIf(executable === undefined)('the executable', () => {
   });
 });
 
-describe.skipIf(executable === undefined || process.getuid?.() !== 0)('the executable without any other file', () => {
+describe.skipIf(executable === undefined || process.getuid?.() !== 0)('standalone executable in an empty root', () => {
   let root: BareRoot;
   let endpoint = '';
   const servers: Server[] = [];
@@ -86,7 +86,7 @@ describe.skipIf(executable === undefined || process.getuid?.() !== 0)('the execu
   });
   const ctl = (...args: string[]) => root.run('rosterctl', '--endpoints', endpoint, ...args);
 
-  it('is a store with its console, and writes only to the data directory', async () => {
+  it('serves the store and console, and writes only to the data directory', async () => {
     const before = root.files();
     const url = `http://${endpoint}`;
     const urls = [
@@ -105,7 +105,7 @@ describe.skipIf(executable === undefined || process.getuid?.() !== 0)('the execu
     watch.child.stdout!.on('data', (text: Buffer) => {
       seen += text;
     });
-    // The watch may begin after the first writes.
+    // The watch may start after the first writes, so keep writing until it sees one.
     await expect
       .poll(() => {
         expect(ctl('put', '/a', 'apple')).toEqual({ status: 0, output: 'OK\n' });
@@ -120,10 +120,10 @@ describe.skipIf(executable === undefined || process.getuid?.() !== 0)('the execu
     expect(await (await fetch(`${url}/console/${script}`)).text()).toBe(readFileSync(`dist/console/${script}`, 'utf8'));
     const browser = new Browser(url);
     await browser.open();
-    // Searched in a thread.
+    // The search runs in a worker thread.
     expect((await browser.send('/console/api/search?q=ap%2Ble&regex')).text).toContain('"match":"apple"');
 
-    // Checked in a thread, which has the parser of YAML.
+    // Validation runs in a worker thread, which bundles the YAML parser.
     expect(ctl('put', '/_roster/schemas//b/', '{"additionalProperties": {"type": "array"}}').status).toBe(0);
     expect(ctl('put', '/b/list.yaml', '[a]').status).toBe(0);
     expect(ctl('put', '/b/list.yaml', 'a: b').output).toContain('/b/list.yaml: expected a list (schema of /b/)');
@@ -132,7 +132,7 @@ describe.skipIf(executable === undefined || process.getuid?.() !== 0)('the execu
     expect(written.filter((path) => !path.startsWith('data/store'))).toEqual([]);
   });
 
-  it('registers a service, and nginx beside it follows', async (context) => {
+  it('registers a service and keeps a local nginx up to date', async (context) => {
     const { nginx: binary } = requirePeers(context, 'nginx');
     const [one, two] = [await serveName('one'), await serveName('two')];
     servers.push(one.server, two.server);
@@ -192,7 +192,7 @@ http {
 `;
 }
 
-describe.skipIf(executable === undefined)('the archive of the executable', () => {
+describe.skipIf(executable === undefined)('executable archive', () => {
   const releases = dirname(release);
   let folder = '';
   let archive: string | undefined;
@@ -202,14 +202,14 @@ describe.skipIf(executable === undefined)('the archive of the executable', () =>
   });
   afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-  it('has a checksum, and runs where it is unpacked', () => {
+  it('has a valid checksum and runs from the extracted directory', () => {
     execFileSync('sha256sum', ['--check', '--quiet', 'SHA256SUMS'], { cwd: releases });
     execFileSync('tar', ['-xzf', join(releases, archive!), '-C', folder]);
     const program = join(folder, archive!.replace('.tar.gz', ''), 'rosterctl');
     expect(execFileSync(program, ['version'], { env: {}, encoding: 'utf8' })).toMatch(/^rosterctl version: \d/);
   });
 
-  it('has the licenses of all that the file contains', () => {
+  it('includes the licenses of all bundled components', () => {
     const text = readFileSync(join(folder, archive!.replace('.tar.gz', ''), 'licenses.txt'), 'utf8');
     const names = text.split(`\n${'-'.repeat(80)}\n\n`).map((entry) => entry.split(' ')[0]);
     const native = ['lmdb', 'liblmdb', 'lz4', 'koffi', 'node-addon-api', 'Node.js'];
@@ -229,7 +229,7 @@ describe.skipIf(executable === undefined)('the archive of the executable', () =>
       expect(versions[name], name).toBe(packages[`node_modules/${name}`].version);
     const { major, minor, patch } = createRequire(import.meta.url)('lmdb').version;
     expect(versions.liblmdb).toBe(`${major}.${minor}.${patch}`);
-    // The URL of its headers, which Node.js has as `process.release.headersUrl`.
+    // The executable embeds the Node.js headers URL as `process.release.headersUrl`.
     expect(readFileSync(join(top, 'roster')).includes(`/node-v${versions['Node.js']}-headers.tar.gz`)).toBe(true);
   });
 });

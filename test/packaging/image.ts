@@ -1,4 +1,7 @@
-/** Stands in for Debian's official image on an engine that reaches no registry: a shell, and libraries of this machine. */
+/**
+ * A substitute for the official Debian image, for engines without registry access. Contains a shell and this host's
+ * libraries.
+ */
 import { execFile } from 'node:child_process';
 import { cp, mkdir, mkdtemp, realpath, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -10,7 +13,7 @@ const run = promisify(execFile);
 const APPLETS = ['sh', 'mkdir', 'chown', 'ls', 'ln', 'cp', 'grep', 'dirname'];
 const BYTES_MAX = 1 << 30;
 
-/** Gives the engine an image named `name` with the libraries that `executable` needs. */
+/** Imports an image named `name` that contains the libraries required by `executable`. */
 export async function importBaseImage(
   docker: RunningDocker,
   name: string,

@@ -28,7 +28,7 @@ describe('roster init', () => {
     spawnSync(process.execPath, [rosterMain, 'init', ...args], { encoding: 'utf8', input: '' });
   const commandOf = (unit: string) => /^ExecStart=(.*)$/m.exec(readFileSync(unit, 'utf8'))![1]!.split(' ');
 
-  it('writes what three members need on their machines', async (context) => {
+  it('writes a working config and unit for each of three members', async (context) => {
     const ports = ['--client-port', `${await freePort()}`, '--peer-port', `${await freePort()}`];
     const members = 'a=127.0.0.1,b=127.0.0.2,c=127.0.0.3';
     const actors: Actor[] = [];
@@ -54,7 +54,7 @@ describe('roster init', () => {
     expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
   });
 
-  it('names the commands for the other machines', () => {
+  it('prints the commands to run on the other hosts', () => {
     const { flags } = filesOf('others');
     const { stdout } = init('--name', 'b', '--members', 'a=10.0.0.1,b=10.0.0.2,c=10.0.0.3', ...flags);
     expect(stdout).toContain(`On the other hosts, run:
@@ -63,7 +63,7 @@ describe('roster init', () => {
 `);
   });
 
-  it('replaces files only with --force', () => {
+  it('overwrites files only with --force', () => {
     const { config, flags } = filesOf('twice');
     expect(init('--name', 'a', ...flags).status).toBe(0);
     const { status, stderr } = init('--name', 'b', ...flags);
@@ -79,14 +79,14 @@ describe('roster init', () => {
     [['--members', 'a=10.0.0.1,a=10.0.0.2'], 'two members are named a'],
     [['--address', 'http://10.0.0.1'], 'invalid --address "http://10.0.0.1"'],
     [['--name', 'a', '--address', '10.0.0.1', '--members', 'a=10.0.0.1'], 'remove --address'],
-  ])('refuses %j', (args, reason) => {
+  ])('rejects %j', (args, reason) => {
     const { config, flags } = filesOf('refused');
     const { status, stderr } = init(...args, ...flags);
     expect({ status, stderr }).toEqual({ status: 2, stderr: expect.stringContaining(reason) });
     expect(existsSync(config)).toBe(false);
   });
 
-  it('asks for the members if no flag names them, and again after an answer that does not fit', async () => {
+  it('prompts for members if no flag specifies them, and prompts again after invalid input', async () => {
     const { config } = filesOf('asked');
     const asked: string[] = [];
     const answers = ['2', '3', '10.0.0.1', '', '10.0.0.2', 'db.example.org', 'c'];

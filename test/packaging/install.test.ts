@@ -9,7 +9,7 @@ import { installOffline, packArchive } from './archive.ts';
 
 const MODULES = fileURLToPath(new URL('../../node_modules', import.meta.url));
 const MEGABYTE = 1e6;
-/** Native packages take most of it: LMDB, and koffi, which calls functions of the system. */
+/** Native packages account for most of the size: LMDB, and koffi for calls into system libraries. */
 const LIMITS = { packages: 20, megabytes: 45 };
 
 const SCRIPT = `
@@ -27,7 +27,7 @@ export async function read(options: ClientOptions): Promise<number> {
 }
 `;
 
-describe.skipIf(findDownload('npm') === undefined)('the archive, installed into an empty folder', () => {
+describe.skipIf(findDownload('npm') === undefined)('npm tarball installed in an empty directory', () => {
   let folder = '';
   let project = '';
   let archive = '';
@@ -40,7 +40,7 @@ describe.skipIf(findDownload('npm') === undefined)('the archive, installed into 
   });
   afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-  it('is small', () => {
+  it('stays within the size limits', () => {
     const modules = join(project, 'node_modules');
     const files = readdirSync(modules, { recursive: true, encoding: 'utf8' }).map((name) => join(modules, name));
     const bytes = files.reduce((sum, file) => sum + (statSync(file).isFile() ? statSync(file).size : 0), 0);
@@ -51,13 +51,13 @@ describe.skipIf(findDownload('npm') === undefined)('the archive, installed into 
     expect(size.megabytes).toBeLessThanOrEqual(LIMITS.megabytes);
   });
 
-  it('has the SBOM', () => {
+  it('includes the SBOM', () => {
     const path = 'dist/roster.cdx.json';
     expect(readFileSync(join(project, 'node_modules/rosterd', path), 'utf8')).toBe(readFileSync(path, 'utf8'));
   });
 
   it('runs `npx roster dev` until Ctrl-C', async () => {
-    // A terminal sends the signal to the whole group.
+    // A terminal sends the signal to the whole process group.
     const child = spawn('npx', ['roster', 'dev'], {
       cwd: project,
       env: { ...process.env, ...NPM_OFFLINE },
@@ -80,7 +80,7 @@ describe.skipIf(findDownload('npm') === undefined)('the archive, installed into 
   it.each([
     ['program.mjs', "import { Client, RosterError } from 'rosterd';"],
     ['program.cjs', "const { Client, RosterError } = require('rosterd');"],
-  ])('serves %s', (name, loading) => {
+  ])('can be loaded from %s', (name, loading) => {
     writeFileSync(join(project, name), loading + SCRIPT);
     const { stdout, stderr } = spawnSync(process.execPath, [name], { cwd: project, encoding: 'utf8' });
     expect({ stdout, stderr }).toEqual({ stdout: 'true\n', stderr: '' });

@@ -24,7 +24,7 @@ describe('the Kubernetes manifests', () => {
   const members = manifest(store, 'StatefulSet', 'roster').spec;
   const proxy = manifest(example, 'Deployment', 'web-proxy').spec.template.spec;
 
-  it('name each other consistently', () => {
+  it('reference each other consistently', () => {
     const { labels } = members.template.metadata;
     const service = (name: string) => manifest(store, 'Service', name).spec;
     expect(service(members.serviceName)).toMatchObject({ clusterIP: 'None', selector: labels });
@@ -36,14 +36,14 @@ describe('the Kubernetes manifests', () => {
     expect(mounted.filter(({ name }) => !volumes.includes(name))).toEqual([]);
   });
 
-  it('are listed for kustomize, with the version of this package', () => {
+  it('are listed in the kustomization with the current package version', () => {
     const { resources, images } = parse(readFileSync(`${KUBERNETES}kustomization.yaml`, 'utf8'));
     const { version } = JSON.parse(readFileSync('package.json', 'utf8'));
     expect({ resources, tag: images[0].newTag }).toEqual({ resources: ['store.yaml', 'renderer.yaml'], tag: version });
     expect(parse(readFileSync(`${KUBERNETES}agent/kustomization.yaml`, 'utf8')).images).toEqual(images);
   });
 
-  it('have only fields that Kubernetes knows', () => {
+  it('use only fields in the Kubernetes schema', () => {
     const project = mkdtempSync(join(tmpdir(), 'roster-manifests-'));
     try {
       // For `kubernetes-types`, which is generated from the Kubernetes schema.
@@ -63,7 +63,7 @@ describe('the Kubernetes manifests', () => {
     }
   });
 
-  describe('on one machine', () => {
+  describe('on a single host', () => {
     /** Each pod has its own loopback address. `roster` is the service in front of all members. */
     const addressOf = (pod: string) => `127.0.1.${Number(/\d$/.exec(pod)?.[0] ?? 0) + 1}`;
     const ports = new Map<number, number>();
@@ -116,7 +116,7 @@ describe('the Kubernetes manifests', () => {
     const ctl = (...args: string[]) => rosterctl(['--endpoints', at('roster-0', 2379), ...args]);
     const countVoters = async () => (await ctl('member', 'list')).stdout.match(/ started, .*false$/gm)?.length;
 
-    it('start three members and a renderer, whose probes answer', async (context) => {
+    it('start three members and a renderer that pass their probes', async (context) => {
       const { nginx } = requirePeers(context, 'nginx');
       await Promise.all(Array.from({ length: members.replicas }, (_, i) => startMember(`roster-${i}`)));
 
@@ -129,7 +129,7 @@ describe('the Kubernetes manifests', () => {
       const main = `daemon off; pid nginx.pid; events {} http { access_log off; include default.conf; }`;
       await writeFile(join(folder, 'nginx.conf'), main);
       const server = new Actor(nginx, ['-p', folder, '-e', 'stderr', '-c', 'nginx.conf']);
-      // Its workers would survive SIGKILL.
+      // nginx workers would survive a SIGKILL to the master process.
       context.onTestFinished(() => server.end('SIGTERM'));
       const renderer = proxy.containers.find(({ name }) => name === 'renderer')!;
       start(renderer, 'web-proxy', env);
@@ -140,12 +140,12 @@ describe('the Kubernetes manifests', () => {
       client.close();
     });
 
-    it('scale up to five members at once', async () => {
+    it('scale up to five members in one step', async () => {
       await Promise.all(['roster-3', 'roster-4'].map(startMember));
       await expect.poll(countVoters, SOON).toBe(5);
     });
 
-    it('replace a founder that lost its volume', async () => {
+    it('replace an initial member that lost its volume', async () => {
       await running.get('roster-1')!.end('SIGTERM');
       await rm(join(folder, 'roster-1'), { recursive: true });
       await expect.poll(() => ctl('member', 'remove', 'roster-1'), SOON).toMatchObject({ code: 0 });
@@ -153,14 +153,16 @@ describe('the Kubernetes manifests', () => {
       await expect.poll(countVoters, SOON).toBe(5);
     });
 
-    it('restart without a running cluster, also on volumes from earlier manifests', async () => {
+    it('restart without a running cluster, even on volumes from earlier manifests', async () => {
       await Promise.all([...running.values()].map((member) => member.end('SIGKILL')));
       for (const pod of ['roster-0', 'roster-3']) await rm(join(folder, pod, 'member.env'));
       await Promise.all(['roster-0', 'roster-3', 'roster-4'].map(startMember));
       await expect.poll(countVoters, SOON).toBe(5);
     });
 
-    /** Lays the ConfigMap out as the kubelet does: the paths are links into a folder that is replaced as a whole. */
+    /**
+     * Lays out the ConfigMap as the kubelet does: each path is a symlink into a directory that is swapped atomically.
+     */
     async function mountConfigMap() {
       const { items } = proxy.volumes.find(({ configMap }) => configMap !== undefined)!.configMap!;
       const { data } = manifest(example, 'ConfigMap', 'web-proxy');

@@ -6,7 +6,7 @@ const SEPARATOR = `\n${'-'.repeat(80)}\n\n`;
 it.each([
   ['the programs', 'dist/licenses.txt', ['chokidar', 'handlebars', 'hono', 'ioredis', 'ws']],
   ['the console', 'dist/console/licenses.txt', ['@codemirror/view', 'preact']],
-])('the bundles of %s come with the license of each package in them', (_, file, some) => {
+])('bundles for %s include the license of every bundled package', (_, file, some) => {
   const entries = readFileSync(file, 'utf8').split(SEPARATOR);
   const names = entries.map((entry) => /^(\S+) \d\S* \(.+\)\n\n/.exec(entry)?.[1]);
   expect(names).toEqual(expect.arrayContaining(some));

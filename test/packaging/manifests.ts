@@ -26,7 +26,7 @@ export interface Pod {
   volumes: { name: string; configMap?: { name: string; items: { key: string; path: string }[] } }[];
 }
 
-/** The fields of all kinds that the tests read. */
+/** The fields that the tests read, across all resource kinds. */
 export interface Manifest {
   apiVersion: string;
   kind: string;
@@ -41,7 +41,7 @@ export interface Manifest {
   };
 }
 
-/** Reads the manifests of a file. Throws if it is not valid YAML. */
+/** Reads all manifests in a file. Throws if the file is not valid YAML. */
 export function readManifests(name: string): Manifest[] {
   return parseAllDocuments(readFileSync(`${KUBERNETES}${name}`, 'utf8')).map((document) => {
     if (document.errors.length > 0) throw document.errors[0];

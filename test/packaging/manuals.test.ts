@@ -9,7 +9,7 @@ import { requirePeers } from '../support/peers.ts';
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const PAGES = join(ROOT, 'dist/man');
 
-describe('what is made from the help texts', () => {
+describe('files generated from the help text', () => {
   const roster = (...args: string[]) =>
     execFileSync(process.execPath, [join(ROOT, 'dist/server/main.js'), ...args], { encoding: 'utf8' });
   let commands: string[] = [];
@@ -17,7 +17,7 @@ describe('what is made from the help texts', () => {
     commands = [...roster('help').matchAll(/^ {2}([a-z-]+) {2}/gm)].map(([, name]) => name!);
   });
 
-  it('are the manual pages that the package names, without errors', (context) => {
+  it('include every man page listed in package.json, with no lint errors', (context) => {
     const { man } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
     const pages = readdirSync(PAGES).sort();
     expect(pages).toEqual(
@@ -30,11 +30,11 @@ describe('what is made from the help texts', () => {
     expect([...man].sort()).toEqual(pages.map((page) => `./dist/man/${page}`));
     const { mandoc } = requirePeers(context, 'mandoc');
     const { stdout } = spawnSync(mandoc, ['-T', 'lint', '-W', 'warning', ...pages], { cwd: PAGES, encoding: 'utf8' });
-    // The pages have the version in place of a date.
+    // The pages show the version instead of a date.
     expect(stdout.split('\n').filter((line) => !line.includes('missing date'))).toEqual(['']);
   });
 
-  it('describe every flag', () => {
+  it('document every flag', () => {
     const flagsOf = (text: string) => new Set(text.replaceAll('\\-', '-').match(/--[a-z][\w-]+/g));
     for (const name of commands.filter((command) => command !== 'version')) {
       const described = flagsOf(readFileSync(join(PAGES, `roster-${name}.1`), 'utf8'));
@@ -44,7 +44,7 @@ describe('what is made from the help texts', () => {
     expect(namesOf([...version3, ...beyond]).filter((name) => !page.includes(`.SS "rosterctl ${name}`))).toEqual([]);
   });
 
-  it('are completions, which offer commands, subcommands and flags', () => {
+  it('include shell completions for commands, subcommands and flags', () => {
     const script = `source dist/completion/bash/roster
 try() { COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); _roster; echo "\${COMPREPLY[*]}"; }
 try roster reg; try roster snapshot re; try roster serve --data; try roster registrator exec --dra

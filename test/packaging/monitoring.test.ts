@@ -14,7 +14,7 @@ import { startRosterCommand } from './program.ts';
 const FOLDER = fileURLToPath(new URL('../../packaging/monitoring/', import.meta.url));
 const SOON = { timeout: 60_000 };
 
-describe('the alert rules and the dashboard', () => {
+describe('alert rules and dashboard', () => {
   const actors: Actor[] = [];
   const metrics = new Set<string>();
   let folder = '';
@@ -48,7 +48,7 @@ describe('the alert rules and the dashboard', () => {
       .flatMap((expression) => expression.match(/\b(?:roster|etcd)_\w+/g) ?? [])
       .filter((name) => !metrics.has(name.replace(/_bucket$/, '')));
 
-  it('use metrics that exist', () => {
+  it('reference only existing metrics', () => {
     const { groups } = parse(readFileSync(`${FOLDER}roster-rules.yaml`, 'utf8'));
     expect(unknownIn(groups[0].rules.map((rule: { expr: string }) => rule.expr))).toEqual([]);
     const { panels } = JSON.parse(readFileSync(`${FOLDER}roster-dashboard.json`, 'utf8'));
@@ -57,7 +57,7 @@ describe('the alert rules and the dashboard', () => {
     expect(unknownIn(targets.map(({ expr }) => expr))).toEqual([]);
   });
 
-  it('are valid for Prometheus', (context) => {
+  it('pass promtool validation', (context) => {
     const { promtool } = requirePeers(context, 'promtool');
     expect(execFileSync(promtool, ['check', 'rules', `${FOLDER}roster-rules.yaml`], { encoding: 'utf8' })).toContain(
       'SUCCESS: 13 rules found',

@@ -1,4 +1,7 @@
-/** Stands in for the official image of Node.js on an engine that reaches no registry: made from this machine's. */
+/**
+ * A substitute for the official Node.js image, for engines without registry access. Built from this host's
+ * installation.
+ */
 import { execFile } from 'node:child_process';
 import { cp, mkdir, mkdtemp, realpath, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -10,7 +13,7 @@ const run = promisify(execFile);
 const APPLETS = ['sh', 'env', 'mkdir', 'chown', 'ls', 'cat', 'rm', 'sed', 'uname', 'dirname', 'basename'];
 const BYTES_MAX = 1 << 30;
 
-/** Gives the engine an image named `name`, which has Node.js, npm, and a copy of the npm cache `cache`. */
+/** Imports an image named `name` that contains Node.js, npm, and a copy of the npm cache at `cache`. */
 export async function importNodeImage(
   docker: RunningDocker,
   name: string,
@@ -29,7 +32,10 @@ export async function importNodeImage(
   }
 }
 
-/** Node.js with its libraries, npm with all packages that the archive needs in its cache, and a shell. */
+/**
+ * Builds a root file system with Node.js and its libraries, a shell, and npm with all of the tarball's dependencies
+ * cached.
+ */
 async function makeRoot(root: string, cache: string, busybox: string): Promise<void> {
   for (const path of ['bin', 'usr/bin', 'usr/local/bin', 'usr/local/lib/node_modules', 'etc', 'root', 'tmp', 'var/lib'])
     await mkdir(join(root, path), { recursive: true });

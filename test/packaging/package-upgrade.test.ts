@@ -1,4 +1,4 @@
-/** Three hosts under systemd, each with a member, an agent, a renderer and nginx, upgrade the package under load. */
+/** Upgrades the package under load on three systemd hosts, each running a member, an agent, a renderer and nginx. */
 import { execFile } from 'node:child_process';
 import { cpSync, mkdirSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -75,7 +75,7 @@ async function buildPackages(commit: string, version: string): Promise<string> {
   onTestFinished(remove);
   const output = join(folder, 'release');
   mkdirSync(output);
-  // Tests have no network to download Node.js.
+  // Tests have no network access, so they cannot download Node.js.
   symlinkSync(join(dirname(release), 'parts'), join(output, 'parts'));
   const env = { ...process.env, DPKG_DEB_COMPRESSOR_TYPE: 'none' };
   for (const script of ['console/build.mjs', 'packaging/build.mjs', 'packaging/release/package.mjs']) {
@@ -96,7 +96,7 @@ async function startHost(packages: string): Promise<BootedSystemd> {
   return systemd;
 }
 
-/** The first host has the bridge, so the network exists only in the hosts' namespaces. */
+/** The bridge lives on the first host, so the network exists only in the hosts' namespaces. */
 async function connectHosts(hosts: readonly BootedSystemd[]): Promise<void> {
   const ip = (line: string) => promisify(execFile)('nsenter', `-t ${hosts[0]!.pid} -n ip ${line}`.split(' '));
   await ip('link add eth0 type bridge');
@@ -106,7 +106,7 @@ async function connectHosts(hosts: readonly BootedSystemd[]): Promise<void> {
   }
 }
 
-/** Repeats `command` with a counter in $n and each address in turn in $host, until the host stops. */
+/** Runs `command` in a loop until the host stops. $n is a counter, and $host cycles through the addresses. */
 async function startLoad(systemd: BootedSystemd, name: string, command: string) {
   await systemd.run(`cd /run; touch ${name}.ok ${name}.failed
     exec > /dev/null 2>&1
@@ -131,7 +131,7 @@ const isPossible =
   findExecutable() !== undefined;
 
 it.skipIf(!isPossible).for(PREVIOUS)(
-  'an upgrade from $version loses no data or request',
+  'upgrades from $version without losing data or requests',
   LONG,
   async (old, context) => {
     requirePeers(context, 'nginx', 'ip', 'curl');
@@ -148,7 +148,7 @@ it.skipIf(!isPossible).for(PREVIOUS)(
     };
     await expectBackends(HOSTS);
 
-    // A key that was ever deleted has a new creation revision.
+    // A key that was deleted and recreated would have a new create revision.
     const listRegistrations = async () =>
       (await first.run(`${CTL} get --prefix /services/ -w json`)).match(/"create_revision":\d+/g);
     const registered = await listRegistrations();

@@ -1,13 +1,13 @@
 import { freePort } from '../support/ports.ts';
 
-/** Ports of Roster's programs. Other numbers after a colon are no addresses. */
+/** Matches only Roster's ports. Other numbers after a colon are not treated as addresses. */
 const ADDRESS = /([\w][\w.-]*):(2379|2380|2381|8090|8091)\b/g;
 
-/** Replaces the addresses of a deployment by free ports of 127.0.0.1, so that its commands run on one machine. */
+/** Maps a deployment's addresses to free ports on 127.0.0.1, so that its commands can run on a single host. */
 export class Places {
   readonly #ports = new Map<string, Promise<number>>();
 
-  /** `host` is the host on which the text is used: its 0.0.0.0 and 127.0.0.1 are its own. */
+  /** Rewrites the addresses in `text`. 0.0.0.0 and 127.0.0.1 are taken to mean `host`. */
   async translate(text: string, host: string): Promise<string> {
     let translated = '';
     let end = 0;
@@ -20,7 +20,7 @@ export class Places {
     return translated + text.slice(end);
   }
 
-  /** The place of a port of a host, as `127.0.0.1:port`. */
+  /** Returns the local endpoint for a host and port, as `127.0.0.1:port`. */
   async at(host: string, port: number): Promise<string> {
     const key = `${host}:${port}`;
     if (!this.#ports.has(key)) this.#ports.set(key, freePort());

@@ -16,7 +16,7 @@ function readFiles(directory: string, pattern: RegExp): string {
     .join('\n');
 }
 
-/** The paths of the packages in the comments with which the bundler begins each module. */
+/** Returns the package paths named in the comments that the bundler puts before each module. */
 function findCommentedPackages(): Set<string> {
   const { files } = JSON.parse(readFileSync('package.json', 'utf8')) as { files: string[] };
   const entries = files.filter((file) => /^dist\/.*\.(?:js|\{js,cjs\})$/.test(file));
@@ -30,7 +30,7 @@ function findCommentedPackages(): Set<string> {
   return new Set(Array.from(comments, ([, path]) => path!.slice(0, -1)));
 }
 
-/** The console is minified, so its packages come from its imports. */
+/** The console is minified, so its packages are derived from its source imports. */
 function findConsoleImports(): Set<string> {
   const imports = readFiles('console', /\.tsx?$/).matchAll(/^import (?!type )[^;]*?'((?:@[\w-]+\/)?\w[\w-]*)[^']*';/gm);
   return new Set(Array.from(imports, ([, name]) => `node_modules/${name}`));
@@ -41,20 +41,20 @@ function titleAt(path: string): string {
   return `${path.split('node_modules/').at(-1)} ${version} (${license})`;
 }
 
-describe('the SBOM of the npm archive', () => {
+describe('npm tarball SBOM', () => {
   const sbom = readSbom('dist/roster.cdx.json');
   const packages = sbom.components.filter(({ type }) => type === 'library');
 
-  it('lists exactly the packages in the programs and threads, as does licenses.txt', () => {
+  it('lists exactly the packages bundled into the commands and worker threads, matching licenses.txt', () => {
     const titles = [...findCommentedPackages()].map(titleAt);
-    // Only a thread contains it.
+    // Only a worker thread bundles this package.
     expect(titles).toContain(titleAt('node_modules/yaml'));
     expect(readLicenseTitles('dist/licenses.txt').sort()).toEqual(titles.sort());
     const all = new Set([...titles, ...readLicenseTitles('dist/console/licenses.txt')]);
     expect(sbom.components.map(titleOf).sort()).toEqual([...all].sort());
   });
 
-  it('lists the packages and fonts of the console', () => {
+  it("lists the console's packages and fonts", () => {
     const imported = [...findConsoleImports()].map(titleAt);
     expect(imported).toContain(titleAt('node_modules/preact'));
     expect(packages.map(titleOf)).toEqual(expect.arrayContaining(imported));
@@ -62,7 +62,7 @@ describe('the SBOM of the npm archive', () => {
     expect(sbom.components.filter(({ type }) => type === 'file').map(fullName)).toEqual(fonts);
   });
 
-  it('has the locked version, the license and the package URL of each package', () => {
+  it("records each package's locked version, license and package URL", () => {
     const known = Object.keys(locked).map(titleAt);
     expect(packages.map(titleOf).filter((title) => !known.includes(title))).toEqual([]);
     for (const component of packages)

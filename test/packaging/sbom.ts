@@ -17,10 +17,10 @@ export interface Sbom {
 
 export const readSbom = (path: string): Sbom => JSON.parse(readFileSync(path, 'utf8'));
 
-/** With the scope, as in package.json. */
+/** Returns the package name including its scope, as in package.json. */
 export const fullName = ({ group, name }: Component): string => (group === undefined ? name : `${group}/${name}`);
 
-/** The first line of the component's entry in licenses.txt. */
+/** Returns the first line of the component's entry in licenses.txt. */
 export function titleOf(component: Component): string {
   const [{ license, expression }] = component.licenses;
   return [fullName(component), component.version, `(${license?.id ?? expression})`].filter(Boolean).join(' ');

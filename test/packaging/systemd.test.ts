@@ -10,14 +10,14 @@ import { startRosterCommand, statusOf } from './program.ts';
 import { SYSTEMD, UNITS, unitCommand } from './units.ts';
 
 const SOON = { timeout: 60_000 };
-/** What `systemd-analyze security` may say at most, from 0 (safe) to 10. */
+/** Maximum `systemd-analyze security` exposure score, on a scale from 0 (safe) to 10. */
 const EXPOSURE_MAX = { roster: 2, 'roster-registrator': 2, 'roster-confd': 5 };
 
 describe('the systemd units', () => {
   let folder = '';
   beforeAll(() => {
     folder = mkdtempSync(join(tmpdir(), 'roster-units-'));
-    // systemd-analyze looks for the program.
+    // systemd-analyze checks that the executable exists.
     const program = join(folder, 'roster');
     writeFileSync(program, '#!/bin/sh\n');
     chmodSync(program, 0o755);
@@ -28,7 +28,7 @@ describe('the systemd units', () => {
   });
   afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-  it.for(UNITS)('%s is valid and restricted', (unit, context) => {
+  it.for(UNITS)('%s is valid and hardened', (unit, context) => {
     const { 'systemd-analyze': analyze } = requirePeers(context, 'systemd-analyze');
     const file = join(folder, `${unit}.service`);
     const { status, stderr } = spawnSync(analyze, ['verify', '--man=no', file], { encoding: 'utf8' });
@@ -42,7 +42,7 @@ describe('the systemd units', () => {
     expect(readFileSync(`${SYSTEMD}roster.service`, 'utf8')).toMatch(/^LogsDirectory=roster$/m);
   });
 
-  it('have users, which sysusers.d creates', (context) => {
+  it('run as users that sysusers.d creates', (context) => {
     const { 'systemd-sysusers': sysusers } = requirePeers(context, 'systemd-sysusers');
     const root = join(folder, 'root');
     mkdirSync(join(root, 'etc/sysusers.d'), { recursive: true });
@@ -58,13 +58,16 @@ describe('the systemd units', () => {
     expect(named(groups, 'docker')).toMatch(/:roster-registrator$/);
   });
 
-  describe('with all examples of their environment files', () => {
+  describe('with every example in their environment files enabled', () => {
     const HOSTS = ['10.0.0.1', '10.0.0.2', '10.0.0.3'];
     const places = new Places();
     const started: Actor[] = [];
     afterAll(() => Promise.all(started.map((actor) => actor.end('SIGKILL'))));
 
-    /** Starts the command of a unit on one of the hosts, which has the folders of a machine below its own. */
+    /**
+     * Starts a unit's command on one of the simulated hosts. Each host keeps its system directories under its own
+     * subdirectory.
+     */
     async function start(unit: string, host: string, change = (text: string) => text) {
       const { args, env } = unitCommand(unit);
       const adjust = (text: string) =>
@@ -78,10 +81,10 @@ describe('the systemd units', () => {
       return actor;
     }
 
-    it('start three members, a registrator and a renderer', async () => {
+    it('start three members, an agent and a renderer', async () => {
       for (const [i, host] of HOSTS.entries()) {
-        // The examples are for the first of three machines; the list of members is the same on all. Both addresses for
-        // clients would become one port.
+        // The examples target the first of three hosts, but the member list is the same on all of them. Drop the second
+        // client address, because both would map to the same port.
         const own = (text: string) => {
           if (text.includes(',b=')) return text;
           return text

@@ -6,13 +6,13 @@ export const SYSTEMD = fileURLToPath(new URL('../../packaging/systemd/', import.
 export const UNITS = ['roster', 'roster-registrator', 'roster-confd'] as const;
 
 export interface UnitCommand {
-  /** The words of `ExecStart=`, without `roster`. */
+  /** The `ExecStart=` arguments, excluding `roster`. */
   readonly args: string[];
-  /** `Environment=`, and all examples of the environment file. */
+  /** The variables from `Environment=`, plus every example in the environment file. */
   readonly env: Record<string, string>;
 }
 
-/** What systemd would start if all examples in the environment file were in use. */
+/** Returns the command that systemd would run if every example in the environment file were uncommented. */
 export function unitCommand(unit: string): UnitCommand {
   const text = readFileSync(`${SYSTEMD}${unit}.service`, 'utf8');
   const values = (name: string) => [...text.matchAll(new RegExp(`^${name}=(.*)$`, 'gm'))].map((match) => match[1]!);
@@ -22,7 +22,7 @@ export function unitCommand(unit: string): UnitCommand {
     ...parseEnvironmentFile(examples, unit),
   ];
   const env = Object.fromEntries(variables.map(({ name, value }) => [name, value]));
-  // A word like $FLAGS stands for several words.
+  // A variable such as $FLAGS expands to multiple arguments.
   const words = values('ExecStart')[0]!.split(' ');
   const args = words.flatMap((word) => (word.startsWith('$') ? env[word.slice(1)]!.split(' ') : [word]));
   return { args: args.slice(1), env };

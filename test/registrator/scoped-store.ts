@@ -3,7 +3,10 @@ import { Client } from '../../client/index.ts';
 import { rosterctl } from '../ctl/run-ctl.ts';
 import { startStore } from './store.ts';
 
-/** Starts a store for the current test. `connection` is that of an agent that may only use the service `web`. */
+/**
+ * Starts a store for the current test. `connection` holds the credentials of an agent that is restricted to the `web`
+ * service.
+ */
 export async function startScopedStore() {
   const store = await startStore();
   onTestFinished(() => store.stop());

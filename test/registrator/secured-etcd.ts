@@ -11,7 +11,7 @@ import { freePort } from '../support/ports.ts';
 import { eventually } from './wait.ts';
 
 export interface SecuredEtcd {
-  /** Returns a client that has logged in. The caller closes it. */
+  /** Returns an authenticated client. The caller must close it. */
   connect(): Client;
   stop(): Promise<void>;
 }
@@ -36,7 +36,7 @@ export async function startSecuredEtcd(binary: string): Promise<SecuredEtcd> {
     await certificates.remove();
     await rm(folder, { recursive: true, force: true });
   };
-  // The guest certificate belongs to no user, so that the password decides.
+  // The guest certificate maps to no user, so the password determines the identity.
   const tls = { ca: Buffer.from(pem.ca), cert: Buffer.from(pem.guest.cert), key: Buffer.from(pem.guest.key) };
   const client = new Client({ endpoints: [url], tls });
   try {

@@ -1,4 +1,4 @@
-/** The store for the registrator's tests, and a relay that interrupts connections to it. */
+/** Helpers for the agent tests: a store, and a relay that can interrupt connections to it. */
 import { connect, createServer, type Socket } from 'node:net';
 import type { Event } from '../../client/index.ts';
 import { byteStringToUtf8, type Client } from '../../client/index.ts';
@@ -14,7 +14,9 @@ export function startStore(): Promise<RunningStore> {
   return startRoster();
 }
 
-/** A TCP relay in front of a store. `cut` closes every connection and refuses new ones until `mend`. */
+/**
+ * A TCP relay in front of a store. `cut` closes every connection and rejects new connections until `restore` is called.
+ */
 export interface Relay {
   endpoint: string;
   cut(): void;
@@ -63,7 +65,7 @@ export async function startRelay(target: string, open = true): Promise<Relay> {
   };
 }
 
-/** Returns the client, with a count of its transactions. The agent also uses them to compare keys. */
+/** Wraps a client to count its transactions, including those that the agent uses to verify its keys. */
 export function countingClient(client: Client): { client: Client; transactions: () => number } {
   let count = 0;
   const counting = new Proxy(client, {
@@ -76,7 +78,7 @@ export function countingClient(client: Client): { client: Client; transactions: 
   return { client: counting, transactions: () => count };
 }
 
-/** Returns keys, values and leases under a prefix, and the revision of the store. */
+/** Returns the keys, values and leases under a prefix, along with the store revision. */
 export async function contents(
   client: Client,
   prefix: string,
@@ -89,7 +91,7 @@ export async function contents(
   };
 }
 
-/** Records every later event under a prefix as `put key value` or `delete key`. */
+/** Records every subsequent event under a prefix as `put key value` or `delete key`. */
 export async function recordEvents(client: Client, prefix: string, signal: AbortSignal): Promise<string[]> {
   const lines: string[] = [];
   const { revision } = await client.getPrefix(prefix);
@@ -105,7 +107,7 @@ function eventLine(event: Event): string {
   return event.type === 0 ? `put ${key} ${Buffer.from(event.kv!.value).toString()}` : `delete ${key}`;
 }
 
-/** A log that keeps its messages and reasons. */
+/** Creates a logger that records its messages and reasons. */
 export function recordingLog(): Logger & { lines: string[]; reasons: string[] } {
   const lines: string[] = [];
   const reasons: string[] = [];

@@ -1,6 +1,6 @@
 /**
- * Waits until `look` returns something other than false, null and undefined, and resolves with it. Fails after 15 s,
- * naming `what`.
+ * Polls until `check` returns a value other than false, null or undefined, and resolves with that value. Fails after 60
+ * s with an error that includes `description`.
  */
 export async function eventually<T>(what: string, look: () => T | Promise<T>): Promise<NonNullable<T>> {
   const deadline = Date.now() + 60_000;

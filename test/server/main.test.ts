@@ -26,7 +26,7 @@ function roster(args: readonly string[], env: Record<string, string> = {}) {
 }
 
 describe('roster', () => {
-  it('prints the version of the package', async () => {
+  it('prints the package version', async () => {
     const { version } = JSON.parse(await readFile(new URL('../../package.json', import.meta.url), 'utf8')) as {
       version: string;
     };
@@ -34,7 +34,7 @@ describe('roster', () => {
     expect({ code, first: stdout.split('\n')[0] }).toEqual({ code: 0, first: `roster ${version}` });
   });
 
-  it('gives the help of a command with help COMMAND', async () => {
+  it("prints a command's help for help COMMAND", async () => {
     expect(await roster(['help', 'serve'])).toEqual(await roster(['serve', '--help']));
     expect(await roster(['help', 'sevre'])).toHaveProperty('code', 2);
   });
@@ -45,7 +45,7 @@ describe('roster', () => {
     [['--initial-cluster-state', 'old'], 'must be one of new, existing'],
     [['sevre'], 'unknown command "sevre"'],
     [['dev', '--fast'], 'roster dev takes no arguments'],
-  ])('%j is refused with an explanation and exit status 2', async (args, message) => {
+  ])('rejects %j with an explanation and exit status 2', async (args, message) => {
     const { code, stderr } = await roster(args);
     expect(stderr).toContain(message);
     expect(code).toBe(2);
@@ -65,7 +65,7 @@ describe('roster', () => {
     });
   });
 
-  it('explains in one sentence that dev cannot create its data folder', async () => {
+  it('prints a one-line error when dev cannot create its data directory', async () => {
     const { code, stderr } = await roster(['dev'], { TMPDIR: '/nonexistent' });
     expect({ code, stderr }).toEqual({
       code: 1,
@@ -76,7 +76,7 @@ describe('roster', () => {
   });
 
   it.each(['serve --help', 'registrator --help', 'confd --help', 'help'])(
-    '%s ends silently when nobody reads it',
+    '%s exits quietly when stdout is closed',
     async (command) => {
       const child = spawn(process.execPath, [rosterMain, ...command.split(' ')]);
       child.stdout.destroy();
@@ -111,7 +111,7 @@ describe('long-running commands', () => {
   });
   afterAll(() => rm(folder, { recursive: true, force: true }));
 
-  // Without a store, these commands have the most pending work when they are stopped.
+  // These commands have the most pending work at shutdown when the store is unreachable.
   it.each([
     ['confd', () => ['--watch', '--confdir', folder, '--node', dead], 'renderer is stale'],
     ['confd', () => ['--interval', '600', '--confdir', folder, '--node', dead], 'cannot list the keys'],
@@ -138,7 +138,7 @@ describe('roster serve', () => {
   });
   afterAll(() => rm(folder, { recursive: true, force: true }));
 
-  it('refuses a client port that is taken', async () => {
+  it('fails if the client port is in use', async () => {
     const store = await startRoster();
     try {
       const url = `http://${store.endpoint}`;
@@ -159,7 +159,7 @@ describe('roster serve', () => {
     }
   });
 
-  it('refuses a peer port that is taken', async () => {
+  it('fails if the peer port is in use', async () => {
     const peer = `http://127.0.0.1:${await freePort()}`;
     const store = await startRoster(['--listen-peer-urls', peer]);
     try {
@@ -182,14 +182,14 @@ describe('roster serve', () => {
     }
   });
 
-  it('refuses a data directory that is a file', async () => {
+  it('rejects a data directory that is a file', async () => {
     await writeFile(join(folder, 'file'), '');
     const file = await roster(['serve', '--data-dir', join(folder, 'file')]);
     expect(file.stderr).toContain('not a directory');
     expect(file.code).toBe(1);
   });
 
-  it('fails at once with --force-new-cluster if the data directory is in use', async () => {
+  it('fails immediately with --force-new-cluster if the data directory is in use', async () => {
     const store = await startRoster();
     try {
       const used = await roster(['serve', '--data-dir', store.dataDir, '--force-new-cluster']);
@@ -200,7 +200,7 @@ describe('roster serve', () => {
     }
   });
 
-  it('shuts down cleanly on SIGTERM: open streams end, and all data is there after the next start', async () => {
+  it('shuts down cleanly on SIGTERM, closing open streams and preserving all data', async () => {
     const store = await startRoster(['--log-level', 'info']);
     const client = new Client({ endpoints: [store.endpoint] });
     try {
@@ -209,7 +209,7 @@ describe('roster serve', () => {
       const lease = await client.leaseGrant(600);
       await client.put('/s/a', '1', { lease: lease.ID });
       expect((await first).value).toMatchObject({ kind: 'events' });
-      // An idle HTTP/1.1 connection, as fetch keeps it, must not delay the shutdown.
+      // An idle HTTP/1.1 keep-alive connection, which fetch leaves open, must not delay shutdown.
       expect(await (await fetch(`http://${store.endpoint}/version`)).json()).toHaveProperty('etcdserver');
       expect(await store.terminate()).toBe(0);
       expect(store.log).toContain('"msg":"stopped"');
@@ -225,7 +225,7 @@ describe('roster serve', () => {
     }
   });
 
-  it('keeps a lease over a kill, and lets it expire after a full TTL', async () => {
+  it('preserves a lease across a kill and expires it after a full TTL', async () => {
     const store = await startRoster();
     const client = new Client({ endpoints: [store.endpoint] });
     try {
@@ -241,7 +241,7 @@ describe('roster serve', () => {
     }
   });
 
-  it('listens on every client URL that it is given', async () => {
+  it('listens on every configured client URL', async () => {
     const second = `http://127.0.0.1:${await freePort()}`;
     const first = `http://127.0.0.1:${await freePort()}`;
     const both = `${first},${second}`;

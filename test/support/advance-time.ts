@@ -1,10 +1,10 @@
 import { vi } from 'vitest';
 
-/** Enough for the longest chain of promises between two timers. */
+/** Enough for the longest promise chain between two timers. */
 const MICROTASK_TURNS = 20;
 
 /**
- * Advances fake timers, and settles promises after each timer. Unlike `advanceTimersByTimeAsync`, it never yields to the
+ * Advances fake timers and settles promises after each timer. Unlike `advanceTimersByTimeAsync`, it never yields to the
  * event loop, where a loop left over from another test file could pick up the fake timers and spin.
  */
 export async function advanceTime(ms: number): Promise<void> {

@@ -1,4 +1,4 @@
-/** A DNS server on loopback for tests. It answers SRV and A queries from a table, over UDP. */
+/** A loopback DNS server for tests. Answers SRV and A queries over UDP from a table. */
 import { createSocket, type Socket } from 'node:dgram';
 import { isIPv4 } from 'node:net';
 
@@ -10,9 +10,9 @@ export interface SrvAnswer {
 }
 
 export interface DnsTable {
-  /** By name in lower case. */
+  /** SRV records by lowercase name. */
   readonly srv: Map<string, readonly SrvAnswer[]>;
-  /** IPv4 addresses by host name. */
+  /** IPv4 addresses by hostname. */
   readonly a: Map<string, readonly string[]>;
 }
 
@@ -28,7 +28,7 @@ const TYPE_A = 1;
 const TYPE_SRV = 33;
 const NXDOMAIN = 3;
 
-/** Names that are in neither table do not exist. */
+/** Starts the server. Names that are in neither table return NXDOMAIN. */
 export async function startDns(): Promise<RunningDns> {
   const table: DnsTable = { srv: new Map(), a: new Map() };
   const asked: string[] = [];
@@ -70,7 +70,7 @@ function reply(query: Buffer, name: string, type: number, { srv, a }: DnsTable):
             .map((address) => Buffer.from(address.split('.').map(Number)))
         : [];
   const header = Buffer.from(query);
-  // Response, authoritative, recursion desired and available.
+  // Flags: response, authoritative, recursion desired, recursion available.
   header.writeUInt16BE(0x8580 | (srv.has(name) || a.has(name) ? 0 : NXDOMAIN), 2);
   header.writeUInt16BE(data.length, 6);
   header.writeUInt16BE(0, 10);

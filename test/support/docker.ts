@@ -1,8 +1,8 @@
 /**
- * Runs Debian's dockerd for tests, with a data directory, a socket and a containerd of its own. It needs root. With
- * `--iptables=false` and the userland proxy it publishes ports on 127.0.0.1 without changing the rules of the host.
- * With `--bridge=none` it creates no docker0, so the containers use a network that is created here and removed at the
- * end. Host networking leaves one nsfs mount, which is unmounted at the end.
+ * Runs Debian's dockerd for tests, with its own data directory, socket and containerd. Requires root. With
+ * `--iptables=false` and the userland proxy, it publishes ports on 127.0.0.1 without changing the host's firewall
+ * rules. With `--bridge=none` it does not create docker0, so containers use a network that is created here and removed
+ * on shutdown. Host networking leaves one nsfs mount behind, which is unmounted on shutdown.
  */
 import { execFile, spawn } from 'node:child_process';
 import { copyFile, mkdir, mkdtemp, readFile, rm, rmdir, symlink } from 'node:fs/promises';
@@ -12,52 +12,53 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 
 const run = promisify(execFile);
-/** Enough for mounts, bridge and proxies on a busy machine. */
+/** Long enough to set up mounts, the bridge and proxies on a busy host. */
 const START_LIMIT_MS = 60_000;
 const STOP_LIMIT_MS = 20_000;
 
 export interface DockerOptions {
-  /** `CMD` of the container; the image has `/bin/busybox` and `/bin/sh` only. */
+  /** The container's `CMD`. The image contains only `/bin/busybox` and `/bin/sh`. */
   command: string[];
-  /** Ports like `8080/tcp` to publish on 127.0.0.1, at host ports that the engine chooses. */
+  /** Ports such as `8080/tcp` to publish on 127.0.0.1. The engine chooses the host ports. */
   publish?: string[];
-  /** Host address of published ports; default 127.0.0.1. */
+  /** Host address for published ports. Default: 127.0.0.1. */
   hostIp?: string;
   env?: string[];
   labels?: Record<string, string>;
-  /** Network name, `host` or `container:<id>`. Default: the network created at the start. */
+  /** A network name, `host` or `container:<id>`. Default: the network created at startup. */
   network?: string;
   exposed?: string[];
   stopSignal?: string;
   /** Host directories to mount at the same paths. */
   mounts?: string[];
-  /** A health command that `/bin/sh` runs every half second. */
+  /** A health check command that `/bin/sh` runs every 500 ms. */
   health?: string;
 }
 
-/** A running engine with Docker's API. */
+/** A running engine that implements the Docker API. */
 export interface Engine {
   socketPath: string;
-  /** For DOCKER_HOST and `--docker`. */
+  /** The value for DOCKER_HOST and `--docker`. */
   host: string;
   /** Calls the Engine API. Rejects on a status of 400 or above. */
   api(method: string, path: string, body?: object): Promise<unknown>;
-  /** Creates and starts a container. Resolves with its id. */
+  /** Creates and starts a container. Resolves to its ID. */
   start(name: string, options: DockerOptions): Promise<string>;
-  /** The host port of a published port of a running container. */
+  /** Returns the host port mapped to a running container's published port. */
   hostPort(name: string, port: string): Promise<number>;
 }
 
 export interface RunningDocker extends Engine {
   pid: number;
-  /** The image made by {@link busyboxImage}. */
+  /** The image created by {@link createBusyboxImage}. */
   image: string;
   /** Removes all containers, stops the engine, and removes its mounts and bridge. */
   stop(): Promise<void>;
 }
 
 /**
- * The reason why dockerd cannot run here, or undefined; for `describe.skipIf`. Throws if ROSTER_REQUIRE_PEERS is set.
+ * Returns the reason that dockerd cannot run here, or undefined, for use with `describe.skipIf`. Throws instead if
+ * ROSTER_REQUIRE_PEERS is set.
  */
 export function dockerObstacle(): string | undefined {
   if (process.getuid?.() === 0) return undefined;
@@ -66,15 +67,18 @@ export function dockerObstacle(): string | undefined {
 }
 
 export interface EngineOptions {
-  /** Runs the engine in a network of its own, in which it can publish any port on any address. Needs namespaces. */
+  /**
+   * Runs the engine in its own network namespace, where it can publish any port on any address. Requires namespace
+   * support.
+   */
   readonly isolated?: boolean;
-  /** An address of that network besides 127.0.0.1. */
+  /** An address to add in that namespace, in addition to 127.0.0.1. */
   readonly address?: string;
-  /** Further flags, which override the usual ones. */
+  /** Additional flags, which override the defaults. */
   readonly flags?: readonly string[];
 }
 
-/** Starts dockerd (`binary`) with the network `roster` and an image made from `busybox`, a static binary. */
+/** Starts dockerd (`binary`) with a `roster` network and an image built from the static `busybox` binary. */
 export async function startDocker(
   binary = 'dockerd',
   busybox = '/bin/busybox',
@@ -123,7 +127,8 @@ export async function startDocker(
       clearTimeout(timer);
       await unmountUnder(folder);
       await rm(folder, { recursive: true, force: true });
-      // Every dockerd creates these folders. If another one uses them, they are not empty and remain.
+      // Every dockerd creates these directories. If another instance is using them, they are not empty and are left in
+      // place.
       for (const made of ['/run/docker/plugins', '/run/docker']) await rmdir(made).catch(() => {});
     },
   };
@@ -137,7 +142,7 @@ export async function startDocker(
   }
 }
 
-/** Returns an engine that listens on `socketPath`. */
+/** Returns a client for the engine listening on `socketPath`. */
 export function engineAt(socketPath: string): Engine {
   const api = (method: string, path: string, body?: object): Promise<unknown> => call(socketPath, method, path, body);
   return {
@@ -154,15 +159,15 @@ export function engineAt(socketPath: string): Engine {
   };
 }
 
-/** Waits until the engine answers, and creates the network `roster`. */
+/** Waits for the engine to respond, then creates the `roster` network. */
 export async function prepareEngine({ api }: Pick<Engine, 'api'>, hasEnded: () => boolean): Promise<void> {
   await untilReady(api, hasEnded);
   await api('POST', '/networks/create', { Name: 'roster', Driver: 'bridge' });
 }
 
 /**
- * Creates the image `busybox`, which contains only a static busybox. `/bin/sh` works, and every applet as `busybox
- * NAME`.
+ * Creates the `busybox` image, which contains only a static busybox binary. It provides `/bin/sh`, and any applet can
+ * be run as `busybox NAME`.
  */
 export async function busyboxImage(docker: Pick<Engine, 'socketPath'>, busybox: string): Promise<string> {
   const root = await mkdtemp(join(tmpdir(), 'roster-image-'));
@@ -179,8 +184,8 @@ export async function busyboxImage(docker: Pick<Engine, 'socketPath'>, busybox: 
 }
 
 /**
- * Returns a command that serves `body` over HTTP on `port` and exits on SIGTERM, which busybox as process 1 would
- * ignore.
+ * Returns a command that serves `body` over HTTP on `port` and exits on SIGTERM, which busybox would otherwise ignore
+ * as PID 1.
  */
 export function httpCommand(port: number, body: string): string[] {
   const script = `trap 'exit 0' TERM; /bin/busybox mkdir -p /www; echo '${body}' > /www/index.html
@@ -235,7 +240,7 @@ export async function removeEverything(api: Api): Promise<void> {
     const networks = (await api('GET', '/networks')) as { Id: string; Driver: string }[];
     for (const { Id, Driver } of networks) if (Driver === 'bridge') await api('DELETE', `/networks/${Id}`);
   } catch {
-    // The engine is stopping already.
+    // The engine is already stopping.
   }
 }
 

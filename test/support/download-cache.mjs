@@ -1,4 +1,7 @@
-/** Where downloads.mjs puts what the tests need. A name changes with the content, so checkouts can share the cache. */
+/**
+ * Cache locations for the test dependencies that downloads.mjs fetches. Names include a content hash, so checkouts can
+ * share the cache.
+ */
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -9,13 +12,15 @@ const digest = (value) => createHash('sha256').update(JSON.stringify(value)).dig
 const lock = JSON.parse(readFileSync(new URL('../../package-lock.json', import.meta.url), 'utf8'));
 const { dependencies, optionalDependencies } = lock.packages[''];
 
-/** A project that needs the same packages as the npm archive. */
+/** A project with the same dependencies as the npm archive. */
 export const ARCHIVE_PROJECT = { dependencies, optionalDependencies };
-/** `packages` are those that Roster's Debian package depends on. */
+/** `packages` lists the dependencies of Roster's Debian package. */
 export const DEBIAN = { suite: 'bookworm', packages: ['systemd', 'libatomic1', 'libstdc++6'] };
 
 export const DOWNLOADS = {
-  /** An empty file, which says that npm's own cache has the locked packages and the archive's dependencies. */
+  /**
+   * An empty marker file indicating that npm's own cache contains the locked packages and the archive's dependencies.
+   */
   npm: join(CACHE, `npm-${digest(lock)}`),
   /** An npm cache with only the archive's dependencies, small enough for a container image. */
   imageCache: join(CACHE, `image-cache-${digest(ARCHIVE_PROJECT)}`),

@@ -1,6 +1,7 @@
 /**
- * Downloads what the slow tests install, because they have no network. Run it after `npm ci`; it fetches only what is
- * missing. A failed download is a note, and its tests are skipped. With ROSTER_REQUIRE_PEERS, it is an error.
+ * Downloads the packages that the slow tests install, because those tests have no network access. Run it after `npm
+ * ci`; it fetches only what is missing. A failed download prints a notice and causes its tests to be skipped, unless
+ * ROSTER_REQUIRE_PEERS is set, in which case it is an error.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import {
@@ -41,14 +42,16 @@ function inTemporaryDirectory(prefix, action) {
   }
 }
 
-/** Unless `path` exists, lets `create` make it under another name, so that tests never see half of it. */
+/**
+ * Creates `path` if it is missing. `create` writes to a temporary name first so that tests never see a partial result.
+ */
 function createAtomically(path, create) {
   if (existsSync(path)) return;
   note(`creating ${path}`);
   mkdirSync(dirname(path), { recursive: true });
   inTemporaryDirectory(`${path}.partial-`, (directory) => {
     create(join(directory, 'new'));
-    // Another run may have been faster.
+    // A concurrent run may have finished first.
     if (!existsSync(path)) renameSync(join(directory, 'new'), path);
   });
 }
@@ -60,7 +63,7 @@ function installArchiveDependencies(...flags) {
   });
 }
 
-/** True after `npm ci`. If npm changes the layout of its cache, the only cost is another installation. */
+/** True after `npm ci`. If npm changes its cache layout, the only cost is a redundant install. */
 function areLockedPackagesCached() {
   const content = join(run('npm', ['config', 'get', 'cache'], ROOT).trim(), '_cacache/content-v2');
   const { packages } = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8'));
@@ -80,7 +83,8 @@ function fillNpmCache() {
       run('npm', ['ci', ...NPM_FLAGS], project);
     });
   }
-  // Each time: since the last run, another npm command may have cached a newer version's metadata without its tarball.
+  // Always run this: since the last run, another npm command may have cached a newer version's metadata without its
+  // tarball.
   installArchiveDependencies();
   mkdirSync(dirname(DOWNLOADS.npm), { recursive: true });
   writeFileSync(DOWNLOADS.npm, '');
@@ -92,7 +96,7 @@ function createImageCache() {
 
 function createDebianRoot() {
   if (existsSync(DOWNLOADS.debianRoot)) return;
-  // mmdebstrap needs a fraction of the CPU time.
+  // Prefer mmdebstrap, which uses a fraction of the CPU time.
   const program = ['mmdebstrap', 'debootstrap'].find(isInstalled);
   if (program === undefined) return note('skipping the Debian root: apt-get install mmdebstrap');
   const flags = [`--variant=${program === 'mmdebstrap' ? 'essential' : 'minbase'}`, `--include=${DEBIAN.packages}`];

@@ -9,9 +9,9 @@ export interface RunningEtcd {
   readonly endpoint: string;
   readonly pid: number;
   readonly dataDir: string;
-  /** Kills the process, by default with SIGKILL. `start` uses the same ports and data. */
+  /** Kills the process, with SIGKILL by default. A later `start` reuses the same ports and data. */
   kill(signal?: NodeJS.Signals): Promise<void>;
-  /** Starts again after `kill`, and resolves when the server answers. */
+  /** Restarts the server after `kill`. Resolves once it responds. */
   start(): Promise<void>;
   /** Kills the process and removes its data. */
   stop(): Promise<void>;
@@ -20,8 +20,8 @@ export interface RunningEtcd {
 const START_TIMEOUT_MS = 60_000;
 
 /**
- * Starts a real etcd with one member on free ports and a new data directory, or on a copy of `dataDir`. Resolves when it
- * answers.
+ * Starts a real single-member etcd on free ports, with either a new data directory or a copy of `dataDir`. Resolves
+ * once it responds.
  */
 export async function startEtcd(binary = 'etcd', args: readonly string[] = [], dataDir?: string): Promise<RunningEtcd> {
   const folder = await mkdtemp(join(tmpdir(), 'roster-etcd-'));
@@ -57,8 +57,8 @@ export async function startEtcd(binary = 'etcd', args: readonly string[] = [], d
 }
 
 /**
- * Resolves when `endpoint` accepts a change of its members. etcd drops a change that arrives before it has marked the
- * previous one as applied, and never answers it; it answers a linearizable read only after that.
+ * Resolves when `endpoint` is ready for a membership change. If a change arrives before the previous one is marked as
+ * applied, etcd drops it and never responds. A linearizable read completes only after that point.
  */
 export async function membersChangeable(endpoint: string): Promise<void> {
   const response = await fetch(`http://${endpoint}/v3/kv/range`, { method: 'POST', body: '{"key":"AA=="}' });
@@ -67,13 +67,13 @@ export async function membersChangeable(endpoint: string): Promise<void> {
 
 export interface RunningEtcdCluster {
   readonly members: readonly Omit<RunningEtcd, 'stop'>[];
-  /** In the order of `members`, whose names are m0, m1, and so on. */
+  /** In the same order as `members`, which are named m0, m1, and so on. */
   readonly peerUrls: readonly string[];
   /** Kills all members and removes their data. */
   stop(): Promise<void>;
 }
 
-/** Starts a new cluster of real etcds. Resolves when all members answer. */
+/** Starts a new cluster of real etcd members. Resolves once all of them respond. */
 export async function startEtcdCluster(
   size: number,
   binary = 'etcd',
@@ -104,7 +104,7 @@ export async function startEtcdCluster(
   return cluster;
 }
 
-/** An etcd process that can be started several times with the same ports and data. */
+/** An etcd process that can be restarted with the same ports and data. */
 class Member {
   readonly endpoint: string;
   readonly dataDir: string;

@@ -4,10 +4,10 @@ import { fileURLToPath } from 'node:url';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 
-/** What `npm run package` has made for this machine. */
+/** The output directory of `npm run package` for this architecture. */
 export const release = join(root, 'release', `linux-${process.arch}`);
 
-/** The reason why there is no executable of the present sources, or undefined. */
+/** Returns the reason that no up-to-date executable is available, or undefined. */
 function obstacle(): string | undefined {
   const file = join(release, 'roster');
   if (!existsSync(file)) return `${file} is missing: npm run package`;
@@ -17,8 +17,8 @@ function obstacle(): string | undefined {
 }
 
 /**
- * Returns the path of the executable. If it is missing or old, prints what to do and returns undefined, or throws if
- * ROSTER_REQUIRE_PEERS is set.
+ * Returns the path to the executable. If it is missing or out of date, prints instructions and returns undefined, or
+ * throws if ROSTER_REQUIRE_PEERS is set.
  */
 export function findExecutable(): string | undefined {
   const reason = obstacle();

@@ -1,6 +1,6 @@
 /**
- * Records what a store has promised to its clients. Writers record each attempt and each acknowledgement. After a
- * fault, the ledger tells whether the store has kept its promises.
+ * Records the writes that a store has acknowledged. Writers record each attempt and each acknowledgment, so that after
+ * a fault the ledger can verify that no acknowledged write was lost.
  */
 import type { Event, KeyValue } from '../../core/wire/messages.ts';
 
@@ -11,7 +11,7 @@ export interface Acknowledged {
 }
 
 export class Ledger {
-  /** Every acknowledged put, in the order of the acknowledgements. */
+  /** Every acknowledged put, in acknowledgment order. */
   readonly acknowledged: Acknowledged[] = [];
   /** Every value ever sent, by key, whether or not the outcome is known. */
   readonly attempted = new Map<string, Set<string>>();
@@ -27,12 +27,12 @@ export class Ledger {
   acknowledge(key: string, value: string, revision: number): void {
     const entry = { key, value, revision };
     this.acknowledged.push(entry);
-    // Each key has only one writer, so its acknowledgements arrive in order.
+    // Each key has a single writer, so its acknowledgments arrive in order.
     this.#latest.set(key, entry);
     this.revisionMax = Math.max(this.revisionMax, revision);
   }
 
-  /** Compares the content of the store with the acknowledgements. Returns a list of problems. */
+  /** Compares the store's contents with the acknowledged writes and returns any discrepancies. */
   problemsWith(kvs: readonly KeyValue[], revision: number): string[] {
     const problems: string[] = [];
     if (revision < this.revisionMax) problems.push(`revision went back from ${this.revisionMax} to ${revision}`);
@@ -49,7 +49,7 @@ export class Ledger {
   }
 }
 
-/** Records the events of one watcher and checks their order. */
+/** Records one watcher's events and checks their order. */
 export class WatchRecord {
   readonly problems: string[] = [];
   /** `key=value` by revision. */
@@ -69,7 +69,7 @@ export class WatchRecord {
     return this.#last;
   }
 
-  /** The acknowledged puts that the watcher has not seen. */
+  /** Returns the acknowledged puts that the watcher has not seen. */
   missing(ledger: Ledger): string[] {
     return ledger.acknowledged
       .filter(({ key, value, revision }) => this.seen.get(revision) !== `${key}=${value}`)

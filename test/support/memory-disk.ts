@@ -1,14 +1,14 @@
 /**
- * A disk in memory that fails the way real ones do: writes torn at sector boundaries or lost in a power failure, failed
- * syncs that leave the cache ahead of the medium, damaged bytes, no space. For tests and the simulator. Nothing is
- * random: the caller decides what survives a crash.
+ * An in-memory disk for tests and the simulator that fails like a real one: writes torn at sector boundaries or lost on
+ * power failure, failed syncs that leave the cache ahead of the medium, corrupt bytes, and running out of space. It is
+ * deterministic: the caller decides what survives a crash.
  */
 import { GrpcStatus, RosterError } from '../../core/errors.ts';
 import type { Done, LogDisk, WriteHint } from '../../core/log/disk.ts';
 import { assert } from '../../core/util/assert.ts';
 import { type Crc32, crc32 } from '../../core/util/crc32.ts';
 
-/** A requested change. For a create, `bytes` is the whole file. */
+/** A requested disk operation. For a create, `bytes` is the entire file. */
 export type DiskOperation =
   | { readonly kind: 'create'; readonly name: string; readonly bytes: Uint8Array }
   | { readonly kind: 'rename'; readonly name: string; readonly to: string }
@@ -17,32 +17,32 @@ export type DiskOperation =
   | { readonly kind: 'write'; readonly name: string; readonly offset: number; readonly bytes: Uint8Array };
 
 /**
- * Decides whether a pending operation took effect before a crash. Called for each sector of a write (numbered from its
- * first one), and once, with sector 0, for everything else, which is atomic.
+ * Decides whether a pending operation took effect before a crash. Called once per sector for a write (numbered from the
+ * write's first sector), and once with sector 0 for all other operations, which are atomic.
  */
 export type Survives = (operation: DiskOperation, sector: number) => boolean;
 
 export interface MemoryDiskOptions {
   /** The atomic write size of the medium: 512 or 4096. */
   readonly sectorBytes?: number;
-  /** Capacity for all files together. */
+  /** Total capacity across all files. */
   readonly capacityBytes?: number;
   /**
-   * When operations complete: called once per operation with a function that completes it. By default they complete
-   * when `step` or `settle` is called.
+   * Controls when operations complete. Called once per operation with a function that completes it. By default,
+   * operations complete when `step` or `settle` is called.
    */
   readonly defer?: (finish: () => void) => void;
   readonly crc32?: Crc32;
 }
 
-/** The content that reads see (the system's cache), and the one that survives a power loss. */
+/** A file's cached content, which reads see, and its durable content, which survives a power loss. */
 interface MemoryFile {
   cache: Uint8Array;
   medium: Uint8Array;
 }
 
 interface Pending {
-  /** Undefined for operations that change nothing: a rejected create, a close. */
+  /** Undefined for operations that change nothing, such as a rejected create or a close. */
   readonly operation: DiskOperation | undefined;
   finish(): void;
 }
@@ -53,7 +53,7 @@ export class MemoryDisk implements LogDisk {
   capacityBytes: number;
   readonly #options: MemoryDiskOptions;
   readonly #defer: ((finish: () => void) => void) | undefined;
-  /** The folder that reads see, and the one that survives a power loss. */
+  /** The directory entries that reads see, followed by the entries that survive a power loss. */
   readonly #files = new Map<string, MemoryFile>();
   readonly #durableNames = new Map<string, MemoryFile>();
   readonly #pending: Pending[] = [];
@@ -132,7 +132,10 @@ export class MemoryDisk implements LogDisk {
     return this.#pending.flatMap(({ operation }) => operation ?? []);
   }
 
-  /** Completes a pending operation, by default the oldest. Returns false if there is none. Only without `defer`. */
+  /**
+   * Completes a pending operation (the oldest by default). Returns false if there is none. Use only when `defer` is not
+   * set.
+   */
   step(position = 0): boolean {
     const next = this.#pending[position];
     next?.finish();
@@ -145,21 +148,21 @@ export class MemoryDisk implements LogDisk {
   }
 
   /**
-   * Makes the next operation of `kind`, after `after` successful ones, fail with `error`. The cache has its data but
-   * the medium does not, as after a failed sync.
+   * Makes the next operation of `kind` fail with `error`, once `after` of them have succeeded. Its data reaches the
+   * cache but not the medium, as with a failed sync.
    */
   failNext(kind: DiskOperation['kind'], error: Error, after = 0): void {
     this.#failure = { kind, error, after };
   }
 
-  /** Flips the bits of `mask` in one byte. */
+  /** Flips the `mask` bits in one byte. */
   corrupt(name: string, offset: number, mask: number): void {
     const { cache, medium } = this.#file(name);
     cache[offset]! ^= mask;
     medium[offset]! ^= mask;
   }
 
-  /** Makes all further reads of the file fail. */
+  /** Makes all subsequent reads of the file fail. */
   makeUnreadable(name: string): void {
     this.#unreadable.add(name);
   }
@@ -174,8 +177,8 @@ export class MemoryDisk implements LogDisk {
   }
 
   /**
-   * The disk after a power loss at this moment: durable content, and the pending operations that `survives` selects.
-   * Does not change this disk.
+   * Returns a copy of the disk as it would be after a power loss now: the durable content plus the pending operations
+   * that `survives` selects. Does not modify this disk.
    */
   afterPowerLoss(survives: Survives): MemoryDisk {
     const next = this.#copy(this.#durableNames, this.#durableNames, (file) => file.medium);
@@ -184,8 +187,8 @@ export class MemoryDisk implements LogDisk {
   }
 
   /**
-   * The disk after the process was killed at this moment: the cache survives, with the pending operations that
-   * `survives` selects; the medium is unchanged.
+   * Returns a copy of the disk as it would be if the process were killed now: the cache survives, along with the
+   * pending operations that `survives` selects. The medium is unchanged.
    */
   afterKill(survives: Survives): MemoryDisk {
     const next = this.#copy(this.#files, this.#durableNames, (file) => file.cache);
@@ -272,7 +275,7 @@ export class MemoryDisk implements LogDisk {
     if (durable) this.#syncNames();
   }
 
-  /** A sync of the folder makes all name changes durable, not only the last one. */
+  /** Syncing the directory makes all name changes durable, not just the latest. */
   #syncNames(): void {
     this.#durableNames.clear();
     for (const [name, file] of this.#files) this.#durableNames.set(name, file);

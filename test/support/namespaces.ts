@@ -10,7 +10,7 @@ const OPTIONS = {
 } as const;
 export type Namespace = keyof typeof OPTIONS;
 
-/** Skips the test if such namespaces cannot be created. */
+/** Skips the test if these namespaces cannot be created. */
 export function requireNamespaces(context: Pick<TestContext, 'skip'>, ...kinds: Namespace[]): void {
   const { status, error } = spawnSync('unshare', [...kinds.flatMap((kind) => OPTIONS[kind]), 'true']);
   if (status === 0) return;
@@ -18,9 +18,9 @@ export function requireNamespaces(context: Pick<TestContext, 'skip'>, ...kinds: 
   context.skip(`unshare ${kinds.join(' ')} ${why}`);
 }
 
-/** A tmpfs of limited size in its own mount namespace. */
+/** A size-limited tmpfs in its own mount namespace. */
 export class SmallDisk {
-  /** The path for processes that are started with {@link enter} before their command. */
+  /** The path as seen by processes whose command is prefixed with {@link enterCommand}. */
   readonly mountPoint: string;
   readonly #holder: ChildProcess;
 
@@ -29,9 +29,9 @@ export class SmallDisk {
     this.#holder = holder;
   }
 
-  /** `mountPoint` must be an empty folder. */
+  /** `mountPoint` must be an empty directory. */
   static async mount(mountPoint: string, megabytes: number): Promise<SmallDisk> {
-    // `cat` exits when this process ends, because the pipe is closed then.
+    // `cat` exits along with this process, because its stdin pipe closes.
     const script = `mount --make-rprivate / && mount -t tmpfs -o size=${megabytes}m tmpfs "$1" && echo mounted && exec cat`;
     const holder = spawn('unshare', ['--mount', 'sh', '-c', script, 'sh', mountPoint], {
       stdio: ['pipe', 'pipe', 'inherit'],
@@ -47,12 +47,12 @@ export class SmallDisk {
     return ['nsenter', `--mount=/proc/${this.#holder.pid}/ns/mnt`];
   }
 
-  /** The path for this process. */
+  /** The path as seen by this process. */
   get path(): string {
     return `/proc/${this.#holder.pid}/root${this.mountPoint}`;
   }
 
-  /** Uses up all free space until the file is removed. */
+  /** Consumes all free space with a file named `name`. Remove the file to free the space. */
   fill(name: string): void {
     const descriptor = fs.openSync(`${this.path}/${name}`, 'w');
     try {
@@ -75,7 +75,7 @@ export class SmallDisk {
   }
 }
 
-/** A process in new namespaces. */
+/** A process running in new namespaces. */
 export class Contained {
   readonly gone: Promise<number | null>;
   readonly #unshare: ChildProcess;
@@ -100,7 +100,7 @@ export class Contained {
     return this.#output;
   }
 
-  /** Sends SIGTERM to the process itself, or kills everything with SIGKILL. Resolves with the exit code. */
+  /** Sends SIGTERM to the process itself, or kills everything with SIGKILL. Resolves to the exit code. */
   end(signal: 'SIGTERM' | 'SIGKILL'): Promise<number | null> {
     const { pid } = this.#unshare;
     const children = `/proc/${pid}/task/${pid}/children`;

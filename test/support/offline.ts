@@ -18,14 +18,14 @@ function obstacle(download: Download): string | undefined {
   return reason;
 }
 
-/** Returns the path of a download. If it is missing, the test is skipped, or fails if ROSTER_REQUIRE_PEERS is set. */
+/** Returns the path to a download. If it is missing, skips the test, or fails it if ROSTER_REQUIRE_PEERS is set. */
 export function requireDownload(context: Pick<TestContext, 'skip'>, download: Download): string {
   const reason = obstacle(download);
   if (reason !== undefined) context.skip(reason);
   return DOWNLOADS[download];
 }
 
-/** Like {@link requireDownload}, but for use outside of a test: returns undefined if the download is missing. */
+/** Like {@link requireDownload}, but for use outside a test. Returns undefined if the download is missing. */
 export function findDownload(download: Download): string | undefined {
   const reason = obstacle(download);
   if (reason === undefined) return DOWNLOADS[download];

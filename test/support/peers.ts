@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import type { TestContext } from 'vitest';
 
-/** Programs that some tests need, with their Debian packages. */
+/** External programs that some tests need, mapped to their Debian packages. */
 const packages = {
   chromium: 'chromium-headless-shell',
   etcd: 'etcd-server',
@@ -30,7 +30,7 @@ const packages = {
   lintian: 'lintian',
   mandoc: 'mandoc',
 } as const;
-/** Programs that Debian does not have, with the way to install them. Their tests are optional everywhere. */
+/** Programs that Debian does not package, mapped to install instructions. Tests that need them are always optional. */
 const others = {
   consul: 'micromamba create -p DIR -c conda-forge consul=1.7.3 prometheus=2.34.0, and add DIR/bin to PATH',
   traefik: 'micromamba create -p DIR -c conda-forge traefik, and add DIR/bin to PATH',
@@ -54,7 +54,7 @@ function missing(peer: Peer): string {
   return `${peer} is not installed: ${isOther(peer) ? others[peer] : `apt-get install ${packages[peer]}`}`;
 }
 
-/** Modules of Debian's Python are not on the PATH. */
+/** Debian's Python modules are not on the PATH. */
 const PYTHON_MODULES = '/usr/lib/python3/dist-packages';
 
 function find(peer: Peer): string | undefined {
@@ -63,7 +63,7 @@ function find(peer: Peer): string | undefined {
     return folders.map((folder) => join(folder, 'consul')).find((path) => existsSync(path));
   }
   if (peer === 'consul.py') return [`${PYTHON_MODULES}/consul`].find((path) => existsSync(path));
-  // The headless shell is the same engine, and starts in a fraction of the time.
+  // The headless shell uses the same engine and starts much faster.
   const names = peer === 'chromium' ? ['chromium-headless-shell', peer] : [peer];
   const script = `PATH="$PATH:/usr/sbin:/sbin"; ${names.map((name) => `command -v ${name}`).join(' || ')}`;
   try {
@@ -74,8 +74,8 @@ function find(peer: Peer): string | undefined {
 }
 
 /**
- * Returns the paths of the programs. If one is missing, the test is skipped with a line that says what to install, or
- * fails if ROSTER_REQUIRE_PEERS is set (as .ci/run does).
+ * Returns the paths to the programs. If any is missing, skips the test with install instructions, or fails it if
+ * ROSTER_REQUIRE_PEERS is set (as it is in .ci/run).
  */
 export function requirePeers<P extends Peer>(context: Pick<TestContext, 'skip'>, ...peers: P[]): Record<P, string> {
   const found: Partial<Record<P, string>> = {};
@@ -90,7 +90,7 @@ export function requirePeers<P extends Peer>(context: Pick<TestContext, 'skip'>,
   return found as Record<P, string>;
 }
 
-/** Like {@link requirePeers}, but for use outside of a test: returns undefined if the program is missing. */
+/** Like {@link requirePeers}, but for use outside a test. Returns undefined if the program is missing. */
 export function findPeer(peer: Peer): string | undefined {
   const path = find(peer);
   if (path !== undefined) return path;

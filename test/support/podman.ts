@@ -1,6 +1,6 @@
 /**
- * Runs Debian's Podman for tests, with folders, a socket and a network namespace of its own. It needs root. Containers
- * publish their ports in that namespace, so tests cannot connect to them.
+ * Runs Debian's Podman for tests, with its own directories, socket and network namespace. Requires root. Containers
+ * publish their ports inside that namespace, so tests cannot connect to them.
  */
 import { spawn } from 'node:child_process';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -9,16 +9,16 @@ import { join } from 'node:path';
 import { busyboxImage, type Engine, engineAt, prepareEngine, removeEverything, unmountUnder } from './docker.ts';
 
 export interface RunningPodman extends Engine {
-  /** Removes all containers, and stops the engine. */
+  /** Removes all containers and stops the engine. */
   stop(): Promise<void>;
 }
 
-/** Starts `podman system service` (`binary`) with the network `roster` and an image made from `busybox`. */
+/** Starts `podman system service` (`binary`) with a `roster` network and an image built from `busybox`. */
 export async function startPodman(binary: string, busybox: string): Promise<RunningPodman> {
   const folder = await mkdtemp(join(tmpdir(), 'roster-podman-'));
   const place = (name: string): string => join(folder, name);
   await mkdir(place('net'));
-  // The defaults need more rights than a container gives, or systemd.
+  // The defaults require either systemd or more privileges than a container provides.
   const settings = [
     '[containers]',
     'default_ulimits = ["nofile=1024:1024", "nproc=1024:1024"]',
@@ -26,7 +26,7 @@ export async function startPodman(binary: string, busybox: string): Promise<Runn
     '[engine]',
     'cgroup_manager = "cgroupfs"',
     'events_logger = "file"',
-    // The default is one set of locks for all engines of the machine, which free each other's locks when they start.
+    // By default, all engines on a host share one set of locks and release each other's locks at startup.
     'lock_type = "file"',
     '[network]',
     `network_config_dir = "${place('net')}"`,

@@ -1,2 +1,5 @@
-/** Free ports, chosen as in benchmarks: outgoing connections never take one before or while a server uses it. */
+/**
+ * Allocates free ports the same way as the benchmarks, so that an outgoing connection never takes one before or while a
+ * server uses it.
+ */
 export { steadyPort as freePort } from '../../bench/support/ports.ts';

@@ -11,17 +11,17 @@ export interface RunningRedis {
   readonly port: number;
   /** Kills the process. */
   kill(): Promise<void>;
-  /** Starts again after `kill`, on the same port and without data. */
+  /** Restarts the server after `kill`, on the same port and with no data. */
   start(): Promise<void>;
-  /** Kills the process and removes its folder. */
+  /** Kills the process and removes its directory. */
   stop(): Promise<void>;
 }
 
 const START_TIMEOUT_MS = 60_000;
 
 /**
- * Starts a real redis-server on a free port, without persistence. Resolves when it accepts connections. With `tls` it
- * accepts only TLS.
+ * Starts a real redis-server on a free port with persistence disabled. Resolves once it accepts connections. If `tls`
+ * is given, it accepts only TLS connections.
  */
 export async function startRedis(
   binary: string,

@@ -7,13 +7,13 @@ import { fileURLToPath } from 'node:url';
 import { freePort } from './ports.ts';
 import { TIER } from './tier.ts';
 
-/** The compiled commands. `npm run test:slow` builds them first. */
+/** Entry points of the compiled commands. `npm run test:slow` builds them first. */
 export const rosterMain = fileURLToPath(new URL('../../dist/server/main.js', import.meta.url));
 export const rosterctlMain = fileURLToPath(new URL('../../dist/ctl/main.js', import.meta.url));
 
 /**
- * Node's arguments for a short-lived member. On Node.js 20 a member optimizes its code early (v8-settings.ts), which costs
- * a third of its CPU time in a test and pays off only later. A soak runs members as they are in production.
+ * Node.js flags for a short-lived member. On Node.js 20, a member optimizes its code early (v8-settings.ts), which
+ * accounts for a third of its CPU time in a test and pays off only later. Soak runs use production settings.
  */
 export const MEMBER_NODE_FLAGS =
   TIER !== 'soak' && Number.parseInt(process.versions.v8, 10) < 12 ? ['--interrupt-budget=600000'] : [];
@@ -21,19 +21,19 @@ export const MEMBER_NODE_FLAGS =
 const START_TIMEOUT_MS = 60_000;
 const CHEAP_HASHES = ['--bcrypt-cost', '4'];
 
-/** Has the same interface as a real etcd (etcd.ts), so that a suite can run on both. */
+/** Matches the interface of a real etcd (etcd.ts) so that a suite can run against both. */
 export interface RunningRoster {
   /** `127.0.0.1:port` of the client listener. */
   readonly endpoint: string;
   readonly pid: number;
   readonly dataDir: string;
-  /** The output to standard error since the last start. */
+  /** Standard error output since the last start. */
   readonly log: string;
-  /** Kills the process. `start` uses the same port and data. */
+  /** Kills the process. A later `start` reuses the same port and data. */
   kill(): Promise<void>;
   /** Sends SIGTERM. Resolves with the exit code. */
   terminate(): Promise<number | null>;
-  /** Starts again after `kill` or `terminate`, and resolves when the server answers. */
+  /** Restarts the server after `kill` or `terminate`. Resolves once it responds. */
   start(): Promise<void>;
   /** Kills the process and removes its data. */
   stop(): Promise<void>;
@@ -70,7 +70,7 @@ export async function startRoster(args: readonly string[] = []): Promise<Running
   };
 }
 
-/** A `roster serve` on an existing data directory and a given port. It is not started yet. */
+/** Creates, but does not start, a `roster serve` process for an existing data directory and a given endpoint. */
 export function rosterOn(dataDir: string, endpoint: string, args: readonly string[] = []) {
   const flags = ['--data-dir', dataDir, ...clientFlags(endpoint), '--listen-peer-urls', 'http://127.0.0.1:0', ...args];
   return new Server(endpoint, dataDir, flags);
@@ -80,7 +80,7 @@ function clientFlags(endpoint: string): string[] {
   return ['--listen-client-urls', `http://${endpoint}`, '--advertise-client-urls', `http://${endpoint}`];
 }
 
-/** A member of a cluster. It can be started again after `kill`, `terminate` or an exit of its own. */
+/** A cluster member. It can be restarted after `kill` or `terminate`, or after it exits on its own. */
 export interface RunningMember {
   readonly name: string;
   /** `127.0.0.1:port` of the client listener. */
@@ -88,21 +88,21 @@ export interface RunningMember {
   readonly peerUrl: string;
   readonly dataDir: string;
   readonly pid: number;
-  /** The output to standard error since the last start. */
+  /** Standard error output since the last start. */
   readonly log: string;
-  /** Resolves with the exit code when the latest process has ended. */
+  /** Resolves to the exit code when the most recent process exits. */
   readonly gone: Promise<number | null>;
   kill(): Promise<void>;
   terminate(): Promise<number | null>;
-  /** SIGSTOP and SIGCONT. */
+  /** `pause` sends SIGSTOP and `resume` sends SIGCONT. */
   pause(): void;
   resume(): void;
   /**
-   * Starts the member, with the flags `more` for this time only. Resolves when it is healthy, that is, when it knows a
-   * leader and can read.
+   * Starts the member, passing `extraFlags` for this start only. Resolves once it is healthy, meaning that it knows the
+   * leader and can serve reads.
    */
   start(more?: readonly string[]): Promise<void>;
-  /** Like `start`, but without waiting. */
+  /** Like `start`, but does not wait for the member to become healthy. */
   launch(more?: readonly string[]): void;
 }
 
@@ -111,8 +111,8 @@ export interface RunningCluster {
   /** The client endpoints of all members. */
   readonly endpoints: string[];
   /**
-   * Prepares a member with flags to join those in `members` (`--initial-cluster-state existing`); remove former members
-   * from there first. Its peer URL must be added to the cluster before it starts.
+   * Prepares a member with the flags to join the current `members` (`--initial-cluster-state existing`). Remove former
+   * members from that list first. The new member's peer URL must be added to the cluster before it starts.
    */
   place(name: string): Promise<RunningMember>;
   /** Kills all members and removes their data. */
@@ -120,8 +120,8 @@ export interface RunningCluster {
 }
 
 /**
- * Starts a new cluster of `size` members `m1`, `m2`, ... in their own processes. Resolves when all are healthy. `args`
- * can depend on the addresses of the members, and override `--initial-cluster`.
+ * Starts a new cluster of `size` members (`m1`, `m2`, ...), each in its own process. Resolves once all are healthy.
+ * `args` can depend on the members' addresses and can override `--initial-cluster`.
  */
 export async function startCluster(
   size: number,
@@ -161,7 +161,7 @@ export async function startCluster(
   return cluster;
 }
 
-/** A `roster serve` that can be started several times with the same ports and data. */
+/** A `roster serve` process that can be restarted with the same ports and data. */
 class Server {
   readonly endpoint: string;
   readonly dataDir: string;

@@ -1,27 +1,27 @@
 import net from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 
-/** A TCP relay that can delay the responses of a server, drop all data with the connections open, or end connections. */
+/** A TCP proxy that can delay server responses, drop all data while keeping connections open, or close connections. */
 export interface SlowLine {
   /** `127.0.0.1:port` to connect to. */
   readonly endpoint: string;
-  /** Where new connections go. */
+  /** The upstream address for new connections. */
   target: string;
   answerDelayMs: number;
-  /** Whether all data is dropped, in both directions. A connection that has lost data never delivers any again. */
+  /** Whether to drop all data in both directions. A connection that has lost data never delivers any more. */
   silent: boolean;
-  /** Whether new connections are closed at once. */
+  /** Whether to close new connections immediately. */
   refuses: boolean;
-  /** How many chunks of the server's responses have reached the client. */
+  /** Number of response chunks delivered to clients. */
   readonly answers: number;
-  /** Ends all connections at once, without the data that is under way. */
+  /** Closes all connections immediately, discarding in-flight data. */
   cut(): void;
-  /** Ends one direction of all connections: nothing more is sent to that side. */
+  /** Half-closes all connections, so that nothing more is sent to `side`. */
   halfClose(side: 'client' | 'server'): void;
   close(): Promise<void>;
 }
 
-/** `onData` sees all that is sent, in both directions. */
+/** `onData` observes all traffic in both directions. */
 export async function slowLine(target: string, onData?: (chunk: Buffer, from: net.Socket) => void): Promise<SlowLine> {
   const pairs = new Set<{ client: net.Socket; server: net.Socket }>();
   const listener = net.createServer({ allowHalfOpen: true }, (client) => {
@@ -43,7 +43,7 @@ export async function slowLine(target: string, onData?: (chunk: Buffer, from: ne
       return hasLost;
     };
     let answered = Promise.resolve();
-    /** After the delay, and in the order of the calls even if the delay has changed. */
+    /** Runs `action` after the delay, preserving call order even if the delay changes. */
     const toClient = (action: () => void) => {
       const dueMs = performance.now() + line.answerDelayMs;
       answered = answered.then(async () => {
@@ -95,7 +95,7 @@ export async function slowLine(target: string, onData?: (chunk: Buffer, from: ne
   return line;
 }
 
-/** A line to each member of a store. What is set or done concerns all of them. */
+/** One proxy per cluster member. Settings and operations apply to all of them. */
 export interface SlowLines extends Omit<SlowLine, 'endpoint' | 'target'> {
   readonly endpoints: readonly string[];
   readonly lines: readonly SlowLine[];

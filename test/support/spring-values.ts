@@ -1,4 +1,4 @@
-/** Made by `new EncryptorFactory(salt).create(password).encrypt(secret)` of spring-cloud-context 4.3.0. */
+/** Generated with `new EncryptorFactory(salt).create(password).encrypt(secret)` from spring-cloud-context 4.3.0. */
 export const SPRING_VALUES = [
   {
     lines: 'cipher my key',

@@ -1,18 +1,18 @@
-/** Reads everything that a store keeps for its clients, so that two stores can be compared. */
+/** Reads all client-visible state from a store so that two stores can be compared. */
 import type { Client } from '../../client/etcd/client.ts';
 
 export interface StoreState {
   readonly revision: number;
-  /** `revision key=value lease` of each change since the last compaction. */
+  /** Each change since the last compaction, formatted as `revision type key=value lease`. */
   readonly changes: readonly string[];
-  /** Each pair with all its numbers. */
+  /** Each key-value pair with its revisions, version and lease. */
   readonly pairs: readonly string[];
   readonly leases: Readonly<Record<string, unknown>>;
   readonly users: Readonly<Record<string, unknown>>;
   readonly roles: Readonly<Record<string, unknown>>;
 }
 
-/** `login`: the root user of a store with auth, as `name:password`. */
+/** If authentication is enabled, `credentials` is the root user as `name:password`. */
 export async function stateOf(client: Client, endpoint: string, login?: string): Promise<StoreState> {
   const { kvs, revision } = await client.getPrefix('');
   const text = (bytes: Uint8Array) => Buffer.from(bytes).toString('latin1');
@@ -55,7 +55,10 @@ async function changesUpTo(client: Client, last: number): Promise<string[]> {
 
 export type AuthCalls = (path: string, body: object) => Promise<Record<string, unknown>>;
 
-/** Calls `/v3/auth/...`, as `login` if it is given. Rejects if the answer is an error. */
+/**
+ * Returns a function that calls `/v3/auth/...`, authenticated with `credentials` if given. The function rejects on an
+ * error response.
+ */
 export async function authCalls(endpoint: string, login?: string): Promise<AuthCalls> {
   let token = '';
   const ask: AuthCalls = async (path, body) => {

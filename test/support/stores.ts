@@ -1,15 +1,15 @@
-/** Stores in the form that the client's suites take. */
+/** Adapts stores to the interface that the client test suites expect. */
 import { endpointsOf, type Store } from '../conformance/client.ts';
 import { slowLines } from './slow-line.ts';
 
-/** A cluster of Roster or etcd, as far as tests of its clients need it. */
+/** The subset of a Roster or etcd cluster that client tests need. */
 export interface Cluster {
   readonly members: readonly Pick<Store, 'endpoint' | 'kill' | 'start'>[];
   /** Kills all members and removes their data. */
   stop(): Promise<void>;
 }
 
-/** All members of a cluster as one store. */
+/** Wraps all members of a cluster as a single store. */
 export function storeOf({ members, stop }: Cluster): Store {
   return {
     endpoint: members[0]!.endpoint,
@@ -24,7 +24,7 @@ export function storeOf({ members, stop }: Cluster): Store {
   };
 }
 
-/** The store with each member behind a proxy that delays every response. */
+/** Puts each member of the store behind a proxy that delays every response. */
 export async function farAway(store: Store): Promise<Store> {
   const lines = await slowLines(endpointsOf(store));
   lines.answerDelayMs = 10;

@@ -1,8 +1,11 @@
-/** How long randomized and repeated tests run: `npm test` is quick, `.ci/run` is ci, and `npm run soak` is soak. */
+/**
+ * Tiers control how long randomized and repeated tests run: `npm test` uses quick, `.ci/run` uses ci, and `npm run
+ * soak` uses soak.
+ */
 const TIERS = ['quick', 'ci', 'soak'] as const;
 export type Tier = (typeof TIERS)[number];
 
-/** The tier that ROSTER_TEST_TIER names, or `fallback`. */
+/** Returns the tier set in ROSTER_TEST_TIER, or `fallback`. */
 export function tierOr(fallback: Tier): Tier {
   const name = process.env.ROSTER_TEST_TIER || fallback;
   const tier = TIERS.find((each) => each === name);
@@ -12,7 +15,7 @@ export function tierOr(fallback: Tier): Tier {
 
 export const TIER = tierOr('ci');
 
-/** A value for each tier. Without `quick`, that tier uses the value of `ci`. */
+/** A value for each tier. `quick` defaults to the `ci` value. */
 export interface PerTier<T> {
   readonly quick?: T;
   readonly ci: T;
@@ -23,12 +26,15 @@ export function byTier<T>(values: PerTier<T>): T {
   return values[TIER] ?? values.ci;
 }
 
-/** The length of a random search: `ci` in CI, a tenth of it in the quick tier, and ten times as much in a soak. */
+/**
+ * Scales a randomized test's run count: `ci` in CI, one tenth of that in the quick tier, and ten times that in a soak
+ * run.
+ */
 export function runs(ci: number): number {
   return byTier({ quick: Math.ceil(ci / 10), ci, soak: ci * 10 });
 }
 
-/** The number in the environment variable `name`, or `fallback` if it is not set. */
+/** Returns the number in environment variable `name`, or `fallback` if it is unset. */
 export function setting(name: string, fallback: number): number {
   const text = process.env[name];
   if (!text) return fallback;

@@ -1,25 +1,25 @@
-/** One gRPC call on a stream of HTTP/2: sends messages, receives messages, and finds out how the call ended. */
+/** A single gRPC call on an HTTP/2 stream. Sends and receives messages, and determines the final status. */
 import { type ClientHttp2Stream, constants, type IncomingHttpHeaders } from 'node:http2';
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
 import { MessageReader, type MessageSink } from '../../../lib/grpc/framing/message-reader.ts';
 import { addPrefix } from '../../../lib/grpc/framing/prefix.ts';
 import { foreignOutcome, GrpcError, type Outcome, resetOutcome, statedOutcome } from './grpc-error.ts';
 
-/** The limit of setTimeout. Later deadlines have no effect. */
+/** The maximum setTimeout delay. Deadlines beyond it are ignored. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
 export interface CallOptions {
-  /** Epoch, in milliseconds. Default: none. */
+  /** Epoch milliseconds. Default: none. */
   readonly deadline?: number | undefined;
-  /** Limits on the size of messages. */
+  /** Message size limits. */
   readonly sendBytesMax: number;
   readonly receiveBytesMax: number;
-  /** Why the connection of this call is gone; undefined while it is open. */
+  /** Returns why the call's connection was lost, or undefined while it is open. */
   readonly connectionLost: () => string | undefined;
 }
 
 export interface CallEvents {
-  /** Called with the length of each message before it arrives. A GrpcError that it throws ends the call. */
+  /** Called with each message's length before its body arrives. Throwing a GrpcError aborts the call. */
   expect?(bytes: number): void;
   message(bytes: Buffer): void;
   /** Called once, after the last message. */
@@ -62,23 +62,23 @@ export class Call {
       try {
         if (!this.#over) reader.push(chunk, 0, chunk.length);
       } catch (error) {
-        // The reader throws the former, and `events.expect` the latter.
+        // The reader throws RosterError, and `events.expect` throws GrpcError.
         if (!(error instanceof RosterError || error instanceof GrpcError)) throw error;
         this.#abort(new GrpcError(error.status, error.message));
       }
     });
     stream.on('end', () => {
       if (this.#outcome !== undefined) this.#end(this.#outcome);
-      // The server has ended the call: this side, too.
+      // The server has ended the call, so close the client side too.
       this.finish();
     });
-    // `close` follows, and knows more.
+    // Handled by the `close` event, which follows and has more context.
     stream.on('error', () => {});
     stream.once('close', () => this.#end(this.#outcome ?? this.#lost()));
     this.#deadline = this.#limit(options.deadline);
   }
 
-  /** Sends a message, and with `last` ends the request. */
+  /** Sends a message. If `last` is set, also ends the request. */
   send(message: Uint8Array, last = false): void {
     const { sendBytesMax } = this.#options;
     if (message.length > sendBytesMax) {
@@ -114,11 +114,11 @@ export class Call {
       const text = `no response within ${((Date.now() - started) / 1_000).toFixed(3)} s`;
       this.#abort(new GrpcError(GrpcStatus.DEADLINE_EXCEEDED, text));
     };
-    // After a stall of this process, timers run before the sockets are read.
+    // After a process stall, timers run before sockets are read, so give a pending response a chance to arrive.
     return setTimeout(() => setImmediate(expire), Math.max(0, deadline - started));
   }
 
-  /** Ends the call from this side. */
+  /** Aborts the call from the client side. */
   #abort(error: GrpcError): void {
     if (this.#over) return;
     this.#stream.close(constants.NGHTTP2_CANCEL);
@@ -132,12 +132,12 @@ export class Call {
     this.#events.ended(outcome === 'ok' ? undefined : outcome);
   }
 
-  /** The outcome of a stream that was closed before its end. */
+  /** Returns the error for a stream that closed prematurely. */
   #lost(): GrpcError {
     const { rstCode, id } = this.#stream;
     const reason = this.#options.connectionLost();
     if (reason === undefined) return resetOutcome(rstCode);
-    // A stream without a number has never been sent.
+    // A stream without an ID was never sent.
     const unhandled = id === undefined || rstCode === constants.NGHTTP2_REFUSED_STREAM;
     return new GrpcError(GrpcStatus.UNAVAILABLE, reason, { unhandled });
   }

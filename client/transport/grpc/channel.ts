@@ -1,6 +1,6 @@
 /**
- * A gRPC channel to one server: connects when it is asked to, and makes calls on the connection. The parts of gRPC that
- * etcd's API needs, on node:http2. A call is never repeated here.
+ * A gRPC channel to one server, which connects on demand. Implements the subset of gRPC that the etcd API needs, on top
+ * of node:http2. Never retries a call.
  */
 
 import { GrpcStatus } from '../../../core/errors.ts';
@@ -15,35 +15,37 @@ export interface ChannelOptions extends Place {
   /** The `:authority` of every call. */
   readonly authority: string;
   readonly keepalive?: Partial<Keepalive>;
-  /** Limits on the size of messages. Default: none. */
+  /** Message size limits. Default: none. */
   readonly sendBytesMax?: number | undefined;
   readonly receiveBytesMax?: number | undefined;
-  /** Shared by all channels of the program. It limits responses of calls without a stream. */
+  /** Shared by all channels in the process. Applies to unary responses only. */
   readonly responseBudget?: ResponseBudget | undefined;
 }
 
 export interface Request {
   readonly path: string;
   readonly metadata: Readonly<Record<string, string>>;
-  /** Epoch, in milliseconds. Default: none. */
+  /** Epoch milliseconds. Default: none. */
   readonly deadline?: number | undefined;
 }
 
-/** Attempts to connect to several servers. The first to succeed ends the others, which spares their handshakes. */
+/**
+ * Concurrent connection attempts to several servers. The first to succeed aborts the others, saving their handshakes.
+ */
 export interface DialRace {
   readonly signal: AbortSignal;
   win(): void;
 }
 
-/** Detects a peer that has disappeared within 15 s. etcd rejects pings more frequent than every 5 s. */
+/** Detects a dead peer within 15 s. etcd rejects pings sent more often than every 5 s. */
 const KEEPALIVE: Keepalive = { timeMs: 10_000, timeoutMs: 5_000 };
-/** The pause after a failed attempt to connect, doubled with each further one. */
+/** Initial backoff after a failed connection attempt. It doubles with each consecutive failure. */
 const PAUSE_MS_MIN = 50;
-/** Shorter than the time for finding an endpoint, so that a server that is back is found. */
+/** Shorter than the endpoint selection timeout, so that a recovered server is found in time. */
 const PAUSE_MS_MAX = 1_000;
-/** Time limit for one attempt to connect. */
+/** Timeout for a single connection attempt. */
 const CONNECT_MS_MAX = 20_000;
-/** The longest number that a grpc-timeout may have. */
+/** Maximum number of digits in a grpc-timeout value. */
 const TIMEOUT_DIGITS_MAX = 8;
 
 export class Channel {
@@ -53,11 +55,11 @@ export class Channel {
   #connection: Connection | undefined;
   #attempt: Promise<boolean> | undefined;
   #pauseMs = PAUSE_MS_MIN;
-  /** No attempt before this time, on the clock of `performance.now()`. */
+  /** Earliest time for the next attempt, on the `performance.now()` clock. */
   #nextAttemptMs = 0;
-  /** Why the last attempt to connect failed; empty if it has succeeded, or none has ended yet. */
+  /** Why the last connection attempt failed. Empty if it succeeded or no attempt has finished yet. */
   reason = '';
-  /** The error behind the last failure to connect. */
+  /** The underlying error of the last failed connection attempt. */
   connectError: unknown;
 
   constructor(options: ChannelOptions) {
@@ -68,14 +70,14 @@ export class Channel {
     return this.#attempt !== undefined;
   }
 
-  /** The time until the next attempt to connect is allowed. */
+  /** Time remaining until the next connection attempt is allowed. */
   get backoffMs(): number {
     return Math.max(this.#nextAttemptMs - performance.now(), 0);
   }
 
   /**
-   * Returns whether there is a connection, and waits until `deadline` (epoch, ms) for one that is being established.
-   * Shortly after a failed attempt, it returns false at once.
+   * Resolves with whether the channel is connected, waiting until `deadline` (epoch ms) for a pending attempt. Returns
+   * false immediately while backing off after a failure.
    */
   async connect(deadline: number, signal?: AbortSignal, race?: DialRace): Promise<boolean> {
     if (this.#connection !== undefined) return true;
@@ -89,7 +91,7 @@ export class Channel {
     return (await withTimeout(this.#attempt, Math.max(deadline - Date.now(), 0), signal)) ?? false;
   }
 
-  /** Begins a call. Throws a GrpcError if there is no connection. */
+  /** Starts a call. Throws a GrpcError if there is no connection. */
   call({ path, metadata, deadline }: Request, events: CallEvents): Call {
     const { authority, tls, sendBytesMax = Infinity, receiveBytesMax = Infinity } = this.#options;
     const connection = this.#connection;
@@ -140,7 +142,7 @@ export class Channel {
         },
         ended: (error) => {
           forget();
-          // By then, the caller has forwarded the response, and its parts are no longer needed.
+          // Deferred until the caller has forwarded the response and no longer needs its buffers.
           setImmediate(free);
           if (error !== undefined) reject(error);
           else if (response !== undefined) resolve(response);
@@ -200,7 +202,7 @@ function unconnected(reason: string): GrpcError {
   return new GrpcError(GrpcStatus.UNAVAILABLE, reason || 'no connection', { unhandled: true });
 }
 
-/** node:http2 throws if the connection has been lost and this side has not noticed yet. */
+/** node:http2 throws if the connection was lost before the client noticed. */
 function opened<T>(open: () => T): T {
   try {
     return open();
@@ -220,7 +222,7 @@ function timeoutHeader(deadline = Number.POSITIVE_INFINITY): { 'grpc-timeout'?: 
   return { 'grpc-timeout': `${ms}`.length <= TIMEOUT_DIGITS_MAX ? `${ms}m` : `${Math.ceil(ms / 1_000)}S` };
 }
 
-/** A host with several addresses fails with the reasons of all of them. */
+/** For a host with several addresses, combines the errors from all of them. */
 function reasonOf(error: Error): string {
   const errors = error instanceof AggregateError ? (error.errors as Error[]) : [error];
   return [...new Set(errors.map(({ message }) => message))].join(', ');

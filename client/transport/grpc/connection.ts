@@ -1,23 +1,23 @@
-/** One HTTP/2 connection to a server. It keeps the process alive only while it carries calls. */
+/** A single HTTP/2 connection to a server. It keeps the process alive only while calls are in flight. */
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, type OutgoingHttpHeaders } from 'node:http2';
 import type { Socket } from 'node:net';
 import { onAbort, setIoTimeout } from '../../../lib/host/wait.ts';
 import { openSocket, type Place } from './socket.ts';
 
 export interface Keepalive {
-  /** Interval of pings while there are calls. */
+  /** Ping interval while calls are in flight. */
   readonly timeMs: number;
-  /** Time limit for the answer to a ping, after which the connection is closed. */
+  /** How long to wait for a ping acknowledgment before closing the connection. */
   readonly timeoutMs: number;
 }
 
-/** What the server may send before this side has read it: per call, and per connection. */
+/** HTTP/2 flow control windows, per call and per connection. */
 const CALL_WINDOW_BYTES = 1024 * 1024;
 const CONNECTION_WINDOW_BYTES = 8 * 1024 * 1024;
-/** Time that the server has to close its side of a connection that this side has closed. */
+/** How long the server has to close its side after the client closes the connection. */
 const CLOSE_MS = 1_000;
 
-/** Resolves once the server has answered with HTTP/2; rejects with the reason, or when `signal` fires. */
+/** Resolves once the server completes the HTTP/2 handshake. Rejects on failure or when `signal` aborts. */
 export async function openConnection(place: Place, keepalive: Keepalive, signal: AbortSignal): Promise<Connection> {
   const socket = await openSocket(place, signal);
   // The session reports errors, but only while it exists.
@@ -25,10 +25,10 @@ export async function openConnection(place: Place, keepalive: Keepalive, signal:
   const session = connect('http://localhost', {
     createConnection: () => socket,
     settings: { enablePush: false, initialWindowSize: CALL_WINDOW_BYTES },
-    // The client's own limits apply; the default one would end connections with many large responses.
+    // The client enforces its own limits. The default would close connections that carry many large responses.
     maxSessionMemory: Number.MAX_SAFE_INTEGER,
   });
-  // Those who wait for the connection have timers that keep the process alive.
+  // Callers waiting for the connection have their own timers, which keep the process alive.
   session.unref();
   return new Promise((resolve, reject) => {
     let forget = (): void => {};
@@ -59,7 +59,7 @@ export class Connection {
   onLost: () => void = () => {};
   #lost: string | undefined;
   #calls = 0;
-  /** Whether the last call to end had no answer at all. */
+  /** Whether the most recently closed call received no response at all. */
   #isSilent = false;
   #pings: NodeJS.Timeout | undefined;
 
@@ -75,7 +75,7 @@ export class Connection {
     });
   }
 
-  /** Why no more calls can be made; undefined while they can. */
+  /** Why the connection is unusable, or undefined while it is usable. */
   get lost(): string | undefined {
     return this.#lost ?? (this.#session.closed || this.#session.destroyed ? 'the connection was lost' : undefined);
   }
@@ -98,7 +98,7 @@ export class Connection {
   /** Must be called only when no call is in progress. */
   close(): void {
     this.#session.close();
-    // A server that no longer answers does not close its side either. It must not keep this process alive.
+    // An unresponsive server never closes its side, and must not keep this process alive.
     this.#socket.unref();
     setTimeout(() => this.#socket.destroy(), CLOSE_MS).unref();
   }
@@ -129,7 +129,8 @@ export class Connection {
   }
 
   #rest(): void {
-    // A silent connection is still pinged: if all its calls end before a ping is due, a dead one would stay in use.
+    // Keep pinging an unresponsive connection. Otherwise, a dead connection would stay in use if all its calls ended
+    // before a ping was due.
     if (!this.#isSilent) this.#stopPings();
     if (!this.#session.destroyed) this.#session.unref();
   }

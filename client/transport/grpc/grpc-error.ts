@@ -1,10 +1,10 @@
-/** How a gRPC call failed, and what the last headers of a response say about it (gRPC over HTTP/2: Responses). */
+/** gRPC call errors, and their derivation from response headers and trailers (gRPC over HTTP/2: Responses). */
 import { constants, type IncomingHttpHeaders } from 'node:http2';
 import { GrpcStatus } from '../../../core/errors.ts';
 
 export class GrpcError extends Error {
   readonly status: GrpcStatus;
-  /** The server has certainly not handled the call, so that even a write may be repeated. */
+  /** The server definitely did not handle the call, so even a write is safe to retry. */
   readonly unhandled: boolean;
 
   constructor(status: GrpcStatus, message: string, options: { cause?: unknown; unhandled?: boolean } = {}) {
@@ -14,7 +14,7 @@ export class GrpcError extends Error {
   }
 }
 
-/** Statuses for responses of proxies and load balancers (gRPC: HTTP to gRPC Status Code Mapping). */
+/** gRPC statuses for HTTP responses from proxies and load balancers (gRPC: HTTP to gRPC Status Code Mapping). */
 const statusOfHttp: Readonly<Record<number, GrpcStatus>> = {
   400: GrpcStatus.INTERNAL,
   401: GrpcStatus.UNAUTHENTICATED,
@@ -36,7 +36,7 @@ const statusOfReset: Readonly<Record<number, GrpcStatus>> = {
 /** The outcome of a call: an error, or `ok`. */
 export type Outcome = GrpcError | 'ok';
 
-/** Returns the outcome that `headers` state, or undefined if they state none. */
+/** Parses the outcome from the `grpc-status` header. Returns undefined if the header is absent. */
 export function statedOutcome(headers: IncomingHttpHeaders): Outcome | undefined {
   const status = headers['grpc-status'];
   if (status === undefined) return undefined;
@@ -46,7 +46,7 @@ export function statedOutcome(headers: IncomingHttpHeaders): Outcome | undefined
   return new GrpcError(known ? (code as GrpcStatus) : GrpcStatus.UNKNOWN, decoded(headers['grpc-message']));
 }
 
-/** The outcome of a response that does not come from a gRPC server; undefined if it may. */
+/** Returns an error if the response clearly did not come from a gRPC server, and undefined otherwise. */
 export function foreignOutcome(headers: IncomingHttpHeaders): GrpcError | undefined {
   const httpStatus = Number(headers[':status']);
   if (httpStatus !== 200) {
@@ -58,14 +58,14 @@ export function foreignOutcome(headers: IncomingHttpHeaders): GrpcError | undefi
   return new GrpcError(GrpcStatus.UNKNOWN, `the server responded with ${type} instead of gRPC`);
 }
 
-/** The outcome of a stream that the server has reset with `code`. */
+/** Returns the error for a stream that the server reset with `code`. */
 export function resetOutcome(code: number): GrpcError {
   const status = statusOfReset[code] ?? GrpcStatus.INTERNAL;
   const unhandled = code === constants.NGHTTP2_REFUSED_STREAM;
   return new GrpcError(status, `the server ended the call with HTTP/2 error ${code}`, { unhandled });
 }
 
-/** Decodes a Status-Message; one that is not encoded correctly is returned as it is. */
+/** Decodes a Status-Message. A malformed message is returned unchanged. */
 function decoded(text: string | string[] | undefined): string {
   const message = String(text ?? '');
   try {

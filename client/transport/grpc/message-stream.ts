@@ -1,4 +1,4 @@
-/** A call with any number of requests and responses, as an emitter of responses that can be paused. */
+/** A bidirectional streaming call, exposed as a pausable event emitter. */
 import { EventEmitter } from 'node:events';
 import { GrpcStatus } from '../../../core/errors.ts';
 import type { Call, CallEvents } from './call.ts';
@@ -20,13 +20,13 @@ interface Events<Res> {
 export class MessageStream<Req, Res> extends EventEmitter<Events<Res>> {
   readonly #codec: Codec<Req, Res>;
   #call: Call | undefined;
-  /** Responses that have arrived during a pause. */
+  /** Responses received while paused. */
   #held: Buffer[] = [];
   #paused = false;
   #end: { readonly error: GrpcError | undefined } | undefined;
   #over = false;
 
-  /** `open` begins the call, or throws a GrpcError, which is emitted after this turn. */
+  /** `open` starts the call. If it throws a GrpcError, the error is emitted on the next tick. */
   constructor(codec: Codec<Req, Res>, open: (events: CallEvents) => Call) {
     super();
     this.#codec = codec;
@@ -52,7 +52,7 @@ export class MessageStream<Req, Res> extends EventEmitter<Events<Res>> {
     this.#call?.send(this.#codec.encode(request));
   }
 
-  /** No more requests follow. */
+  /** Signals that no more requests will be sent. */
   end(): void {
     this.#call?.finish();
   }
@@ -68,7 +68,7 @@ export class MessageStream<Req, Res> extends EventEmitter<Events<Res>> {
     this.#deliver();
   }
 
-  /** Ends the call with the status CANCELLED, unless it is over. */
+  /** Ends the call with status CANCELLED, unless it has already finished. */
   cancel(): void {
     this.#held = [];
     this.#paused = false;
@@ -76,7 +76,7 @@ export class MessageStream<Req, Res> extends EventEmitter<Events<Res>> {
     this.#deliver();
   }
 
-  /** The responses, read as fast as they are consumed. Leaving the loop cancels the call. */
+  /** Iterates over the responses with backpressure. Exiting the loop cancels the call. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Res, void> {
     const ready: Res[] = [];
     const state: { ended?: { readonly error?: GrpcError }; wake: () => void } = { wake: () => {} };

@@ -1,4 +1,4 @@
-/** Connections through an HTTP proxy that the environment names, as gRPC's own clients make them. */
+/** Connects through an HTTP proxy configured in the environment, as the official gRPC clients do. */
 import { request } from 'node:http';
 import { BlockList, isIP, isIPv4, type Socket } from 'node:net';
 
@@ -9,14 +9,14 @@ export interface Proxy {
   readonly authorization: string | undefined;
 }
 
-/** Where a proxy connects to. An IPv6 address has no brackets. */
+/** The destination that the proxy connects to. An IPv6 address has no brackets. */
 export interface Target {
   readonly host: string;
   readonly port: number;
 }
 
 /**
- * The proxy for connections to `host`, by `grpc_proxy`, `https_proxy` or `http_proxy`; undefined if there is none, or if
+ * Finds the proxy for `host` in `grpc_proxy`, `https_proxy` or `http_proxy`. Returns undefined if none is set, or if
  * `no_grpc_proxy` or `no_proxy` lists the host.
  */
 export function proxyFor(host: string, env: NodeJS.ProcessEnv = process.env): Proxy | undefined {
@@ -32,7 +32,7 @@ export function proxyFor(host: string, env: NodeJS.ProcessEnv = process.env): Pr
   };
 }
 
-/** Entries are names, ends of names, addresses, IPv4 networks such as 10.0.0.0/8, or `*`. */
+/** Entries are hostnames, hostname suffixes, IP addresses, IPv4 networks such as 10.0.0.0/8, or `*`. */
 function isListed(host: string, list: string): boolean {
   const entries = list.split(',').map((entry) => entry.trim());
   return entries.some((entry) => {
@@ -68,14 +68,14 @@ export function connectThrough(proxy: Proxy, { host, port }: Target, signal: Abo
     const failed = (reason: string, cause?: unknown) =>
       reject(new Error(`cannot connect through proxy ${proxy.host}:${proxy.port}: ${reason}`, { cause }));
     asked.once('error', (error) => failed(error.message, error));
-    // A proxy that understands CONNECT never sends a usual response.
+    // A proxy that supports CONNECT never sends a regular response.
     asked.once('response', (response) => {
       response.destroy();
       failed(`status ${response.statusCode}`);
     });
     asked.once('connect', (response, socket, head) => {
       if (response.statusCode === 200) {
-        // What the server has already sent.
+        // Put back any bytes that the server has already sent.
         socket.unshift(head);
         resolve(socket as Socket);
       } else {

@@ -1,8 +1,8 @@
-/** One limit on the memory of all responses that are being received as a whole, for programs that forward them. */
+/** A shared memory limit for all fully buffered responses in flight, for processes that forward them. */
 import { GrpcStatus } from '../../../core/errors.ts';
 import { GrpcError } from './grpc-error.ts';
 
-/** Smaller responses do not count. */
+/** Responses up to this size do not count against the budget. */
 export const SMALL_RESPONSE_BYTES = 1024 * 1024;
 
 export class ResponseBudget {
@@ -14,8 +14,8 @@ export class ResponseBudget {
   }
 
   /**
-   * Reserves memory for a response before it arrives, and returns the function that frees it. A response that is larger
-   * than the limit is accepted if it is the only one. Throws a GrpcError if there is no room.
+   * Reserves memory for a response before it arrives, and returns a function that releases it. A response larger than
+   * the limit is accepted if it is the only one. Throws a GrpcError if the budget is exhausted.
    */
   reserve(bytes: number): () => void {
     if (bytes <= SMALL_RESPONSE_BYTES) return () => {};

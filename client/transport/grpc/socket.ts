@@ -1,4 +1,4 @@
-/** Opens the socket of a connection: directly or through a proxy, with or without TLS. */
+/** Opens a connection's socket, directly or through a proxy, with or without TLS. */
 import { connect as connectTcp, type Socket } from 'node:net';
 import { connect as connectTls, type ConnectionOptions as TlsConnectionOptions } from 'node:tls';
 import { onAbort } from '../../../lib/host/wait.ts';
@@ -6,13 +6,13 @@ import { connectThrough, proxyFor } from './proxy.ts';
 
 export interface Place {
   readonly address: { readonly path: string } | { readonly host: string; readonly port: number };
-  /** Called for each connection. Absent: without TLS. */
+  /** Called for each connection. Omit for plaintext. */
   readonly tls?: (() => TlsConnectionOptions) | undefined;
-  /** Connects directly, even if the environment names a proxy. */
+  /** Connects directly, even if the environment configures a proxy. */
   readonly direct?: boolean;
 }
 
-/** Sets up TLS only once the server has accepted, so that attempts during an outage are cheap. */
+/** Sets up TLS only after the server accepts the connection, so that attempts during an outage are cheap. */
 export async function openSocket({ address, tls, direct }: Place, signal: AbortSignal): Promise<Socket> {
   const proxy = direct || 'path' in address ? undefined : proxyFor(address.host);
   const socket = await (proxy === undefined || 'path' in address
@@ -29,7 +29,7 @@ export async function openSocket({ address, tls, direct }: Place, signal: AbortS
 }
 
 function connectDirectly(address: Place['address'], signal: AbortSignal): Promise<Socket> {
-  // Those who wait for the connection have timers that keep the process alive.
+  // Callers waiting for the connection have their own timers, which keep the process alive.
   const socket = connectTcp(address).unref();
   const forget = onAbort(signal, () => socket.destroy(new Error('no response')));
   return new Promise<Socket>((resolve, reject) => {

@@ -1,18 +1,18 @@
 /**
- * Interface and limits of backends without revisions: Redis, files and the environment. listed-keys.ts turns such a
- * backend into a key source.
+ * The interface and limits for backends without revisions: Redis, files and the environment. listed-keys.ts adapts such
+ * a backend to a key source.
  */
 import type { KeyValueText } from '../../../lib/text/byte-text.ts';
 
-/** Limit on the keys read from one backend. */
+/** Maximum number of keys read from one backend. */
 export const KEYS_MAX = 500_000;
-/** Limit on the bytes of all values read from one backend. */
+/** Maximum total size of the values read from one backend. */
 export const VALUE_BYTES_MAX = 256 * 1024 * 1024;
 
 /** A backend cannot be read or has unusable content. The message names the object and the cause. */
 export class BackendError extends Error {
   override name = 'BackendError';
-  /** Whether a retry may succeed, for example because the server does not answer yet. */
+  /** Whether a retry may succeed, for example because the server is not up yet. */
   readonly mayPass: boolean;
   constructor(message: string, mayPass = false) {
     super(message);
@@ -20,7 +20,7 @@ export class BackendError extends Error {
   }
 }
 
-/** Values by clean key; undefined for a deleted key. */
+/** Values by normalized key. The value is undefined for a deleted key. */
 export type Pairs = ReadonlyMap<string, KeyValueText | undefined>;
 
 export interface Reading {
@@ -33,22 +33,22 @@ export interface Backend {
   /** The name in error messages, such as `redis 127.0.0.1:6379`. */
   readonly name: string;
   /**
-   * Returns all keys at and below `scopes`, or the changes since the last read of the same scopes. Other keys may be
-   * included. Calls do not overlap. The next read after a failure includes everything that the failed one missed.
+   * Returns all keys at or under `scopes`, or the changes since the last read of the same scopes. Other keys may be
+   * included. Calls never overlap. The first read after a failure includes everything that the failed read missed.
    */
   read(scopes: readonly string[], signal: AbortSignal): Promise<Reading>;
-  /** Calls `changed` whenever a read may return something new. Called once, before the first read. */
+  /** Calls `onChange` whenever a read may return new data. Called once, before the first read. */
   follow(changed: () => void): void;
   close(): Promise<void>;
 }
 
-/** Collects the pairs of one read and throws if they exceed the limits. */
+/** Collects the key-value pairs from one read and throws if they exceed the limits. */
 export class PairList {
   readonly pairs = new Map<string, KeyValueText>();
   readonly #from: string;
   #bytes = 0;
 
-  /** `from`: name of the backend for error messages. */
+  /** `backendName` appears in error messages. */
   constructor(from: string) {
     this.#from = from;
   }

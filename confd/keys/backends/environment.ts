@@ -1,26 +1,26 @@
 /**
- * Backend for environment variables, with confd's names: the variable `DATABASE_HOST` is the key `/database/host`. Two
- * underscores stand for one underscore in the key, which confd cannot express: `MAX__CONNS` is `/max_conns`.
+ * Backend for environment variables, using confd's naming: `DATABASE_HOST` maps to the key `/database/host`. A double
+ * underscore maps to a literal underscore, which confd cannot express: `MAX__CONNS` maps to `/max_conns`.
  */
 import { REPLACEMENT, variableBytes } from '../../../lib/host/raw-process.ts';
 import { valueText } from '../../../lib/text/byte-text.ts';
 import { type Backend, PairList, type Reading } from './backend.ts';
 
-/** Returns the key for the name of a variable. */
+/** Converts an environment variable name to a key. */
 export function keyOfVariable(name: string): string {
   return `/${name.toLowerCase().replace(/__|_/g, (found) => (found === '_' ? '/' : '_'))}`;
 }
 
 /**
- * Returns whether a path in `keys` includes a key of the environment. As in confd, the names of the variables count, by
- * their beginning: `/db_host`, `/DB/HOST` and `/d` include `DB_HOST`, which is `/db/host`.
+ * Returns whether a path from `keys` selects an environment key. As in confd, paths match variable names by prefix:
+ * `/db_host`, `/DB/HOST` and `/d` all select `DB_HOST`, whose key is `/db/host`.
  */
 export function selectsVariable(path: string, key: string): boolean {
   const name = (text: string) => text.replaceAll('/', '_').toUpperCase();
   return name(key).startsWith(name(path));
 }
 
-/** Returns the keys of the variables that one of the paths includes. */
+/** Returns the keys of the environment variables that any of the paths selects. */
 export function selectedVariables(environment: NodeJS.ProcessEnv, paths: readonly string[]): string[] {
   const keys = Object.keys(environment).map(keyOfVariable);
   return keys.filter((key) => paths.some((path) => selectsVariable(path, key))).sort();

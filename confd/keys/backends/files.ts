@@ -1,6 +1,6 @@
 /**
- * Backend for files of values (YAML, JSON, TOML); later files win. One unusable file fails the whole read, because a
- * missing value would change the rendered output.
+ * Backend for value files (YAML, JSON, TOML). Later files take precedence. One unusable file fails the whole read,
+ * because a missing value would change the rendered output.
  */
 import type { Stats } from 'node:fs';
 import { readdir, readFile, stat } from 'node:fs/promises';
@@ -14,22 +14,22 @@ import { compileGlob, type Glob } from '../../../lib/text/glob.ts';
 import { flattenTree } from '../../../model/config/tree.ts';
 import { type Backend, BackendError, PairList, type Reading } from './backend.ts';
 
-/** Limit on the size of one file. */
+/** Maximum size of a single file. */
 export const FILE_BYTES_MAX = 4 * 1024 * 1024;
-/** Limit on the number of files. */
+/** Maximum number of files. */
 export const FILES_MAX = 1_000;
 /**
- * Interval for comparing the times of the files, because the watcher misses changes on network mounts. The second one
- * applies if no inotify instance is left.
+ * Intervals for polling modification times, because the watcher misses changes on network mounts. The shorter interval
+ * applies when inotify instances are exhausted.
  */
 const RESCAN_MS = 10_000;
 const RESCAN_ALONE_MS = 1_000;
 const EXHAUSTED = new Set<unknown>(['EMFILE', 'ENFILE', 'ENOSPC']);
 
 export interface FilesOptions {
-  /** Files and folders. Folders are read recursively. */
+  /** Files and directories. Directories are read recursively. */
   paths: readonly string[];
-  /** Glob for the names of files in folders. */
+  /** Glob that file names within directories must match. */
   filter: string;
 }
 
@@ -46,7 +46,7 @@ export class FilesBackend implements Backend {
   readonly #filter: Glob;
   readonly #log: Logger;
   readonly #parsed = new Map<string, { stamp: string; pairs: ReadonlyMap<string, KeyValueText> }>();
-  /** The files of the last successful read, with their stamps. */
+  /** The paths and stamps of the files from the last successful read. */
   #seen = '';
   #watcher: FSWatcher | undefined;
   #timer: NodeJS.Timeout | undefined;
@@ -98,8 +98,8 @@ export class FilesBackend implements Backend {
   }
 
   /**
-   * Returns whether a change of this path matters. A mounted ConfigMap changes through the `..data` link beside the
-   * file.
+   * Returns whether a change to this path is relevant. A mounted ConfigMap is updated through the `..data` symlink next
+   * to the file.
    */
   #concerns(path: string): boolean {
     if (this.#paths.some((root) => path.startsWith(`${root}/`))) return true;
@@ -146,8 +146,8 @@ export class FilesBackend implements Backend {
   }
 
   /**
-   * Returns whether a file in a folder is read. Editors create hidden files and backups, Kubernetes creates hidden
-   * links.
+   * Returns whether to read a file found in a directory. Skips the hidden files and backups that editors create, and
+   * the hidden symlinks that Kubernetes creates.
    */
   #counts(name: string): boolean {
     if (name.split('/').some((part) => part.startsWith('.')) || name.endsWith('~')) return false;
@@ -157,7 +157,7 @@ export class FilesBackend implements Backend {
   async #load({ path, stamp, size }: FoundFile): Promise<ReadonlyMap<string, KeyValueText>> {
     const known = this.#parsed.get(path);
     if (known?.stamp === stamp) return known.pairs;
-    // A disk that is full and a program that is about to write leave a file of this size, too.
+    // A full disk, or a process that is about to write, also leaves an empty file.
     if (size === 0 && known !== undefined && known.pairs.size > 0) {
       throw new BackendError(`${path}: the file is now empty; if this is intentional, add a blank line to it`);
     }

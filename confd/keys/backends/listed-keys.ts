@@ -1,6 +1,6 @@
 /**
- * Key source for a backend without revisions. Reads the backend, retries after failures and publishes only real
- * differences. Its revision is a counter of published changes.
+ * Key source for a backend without revisions. Reads the backend, retries on failure, and publishes only actual changes.
+ * Its revision is a counter of published changes.
  */
 
 import type { Freshness } from '../../../client/mirror/freshness.ts';
@@ -26,7 +26,7 @@ export class ListedKeys implements KeySource {
   /** Scopes covered by the last read; undefined before the first one. */
   #read: readonly string[] | undefined;
   #revision = 0;
-  /** The error of the last read, if it failed. */
+  /** The error message from the last read, if it failed. */
   #failure: string | undefined;
   #confirmedAt: Date | undefined;
   #due = false;
@@ -102,7 +102,7 @@ export class ListedKeys implements KeySource {
   async close(): Promise<void> {
     this.#stopped.abort();
     this.#activity.notify();
-    // Closed first, to end a pending read.
+    // Close the backend first to abort any pending read.
     await this.#backend.close();
     await this.#following;
     await this.#reading;
@@ -136,7 +136,7 @@ export class ListedKeys implements KeySource {
         if (signal.aborted) return;
         this.#due = true;
         const retryMs = backoff.next();
-        // An error is logged as a warning once; repetitions are logged at debug level.
+        // Log each error as a warning once, and repeats at debug level.
         const level = messageOf(error) === told ? 'debug' : 'warn';
         this.#log[level]({ error: messageOf(error), retryMs }, 'cannot read the keys; retrying');
         await sleep(retryMs, signal);

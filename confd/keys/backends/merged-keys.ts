@@ -1,6 +1,6 @@
 /**
- * Merges several key sources. If several have the same key, the last one wins. Each source keeps its own tree, so that
- * a hidden value reappears when the key that hid it is deleted.
+ * Merges several key sources. If several define the same key, the last one wins. Each source keeps its own tree, so a
+ * shadowed value reappears when the overriding key is deleted.
  */
 import type { HoldStatus } from '../../../client/catalog/report.ts';
 import type { Freshness } from '../../../client/mirror/freshness.ts';
@@ -13,7 +13,7 @@ export class MergedKeys implements KeySource {
   readonly #sources: readonly KeySource[];
   readonly #listeners = new Set<ChangeListener>();
 
-  /** `sources`: at least one, all watching or none. */
+  /** Requires at least one source. Either all sources watch or none does. */
   constructor(sources: readonly KeySource[]) {
     this.#sources = sources;
     this.watching = sources[0]!.watching;
@@ -55,8 +55,8 @@ export class MergedKeys implements KeySource {
   }
 
   /**
-   * Returns the highest revision of the sources, which is that of the store if there is one beside files and variables.
-   * Returns undefined until all sources are loaded.
+   * Returns the highest revision among the sources, which is the store's revision when a store is merged with files or
+   * environment variables. Returns undefined until all sources are loaded.
    */
   revisionOf(scopes: readonly string[]): number | undefined {
     let highest = 0;

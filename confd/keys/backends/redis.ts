@@ -1,6 +1,6 @@
 /**
- * Redis backend with confd's layout: the string `/a/b` is the key `/a/b`, and the field `c` of the hash `/a/b` is the
- * key `/a/b/c`. Between complete reads, it reads only the keys that Redis reports as changed (keyspace notifications).
+ * Redis backend with confd's layout: the string `/a/b` maps to the key `/a/b`, and field `c` of the hash `/a/b` maps to
+ * the key `/a/b/c`. Between full reads, it reads only the keys that keyspace notifications report as changed.
  */
 import { posix } from 'node:path';
 import type { Redis, RedisOptions } from 'ioredis';
@@ -12,24 +12,27 @@ import { type Backend, BackendError, PairList, type Pairs, type Reading } from '
 
 /** Keys per round trip. */
 const BATCH_KEYS = 500;
-/** Limit on reported keys that are read individually. If there are more, all keys are read. */
+/** Maximum number of changed keys to read individually. Beyond that, all keys are reread. */
 const TOUCHED_MAX = 1_000;
-/** Limit on the size of one string. */
+/** Maximum size of a string value. */
 export const STRING_BYTES_MAX = 16 * 1024 * 1024;
-/** Interval between complete reads, without and with keyspace notifications. Notifications can get lost. */
+/**
+ * Intervals between full reads, without and with keyspace notifications. Full reads are always needed because
+ * notifications can be lost.
+ */
 export const POLL_MS = 5_000;
 export const RECONCILE_MS = 60_000;
 
 export interface RedisBackendOptions {
-  /** Servers in ioredis format. The first one that answers is used. */
+  /** Servers in ioredis format. The first one that responds is used. */
   nodes: readonly (RedisOptions & { label: string })[];
-  /** Separator between the parts of a key in Redis. */
+  /** Separator between the segments of a Redis key. */
   separator: string;
-  /** Creates a client that does not connect by itself. */
+  /** Creates a client that does not connect automatically. */
   connect: (options: RedisOptions) => Redis;
 }
 
-/** Whether notifications arrive for every kind of change, and what to do if not. */
+/** Whether keyspace notifications cover every kind of change and, if not, why. */
 type Reports = 'all' | 'incomplete' | 'unknown' | 'refused';
 
 const TOLD: Readonly<Record<Reports, string>> = {
@@ -53,19 +56,19 @@ export class RedisBackend implements Backend {
   readonly #log: Logger;
   /** Strings and hashes by path. */
   #entries = new Map<string, Entry>();
-  /** Scopes of the last complete read; undefined if the next read must be complete. */
+  /** Scopes of the last full read, or undefined if the next read must be a full one. */
   #scopes: readonly string[] | undefined;
   /** Scopes for which the connections were opened. */
   #connectedFor: readonly string[] | undefined;
   readonly #touched = new Set<string>();
   #client: Redis | undefined;
   #listener: Redis | undefined;
-  /** The client that is not known to work yet. */
+  /** The client whose connection attempt is in progress. */
   #connecting: Redis | undefined;
   #changed: (() => void) | undefined;
   #timer: NodeJS.Timeout | undefined;
   #reports: Reports | undefined;
-  /** When the next complete read is due, on the clock of `performance`. */
+  /** When the next full read is due, on the `performance.now()` clock. */
   #reconcileAtMs = 0;
   #closed = false;
 
@@ -117,7 +120,7 @@ export class RedisBackend implements Backend {
       if (this.#closed || signal.aborted) break;
       const client = this.#open(node);
       this.#connecting = client;
-      // The error that connect() rejects with does not name the cause.
+      // The rejection from connect() does not include the cause.
       let cause: unknown;
       client.once('error', (error) => {
         cause = error;
@@ -183,7 +186,7 @@ export class RedisBackend implements Backend {
     return separator === '/' ? path : path.slice(1).replaceAll('/', separator);
   }
 
-  /** Returns Redis globs for the key of a scope and all keys below it. */
+  /** Returns Redis globs that match a scope's own key and all keys under it. */
   #patterns(scope: string): string[] {
     const { separator } = this.#options;
     if (scope === '') return [separator === '/' ? '/*' : '*'];
@@ -196,7 +199,7 @@ export class RedisBackend implements Backend {
     const limits = new PairList(this.name);
     const wanted = new Set(scopes.filter((scope) => scope !== '').map((scope) => this.#keyOf(scope)));
     const [first = '', ...others] = scopes;
-    // SCAN visits every key of the server anyway, so one scan covers all scopes.
+    // SCAN visits every key on the server anyway, so a single scan covers all scopes.
     const match = others.length === 0 ? this.#patterns(first).at(-1)! : '*';
     for (let cursor = '0', done = scopes.length === 0; !done; done = cursor === '0') {
       const [next, keys] = await client.scan(cursor, 'MATCH', match, 'COUNT', 1_000);
@@ -216,7 +219,7 @@ export class RedisBackend implements Backend {
     return pairs;
   }
 
-  /** Schedules the next complete read: notifications may be disabled or get lost. */
+  /** Schedules the next full read, because notifications may be disabled or lost. */
   #readLater(client: Redis): void {
     clearTimeout(this.#timer);
     if (this.#changed === undefined || this.#closed) return;
@@ -234,9 +237,9 @@ export class RedisBackend implements Backend {
     this.#changed?.();
   }
 
-  /** Returns whether the server has fewer keys than were read. FLUSHALL and FLUSHDB are not reported. */
+  /** Returns whether the server has fewer keys than were last read. FLUSHALL and FLUSHDB send no notifications. */
   async #lostKeys(client: Redis): Promise<boolean> {
-    // Without the right to ask, the next complete read notices it.
+    // If the user lacks permission for DBSIZE, the next full read detects the loss instead.
     return (await client.dbsize().catch(() => Number.POSITIVE_INFINITY)) < this.#entries.size;
   }
 
@@ -257,7 +260,7 @@ export class RedisBackend implements Backend {
     return { whole: false, pairs: new Map([...concerned].map((key) => [key, this.#value(key)])) };
   }
 
-  /** Returns the value of a key: its own string, or else the field of the nearest hash above it. */
+  /** Returns a key's value: the string at that key, or else the matching field of the nearest ancestor hash. */
   #value(key: string): KeyValueText | undefined {
     const own = this.#entries.get(key);
     if (own !== undefined && !(own instanceof Map)) return own as KeyValueText;
@@ -280,7 +283,7 @@ export class RedisBackend implements Backend {
         `${this.name}: the value of ${large} exceeds the limit of ${STRING_BYTES_MAX / 1024 / 1024} MiB`,
       );
     }
-    // A single command, so that all strings of a batch are from the same moment.
+    // Use a single command, so that all strings in a batch are read atomically.
     const values = strings.length === 0 ? [] : await client.mgetBuffer(...strings);
     const add = (path: string, value: Buffer): KeyValueText => {
       const text = valueText(value);
@@ -311,7 +314,10 @@ function keysOf(path: string, entry: Entry): string[] {
   return entry instanceof Map ? [...entry.keys()].map((field) => `${path}/${field}`) : [path];
 }
 
-/** Subscribes to the patterns. Returns false if the user lacks the right, as new users of Redis 7 do. */
+/**
+ * Subscribes to the patterns. Returns false if the user lacks permission, which is the default for new users in Redis
+ * 7.
+ */
 async function mayListen(listener: Redis, patterns: readonly string[]): Promise<boolean> {
   try {
     await listener.psubscribe(...patterns);
@@ -322,7 +328,7 @@ async function mayListen(listener: Redis, patterns: readonly string[]): Promise<
   }
 }
 
-/** CONFIG is often not available, for example in managed services. */
+/** CONFIG is often unavailable, for example in managed services. */
 async function reportsOf(client: Redis): Promise<Reports> {
   try {
     const [, flags = ''] = (await client.config('GET', 'notify-keyspace-events')) as string[];

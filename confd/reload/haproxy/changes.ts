@@ -1,4 +1,4 @@
-/** Compares two HAProxy configurations, and finds the server changes that have the same result as a reload. */
+/** Compares two HAProxy configurations and finds the runtime server changes that are equivalent to a reload. */
 import { type Backend, parseConfiguration } from './config.ts';
 import { canBeAdded, haveSameAddress, haveSameOptions, type Server } from './server.ts';
 
@@ -35,14 +35,15 @@ function planBackend(old: Backend, wanted: Backend): ServerChange[] | string {
     const known = old.servers.get(name);
     if (known === undefined) {
       if (!canBeAdded(server)) return `${backend}/${name} has options that cannot be set at runtime`;
-      // HAProxy 2.6 starts to balance to such a server once a request is pinned to it, and crashes after deleting it.
+      // HAProxy 2.6 starts balancing to such a server once a request is pinned to it, and crashes after the server is
+      // deleted.
       if (wanted.algorithm === 'leastconn' && Number(server.weight) === 0) return `${backend}/${name} has weight 0`;
       plan('add', name, server);
       continue;
     }
     if (!haveSameOptions(known, server)) return `the options of ${backend}/${name} changed`;
     const [isMoved, isWeighed] = [!haveSameAddress(known, server), known.weight !== server.weight];
-    // An agent's last verdict would outlive a move, and its percentages refer to the weight at load time.
+    // An agent check's last result would survive a move, and its percentages are relative to the weight at load time.
     if ((isMoved || isWeighed) && server.options.has('agent-check')) return `${backend}/${name} has an agent check`;
     // A server that was down would warm up at its new address.
     if (isMoved && server.options.has('slowstart')) return `${backend}/${name} has a slow start`;
@@ -53,7 +54,9 @@ function planBackend(old: Backend, wanted: Backend): ServerChange[] | string {
   return changes;
 }
 
-/** The socket cannot choose a server's position, so several ranked backups allow only removals. */
+/**
+ * The runtime API cannot set a server's position, so only removals are possible when there are several ranked backups.
+ */
 function keepsBackupOrder(old: Backend, { rankedBackups }: Backend): boolean {
   if (rankedBackups.length <= 1) return true;
   const wanted = new Set(rankedBackups);

@@ -1,6 +1,6 @@
 /**
- * Splits an HAProxy configuration into the servers that are fully understood and everything else. The parser never
- * guesses: a server counts only if it knows every directive of its backend, its defaults and its own line.
+ * Splits an HAProxy configuration into fully understood servers and everything else. The parser never guesses: it
+ * accepts a server only if it recognizes every directive in the server's backend, its defaults and its own line.
  */
 import {
   LOAD_TIME_FETCHES,
@@ -14,14 +14,14 @@ import { parseServer, type Server } from './server.ts';
 export interface Backend {
   readonly name: string;
   readonly servers: ReadonlyMap<string, Server>;
-  /** The servers that may be backups, in order, if only the first healthy backup receives traffic. */
+  /** The potential backup servers, in order. Only set if traffic goes to just the first healthy backup. */
   readonly rankedBackups: readonly string[];
   readonly isHttp: boolean;
   readonly algorithm: string | undefined;
 }
 
 export interface Configuration {
-  /** All lines except those of the servers in `backends`. */
+  /** All lines except the server lines parsed into `backends`. */
   readonly structure: string;
   readonly backends: ReadonlyMap<string, Backend>;
 }
@@ -48,10 +48,13 @@ interface Section {
 const BUILT_IN: Readonly<Settings> = { isUnderstood: true, isHttp: false, usesAllBackups: false, defaultServer: [] };
 const UNKNOWN: Readonly<Settings> = { ...BUILT_IN, isUnderstood: false };
 const PROXY_SECTIONS = new Set(['defaults', 'backend', 'listen']);
-/** A word that means the same in the file and on the socket: no quotes, escapes, variables or command separators. */
+/**
+ * Matches a word that means the same in the file and on the socket: no quotes, escapes, variables or command
+ * separators.
+ */
 const PLAIN_WORD = /^[\w.:,+=/@*!()[\]-]+$/;
 
-/** Returns undefined if not even the division into sections is certain. */
+/** Returns undefined if even the section boundaries cannot be determined reliably. */
 export function parseConfiguration(text: string): Configuration | undefined {
   const lines = splitLines(text);
   const sections = splitSections(lines);
@@ -60,7 +63,7 @@ export function parseConfiguration(text: string): Configuration | undefined {
   const backends = new Map<string, Backend>();
   const parsed = new Set<Line>();
   const namedDefaults = new Map<string, Readonly<Settings>>();
-  // A file that starts with a backend is one of several, and inherits defaults from another.
+  // A file that starts with a backend is one of several, and inherits its defaults from another file.
   let lastDefaults = sections[0]?.header.words[0] === 'global' ? BUILT_IN : UNKNOWN;
   for (const { header, lines: body } of sections) {
     const { kind, name, from } = parseHeader(header);
@@ -100,7 +103,7 @@ function splitSections(lines: readonly Line[]): Section[] | undefined {
   return sections;
 }
 
-/** Global TLS settings do not apply to the servers above them, but to all that are added at runtime. */
+/** Global TLS settings do not apply to servers declared above them, but do apply to every server added at runtime. */
 function hasLateTlsDefaults(lines: readonly Line[]): boolean {
   const firstProxy = lines.findIndex(({ words }) => PROXY_SECTIONS.has(words[0]!));
   return lines.slice(firstProxy).some(({ text }) => /^(?:ssl-default-server-|ca-base|crt-base)/.test(text));

@@ -4,15 +4,15 @@ function setOf(words: string): ReadonlySet<string> {
   return new Set(words.trim().split(/\s+/));
 }
 
-/** Sections without backend servers. The `server` lines of `peers` and `ring` mean something else. */
+/** Sections without backend servers. `server` lines in `peers` and `ring` have a different meaning. */
 export const OTHER_SECTIONS = setOf(`
   acme cache crt-store fcgi-app frontend global http-errors log-forward log-profile mailers peers program resolvers ring
   traces userlist
 `);
 
 /**
- * Directives that treat a server the same whether it comes from the file or from the socket. Among those that do not are
- * `dynamic-cookie-key`, `force-persist`, `load-server-state-from-file` and `server-template`.
+ * Directives that treat a server the same whether it was declared in the file or added through the socket.
+ * Counterexamples include `dynamic-cookie-key`, `force-persist`, `load-server-state-from-file` and `server-template`.
  */
 export const NEUTRAL_DIRECTIVES = setOf(`
   acl backlog bind capture clitcpka-cnt clitcpka-idle clitcpka-intvl compression cookie declare default_backend
@@ -23,7 +23,10 @@ export const NEUTRAL_DIRECTIVES = setOf(`
   unique-id-format unique-id-header use-server use_backend
 `);
 
-/** The same for `option`. `persist` would send requests to a removed server that is not deleted yet. */
+/**
+ * The equivalent list for `option`. It excludes `persist`, which would send requests to a removed server that has not
+ * been deleted yet.
+ */
 export const NEUTRAL_OPTIONS = setOf(`
   abortonclose checkcache clitcpka contstats dontlog-normal dontlognull forwarded forwardfor http-buffer-request
   http-ignore-probes http-keep-alive http-no-delay http-pretend-keepalive http-server-close httpchk httpclose httplog
@@ -32,8 +35,8 @@ export const NEUTRAL_OPTIONS = setOf(`
   splice-request splice-response srvtcpka ssl-hello-chk tcp-check tcp-smart-accept tcp-smart-connect tcpka tcplog
 `);
 
-/** The other algorithms depend on the servers' order or numeric IDs, which a reload assigns anew. */
+/** All other algorithms depend on server order or numeric IDs, which a reload reassigns. */
 export const UNORDERED_ALGORITHMS = setOf('leastconn random roundrobin');
 
-/** Sample fetches for values that the socket cannot set. */
+/** Sample fetches for values that cannot be set through the socket. */
 export const LOAD_TIME_FETCHES = /\bsrv_(?:id|iweight)\b/;

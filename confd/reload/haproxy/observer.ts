@@ -1,4 +1,6 @@
-/** Confirms an HAProxy reload through its runtime socket, which the new worker takes over if it has loaded its files. */
+/**
+ * Confirms an HAProxy reload through the runtime socket, which the new worker takes over once it has loaded its files.
+ */
 import { sleep } from '../../../lib/host/wait.ts';
 import { tailFile } from '../observe/log-tail.ts';
 import { type ChildGroup, CONFIRMED, LoggedErrors, type Observation, POLL_MS } from '../observe/observation.ts';
@@ -13,9 +15,9 @@ export async function observeHaproxy(
   const writtenMs = Date.now();
   const previous = await waitForWorker(socketPath, timeoutMs);
   const master = previous && findMaster(previous);
-  // The master reports a failed reload on its standard error.
+  // The master reports a failed reload on stderr.
   const log = master === undefined ? undefined : await tailFile(`/proc/${master}/fd/2`);
-  // While a new HAProxy tries to bind a busy port, the running one pauses all its listeners.
+  // While a new HAProxy process tries to bind a busy port, the running process pauses all its listeners.
   const isReplaced = previous && (async () => !isSameWorker(previous, (await askWorker(socketPath)) ?? previous));
   return async (sent) => {
     if (!sent.ok) return { ...sent, isReplaced };

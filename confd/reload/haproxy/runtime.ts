@@ -4,7 +4,7 @@ import { formatServer, haveSameAddress, haveSameOptions, type Server } from './s
 import { Session } from './session.ts';
 import { isSameWorker, readWorker, waitForWorker } from './worker.ts';
 
-/** A command, and what its response must match. */
+/** A command and the pattern that its response must match. */
 interface Step {
   readonly command: string;
   readonly wanted: RegExp;
@@ -14,17 +14,20 @@ const NOTHING = /^$/;
 const GONE = /Server deleted|No such server/;
 const BUSY = /still has connections/;
 const GONE_OR_BUSY = new RegExp(`${GONE.source}|${BUSY.source}`);
-/** Limit on the removed servers that wait for their connections to close. A reload clears them. */
+/** Maximum number of removed servers waiting for their connections to close. A reload clears them. */
 export const DRAINING_MAX = 10_000;
-/** Limit on the removed servers that one update retries, because each attempt pauses all of HAProxy's threads. */
+/** Maximum number of server deletions retried per update, because each attempt pauses all HAProxy threads. */
 const RETRIES_MAX = 8;
-/** Limit on the wait for a reload that overlaps an update. */
+/** Maximum time to wait for a reload that overlaps an update. */
 const RELOAD_WAIT_MS = 60_000;
 
 /** Tracks one HAProxy between two reloads. After an error, its state is unknown and it must be reloaded. */
 export class HaproxyRuntime {
   readonly #socketPath: string;
-  /** Removed servers that HAProxy could not delete yet because they had connections, by ID. They are in maintenance. */
+  /**
+   * Removed servers, by ID, that HAProxy could not delete yet because they had connections. They are in maintenance
+   * mode.
+   */
   readonly #draining = new Map<string, Server>();
 
   constructor(socketPath: string) {
@@ -45,7 +48,7 @@ export class HaproxyRuntime {
       await verifyMoves(session, ofKind('move'));
       await this.#deleteDrained(session);
       await this.#remove(session, ofKind('remove'));
-      // A reload in progress may have read the previous file. One that begins after this check reads the new one.
+      // A reload in progress may have read the previous file. A reload that starts after this check reads the new file.
       if (!isSameWorker(worker, await waitForWorker(this.#socketPath, RELOAD_WAIT_MS))) {
         throw new Error('HAProxy was reloaded during the update');
       }
@@ -64,7 +67,10 @@ export class HaproxyRuntime {
     }
   }
 
-  /** A removed server may still exist under the same name. It is deleted first, or revived if it has connections. */
+  /**
+   * A removed server may still exist under the same name. If so, it is deleted first, or reused if it still has
+   * connections.
+   */
   async #add(session: Session, changes: readonly ServerChange[]): Promise<void> {
     const answers = await session.run(changes.map(({ id }) => `del server ${id}`));
     const numbers = await chooseNumbers(session, changes);
@@ -114,7 +120,10 @@ function addStep({ id, server }: ServerChange, number: number | undefined): Step
   return { command, wanted: /New server registered/ };
 }
 
-/** A server from the file starts healthy, with its checks running. An added one starts in maintenance, without them. */
+/**
+ * A server declared in the file starts healthy, with checks running. A server added at runtime starts in maintenance
+ * mode, with checks disabled.
+ */
 function startSteps({ id, server: { options } }: ServerChange): Step[] {
   return [
     ...(options.has('check') ? [`enable health ${id}`] : []),
@@ -131,8 +140,9 @@ function addressStep({ id, server: { host, port } }: ServerChange): Step {
 }
 
 /**
- * A failure at the old address says nothing about the new one. A server that leaves maintenance is up until its first
- * failed check, as after a reload. `health up` would give it all of its `fall` checks.
+ * Resets the health of moved servers, because failures at the old address do not apply to the new one. A server that
+ * leaves maintenance mode is up until its first failed check, as after a reload, whereas `health up` would require
+ * `fall` failed checks.
  */
 async function resetHealth(session: Session, moves: readonly ServerChange[]): Promise<void> {
   for (const backend of new Set(moves.map((move) => move.backend))) {
@@ -157,14 +167,14 @@ function stopSteps({ id, server }: ServerChange): Step[] {
   return commands.map((command) => ({ command, wanted: /^$|No such server/ }));
 }
 
-/** A server with an agent must not remain, because a last reply of `ready` would end its maintenance. */
+/** A server with an agent check must be deleted, because a late `ready` reply would take it out of maintenance mode. */
 function deleteStep({ id, server }: ServerChange): Step {
   return { command: `del server ${id}`, wanted: server.options.has('agent-check') ? GONE : GONE_OR_BUSY };
 }
 
 /**
- * A move closes only idle connections. One that is in use returns to the pool, and carries further requests to the old
- * address for as long as the traffic lasts.
+ * A move closes only idle connections. An active connection returns to the pool and keeps sending requests to the old
+ * address for as long as traffic continues.
  */
 async function verifyMoves(session: Session, moves: readonly ServerChange[]): Promise<void> {
   for (const backend of new Set(moves.map((move) => move.backend))) {
@@ -178,8 +188,8 @@ async function verifyMoves(session: Session, moves: readonly ServerChange[]): Pr
 }
 
 /**
- * Chooses the numeric IDs of servers that `balance random` places on its hash ring. HAProxy 2.6 hashes the ID before it
- * assigns one, so all added servers would share the same points, and most would receive no traffic.
+ * Assigns numeric IDs to the servers that `balance random` places on its hash ring. HAProxy 2.6 hashes the ID before
+ * assigning one, so all added servers would otherwise share the same points, and most would receive no traffic.
  */
 async function chooseNumbers(session: Session, adds: readonly ServerChange[]): Promise<Map<ServerChange, number>> {
   const numbers = new Map<ServerChange, number>();

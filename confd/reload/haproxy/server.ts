@@ -1,14 +1,14 @@
-/** Resolves the options of an HAProxy server, and translates them into the arguments of `add server`. */
+/** Resolves an HAProxy server's options and translates them into `add server` arguments. */
 import { isIP, isIPv4, isIPv6 } from 'node:net';
 
-/** The options in effect, after `default-server` and overrides. The value of a flag is empty. */
+/** The effective options, after applying `default-server` and overrides. Flags have an empty value. */
 export type ServerOptions = ReadonlyMap<string, string>;
 
 export interface Server {
   readonly host: string;
   readonly port: string;
   readonly weight: string;
-  /** Without the weight. */
+  /** Excludes the weight. */
   readonly options: ServerOptions;
 }
 
@@ -61,14 +61,17 @@ const WITH_VALUE = new Set([
   'verifyhost',
 ]);
 /**
- * Options with a value that `add server` rejects or treats differently, at least in HAProxy 2.6: an added server would not
- * multiplex HTTP/2, and would start slowly although it does not after a reload.
+ * Value options that `add server` rejects or handles differently, at least in HAProxy 2.6. For example, an added server
+ * would not multiplex HTTP/2, and would slow-start even though it does not after a reload.
  */
 const FILE_ONLY = new Set(['alpn', 'check-alpn', 'check-proto', 'cookie', 'minconn', 'proto', 'slowstart']);
-/** Options with a value that have no effect on a server with an IP address. */
+/** Value options that have no effect on a server with an IP address. */
 const FOR_HOST_NAMES = new Set(['init-addr', 'resolve-opts', 'resolve-prefer', 'resolvers']);
 
-/** The defaults of a server in the file. In HAProxy 2.6, `add server` uses 0 instead, which disables connection reuse. */
+/**
+ * Defaults for a server declared in the file. In HAProxy 2.6, `add server` uses 0 instead, which disables connection
+ * reuse.
+ */
 const FILE_DEFAULTS: ServerOptions = new Map([
   ['error-limit', '10'],
   ['on-error', 'fail-check'],
@@ -76,7 +79,10 @@ const FILE_DEFAULTS: ServerOptions = new Map([
   ['pool-purge-delay', '5s'],
 ]);
 
-/** `words`: those of all applicable `default-server` lines, then the server's own. Returns undefined if not understood. */
+/**
+ * `words` holds the options from all applicable `default-server` lines, followed by the server's own. Returns undefined
+ * if the server uses unsupported syntax.
+ */
 export function parseServer(address: string, words: readonly string[]): Server | undefined {
   const [, ipv6 = '', ipv4 = '', port] = /^(?:\[(.+)\]|(.+)):([1-9]\d{0,4})$/.exec(address) ?? [];
   const options = parseOptions(words);
@@ -97,7 +103,7 @@ function parseOptions(words: readonly string[]): Map<string, string> | undefined
     else if (FOR_HOST_NAMES.has(name)) i++;
     else return undefined;
   }
-  // HAProxy resolves host names only while it loads the file.
+  // HAProxy resolves hostnames only when it loads the file.
   const hasHostName = ['addr', 'agent-addr'].some((name) => options.has(name) && isIP(options.get(name)!) === 0);
   return hasHostName ? undefined : options;
 }
@@ -114,7 +120,7 @@ export function canBeAdded({ options }: Server): boolean {
   return [...options.keys()].every((name) => !FILE_ONLY.has(name));
 }
 
-/** Spells out everything that HAProxy infers for a server in the file, but not for one that is added at runtime. */
+/** Spells out every setting that HAProxy infers for a server declared in the file but not for one added at runtime. */
 export function formatServer({ host, port, weight, options }: Server): string {
   const all = new Map([...FILE_DEFAULTS, ...options, ['weight', weight]]);
   if (options.has('check') && !options.has('port') && !options.has('addr')) {

@@ -2,9 +2,9 @@
 import { connect, type Socket } from 'node:net';
 
 const ANSWER_TIMEOUT_MS = 5_000;
-/** Limit on one response. The longest has a line for each server of a backend. */
+/** Maximum response length. The longest response has one line per server in a backend. */
 const ANSWER_CHARS_MAX = 4 * 1024 * 1024;
-/** In its interactive mode, HAProxy ends each response with a prompt. */
+/** In interactive mode, HAProxy ends each response with a prompt. */
 const PROMPT = '\n> ';
 
 export class Session {
@@ -32,19 +32,19 @@ export class Session {
     this.#socket.on('close', () => this.#fail('HAProxy closed the connection'));
   }
 
-  /** Enters the interactive mode, which takes any number of commands. */
+  /** Enters interactive mode, which accepts any number of commands. */
   async open(): Promise<void> {
     await this.run(['prompt']);
   }
 
-  /** Sends all commands at once and returns their responses, which are empty for most successful commands. */
+  /** Pipelines the commands and returns their responses, which are empty for most successful commands. */
   async run(commands: readonly string[]): Promise<string[]> {
     const answers = commands.map(() => new Promise<string>((resolve) => void this.#waiting.push(resolve)));
     this.#socket.write(commands.map((command) => `${command}\n`).join(''));
     return Promise.race([Promise.all(answers), this.#failure]);
   }
 
-  /** Returns the rows of a `show servers` command by column name, because the columns vary by version. */
+  /** Returns the rows of a `show servers` command, keyed by column name because the columns vary by version. */
   async readTable(command: string): Promise<Record<string, string | undefined>[]> {
     const [answer = ''] = await this.run([command]);
     const start = answer.search(/^# /m);

@@ -1,4 +1,4 @@
-/** Identifies the HAProxy worker behind a runtime socket, and finds out whether a reload is about to replace it. */
+/** Identifies the HAProxy worker behind a runtime socket and detects whether a reload is about to replace it. */
 import { sleep } from '../../../lib/host/wait.ts';
 import {
   hasSignal,
@@ -12,9 +12,9 @@ import { Session } from './session.ts';
 
 export interface Worker {
   readonly pid: number;
-  /** Can omit the time that it took to load its files. */
+  /** May exclude the time that the worker spent loading its files. */
   readonly uptimeMs: number;
-  /** When it began to load its files, in milliseconds since 1970. Older versions of HAProxy allow only an estimate. */
+  /** When the worker started loading its files, in epoch milliseconds. Only an estimate on older HAProxy versions. */
   readonly startMs: number;
 }
 
@@ -39,22 +39,22 @@ export async function askWorker(socketPath: string): Promise<Worker | undefined>
   }
 }
 
-/** A restarted container reuses its PIDs, so the uptime counts too. */
+/** Also compares uptime, because a restarted container reuses its PIDs. */
 export function isSameWorker(earlier: Worker | undefined, later: Worker | undefined): boolean {
   if (earlier === undefined || later === undefined) return earlier === later;
   return earlier.pid === later.pid && earlier.uptimeMs <= later.uptimeMs;
 }
 
 /**
- * Waits for a reload in progress, which may have read the previous files and makes the master drop its reload signal.
- * Resolves with the worker that remains, if any. Cannot see a reload in another PID namespace.
+ * Waits for any reload in progress, which may have read the previous files and causes the master to drop reload
+ * signals. Resolves with the surviving worker, if any. Cannot detect a reload in another PID namespace.
  */
 export async function waitForWorker(socketPath: string, timeoutMs: number): Promise<Worker | undefined> {
   const endMs = performance.now() + timeoutMs;
   do {
     const worker = await askWorker(socketPath);
     const isBusy = worker !== undefined && isReloading(worker);
-    // Asked again, because a reload may have ended since the first response.
+    // Query again, because a reload may have finished since the first response.
     if (!isBusy && isSameWorker(worker, await askWorker(socketPath))) return worker;
     await sleep(POLL_MS);
   } while (performance.now() < endMs);
@@ -82,7 +82,7 @@ function isMasterBusy(master: number): boolean {
   return field('State') !== 'S' || ['ShdPnd', 'SigBlk', 'SigIgn'].some((mask) => hasSignal(field(mask), 'SIGUSR2'));
 }
 
-/** A new HAProxy, whether a master or a script has started it, names the processes that it replaces after -sf or -st. */
+/** A new HAProxy process, whether started by a master or a script, lists the PIDs that it replaces after -sf or -st. */
 function hasSuccessor(worker: Worker, master: number | undefined): boolean {
   const own = readProcess(worker.pid);
   if (own === undefined || !isHaproxy(own.pid)) return false;

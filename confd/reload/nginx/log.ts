@@ -4,15 +4,17 @@ import type { DockerEngine } from '../../../lib/host/docker/engine.ts';
 import { type LogTail, readPart, tailFile } from '../observe/log-tail.ts';
 import type { Master } from './processes.ts';
 
-/** The paths that distributions compile in. Asking `nginx -V` would mean running a program named by a process title. */
+/**
+ * The paths that distributions compile in. Querying `nginx -V` would mean executing a path taken from a process title.
+ */
 const DEFAULT_CONFIGURATION = '/etc/nginx/nginx.conf';
 const DEFAULT_LOG = '/var/log/nginx/error.log';
-/** Limit on the files that may be the log. */
+/** Maximum number of candidate log files. */
 const CANDIDATES_MAX = 8;
-/** Limit on the lines of one request for a container's log. */
+/** Maximum number of lines per container log request. */
 const CONTAINER_LINES_MAX = 1_000;
 
-/** Lists the files that the command line and the main configuration file name as error logs. */
+/** Lists the error log files named on the command line and in the main configuration file. */
 export async function listLogFiles(title: string): Promise<string[]> {
   const option = (letter: string): string | undefined => new RegExp(` -${letter} ?(\\S+)`).exec(title)?.[1];
   const complete = (path: string): string => (isAbsolute(path) ? path : join(option('p') ?? '/', path));
@@ -22,9 +24,9 @@ export async function listLogFiles(title: string): Promise<string[]> {
   return [...new Set(paths.map(complete))].slice(0, CANDIDATES_MAX);
 }
 
-/** Follows only the master's own lines, because `nginx -t` and other instances may write to the same file. */
+/** Tails only the master's own lines, because `nginx -t` and other instances may write to the same file. */
 export async function tailLocalLog({ pid, title }: Master): Promise<LogTail> {
-  // nginx redirects its standard error to its log. Following that link can require CAP_SYS_PTRACE.
+  // nginx redirects stderr to its log. Following that link may require CAP_SYS_PTRACE.
   const own = await tailFile(`/proc/${pid}/fd/2`);
   const tails = own === undefined ? await Promise.all((await listLogFiles(title)).map(tailFile)) : [own];
   return async () => {
@@ -33,7 +35,10 @@ export async function tailLocalLog({ pid, title }: Master): Promise<LogTail> {
   };
 }
 
-/** Goes by the engine's timestamps, because its clock may differ from ours. Some log drivers cannot be read. */
+/**
+ * Uses the container engine's timestamps, because its clock may differ from the local clock. Some log drivers cannot be
+ * read.
+ */
 export async function tailContainerLog(engine: DockerEngine, name: string, signal: AbortSignal): Promise<LogTail> {
   let latest: string;
   try {

@@ -1,6 +1,6 @@
 /**
- * Confirms an nginx reload from its processes. A master that accepts a configuration starts new workers and then retires
- * all previous ones. A master that rejects it logs the reason and keeps its workers.
+ * Confirms an nginx reload by inspecting its processes. A master that accepts a configuration starts new workers and
+ * then retires all the old ones. A master that rejects it logs the reason and keeps its workers.
  */
 import { sleep } from '../../../lib/host/wait.ts';
 import type { CommandResult } from '../../../lib/process/command.ts';
@@ -8,16 +8,16 @@ import type { LogTail } from '../observe/log-tail.ts';
 import { CONFIRMED, LoggedErrors, type Observation, POLL_MS } from '../observe/observation.ts';
 import type { Master, NginxProcesses } from './processes.ts';
 
-/** A master that has received the reload and then does nothing for this long has rejected it. */
+/** A master that stays idle for this long after receiving a reload is considered to have rejected it. */
 export const IDLE_MS_MAX = 3_000;
 
-/** Where an nginx runs. */
+/** Access to an nginx instance, wherever it runs. */
 export interface NginxSite {
-  /** Completes "no nginx master process ...". */
+  /** Location text that completes the message "no nginx master process ...". */
   readonly place: string;
   read(): Promise<NginxProcesses>;
   tailLog(master: Master): Promise<LogTail>;
-  /** Whether the reload action signals the master itself. A command or a wrapper may pass the reload on much later. */
+  /** Whether the reload action signals the master directly. A command or wrapper may forward the reload much later. */
   signalsMaster(master: Master, pids: readonly number[]): boolean;
   /** Whether the process that starts nginx is running. Known only for `exec_cmd`. */
   isAlive?(): boolean;
@@ -51,7 +51,10 @@ export async function observeNginx(site: NginxSite, timeoutMs: number): Promise<
   };
 }
 
-/** Waits for a start or reload in progress. It may have read the previous files, so its workers would prove nothing. */
+/**
+ * Waits for any startup or reload in progress, which may have read the previous files, so its workers would prove
+ * nothing.
+ */
 async function readIdle(site: NginxSite, timeoutMs: number): Promise<NginxProcesses> {
   for (const endMs = performance.now() + timeoutMs; performance.now() < endMs; await sleep(POLL_MS)) {
     const processes = await site.read();
@@ -60,25 +63,27 @@ async function readIdle(site: NginxSite, timeoutMs: number): Promise<NginxProces
   throw new Error(`nginx was still busy with an earlier reload after ${timeoutMs / 1_000} s`);
 }
 
-/** `earlier`: the processes that existed before the reload action. */
+/** `earlier` lists the PIDs that existed before the reload action. */
 function judgeNewMaster({ pid, isBusy, workers }: Master, earlier: readonly number[]): CommandResult | undefined {
   if (isBusy || workers.length === 0) return undefined;
   if (!earlier.includes(pid)) return CONFIRMED;
   return { ok: false, outcome: 'nginx was still starting and may have read the previous files', output: '' };
 }
 
-/** Follows the workers of one master through a reload. */
+/** Tracks one master's workers through a reload. */
 class WorkerChange {
   readonly errors = new LoggedErrors();
   readonly #previous: readonly number[];
   readonly #log: LogTail;
-  /** Whether a new worker was seen beside all previous ones, so that it cannot be the replacement for a crashed one. */
+  /**
+   * Whether a new worker was seen alongside all the previous workers, which rules out that it replaced a crashed one.
+   */
   #hasOverlapped = false;
   #hasCrashed = false;
   #isRejected = false;
   #wasBusy = false;
   #hasReacted = false;
-  /** The master as it was when it last reaped a retired worker, or else before the reload. */
+  /** The master's state when it last reaped a retired worker, or before the reload if it has not. */
   #baseline: Master;
 
   constructor(master: Master, log: LogTail) {
@@ -87,27 +92,28 @@ class WorkerChange {
     this.#log = log;
   }
 
-  /** Whether the master was seen to work on a reload, or has logged an error. */
+  /** Whether the master has been seen processing a reload or has logged an error. */
   get hasReacted(): boolean {
     return this.#hasReacted;
   }
 
-  /** Whether new workers run, and previous ones have yet to stop accepting connections. */
+  /** Whether new workers are running while old workers are still accepting connections. */
   isRetiring({ workers }: Master): boolean {
     return this.#hasOverlapped && workers.some((pid) => this.#previous.includes(pid));
   }
 
-  /** Returns undefined while the result is open. */
+  /** Returns undefined while the result is still undetermined. */
   async judge(master: Master): Promise<CommandResult | undefined> {
     const { isBusy, workers, retiring } = master;
     const added = workers.filter((pid) => !this.#previous.includes(pid));
     this.#hasOverlapped ||=
       added.length > 0 && this.#previous.every((pid) => workers.includes(pid) || retiring.includes(pid));
-    // One busy poll may show only that the master is reaping a retired worker.
+    // A single busy poll may only mean that the master is reaping a retired worker.
     this.#hasReacted ||= isBusy && this.#wasBusy;
     this.#wasBusy = isBusy;
     if (isBusy) return undefined;
-    // A rejection can be over between two polls, but the master has then woken up for no other visible reason.
+    // A rejection can complete between two polls, but it still shows up as an otherwise unexplained wakeup of the
+    // master.
     if (retiring.length !== this.#baseline.retiring.length) this.#baseline = master;
     this.#hasReacted ||= master.wakeups !== this.#baseline.wakeups;
     for (const line of await this.#log()) this.#note(line);
@@ -118,7 +124,7 @@ class WorkerChange {
   }
 
   #note(line: string): void {
-    // Without the time and PID, a repeated failure has the same message.
+    // Strip the timestamp and PID, so that a repeated failure produces the same message.
     const [, level, text = ''] = /\[(emerg|alert)\] \d+#\d+: (.*)/.exec(line) ?? [];
     if (level === undefined) return;
     this.#hasReacted = true;

@@ -16,21 +16,21 @@ const RETIRING_WORKER = 'nginx: worker process is shutting down';
 export interface Master {
   readonly pid: number;
   readonly parent: number;
-  /** Includes its command line. */
+  /** The process title, which includes the command line. */
   readonly title: string;
-  /** Whether it is starting, reloading or about to reload. */
+  /** Whether the master is starting, reloading or about to reload. */
   readonly isBusy: boolean;
   /** Workers that accept connections. */
   readonly workers: readonly number[];
-  /** Workers that only finish their open connections. */
+  /** Workers that are only draining their open connections. */
   readonly retiring: readonly number[];
-  /** How often it has gone back to sleep. Unknown in a container. */
+  /** The number of voluntary context switches. Unavailable in a container. */
   readonly wakeups?: number;
 }
 
 export interface NginxProcesses {
   readonly master: Master | undefined;
-  /** All processes among which the master was searched. */
+  /** The PIDs of all processes that were searched for the master. */
   readonly pids: readonly number[];
 }
 
@@ -48,7 +48,7 @@ function isBusy(state: string, masks: readonly string[]): boolean {
   return !state.startsWith('S') || masks.some((mask) => hasSignal(mask, 'SIGHUP'));
 }
 
-/** A worker has the master's title for a moment after the fork. */
+/** A worker briefly has the master's title after the fork. */
 function findMaster<T extends TitledProcess>(processes: readonly T[]): T | undefined {
   const titled = processes.filter(({ title }) => title.startsWith(MASTER));
   return titled.find(({ parent }) => !titled.some(({ pid }) => pid === parent));
@@ -78,7 +78,7 @@ function readLocal(select: (table: readonly ProcessInfo[]) => ProcessInfo[]): Ng
   if (master === undefined) return { master, pids };
   const field = readStatus(master.pid);
   const busy = isBusy(field('State'), [field('SigBlk'), field('ShdPnd')]);
-  // Listed again, because the master may have started workers and become idle since the first list.
+  // List processes again, because the master may have started workers and gone idle since the first listing.
   const children = listProcesses().filter(({ parent }) => parent === master.pid);
   const wakeups = Number(field('voluntary_ctxt_switches')) || 0;
   return { master: { ...describeMaster(master, busy, children.map(withTitle)), wakeups }, pids };

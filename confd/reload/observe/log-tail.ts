@@ -2,13 +2,16 @@
 import { constants } from 'node:fs';
 import { open, stat } from 'node:fs/promises';
 
-/** Limit on one read. */
+/** Maximum size of a single read. */
 export const READ_BYTES_MAX = 256 * 1024;
 
 /** Resolves with the complete lines that were appended since the last call. Never rejects. */
 export type LogTail = () => Promise<string[]>;
 
-/** Returns undefined unless `path` is a regular file: reading a pipe or terminal would take data from its real reader. */
+/**
+ * Returns undefined unless `path` is a regular file, because reading a pipe or terminal would steal data from its real
+ * reader.
+ */
 async function fileSize(path: string): Promise<number | undefined> {
   const stats = await stat(path).catch(() => undefined);
   return stats?.isFile() ? stats.size : undefined;
@@ -21,7 +24,7 @@ export async function readPart(path: string, offset: number): Promise<Buffer> {
   try {
     const file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
     try {
-      // A positional read fails on a pipe that has replaced the file in the meantime.
+      // A positional read fails if a pipe has replaced the file in the meantime.
       const { buffer, bytesRead } = await file.read(Buffer.alloc(length), 0, length, offset);
       return buffer.subarray(0, bytesRead);
     } finally {

@@ -1,16 +1,16 @@
-/** What the observers of nginx and HAProxy have in common. */
+/** Types and helpers shared by the nginx and HAProxy reload observers. */
 import type { CommandResult } from '../../../lib/process/command.ts';
 
 /** nginx runs its old and new workers side by side for 100 ms, so two polls normally see both. */
 export const POLL_MS = 50;
-/** Limits on the log lines that an error quotes. */
+/** Limits on the log lines quoted in an error. */
 export const QUOTED_LINES_MAX = 8;
 export const QUOTED_LINE_LENGTH_MAX = 400;
 
 export interface Verdict extends CommandResult {
   /**
-   * Set if the proxy keeps running with its previous files, and another attempt could interrupt its traffic. Resolves with
-   * true once someone else has restarted or reloaded the proxy.
+   * Set if the proxy is still running with its previous files and another attempt could interrupt its traffic. Resolves
+   * with true once the proxy has been restarted or reloaded externally.
    */
   readonly isReplaced?: (() => Promise<boolean>) | undefined;
 }
@@ -18,9 +18,9 @@ export interface Verdict extends CommandResult {
 /** Created before a reload action and called with its result. Resolves when the proxy has accepted or rejected the reload. */
 export type Observation = (sent: CommandResult) => Promise<Verdict>;
 
-/** The process of `exec_cmd`, which leads a process group. */
+/** The `exec_cmd` process, which is a process group leader. */
 export interface ChildGroup {
-  /** Undefined once it has exited. */
+  /** Undefined once the process has exited. */
   readonly pid: number | undefined;
 }
 

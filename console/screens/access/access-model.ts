@@ -1,4 +1,4 @@
-/** Users and roles as the store has them, and the calls that change them. */
+/** The store's users and roles, and the API calls that modify them. */
 import { signal } from '@preact/signals';
 import { type Access, type Permission, type Right, readAccess } from '../../store/access.ts';
 import { prefixEnd, shown } from '../../store/bytes.ts';
@@ -22,7 +22,7 @@ export async function refresh(): Promise<void> {
 
 const call = (path: string, request: object): Call => ({ path: `auth/${path}`, request });
 
-/** Makes the calls one after the other, and reads everything again, also if one fails. */
+/** Runs the calls sequentially, then reloads users and roles, even if a call fails. */
 export async function run(calls: readonly Call[]): Promise<void> {
   try {
     for (const { path, request } of calls) await rpc(path, request);
@@ -31,7 +31,7 @@ export async function run(calls: readonly Call[]): Promise<void> {
   }
 }
 
-/** In a call that is copied, a word stands for the password. */
+/** Replaces passwords with a placeholder in calls that will be copied. */
 export function hidden(calls: readonly Call[]): readonly Call[] {
   return calls.map(({ path, request }) => ({
     path,
@@ -42,7 +42,7 @@ export function hidden(calls: readonly Call[]): readonly Call[] {
 export type User = Access['users'][number];
 export type Role = Access['roles'][number];
 
-/** What makes `user` have this password, unless it is '', and these roles. */
+/** Returns the calls that give `user` these roles and, unless it is empty, this password. */
 export function userCalls(
   user: User | undefined,
   name: string,
@@ -58,7 +58,7 @@ export function userCalls(
   ];
 }
 
-/** What makes `role` have these permissions. */
+/** Returns the calls that give `role` these permissions. */
 export function roleCalls(role: Role | undefined, name: string, permissions: readonly Permission[]): readonly Call[] {
   const before = role?.permissions ?? [];
   const isIn = (list: readonly Permission[], { key, end }: Permission) =>
@@ -79,7 +79,7 @@ export function roleCalls(role: Role | undefined, name: string, permissions: rea
 export const deleteCall = (kind: 'user' | 'role', name: string): Call =>
   kind === 'user' ? call('user/delete', { name }) : call('role/delete', { role: name });
 
-/** What makes the store ask for a login. `password`: of `root`, if there is no such user yet. */
+/** Returns the calls that enable authentication. `password` is for the `root` user, if it does not exist yet. */
 export function enableCalls({ users, roles }: Access, password: string): readonly Call[] {
   const root = users.find(({ name }) => name === ROOT);
   return [
@@ -92,7 +92,7 @@ export function enableCalls({ users, roles }: Access, password: string): readonl
 
 export const DISABLE = call('disable', {});
 
-/** Keys of a permission: a text that ends with a slash stands for all keys that begin with it. */
+/** Formats a permission's key range. A trailing slash denotes a prefix. */
 export function rangeText({ key, end }: Pick<Permission, 'key' | 'end'>): string {
   const name = shown(key);
   if (end === '') return key.endsWith('/') ? t('{name} (exact key)', { name }) : name;

@@ -1,4 +1,4 @@
-/** Who may do what: whether a login is needed, users, roles, and a question to the rules. */
+/** The access control screen: authentication status, users, roles and a permission checker. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { FormDialog } from '../../parts/form-dialog.tsx';
@@ -60,7 +60,7 @@ function listedRoles({ roles }: Access): Role[] {
   return roles.filter(({ name }) => name !== ROOT);
 }
 
-/** Names that the sentence lists. */
+/** Maximum number of names listed in the headline. */
 const NAMED_MAX = 3;
 
 function Lede({ access: known }: { access: Access }): JSX.Element {

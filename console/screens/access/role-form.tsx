@@ -1,4 +1,4 @@
-/** A role: which keys it allows to read and to change. */
+/** The form for a role and the keys that it can read and write. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { FormDialog } from '../../parts/form-dialog.tsx';
@@ -10,7 +10,7 @@ import { RIGHTS, type Role, rangeText, roleCalls, run } from './access-model.ts'
 import { Delete } from './user-form.tsx';
 
 export interface RoleFormProps {
-  /** undefined: a new one. */
+  /** Undefined when creating a role. */
   readonly role: Role | undefined;
   readonly onClose: () => void;
 }
@@ -87,7 +87,10 @@ export function RoleForm({ role, onClose }: RoleFormProps): JSX.Element {
   );
 }
 
-/** What the last line of the form says, unless it is empty. A star at the end is how rosterctl's users write a prefix. */
+/**
+ * Reads the permission in the form's last row, if any. Accepts a trailing `*`, which is how rosterctl users write a
+ * prefix.
+ */
 function added(form: FormData, kept: readonly Permission[]): readonly Permission[] {
   const text = form.get('keys') as string;
   if (text === '') return [];

@@ -1,4 +1,4 @@
-/** A user: the password and the roles. */
+/** The form for a user's password and roles. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { Confirm } from '../../parts/confirm.tsx';
@@ -8,7 +8,7 @@ import { t } from '../../text/text.ts';
 import { access, deleteCall, failure, hidden, ROOT, run, type User, userCalls } from './access-model.ts';
 
 export interface UserFormProps {
-  /** undefined: a new one. */
+  /** Undefined when creating a user. */
   readonly user: User | undefined;
   readonly onClose: () => void;
 }

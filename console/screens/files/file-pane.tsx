@@ -1,4 +1,4 @@
-/** One file of a renderer: what is wrong with it, its text, how that differs from the disk, and where it comes from. */
+/** The detail pane for a rendered file: its problem, content, pending changes and source. */
 import type { JSX } from 'preact';
 import type { PublishedTemplate } from '../../../model/renderer-report.ts';
 import { nameOf, type RenderedFile, readsService } from '../../fleet/files.ts';
@@ -148,7 +148,7 @@ function AgainstDisk({ current, output }: { current: string; output: string }): 
   );
 }
 
-/** Services and keys that are listed. */
+/** Maximum number of services and keys listed. */
 const SHOWN_MAX = 12;
 
 function About({ file }: { file: RenderedFile }): JSX.Element {

@@ -1,11 +1,11 @@
-/** The state of a file on disk, and why it is not what it should be. */
+/** Displays a file's state on disk and the reason for any failure. */
 import type { JSX } from 'preact';
 import type { RenderedFile } from '../../fleet/files.ts';
 import { moment } from '../../fleet/phrase.ts';
 import { Icon, type Shape } from '../../parts/icon.tsx';
 import { t } from '../../text/text.ts';
 
-/** `t` finds the texts here by their values. */
+/** The labels here are translated by passing their values to `t`. */
 const WORDS: Readonly<Record<string, readonly [Shape, string, string]>> = {
   failed: ['fail', 'Update failed', 'bad'],
   reload: ['fail', 'Reload failed', 'bad'],
@@ -15,7 +15,7 @@ const WORDS: Readonly<Record<string, readonly [Shape, string, string]>> = {
   waiting: ['wait', 'Pending', ''],
 };
 
-/** When the file was written, unless there is something worse to tell. */
+/** Shows when the file was written, or its state if it is not up to date. */
 export function FileState({ file }: { file: RenderedFile }): JSX.Element {
   const { state, refused, writtenAt } = file;
   if (state === 'ok') return <span>{writtenAt === undefined ? t('Never written') : moment(writtenAt)}</span>;
@@ -28,11 +28,11 @@ export function FileState({ file }: { file: RenderedFile }): JSX.Element {
   );
 }
 
-/** Whether the new content is on disk, and only the program does not use it. */
+/** Whether the new content is on disk but the application failed to reload it. */
 export const isLoading = ({ state, refused }: RenderedFile): boolean =>
   state === 'failed' && refused?.step === 'reload';
 
-/** What the host uses meanwhile. */
+/** Describes the version that the host is using in the meantime. */
 export function goesOnWith(file: RenderedFile): string {
   const { state, host, writtenAt } = file;
   if (state !== 'failed' || isLoading(file)) return '';

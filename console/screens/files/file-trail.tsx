@@ -1,4 +1,7 @@
-/** What led to a file's failure, as far as revisions prove it: a user's change, a service that went down, or both. */
+/**
+ * Shows what caused a file's failure, as far as the revision history proves it: a user's change, a service outage, or
+ * both.
+ */
 import type { JSX } from 'preact';
 import { findCause, findFailedService } from '../../fleet/causes.ts';
 import { nameOf, type RenderedFile } from '../../fleet/files.ts';
@@ -27,7 +30,7 @@ export function FileTrail({ file, problem }: { file: RenderedFile; problem: Prob
   return <Trail steps={[...steps, { title, detail: moment(since), state: 'bad' }]} />;
 }
 
-/** The problem of the service that made the file fail. */
+/** Finds the service problem that caused the file to fail. */
 export function findServiceProblem(file: RenderedFile): Problem | undefined {
   const name = findFailedService(file)?.name;
   return problems.value.find(({ kind, subject }) => kind === 'service' && subject === name);

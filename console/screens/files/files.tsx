@@ -1,4 +1,4 @@
-/** The files that the renderers write: those that are not as they should be first, then all others by host. */
+/** The Files screen: rendered files that need attention first, then the rest grouped by host. */
 import { signal } from '@preact/signals';
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
@@ -18,7 +18,7 @@ import '../../parts/opened.css';
 import './files.css';
 
 const wanted = signal('');
-/** Files, and hosts, that are drawn at once. */
+/** Number of files and hosts rendered per batch. */
 const ROWS = 100;
 const HOSTS = 20;
 
@@ -45,7 +45,10 @@ export function Screen(): JSX.Element {
 
 const isRefused = ({ state }: RenderedFile): boolean => state !== 'ok' && state !== 'waiting';
 
-/** What is open until somebody chooses: the worst at that time. It stays when something else becomes worse. */
+/**
+ * Returns the file to show until the user selects one: the first with a problem at load time. It does not change when
+ * other files fail later.
+ */
 function useFirst(all: readonly RenderedFile[]): Bytes | undefined {
   const [first, setFirst] = useState<Bytes>();
   const isReady = all.length > 0;
@@ -109,7 +112,7 @@ function List({ all, open }: ListProps): JSX.Element {
   );
 }
 
-/** All words must be in the host, the path, or what the file reads. */
+/** Every search word must appear in the host, the path or the keys that the file reads. */
 function find(all: readonly RenderedFile[], text: string): readonly RenderedFile[] {
   const words = text.toLowerCase().split(/\s+/).filter(Boolean);
   if (words.length === 0) return all;
@@ -153,7 +156,7 @@ function Hosts({ all, open }: ListProps): JSX.Element {
   );
 }
 
-/** The programs that read the files of a host, and when they were last reloaded. */
+/** Describes the applications that read a host's files, and when they were last reloaded. */
 function programsOf(own: readonly RenderedFile[]): string {
   const programs = [...new Set(own.flatMap(({ program }) => program ?? []))].join(t(', '));
   const reloaded = describeLastReload(own);
@@ -164,7 +167,7 @@ function programsOf(own: readonly RenderedFile[]): string {
 interface RowProps {
   readonly file: RenderedFile;
   readonly isOpen: boolean;
-  /** The host, or the folder. */
+  /** The host or the directory. */
   readonly place: ComponentChildren;
   readonly children?: ComponentChildren;
 }
@@ -182,7 +185,7 @@ function Row({ file, isOpen, place, children }: RowProps): JSX.Element {
   );
 }
 
-/** A viewer without permission for reports is normal, and needs no alert. */
+/** Lacking permission to read reports is normal and does not warrant an alert. */
 const hasFailed = (): boolean =>
   filesMirror.state.value === 'failed' && (!filesMirror.isDenied || files.value.length > 0);
 

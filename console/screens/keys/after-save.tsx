@@ -1,4 +1,4 @@
-/** What the last change of a key set off, and its undo. */
+/** Shows the effects of a key's latest change, with an undo button. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { readTime } from '../../../model/fleet/instance-status.ts';
@@ -22,7 +22,7 @@ export function AfterSave({ open }: { open: OpenKey }): JSX.Element | null {
   useEffect(followFiles, []);
   const services = useServicesOf(open.key);
   const change = open.versions.value[0]?.change;
-  // Keeps the place of the trail, so that the value does not move when it comes.
+  // Reserve space for the trail, so that the value does not shift when it appears.
   if (change === undefined) return open.pair.value === undefined ? null : <div class="after" />;
   return (
     <section class="after" aria-label={t('Latest change')}>
@@ -56,7 +56,7 @@ function stepsOf(change: Change, services: readonly Service[]): Step[] {
   ];
 }
 
-/** The time with seconds, because the steps follow each other quickly. */
+/** Includes seconds, because the steps happen in quick succession. */
 function moment(ms: number): string {
   return new Date(ms).toDateString() === new Date().toDateString() ? clock(ms) : when(ms);
 }
@@ -94,7 +94,7 @@ function fileSteps({ failed, written }: Effects): Step[] {
   return steps;
 }
 
-/** A service that is unhealthy for another reason is no effect of the change. */
+/** Omits a service that is unhealthy for an unrelated reason. */
 function serviceSteps({ name, healthy, total }: Service, { revision }: Change): Step[] {
   const detail = t('{n} of {all}', { n: healthy, all: total });
   if (healthy === total && healthy > 0) return [{ title: t('{name} is healthy', { name }), detail }];

@@ -1,4 +1,4 @@
-/** Whether a save is a release of the configuration that the key is in, and on which instances it runs first. */
+/** Lets the user publish a save as a release of the key's configuration, and choose which instances get it first. */
 import type { JSX } from 'preact';
 import { useEffect } from 'preact/hooks';
 import { type Instance, parseSelector } from '../../../model/releases/canary.ts';
@@ -21,7 +21,7 @@ import { mayWrite } from '../../store/permissions.ts';
 import type { Saved } from '../../store/save-key.ts';
 import { t } from '../../text/text.ts';
 
-/** `everyone`, or a canary selector, such as `instance=web-2`. '': the save is no release. */
+/** `everyone`, a canary selector such as `instance=web-2`, or '' to save without a release. */
 export type Audience = string;
 
 export interface AsReleaseProps {
@@ -30,13 +30,16 @@ export interface AsReleaseProps {
   readonly onChange: (audience: Audience) => void;
 }
 
-/** Instances and labels that can be chosen. */
+/** Maximum number of instances and labels offered. */
 const CHOICES_MAX = 200;
 
 const mayPublish = (prefix: Bytes): boolean =>
   [prefix, configurationKey(prefix), RELEASES_PREFIX + prefix].every(mayWrite);
 
-/** The audience of a save, `everyone` until somebody chooses; '' where the key is in no configuration with releases. */
+/**
+ * Returns the audience for a save, defaulting to `everyone`. Returns '' if the key is not in a configuration with
+ * releases.
+ */
 export function useAudience(name: Bytes, chosen: Audience | undefined): Audience {
   useEffect(followConfigurations, []);
   const found = findConfiguration(name);
@@ -77,7 +80,7 @@ export function AsRelease({ name, audience, onChange }: AsReleaseProps): JSX.Ele
   );
 }
 
-/** Single instances, and labels that some but not all have. */
+/** Lists individual instances, and labels shared by some but not all instances. */
 function listSelectors(instances: readonly Instance[]): [label: string, text: string][] {
   const counts = new Map<string, number>();
   for (const { labels } of instances) {
@@ -93,7 +96,7 @@ function listSelectors(instances: readonly Instance[]): [label: string, text: st
   return all.slice(0, CHOICES_MAX);
 }
 
-/** Publishes the configuration with another value of one key, which must still be at `modRevision`. */
+/** Publishes the configuration with a new value for one key, which must still be at `modRevision`. */
 export async function saveAsRelease(
   key: Bytes,
   value: Bytes,

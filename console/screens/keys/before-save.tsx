@@ -1,4 +1,4 @@
-/** What a save would change, which files follow, and why somebody makes it. */
+/** The review step before a save: the diff, the affected files and the reason for the change. */
 import type { JSX, RefObject } from 'preact';
 import { nameOf, type RenderedFile } from '../../fleet/files.ts';
 import { changeText, DiffView, useDifference } from '../../parts/diff-view.tsx';
@@ -12,9 +12,9 @@ export interface BeforeSaveProps {
   readonly open: OpenKey;
   readonly draft: Draft;
   readonly before: string;
-  /** The field for the reason, which takes the focus from the editor. */
+  /** The reason field, which receives focus from the editor. */
   readonly why: RefObject<HTMLInputElement | null>;
-  /** Who gets the release that the save makes; '': it makes none. */
+  /** The audience of the release that the save publishes, or '' for no release. */
   readonly audience: Audience;
   readonly onAudience: (audience: Audience) => void;
   readonly isValid: boolean;
@@ -22,7 +22,7 @@ export interface BeforeSaveProps {
   readonly onDiscard: () => void;
 }
 
-/** Characters, so that the reason has no more bytes than the store takes. */
+/** In characters, chosen so that the reason never exceeds the store's byte limit. */
 const REASON_MAX = 170;
 
 export function BeforeSave(props: BeforeSaveProps): JSX.Element {
@@ -78,7 +78,9 @@ export function BeforeSave(props: BeforeSaveProps): JSX.Element {
   );
 }
 
-/** `Writes payments.env on web-1 and web-2, then reloads nginx and HAProxy.` */
+/**
+ * Summarizes the affected files: `This change updates payments.env on web-1 and web-2, then reloads nginx and HAProxy.`
+ */
 function Follows({ open }: { open: OpenKey }): JSX.Element | null {
   const files = useFilesOf(open.key);
   if (files.length === 0) return null;

@@ -1,4 +1,4 @@
-/** Several keys and folders of the tree, which are copied, renamed or deleted together. */
+/** Multi-selection of keys and prefixes in the tree, for bulk copy, rename and delete. */
 import { signal } from '@preact/signals';
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
@@ -19,7 +19,7 @@ import {
 } from '../../store/move-keys.ts';
 import { count, t } from '../../text/text.ts';
 
-/** By their names; undefined: the tree opens what is clicked. */
+/** The selected items, keyed by name. Undefined outside selection mode, where a click opens the item. */
 export const choice = signal<ReadonlyMap<Bytes, Choice> | undefined>(undefined);
 
 export function choose(one: Choice): void {
@@ -61,7 +61,7 @@ interface DialogProps {
   readonly onDone: () => void;
 }
 
-/** What all names begin with, up to a slash; of a single one, all of it. */
+/** Returns the longest common prefix that ends with a slash, or the full name if there is only one. */
 function commonStart(all: readonly Choice[]): Bytes {
   const [first, ...rest] = all.map(({ at }) => at);
   if (rest.length === 0) return first!;
@@ -149,7 +149,7 @@ function CopyKeys({ all, onClose, onDone }: DialogProps): JSX.Element {
   );
 }
 
-/** Characters, so that no reason has more bytes than the store takes. */
+/** In characters, chosen so that the reason never exceeds the store's byte limit. */
 const WHY_MAX = 170;
 const NAMES_MAX = 5;
 
@@ -160,7 +160,7 @@ function namesOf(keys: readonly Bytes[]): string {
 
 function DeleteKeys({ all, onClose, onDone }: DialogProps): JSX.Element {
   const { pairs, error } = useChosen(all);
-  // Whoever deletes a folder has to type its name.
+  // Deleting a prefix requires typing its name.
   const folder = all.find(({ isFolder }) => isFolder);
   const [typed, setTyped] = useState('');
   const name = folder === undefined ? '' : shown(folder.at);

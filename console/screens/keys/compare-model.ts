@@ -1,4 +1,4 @@
-/** What differs between a value and others: setting by setting if all are documents, otherwise line by line. */
+/** Compares a value with other values: setting by setting if all are structured documents, otherwise line by line. */
 import { settingsOf } from '../../parts/document.ts';
 import type { Format } from '../../parts/format.ts';
 import { type Bytes, CONTROL, toText } from '../../store/bytes.ts';
@@ -6,20 +6,23 @@ import { type Bytes, CONTROL, toText } from '../../store/bytes.ts';
 export interface SettingRow {
   readonly name: string;
   readonly own: string | undefined;
-  /** Undefined: the other value does not have the setting. */
+  /** An entry is undefined if that value lacks the setting. */
   readonly others: readonly (string | undefined)[];
 }
 
 export interface SettingTable {
   readonly rows: readonly SettingRow[];
-  /** All settings, also the equal ones. */
+  /** Total number of settings, including identical settings. */
   readonly count: number;
 }
 
-/** A value that fits into a cell. */
+/** Maximum length of a value shown in a table cell. */
 const CELL_MAX = 200;
 
-/** Returns undefined if the values have to be compared as text. An undefined one does not exist. */
+/**
+ * Returns undefined if the values must be compared as text. An undefined entry in `others` is a key that does not
+ * exist.
+ */
 export function tableOf(own: Bytes, others: readonly (Bytes | undefined)[], format: Format): SettingTable | undefined {
   const documents = [own, ...others].map((value) =>
     value === undefined ? new Map<string, string>() : read(value, format),
@@ -33,7 +36,7 @@ export function tableOf(own: Bytes, others: readonly (Bytes | undefined)[], form
   return { rows, count: names.size };
 }
 
-/** A short line is one setting without a name. */
+/** Treats a short single-line value as one unnamed setting. */
 function read(value: Bytes, format: Format): ReadonlyMap<string, string> | undefined {
   const text = toText(value);
   if (text === undefined || CONTROL.test(text)) return undefined;

@@ -1,4 +1,4 @@
-/** The value beside the one of another time, and beside the same key in another folder. */
+/** Compares a value with an earlier version and with the same key under another prefix. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { changeText, DiffView, useDifference } from '../../parts/diff-view.tsx';
@@ -18,12 +18,12 @@ import { type SettingTable, tableOf } from './compare-model.ts';
 import type { OpenKey, Version } from './open-key.ts';
 import { TimeField } from './time-field.tsx';
 
-/** What the value is compared with. */
+/** A value to compare against. */
 interface Other {
   readonly title: string;
   readonly pair: Pair | undefined;
   readonly action: string;
-  /** Undefined: the user may not do that. */
+  /** Undefined if the user lacks permission. */
   readonly act: (() => void) | undefined;
 }
 
@@ -144,7 +144,7 @@ function usePair(key: Bytes | undefined): Pair | undefined | 'reading' {
   return found === undefined || found.key !== key ? 'reading' : found.pair;
 }
 
-/** Prepares the earlier value as a draft, so that the changes are shown before they are saved. */
+/** Loads the earlier value as a draft, so that the user can review the changes before saving. */
 export function goBack(open: OpenKey, { title, pair }: Past, format: Format): void {
   const value = pair?.value ?? '';
   const common = commonFormat(format, value);

@@ -10,12 +10,15 @@ import type { OpenKey } from './open-key.ts';
 export interface ConflictProps {
   readonly open: OpenKey;
   readonly draft: Draft;
-  /** The key as it is stored; undefined: it was deleted. */
+  /** The currently stored key-value pair, or undefined if the key was deleted. */
   readonly pair: Pair | undefined;
   readonly format: Format;
 }
 
-/** The key changed while it was edited: both changes since the common version, and the ways out. */
+/**
+ * Shown when the key changed during editing: both sets of changes since the common version, and the options to resolve
+ * the conflict.
+ */
 export function Conflict({ open, draft, pair, format }: ConflictProps): JSX.Element {
   const values = [draft.base?.value ?? '', pair?.value ?? ''] as const;
   const common = commonFormat(format, ...values);

@@ -1,4 +1,6 @@
-/** Keys that were deleted lately and do not exist now: those of people first. Each can be restored from its history. */
+/**
+ * Recently deleted keys that have not been recreated, with user deletions first. Each can be restored from its history.
+ */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { type Change, readChanges } from '../../fleet/changes.ts';
@@ -11,7 +13,7 @@ import { count, t } from '../../text/text.ts';
 import { when } from '../../text/when.ts';
 import { keyAddress } from './tree-model.ts';
 
-/** Changes that are searched, in pages, and deleted keys that are shown. */
+/** Page size, maximum number of changes searched, and maximum number of deleted keys shown. */
 const PAGE = 1000;
 const SEARCHED_MAX = 20_000;
 const SHOWN_MAX = 200;
@@ -74,7 +76,7 @@ async function findDeleted(isWanted: () => boolean): Promise<Change[]> {
   return found.flat().sort((a, b) => b.revision - a.revision);
 }
 
-/** The last change of each key that does not exist. */
+/** Returns the latest change to each deleted key under `prefix`. */
 async function deletedBelow(prefix: Bytes, isWanted: () => boolean): Promise<Change[]> {
   const seen = new Set<Bytes>();
   const found: Change[] = [];

@@ -1,4 +1,4 @@
-/** Who reads a key: files of renderers, and services that say so. */
+/** Finds a key's readers: rendered files, and services that report reading it. */
 import { useEffect, useMemo } from 'preact/hooks';
 import { files, followFiles, type RenderedFile, readsBelow } from '../../fleet/files.ts';
 import { keysRead } from '../../fleet/keys-read.ts';
@@ -28,7 +28,7 @@ export function useServicesOf(key: Bytes): readonly Service[] {
   return services.value.filter((service) => keysRead.value.get(service.name)?.some(isRead) === true);
 }
 
-/** `a, b and c`, each once. */
+/** Formats a deduplicated list as `a, b and c`. */
 export function joined(words: readonly string[]): string {
   return new Intl.ListFormat(language.value === 'en' ? 'en-GB' : language.value).format(new Set(words));
 }

@@ -1,4 +1,4 @@
-/** The versions of a key: who, when, why, and what differed. */
+/** A key's version history: author, time, reason and change summary. */
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { compareValues } from '../../fleet/compare-values.ts';
@@ -87,7 +87,7 @@ function Entry({ open, version, older, isLatest, isCurrent }: EntryProps): JSX.E
   );
 }
 
-/** `requests 250 350`, the first value struck through. */
+/** Summarizes a change, such as `requests 250 350` with the old value struck through. */
 function What(props: { before: Bytes | undefined; after: Bytes | undefined; isDeleted?: boolean }): JSX.Element | null {
   const { before, after, isDeleted = false } = props;
   const difference = useMemo(

@@ -1,4 +1,4 @@
-/** What can be done with a key beside editing it, and the facts that few people need. */
+/** A key's secondary actions and rarely needed metadata. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Change } from '../../fleet/changes.ts';
@@ -16,7 +16,7 @@ import { number, size, t } from '../../text/text.ts';
 import { when } from '../../text/when.ts';
 import { type OpenKey, versionAt } from './open-key.ts';
 
-/** `revision`: the earlier one that is shown; 0: the present value. */
+/** `revision` is the past revision being shown, or 0 for the current value. */
 export function KeyMenu({ open, revision }: { open: OpenKey; revision: number }): JSX.Element | null {
   const [asking, setAsking] = useState(false);
   const [error, setError] = useState<unknown>();
@@ -88,7 +88,7 @@ function Facts({ pair, change }: { pair: Pair; change: Change | undefined }): JS
   );
 }
 
-/** With a draft, the command that saves it. */
+/** Returns the commands that save the draft if there is one, or that read the key otherwise. */
 function commandsOf(open: OpenKey, modRevision: number, revision: number): Commands {
   const draft = open.draft.value;
   const value = draft === undefined ? undefined : fromEditor(draft.text, draft.format as Format);

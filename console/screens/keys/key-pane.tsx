@@ -1,4 +1,4 @@
-/** One key: what its last change set off, the value, comparisons, and beside them the history and who reads it. */
+/** The detail pane for a key: its latest change, value and comparisons, with its history and readers alongside. */
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { Icon } from '../../parts/icon.tsx';
@@ -44,7 +44,7 @@ export function KeyPane({ name }: { name: Bytes }): JSX.Element {
   );
 }
 
-/** Breaks only after a slash. */
+/** Wraps only after a slash. */
 function Path({ name }: { name: Bytes }): JSX.Element {
   const text = shown(name);
   const cut = text.lastIndexOf('/', text.length - 2) + 1;
@@ -69,7 +69,7 @@ function Path({ name }: { name: Bytes }): JSX.Element {
 function Top({ open, revision }: { open: OpenKey; revision: number }): JSX.Element {
   const title = useRef<HTMLHeadingElement>(null);
   useEffect(() => {
-    // On a phone, the link that opened the key is hidden, and with it the focus.
+    // On a phone, the link that opened the key is now hidden, so it has lost focus.
     const { activeElement: active, body } = document;
     if (active === null || active === body || !active.checkVisibility()) title.current!.focus({ preventScroll: true });
   }, []);

@@ -1,4 +1,4 @@
-/** The keys: a tree or the results of a search on one side, the chosen key on the other. */
+/** The Keys screen: the key tree or search results on one side, and the selected key on the other. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { fieldOf } from '../../parts/field-of.ts';
@@ -58,7 +58,7 @@ function Nothing(): JSX.Element {
   );
 }
 
-/** In the tree, which shows boxes then. */
+/** Switches to the tree and enters selection mode, which shows checkboxes. */
 function startChoosing(): void {
   if (showsDeleted.value) go(address('keys', route.value.chosen));
   query.value = '';
@@ -67,7 +67,7 @@ function startChoosing(): void {
 
 function View(): JSX.Element {
   const show = async (time: Date) => {
-    // Stays open with the reason if the store does not know that time.
+    // If the store has no revision for that time, this throws and the menu stays open with the error.
     await revisionAt(time);
     go(address('keys', route.value.chosen, { at: time.toISOString() }));
   };
@@ -99,7 +99,7 @@ function View(): JSX.Element {
   );
 }
 
-/** Says that the tree does not show the present keys, and leads back to them. */
+/** Indicates that the tree is not showing the current keys, and links back to them. */
 function Shown(): JSX.Element | null {
   if (query.value !== '' || (moment.value === '' && !showsDeleted.value)) return null;
   const at = /^\d+$/.test(moment.value)
@@ -116,7 +116,7 @@ function Shown(): JSX.Element | null {
   );
 }
 
-/** A new key is a key that does not exist yet: its pane offers to create it. */
+/** Navigates to a key that does not exist yet, whose pane then offers to create it. */
 function NewKey({ beside }: { beside: Bytes | undefined }): JSX.Element {
   const [isOpen, setOpen] = useState(false);
   if (!isOpen) {
@@ -148,7 +148,7 @@ function NewKey({ beside }: { beside: Bytes | undefined }): JSX.Element {
         defaultValue={folder}
         placeholder="/config/name"
         aria-label={t('New key name')}
-        // The button that had the focus is gone.
+        // Take focus, because the button that had it is gone.
         ref={(field) => field?.focus()}
       />
       <button type="submit" class="btn">

@@ -7,10 +7,10 @@ import { t } from '../../text/text.ts';
 import { day } from '../../text/when.ts';
 import type { OpenKey, Version } from './open-key.ts';
 
-/** Pause in typing after which the lines are traced back again. */
+/** Debounce delay before blame is recomputed while typing. */
 const PAUSE_MS = 200;
 
-/** Who wrote which line of `text`, as far as the history is known. */
+/** Returns blame annotations for the lines of `text`, based on the loaded history. */
 export function useLineNotes(open: OpenKey, text: string, format: Format): Notes {
   const [notes, setNotes] = useState<Notes>([]);
   const versions = open.versions.value;
@@ -30,7 +30,7 @@ function notesOf(
   isWhole: boolean,
   format: Format,
 ): Notes {
-  // What was written before a deletion is not the author of what came after it.
+  // Versions from before a deletion get no credit for lines written after it.
   const gone = versions.findIndex(({ pair }) => pair === undefined);
   const life = gone < 0 ? versions : versions.slice(0, gone);
   const texts = life.map(({ pair }) => pair!.value);
@@ -40,7 +40,7 @@ function notesOf(
   const lines = all[0]!.split('\n');
   let last: number | undefined;
   return writers.map((writer, i): Note | undefined => {
-    // Brackets alone say nothing about their author.
+    // Skip lines with only brackets or punctuation, whose authorship is meaningless.
     if (writer === undefined || !/[\p{L}\p{N}]/u.test(lines[i]!)) return undefined;
     const isFirst = writer !== last;
     last = writer;

@@ -1,4 +1,4 @@
-/** An earlier version: its value, what has changed since, and the way back to it. */
+/** Shows an earlier version: its value, the changes since then, and a restore button. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { personOf } from '../../fleet/problems.ts';
@@ -23,7 +23,7 @@ export function OldVersion({ open, revision }: { open: OpenKey; revision: number
   const [read, setRead] = useState<Read>();
   const [error, setError] = useState<unknown>();
   const version = versionAt(open, revision);
-  // The pair that a deletion removed is shown, because that is what somebody wants back.
+  // For a deletion, show the removed value, because that is what the user would want to restore.
   const at = version?.change.type === 'delete' ? version.change.revision - 1 : revision;
   const isKnown = version?.pair !== undefined;
   useEffect(() => {

@@ -1,4 +1,4 @@
-/** One key as the console shows it: its current pair, its earlier versions with their authors, and the user's draft. */
+/** View model for the open key: its current value, its earlier versions with their authors, and the user's draft. */
 import { computed, signal } from '@preact/signals';
 import { type Change, readChanges } from '../../fleet/changes.ts';
 import type { Bytes } from '../../store/bytes.ts';
@@ -9,23 +9,26 @@ import { StoreError } from '../../store/session.ts';
 
 export interface Version {
   readonly change: Change;
-  /** Undefined: the change deleted the key, or the value is gone. */
+  /** Undefined if the change deleted the key or the value is no longer available. */
   readonly pair: Pair | undefined;
 }
 
-/** Versions that are read at once, and bytes of values after which fewer are. */
+/** Versions per page, and the value byte budget that shrinks the page for large values. */
 const PAGE = 20;
 const PAGE_BYTES = 2_000_000;
 
 export class OpenKey {
   readonly key: Bytes;
-  /** Undefined: the key does not exist. */
+  /** Undefined if the key does not exist. */
   readonly pair = signal<Pair | undefined>(undefined);
   readonly state = signal<'reading' | 'ready' | 'failed'>('reading');
   readonly error = signal<unknown>(undefined);
-  /** The latest first. */
+  /** Newest first. */
   readonly versions = signal<readonly Version[]>([]);
-  /** Where the history ends: it can continue, begins with the first version, or was compacted. */
+  /**
+   * State of the end of the history: more pages exist, a page is loading, the first version was reached, or older
+   * versions were compacted.
+   */
   readonly end = signal<'more' | 'busy' | 'first' | 'compacted'>('busy');
   readonly draft = computed(() => drafts.value.get(this.key));
   #cursor = '';
@@ -38,7 +41,7 @@ export class OpenKey {
     setDraft(this.key, draft);
   }
 
-  /** Reads the key and follows it. Returns a function that stops that. */
+  /** Reads the key and watches it. Returns a function that stops the watch. */
   start(): () => void {
     let over = false;
     let stop = () => {};
@@ -68,7 +71,7 @@ export class OpenKey {
     };
   }
 
-  /** Follows the change at once; who made it is asked afterwards. */
+  /** Applies the changes immediately, then fetches their authors. */
   #take(seen: readonly Seen[]): void {
     const last = seen.at(-1)!;
     this.pair.value = last.type === 'put' ? last.pair : undefined;
@@ -82,7 +85,7 @@ export class OpenKey {
           .map((change) => ({ change, pair: pairs.get(change.revision) }));
         this.versions.value = [...added, ...this.versions.value].sort((a, b) => b.change.revision - a.change.revision);
       },
-      // The value is there; its author can be seen after the next visit.
+      // The value is already displayed; its author will load on the next visit.
       () => {},
     );
   }
@@ -105,7 +108,7 @@ export class OpenKey {
     else this.end.value = this.versions.value.at(-1)?.change.created === false ? 'compacted' : 'first';
   }
 
-  /** A value can be read until right before the next change, even if its own revision is compacted. */
+  /** A value stays readable up to the revision before the next change, even if its own revision has been compacted. */
   async #valueOf({ type, revision }: Change, newer: Change | undefined): Promise<Pair | undefined> {
     if (type === 'delete') return undefined;
     if (this.pair.value?.modRevision === revision) return this.pair.value;
@@ -117,7 +120,9 @@ export class OpenKey {
   }
 }
 
-/** The version that a read at `revision` finds; 0: the latest. Undefined if it is not known yet. */
+/**
+ * Returns the version that a read at `revision` would see (0 means latest), or undefined if it has not been loaded yet.
+ */
 export function versionAt({ versions }: OpenKey, revision: number): Version | undefined {
   return versions.value.find(({ change }) => revision === 0 || change.revision <= revision);
 }

@@ -5,7 +5,7 @@ import { type Bytes, fromText } from '../../store/bytes.ts';
 import { count, t } from '../../text/text.ts';
 import { useFilesOf, useServicesOf } from './files-of-key.ts';
 
-/** Files that renderers write with this key, and services that read it themselves. */
+/** Lists the rendered files that use this key and the services that read it directly. */
 export function ReadBy({ name }: { name: Bytes }): JSX.Element | null {
   const [files, services] = [useFilesOf(name), useServicesOf(name)];
   if (files.length + services.length === 0) return null;

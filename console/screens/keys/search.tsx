@@ -1,4 +1,4 @@
-/** The search over keys and values; its results take the place of the tree. */
+/** Key and value search. The results replace the tree. */
 import { signal } from '@preact/signals';
 import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
@@ -11,7 +11,7 @@ import { mayRead, readable } from '../../store/permissions.ts';
 import { type Found, search } from '../../store/search.ts';
 import { count, t } from '../../text/text.ts';
 
-/** Pause in typing after which the search begins. */
+/** Debounce delay between the last keystroke and the search. */
 const PAUSE_MS = 250;
 const ROW = 46;
 
@@ -20,7 +20,7 @@ const where = signal('both');
 const isExpression = signal(false);
 const below = signal('');
 
-/** Searches only in one folder. */
+/** Limits the search to a prefix. */
 export function searchBelow(prefix: Bytes): void {
   below.value = toText(prefix) ?? '';
   document.querySelector<HTMLElement>('.side input[type=search]')?.focus();
@@ -121,7 +121,7 @@ export function SearchResults({ chosen }: { chosen: Bytes | undefined }): JSX.El
   );
 }
 
-/** The store refuses a search in more than the user may read. */
+/** The server rejects a search that covers keys the user cannot read. */
 function placesOf(prefix: Bytes): readonly Bytes[] {
   return mayRead(prefix)
     ? [prefix]

@@ -5,11 +5,11 @@ import { t } from '../../text/text.ts';
 
 export interface TimeFieldProps {
   readonly label: string;
-  /** Rejects if nothing is known of that time. */
+  /** Rejects if no history exists for that time. */
   readonly onTime: (time: Date) => Promise<void> | void;
 }
 
-/** Takes a time of the past, and stays open with the reason if the store does not know it. */
+/** Picker for a past time. Stays open and shows the error if the store has no history for that time. */
 export function TimeField({ label, onTime }: TimeFieldProps): JSX.Element {
   const [error, setError] = useState<string>();
   const choose = async (form: HTMLFormElement) => {
@@ -56,7 +56,7 @@ export function TimeField({ label, onTime }: TimeFieldProps): JSX.Element {
 
 const local = (time: Date) => new Date(time.getTime() - time.getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
 
-/** At 18:00, when most people go home. */
+/** Yesterday at 18:00, the end of a typical workday. */
 function yesterday(): string {
   const time = new Date();
   time.setDate(time.getDate() - 1);

@@ -1,4 +1,4 @@
-/** The levels of the key tree that have been read, and the rows they make. */
+/** The loaded levels of the key tree, and the rows derived from them. */
 import { computed, effect, signal } from '@preact/signals';
 import { setting } from '../../preferences/settings.ts';
 import { address, route } from '../../routing/route.ts';
@@ -10,7 +10,7 @@ import { type KeyRange, mayRead, readable } from '../../store/permissions.ts';
 
 export interface Level {
   readonly children: readonly Child[];
-  /** Cursor of the next page. */
+  /** Cursor for the next page. */
   readonly next: string | undefined;
   readonly busy: boolean;
   readonly error?: unknown;
@@ -24,7 +24,7 @@ export type Row =
       readonly child: Child;
       readonly open: boolean;
     }
-  /** `level`: the prefix whose next page can be read, or whose many keys can be searched. */
+  /** `level` is the prefix to load the next page of, or to search when it has many keys. */
   | {
       readonly kind: 'more' | 'busy' | 'empty' | 'error' | 'find';
       readonly depth: number;
@@ -32,28 +32,30 @@ export type Row =
       readonly error?: unknown;
     };
 
-/** Levels by their prefix. */
+/** Levels keyed by prefix. */
 export type Levels = ReadonlyMap<Bytes, Level>;
 
 const NEW: Level = { children: [], next: undefined, busy: true };
 
-/** Interval at which the open levels are read again while the store changes, and what each of their entries adds. */
+/** Base interval for refreshing expanded levels while the store is changing, and the extra delay per entry. */
 const REFRESH_MS = 2000;
 const REFRESH_ENTRY_MS = 1;
-/** A level with more entries than this offers a search in it. */
+/** Levels with more entries than this show a search row. */
 const LONG = 50;
-/** Limit on levels that are read again; the ones opened last come first. */
+/** Maximum number of levels to refresh. The most recently expanded levels take priority. */
 const REFRESHED_MAX = 12;
 
 const savedSeparator = setting('separator');
 
 export const separator = signal(savedSeparator.read() ?? '/');
-/** From the address: a time or a revision at which the keys are shown; '': now. */
+/** The time or revision at which to show keys, taken from the URL. Empty means now. */
 export const moment = computed(() => (route.value.screen === 'keys' ? (route.value.query.get('at') ?? '') : ''));
-/** The revision of that moment; undefined: the current one, or not known yet. */
+/**
+ * The revision for {@link pointInTime}. Undefined when showing current keys or while the revision is being resolved.
+ */
 export const at = signal<number | undefined>(undefined);
 export const momentError = signal<unknown>(undefined);
-/** Whether the deleted keys take the place of the tree. */
+/** Whether the list of deleted keys replaces the tree. */
 export const showsDeleted = computed(() => route.value.query.get('list') === 'deleted');
 export const levels = signal<Levels>(new Map());
 export const open = signal<ReadonlySet<Bytes>>(new Set());
@@ -82,7 +84,7 @@ effect(() => {
   }
 });
 
-/** Keeps the moment at which the keys are shown, and the list of the deleted ones. */
+/** Builds a key's URL, preserving the point in time and the deleted-keys view. */
 export function keyAddress(key?: Bytes, more: Readonly<Record<string, string | number>> = {}): string {
   const query = {
     ...(moment.value === '' ? {} : { at: moment.value }),
@@ -106,7 +108,7 @@ export function toggle(prefix: Bytes, wanted = !open.value.has(prefix)): void {
   if (wanted) void readLevel(prefix);
 }
 
-/** Opens all groups that `key` is in. */
+/** Expands every group that contains `key`. */
 export function openTo(key: Bytes): void {
   const by = fromText(separator.value);
   const next = new Set(open.value);
@@ -119,7 +121,7 @@ export function openTo(key: Bytes): void {
   if (next.size > open.value.size) open.value = next;
 }
 
-/** Reads a level from its start, or its next page. */
+/** Loads a level from the beginning or, if `more` is set, loads its next page. */
 export async function readLevel(prefix: Bytes, more = false): Promise<void> {
   const before = levels.value.get(prefix);
   if (before === undefined || more) put(prefix, { ...(before ?? NEW), busy: true });
@@ -131,7 +133,7 @@ export async function readLevel(prefix: Bytes, more = false): Promise<void> {
       const children = (await Promise.all(readable.value.map((range) => childrenOf(range, revision)))).flat();
       if (!isCurrent()) return;
       put('', { children, next: undefined, busy: false });
-      // There is nothing else to choose.
+      // Expand the only group automatically.
       if (before === undefined && children.length === 1 && children[0]!.keys !== undefined)
         toggle(children[0]!.at, true);
       return;
@@ -139,23 +141,23 @@ export async function readLevel(prefix: Bytes, more = false): Promise<void> {
     const page = await readChildren(prefix, {
       ...options,
       cursor: more ? before?.next : undefined,
-      // Pages double, so that a few are enough for a long level.
+      // The page size doubles each time, so even a long level needs only a few requests.
       atLeast: before?.children.length ?? 0,
     });
     if (!isCurrent()) return;
     const children = more ? [...(before?.children ?? []), ...page.children] : page.children;
     put(prefix, { children, next: page.next, busy: false });
-    // Keys that begin with the separator are shown without a group of their own.
+    // Keys that start with the separator are shown at the top level instead of in their own group.
     if (prefix === '' && children.some(({ name }) => name === fromText(by))) await readLevel(fromText(by));
   } catch (error) {
     if (isCurrent()) put(prefix, { ...(before ?? NEW), busy: false, error });
   }
 }
 
-/** Keys of a range that is no folder. */
+/** Maximum number of keys listed for a range that does not map to a group. */
 const LOOSE_MAX = 1000;
 
-/** What the tree shows of a range that the user may read: a folder, or its keys one by one. */
+/** Returns the tree entries for a readable range: either a single group or the individual keys. */
 async function childrenOf({ from, to, prefix }: KeyRange, revision = 0): Promise<Child[]> {
   const range = { range_end: btoa(to ?? '\0'), revision: String(revision) };
   if (prefix?.endsWith(fromText(separator.value)) === true) {
@@ -172,7 +174,7 @@ function put(prefix: Bytes, level: Level): void {
 
 let refreshing = false;
 
-/** Reads the open levels again, soon and not too often. */
+/** Schedules a throttled refresh of the expanded levels. */
 export function refreshSoon(): void {
   if (refreshing || at.value !== undefined) return;
   refreshing = true;

@@ -1,4 +1,4 @@
-/** The key tree: one element takes the keyboard, and names the active row. */
+/** The key tree. The container handles the keyboard and identifies the active row with `aria-activedescendant`. */
 import { useSignal } from '@preact/signals';
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
@@ -112,7 +112,7 @@ export function Tree({ chosen }: { chosen: Bytes | undefined }): JSX.Element {
             chosen={i === chosenRow}
             onClick={(event) => {
               active.value = i;
-              // The name of a folder opens it, its box chooses it.
+              // Clicking a group's name expands it; clicking its checkbox selects it.
               if ((event.target as Element).closest('.box') !== null) mark(rows[i]!);
               else activate(rows[i]!);
             }}
@@ -136,7 +136,7 @@ function TreeRow({ row, index, active, chosen, onClick }: TreeRowProps): JSX.Ele
   const isMarked = 'child' in row && choice.value?.has(row.child.at) === true;
   const states = [`row d${Math.min(row.depth, 9)}`, row.kind, active ? 'active' : ''];
   useEffect(() => {
-    // The rest of a long level is read when somebody scrolls there.
+    // Load the next page of a long level when the user scrolls to it.
     if (row.kind === 'more') void readLevel(row.level, true);
   }, [row]);
   return (
@@ -160,7 +160,7 @@ function TreeRow({ row, index, active, chosen, onClick }: TreeRowProps): JSX.Ele
   );
 }
 
-/** A closed group stands for the keys in it. */
+/** A collapsed group has a draft if any of its keys does. */
 function hasDraft(row: Row): boolean {
   if (row.kind === 'key') return drafts.value.has(row.child.at);
   return row.kind === 'group' && !row.open && [...drafts.value.keys()].some((key) => key.startsWith(row.child.at));

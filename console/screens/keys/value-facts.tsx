@@ -1,4 +1,4 @@
-/** The line below the value: in which format it is, how long, how its lines end, and whether it is valid. */
+/** Status bar under the value: format, length, line endings, and validity. */
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { FORMAT_NAMES, FORMATS, type Format } from '../../parts/format.ts';
@@ -9,9 +9,9 @@ import { count, t } from '../../text/text.ts';
 export interface ValueFactsProps {
   readonly text: string;
   readonly format: Format;
-  /** Why the text is not valid. */
+  /** Validation error, if any. */
   readonly problem: string | undefined;
-  /** Whether the format cannot be chosen. */
+  /** Whether the format selector is locked. */
   readonly isFixed: boolean;
   readonly isUnchanged: boolean;
   readonly onPick: (format: Format) => void;

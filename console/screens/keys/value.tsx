@@ -1,4 +1,4 @@
-/** The value in the editor: who wrote its lines, what a save would change, and both sides of a conflict. */
+/** The value editor, with line authorship, a diff of unsaved changes, and both sides of a conflict. */
 import type { JSX } from 'preact';
 import { useMemo, useRef, useState } from 'preact/hooks';
 import { Confirm } from '../../parts/confirm.tsx';
@@ -29,7 +29,7 @@ export function Value({ open }: { open: OpenKey }): JSX.Element {
   const why = useRef<HTMLInputElement>(null);
   const editor = useRef<EditorControl>(null);
   const format = (draft?.format as Format | undefined) ?? (guessed === 'hex' ? guessed : (picked ?? guessed));
-  // Undefined: somebody else has written bytes that are not text, which is a conflict with the draft.
+  // Undefined if another user has written binary data, which conflicts with the draft.
   const stored = useMemo(
     () => (commonFormat(format, pair?.value ?? '') === format ? toEditor(pair?.value ?? '', format) : undefined),
     [pair, format],
@@ -49,11 +49,11 @@ export function Value({ open }: { open: OpenKey }): JSX.Element {
         audience === ''
           ? await saveKey(open.key, value, at, message)
           : await saveAsRelease(open.key, value, at, { audience, message });
-      // The watch brings the pair; until then the draft equals it.
+      // The watch will deliver the new value; until then the draft matches it.
       if (result.ok) open.setDraft(undefined);
       else open.pair.value = result.current;
       setError(undefined);
-      // The button that had the focus is gone.
+      // The focused button has been removed.
       editor.current?.focus();
     } catch (reason) {
       setError(reason);
@@ -124,7 +124,10 @@ export function Value({ open }: { open: OpenKey }): JSX.Element {
   );
 }
 
-/** A value that was JSON stays JSON when it is damaged, so that the damage is not taken for plain text. */
+/**
+ * A value that used to be JSON is still treated as JSON when malformed, so that corruption is not mistaken for plain
+ * text.
+ */
 function useFormat({ key, pair, versions }: OpenKey): Format {
   const { value = '' } = pair.value ?? {};
   const [, previous] = versions.value;

@@ -1,4 +1,4 @@
-/** The leases, what hangs on them, and the locks and elections that they make. */
+/** The leases screen: leases, their attached keys, and the locks and elections built on them. */
 import { signal } from '@preact/signals';
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
@@ -17,9 +17,9 @@ import { count, duration, t } from '../../text/text.ts';
 import './leases.css';
 
 const REFRESH_MS = 5000;
-/** Leases that are shown; each needs a request of its own. */
+/** Maximum number of leases shown. Each one needs a separate request. */
 const SHOWN_MAX = 60;
-/** Keys that are listed for a lease. */
+/** Maximum number of keys listed per lease. */
 const KEYS_MAX = 200;
 
 const ids = signal<readonly string[] | undefined>(undefined);
@@ -67,7 +67,7 @@ export function Screen(): JSX.Element {
   );
 }
 
-/** What the store deletes soon, or how much there is. */
+/** Headline: the key that is about to expire or, if there is none, the lease and key counts. */
 function Lede(): JSX.Element {
   const all = ids.value;
   const read = [...leases.value.values()];
@@ -106,7 +106,7 @@ function Lede(): JSX.Element {
 }
 
 const timeOf = ({ left, granted, at }: Lease): TimeLeft => ({ seconds: left, granted, at });
-/** Of no interest without keys. */
+/** Leases without keys are ignored. */
 const isEnding = (lease: Lease): boolean => lease.keys.length > 0 && isLow(timeOf(lease));
 
 function List({ chosen }: { chosen: string | undefined }): JSX.Element | null {
@@ -231,7 +231,7 @@ function LeasePane({ name, lease }: { name: string; lease: Lease | undefined }):
   );
 }
 
-/** Who holds the lock or leads, and who waits. */
+/** The lock holder or election leader, followed by the waiters. */
 function Queue({ prefix, own }: { prefix: Bytes; own: string }): JSX.Element {
   const [pairs, setPairs] = useState<readonly Pair[]>([]);
   useEffect(() => {

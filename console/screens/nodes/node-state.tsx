@@ -56,11 +56,11 @@ function Badge({ node: { state, stale } }: { node: NodeStatus }): JSX.Element {
 
 const lookup = createLookup<number | undefined>();
 
-/** The remaining TTL of a record's lease dates the last renewal. */
+/** Derives the time of the last renewal from the remaining TTL of the record's lease. */
 function findUnreachableSince({ processes }: NodeStatus): number | undefined {
   const lease = processes.find(({ state }) => state === 'unreachable')?.lease;
   if (lease === undefined || lease === '0') return undefined;
-  // A node may return and vanish again on the same lease.
+  // A node can recover and become unreachable again on the same lease.
   return lookup(`${lease} ${Math.floor(Date.now() / 60_000)}`, async () => {
     const { left, at } = await readLease(lease);
     const seconds = minUnreachableSeconds(left);

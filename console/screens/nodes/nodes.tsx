@@ -1,4 +1,4 @@
-/** The nodes that run agents and renderers, those with problems first. */
+/** Lists the nodes that run agents or renderers. Nodes with problems come first. */
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { findNodeProblems } from '../../../model/fleet/node-problems.ts';
@@ -16,7 +16,7 @@ import { count, number, t } from '../../text/text.ts';
 import { NodeState } from './node-state.tsx';
 import './nodes.css';
 
-/** Rows that are drawn at once. */
+/** Number of rows rendered per batch. */
 const ROWS = 100;
 
 const rank = (node: NodeStatus): number =>

@@ -1,4 +1,4 @@
-/** The latest changes of all keys, also by programs. Reports of agents and renderers are left out. */
+/** The latest changes to all keys, including automated changes. Excludes agent and renderer reports. */
 import type { JSX } from 'preact';
 import { type Change, changes, changesState } from '../../fleet/changes.ts';
 import { moment } from '../../fleet/phrase.ts';

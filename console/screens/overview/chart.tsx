@@ -1,4 +1,4 @@
-/** Two lines over the last fifteen minutes, drawn in ink, with their latest values beside them. */
+/** Monochrome chart of two series over the last 15 minutes, each labeled with its latest value. */
 import type { JSX } from 'preact';
 import { number, t, time } from '../../text/text.ts';
 
@@ -9,13 +9,13 @@ export interface Series {
 
 const SAMPLES = 180;
 const SAMPLE_MS = 5000;
-/** Smallest distance between the two labels, in parts of the height. */
+/** Minimum distance between the two labels, as a fraction of the chart height. */
 const LABEL_GAP = 0.24;
 
 export interface ChartProps {
   readonly title: string;
   readonly unit: string;
-  /** The chart reaches at least up to this value, so that small differences look small. */
+  /** Lower bound for the top of the y-axis, so that small differences look small. */
   readonly least: number;
   readonly one: Series;
   readonly two: Series;
@@ -83,7 +83,7 @@ function last({ values }: Series): number {
   return values.findLast((value) => value !== null) ?? 0;
 }
 
-/** Heights of the two labels, moved apart where the lines end close to each other. */
+/** Returns the vertical positions of the two labels, spread apart if the lines end close together. */
 function labelHeights(a: number, b: number): [number, number] {
   const [low, high] = [0.1, 0.94];
   const clamp = (value: number) => Math.min(high, Math.max(low, value));
@@ -112,7 +112,7 @@ function line(values: readonly (number | null)[], top: number): string {
     .join('');
 }
 
-/** The next round number whose half is round as well. */
+/** Rounds up to a round number whose half is also round. */
 function roundUp(value: number): number {
   const power = 10 ** Math.floor(Math.log10(value));
   return [1, 2, 4, 6, 8, 10].map((step) => step * power).find((step) => step >= value)!;

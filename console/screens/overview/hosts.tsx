@@ -1,4 +1,4 @@
-/** The right side of the road: the files of each host, and the program that reads them. */
+/** Right side of the topology diagram: each host's files and the application that reads them. */
 import type { JSX } from 'preact';
 import { describeLastReload, nameOf, type RenderedFile, readsService } from '../../fleet/files.ts';
 import { moment } from '../../fleet/phrase.ts';
@@ -62,7 +62,7 @@ function Host({ row: { host, files, rows, height }, gap }: { row: HostRow; gap: 
   );
 }
 
-/** What the programs of a host run with. */
+/** Shows how current the configuration loaded by a host's applications is. */
 function Loaded({ files }: { files: readonly RenderedFile[] }): JSX.Element | null {
   const old = files.find(({ state, writtenAt }) => state === 'failed' && writtenAt !== undefined);
   if (old !== undefined)

@@ -1,28 +1,30 @@
-/** Where everything on the road is, in pixels from its top. The store's lines and the threads follow from it. */
+/**
+ * Layout of the topology diagram, in pixels from its top edge. The store's lines and connectors are derived from it.
+ */
 import type { RenderedFile } from '../../fleet/files.ts';
 import type { Problem } from '../../fleet/problems.ts';
 import type { Service } from '../../fleet/services.ts';
 import { fromText } from '../../store/bytes.ts';
 
-/** Heights of a service, a file, and anything that is broken. The first two are odd, so that a line of 1 px stays sharp. */
+/** Row heights for a service, a file, and any failing item. The first two are odd so that a 1 px line stays sharp. */
 const SERVICE = 15;
 const FILE = 25;
 const BROKEN = 46;
-/** Distance of the wire from the top of something broken. */
+/** Offset of the wire from the top of a failing row. */
 const BROKEN_WIRE = 14;
 
-/** With more services, those that work are thin wires without a name. */
+/** Above this many services, healthy services are drawn as thin, unlabeled wires. */
 const NAMED_MAX = 45;
 const THIN = 3;
-/** Height of all thin wires together; beyond, each stands for several services. */
+/** Maximum combined height of the thin wires. Beyond this, each wire represents several services. */
 const THIN_ALL_MAX = 600;
-/** Broken services that are shown one by one when there are more than can be named. */
+/** Maximum number of failing services shown individually when there are too many services to label. */
 const BROKEN_MAX = 12;
 
-/** With more files, the hosts on which all is well have one row. */
+/** Above this many files, each healthy host collapses to a single row. */
 const FILES_MAX = 24;
 const HOSTS_MAX = 16;
-/** A host has at least three lines of text beside its files. */
+/** Minimum host height: three lines of text next to the host's files. */
 const HOST = 56;
 const HOST_GAP_MAX = 55;
 const HOST_GAP_MIN = 15;
@@ -35,7 +37,7 @@ export interface ServiceRow {
   readonly wire: number;
 }
 
-/** Services that work, without names. */
+/** A run of healthy services, drawn without labels. */
 export interface Band {
   readonly services: readonly Service[];
   readonly top: number;
@@ -51,7 +53,7 @@ export interface FileRow {
 export interface HostRow {
   readonly host: string;
   readonly files: readonly RenderedFile[];
-  /** Empty: all is well, and there are too many files to show each. */
+  /** Empty if the host is healthy and there are too many files to list individually. */
   readonly rows: readonly FileRow[];
   readonly top: number;
   readonly height: number;
@@ -59,7 +61,7 @@ export interface HostRow {
 
 export interface Layout {
   readonly services: readonly (ServiceRow | Band)[];
-  /** Broken services that have no row. */
+  /** Number of failing services that did not get a row. */
   readonly moreBroken: number;
   readonly hosts: readonly HostRow[];
   readonly moreHosts: number;
@@ -119,7 +121,7 @@ function hostRows(files: readonly RenderedFile[], problems: ReadonlyMap<string, 
   const needsRows = (own: readonly RenderedFile[]) =>
     own.some(({ id, state }) => problems.has(id) || state === 'waiting');
   const isCrowded = files.length > FILES_MAX;
-  // Hosts with something to see come before those that are only counted.
+  // Expanded hosts take priority over collapsed ones.
   const all = [...byHost].map(([host, own]) => ({ host, own, isOpen: !isCrowded || needsRows(own) }));
   const chosen = new Set(
     [...all.filter(({ isOpen }) => isOpen), ...all.filter(({ isOpen }) => !isOpen)].slice(0, HOSTS_MAX),
@@ -155,5 +157,5 @@ function fileRows(files: readonly RenderedFile[], problems: ReadonlyMap<string, 
   });
 }
 
-/** The wire of a host whose files are only counted. */
+/** Returns the wire position for a collapsed host. */
 export const hostWire = ({ top }: HostRow): number => top + FILE / 2;

@@ -1,12 +1,12 @@
-/** All instances at a glance, one column for each service; for a phone, where the wires have no room. */
+/** Compact view of all instances, one column per service. Used on phones, where there is no room for the wires. */
 import type { JSX } from 'preact';
 import { countTicks, services } from '../../fleet/services.ts';
 
-/** Columns that are still told apart on a phone. */
+/** Maximum number of columns that remain legible on a phone. */
 const COLUMNS_MAX = 60;
 const COLUMN = 8;
 const MARK = 7;
-/** Marks in a column. */
+/** Maximum number of marks per column. */
 const MARKS_MAX = 10;
 
 export function Marks(): JSX.Element | null {

@@ -1,4 +1,4 @@
-/** Adding and removing members, promoting learners, and moving the leadership. */
+/** Controls for adding and removing members, promoting learners, and transferring leadership. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { Confirm } from '../../parts/confirm.tsx';

@@ -1,4 +1,4 @@
-/** The first screen: what is wrong, the road from services to proxies, and what people have changed. */
+/** The landing screen: current problems, the topology from services to proxies, and recent user activity. */
 import type { ComponentType, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { blindSpots, isHealthUnknown, isLoading } from '../../fleet/coverage.ts';
@@ -12,7 +12,7 @@ import { address, route } from '../../routing/route.ts';
 import { count, t } from '../../text/text.ts';
 import './overview.css';
 
-/** Pages below the overview, which few visits need. */
+/** Rarely visited subpages, loaded on demand. */
 const PAGES: Readonly<Record<string, () => Promise<{ Page: ComponentType }>>> = {
   store: () => import('./store-page.tsx'),
   changes: () => import('./all-changes.tsx'),
@@ -30,7 +30,7 @@ function Below({ load }: { load: () => Promise<{ Page: ComponentType }> }): JSX.
   return Page === undefined ? <main id="main" /> : <Page />;
 }
 
-/** A module that the first picture does without. */
+/** Lazily loads a module that the first paint does not need. */
 function useLater<T>(load: () => Promise<T>): T | undefined {
   const [loaded, setLoaded] = useState<T>();
   useEffect(() => void load().then((module) => setLoaded(() => module)), [load]);
@@ -64,7 +64,7 @@ function Overview(): JSX.Element {
   );
 }
 
-/** The status while no problem is known. It claims health only for what has been read. */
+/** Status shown when there are no known problems. It reports health only for data that has been loaded. */
 function Well(): JSX.Element {
   const unknown = nodes.value.filter(({ state }) => state === 'unknown').length;
   return (

@@ -1,4 +1,7 @@
-/** What people have changed, with its way to the files, and undo. Programs' changes are on a page of their own. */
+/**
+ * Recent changes by users, with their propagation to rendered files and an undo action. Automated changes have a
+ * separate page.
+ */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
@@ -74,7 +77,7 @@ function emptyText(): string {
   return mayRead('') ? t('No user activity yet.') : t('No user activity in the prefixes that you can read.');
 }
 
-/** '' for today. */
+/** Returns an empty string for today. */
 function dayOf(time = 0): string {
   const day = (ms: number) => new Date(ms).toDateString();
   const now = Date.now();
@@ -91,7 +94,7 @@ interface EntryProps {
 
 function Entry({ change, isNewest: canUndo, onUndo }: EntryProps): JSX.Element {
   const { author, time, reason, claimed } = change;
-  // Of several changes of a key, the files have the last one.
+  // When a key changed several times, the files reflect only the latest change.
   const way = canUndo ? wayOf(change) : undefined;
   const after = problems.value.find(
     (problem) => problem.kind === 'service' && findCause(problem)?.change.revision === change.revision,
@@ -123,7 +126,7 @@ function Entry({ change, isNewest: canUndo, onUndo }: EntryProps): JSX.Element {
 
 const ROOT = fromText(OVERRIDES_PREFIX);
 
-/** The instance that an operator has taken out of use, a release, or the key. */
+/** Links to the subject of a change: the instance that an operator overrode, a release, or the key. */
 function Subject({ change: { key, type, revision } }: { change: Change }): JSX.Element {
   if (isRelease(key)) {
     const end = key.lastIndexOf('/') + 1;

@@ -1,12 +1,12 @@
 import { signal } from '@preact/signals';
 
-/** A file is named by its id. */
+/** Files are identified by ID. */
 export type Pointed = { readonly service: string } | { readonly file: string };
 
-/** What the pointer is on: its wires are coloured as far as they lead. */
+/** The hovered service or file. Its wires are highlighted end to end. */
 export const pointed = signal<Pointed | undefined>(undefined);
 
-/** Attributes of an element that stands for a service or a file. */
+/** Returns the hover handlers for an element that represents a service or file. */
 export const pointing = (to: Pointed) => ({
   onMouseEnter: () => {
     pointed.value = to;

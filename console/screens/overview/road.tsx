@@ -1,4 +1,6 @@
-/** The road: services register in the store, files follow from it, and proxies read the files. */
+/**
+ * The topology diagram: services register in the store, files are rendered from the store, and proxies read the files.
+ */
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { files } from '../../fleet/files.ts';

@@ -1,6 +1,6 @@
 /**
- * The store between services and files: one upright line for each member, which all wires cross. A fault has a thread of
- * its own from the service to the files that it made fail.
+ * Draws the store between the services and the files: one vertical line per member, crossed by every wire. A failure
+ * gets its own connector from the service to the files that it broke.
  */
 import type { JSX } from 'preact';
 import { findFailedService } from '../../fleet/causes.ts';
@@ -12,17 +12,17 @@ import { type FileRow, hostWire, isBand, type Layout, type ServiceRow } from './
 import { pointed } from './pointed.ts';
 
 const WIDTH = 64;
-/** Distance of the lines, and their room when each has a name. */
+/** Spacing between member lines, and the width allotted to each line when the lines are labeled. */
 const PITCH = 9;
 const NAMED = 80;
 const NAMED_ALL_MAX = 400;
-/** Height of the names. */
+/** Height of the member labels. */
 const NAMES = 62;
 const CORNER = 5;
-/** Wires of services without names. */
+/** Spacing between the wires of unlabeled services. */
 const THIN = 3;
 
-/** `isStuck`: the store takes the room, and no wire reaches it. */
+/** When `isStuck` is set (no quorum), the store expands to show its members and no wires connect to it. */
 export function Spine({ layout, isStuck }: { layout: Layout; isStuck: boolean }): JSX.Element {
   const members = cluster.value?.members ?? [];
   const n = Math.max(1, members.length);
@@ -103,7 +103,7 @@ interface PointedProps {
   readonly width: number;
 }
 
-/** From the service under the pointer to the files that use it, or from the services that a file uses. */
+/** Connects the hovered service to the files that use it, or the hovered file to the services that it uses. */
 function Pointed({ rows, files, center, width }: PointedProps): JSX.Element | null {
   const { value } = pointed;
   if (value === undefined) return null;
@@ -118,7 +118,7 @@ function Pointed({ rows, files, center, width }: PointedProps): JSX.Element | nu
   return d === '' ? null : <path class="go" d={d} />;
 }
 
-/** From the left edge to the right one, with round corners at the middle. */
+/** Builds a path from the left edge to the right edge, with rounded corners in the middle. */
 function thread(from: number, to: number, center: number, width: number): string {
   const turn = Math.max(-CORNER, Math.min(CORNER, (to - from) / 2));
   if (turn === 0) return `M0 ${from}H${width}`;

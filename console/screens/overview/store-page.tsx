@@ -1,4 +1,4 @@
-/** The store itself: its members with their figures, the load of this one, and its space. */
+/** The store page: member metrics, the load on the connected member, and storage usage. */
 import { signal } from '@preact/signals';
 import type { JSX } from 'preact';
 import { Said } from '../../fleet/lede.tsx';
@@ -13,12 +13,12 @@ import { Chart } from './chart.tsx';
 import { MemberChanges } from './member-changes.tsx';
 import './store-page.css';
 
-/** Log entries that a member may be behind before it is worth a colour. */
+/** Raft lag, in log entries, above which a member is highlighted. */
 const BEHIND_MAX = 100;
-/** A disk that needs longer than this delays every write. */
+/** Disk latency above this delays every write. */
 const SLOW_DISK_MS = 25;
 
-/** Whether the members can be changed. */
+/** Whether the membership controls are shown. */
 const changing = signal(false);
 
 export function Page(): JSX.Element {

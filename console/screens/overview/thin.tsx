@@ -1,4 +1,4 @@
-/** Many services that work: thin wires, of which those at the pointer have a name. */
+/** Draws a large group of healthy services as thin wires, labeling only those near the pointer. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { address } from '../../routing/route.ts';
@@ -8,7 +8,7 @@ import { pointed } from './pointed.ts';
 import './thin.css';
 import { InstanceTicks, linkTo } from './service-parts.tsx';
 
-/** Names around the pointer. */
+/** Number of labels shown on each side of the pointer. */
 const NEAR = 3;
 
 export function Thin({ band: { services, height } }: { band: Band }): JSX.Element {

@@ -1,4 +1,4 @@
-/** The left side of the road: one wire for each service. */
+/** Left side of the topology diagram: one wire per service. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { Problem } from '../../fleet/problems.ts';
@@ -44,7 +44,7 @@ function Wire({ row: { service, problem } }: { row: ServiceRow }): JSX.Element {
   );
 }
 
-/** Few stores have so many services that this is needed. */
+/** Loaded lazily because few clusters have enough services to need it. */
 function ThinLater({ band }: { band: Band }): JSX.Element {
   const [loaded, setLoaded] = useState<typeof import('./thin.tsx')>();
   useEffect(() => void import('./thin.tsx').then(setLoaded), []);

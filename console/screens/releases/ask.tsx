@@ -1,4 +1,4 @@
-/** Confirms a release action, and shows what it changes. */
+/** Confirmation dialog for a release action, with a preview of its changes. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import {
@@ -34,7 +34,7 @@ import type { Commands } from '../../store/commands.ts';
 import { t } from '../../text/text.ts';
 import { Differences } from './differences.tsx';
 
-/** In characters, so that the reason stays within the store's limit in bytes. */
+/** Maximum reason length in characters, chosen to stay within the store's byte limit. */
 export const WHY_MAX = 170;
 
 export type Question =
@@ -48,7 +48,7 @@ export interface AskProps {
   readonly onClose: () => void;
 }
 
-/** A question with the records that it is about. */
+/** A requested action, together with the records that it applies to. */
 type Action = { readonly configuration: Configuration } & (
   | { readonly kind: 'record' }
   | { readonly kind: 'abort'; readonly release: number; readonly record: ReleaseRecord | undefined }
@@ -59,11 +59,11 @@ interface Transition {
   readonly kind: 'promote' | 'rollback';
   readonly configuration: Configuration;
   readonly target: Release;
-  /** Why a rollback may not match the schema. */
+  /** Explains why a rollback might not match the schema. */
   readonly warning?: string | undefined;
 }
 
-/** If the plan has conflicts, the user can only proceed with force, so `changes` are those of the forced plan. */
+/** If the plan has conflicts, the user can proceed only by forcing it, so `changes` comes from the forced plan. */
 function planAction({ kind, configuration, target }: Transition): { plan: Plan; changes: readonly Change[] } {
   const planChanges = kind === 'promote' ? planPromotion : planRollback;
   const plan = planChanges(configuration, target.record);
@@ -80,7 +80,7 @@ async function loadAction(prefix: Bytes, question: Question): Promise<Action> {
   if (record === undefined) throw preconditionFailed(t('Release {n} is missing or damaged.', { n: release }));
   const action = { kind, configuration, target: { number: release, record } };
   if (kind === 'promote' || !wasEverStable(record)) return action;
-  // Not even a failure to validate may block a rollback.
+  // Nothing may block a rollback, not even an error during validation.
   const warning = await describeMisfit(configuration, planAction(action).changes).catch(
     (error: Error) => error.message,
   );
@@ -127,7 +127,7 @@ export function Ask({ prefix, question, onClose }: AskProps): JSX.Element {
     try {
       if (action !== undefined) await runAction(action, form, setProgress);
     } catch (reason) {
-      // The next attempt, which resumes an interrupted rollback, needs a current preview.
+      // Refresh the preview for the next attempt, which resumes an interrupted rollback.
       await load();
       throw reason;
     } finally {
@@ -154,7 +154,7 @@ export function Ask({ prefix, question, onClose }: AskProps): JSX.Element {
       onClose={onClose}
     >
       {error === undefined ? null : <Wrong what={t('Failed to load the release.')} error={error} />}
-      {/* The key clears the checkbox, which must not cover drift that the user has not seen. */}
+      {/* Changing the key resets the checkbox, so that it never applies to drift that the user has not seen. */}
       {action === undefined ? null : <Preview key={action.configuration.revision} action={action} />}
       {kind === 'rollback' || kind === 'record' ? (
         <label>

@@ -1,4 +1,4 @@
-/** How the values of two releases differ, key by key. */
+/** Per-key diff between two releases. */
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import type { Values } from '../../../model/releases/values.ts';
@@ -7,13 +7,13 @@ import { DiffLine } from '../../parts/diff-view.tsx';
 import { type Bytes, shown, toText } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
 
-/** Keys whose differences are drawn. */
+/** Maximum number of keys to show diffs for. */
 const KEYS_MAX = 100;
 
 export interface DifferencesProps {
   readonly before: Values;
   readonly after: Values;
-  /** What all keys begin with, which is not repeated. */
+  /** Common key prefix, omitted from the displayed names. */
   readonly prefix: Bytes;
   readonly keys: readonly Bytes[];
 }
@@ -35,7 +35,7 @@ export function Differences({ before, after, prefix, keys }: DifferencesProps): 
 
 interface KeyDifferenceProps {
   readonly name: Bytes;
-  /** Undefined: the key does not exist. */
+  /** Undefined if the key does not exist. */
   readonly before: Bytes | undefined;
   readonly after: Bytes | undefined;
 }

@@ -1,4 +1,4 @@
-/** Makes the first release of a prefix. */
+/** Dialog for publishing the first release of a prefix. */
 import type { JSX } from 'preact';
 import { ownPrefixAt } from '../../../model/prefixes.ts';
 import { textIn } from '../../parts/field-of.ts';
@@ -12,7 +12,7 @@ import { type Bytes, fromText, shown } from '../../store/bytes.ts';
 import { t } from '../../text/text.ts';
 import { WHY_MAX } from './ask.tsx';
 
-/** With a slash at its end. */
+/** Returns the prefix with a trailing slash. */
 const prefixIn = (form: FormData): Bytes => fromText(textIn(form, 'prefix').replace(/\/*$/, '/'));
 
 export function FirstRelease({ onClose }: { onClose: () => void }): JSX.Element {

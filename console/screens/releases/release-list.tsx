@@ -110,7 +110,7 @@ function describeRelease(
   return notes.length === 0 ? '' : `(${notes.join(', ')})`;
 }
 
-/** Up and down move between the releases. */
+/** The up and down arrow keys move focus between releases. */
 function move(event: KeyboardEvent): void {
   const links = [...(event.currentTarget as HTMLElement).querySelectorAll('a')];
   const at = links.indexOf(event.target as HTMLAnchorElement);

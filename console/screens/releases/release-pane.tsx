@@ -1,4 +1,4 @@
-/** One release compared with another, and the progress of its canary. */
+/** Compares one release with another and shows the progress of its canary. */
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { applyChanges, getCurrentValues, planPromotion } from '../../../model/releases/plan.ts';
@@ -51,7 +51,7 @@ export function ReleasePane({ state, releases, subscribers, chosen, entries }: R
 interface AgainstProps {
   readonly prefix: string;
   readonly release: PastRelease;
-  /** Undefined: there is none, so that everything is new. */
+  /** Undefined if there is no baseline, in which case every key is new. */
   readonly other: PastRelease | undefined;
   readonly others: readonly PastRelease[];
   /** Compares the canary with these live keys instead of with `other`. */
@@ -110,7 +110,7 @@ function Against(props: AgainstProps): JSX.Element {
   );
 }
 
-/** Limit on the listed rejections. */
+/** Maximum number of rejections to list. */
 const EVENTS_MAX = 12;
 
 interface Event {
@@ -167,7 +167,7 @@ function CanaryProgress({
 
 const isToday = (ms: number) => new Date(ms).toDateString() === new Date().toDateString();
 
-/** When each subscriber last reported, by name. */
+/** Returns each subscriber's last report time, keyed by name. */
 function useReportTimes(subscribers: readonly Subscriber[]): ReadonlyMap<string, number> {
   const [times, set] = useState<ReadonlyMap<string, number>>(new Map());
   const some = subscribers.slice(0, 100);
@@ -177,7 +177,7 @@ function useReportTimes(subscribers: readonly Subscriber[]): ReadonlyMap<string,
       (authors) => {
         if (!over) set(new Map(some.map(({ name }, i) => [name, authors[i]?.time.getTime() ?? 0])));
       },
-      // The times are left out.
+      // On error, omit the times.
       () => {},
     );
     return () => {

@@ -1,4 +1,4 @@
-/** The releases of a configuration: which instances run them, their differences, and the actions on them. */
+/** The releases screen for a configuration: which instances run each release, diffs, and release actions. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { findDrift } from '../../../model/releases/plan.ts';
@@ -74,7 +74,7 @@ function Prefix({ prefix }: { prefix: Bytes }): JSX.Element {
   );
 }
 
-/** Nothing is released yet, or not at this address. */
+/** Empty state: there are no releases at all, or none for the prefix in the URL. */
 function None(): JSX.Element {
   const [isAsked, ask] = useState(false);
   const { chosen } = route.value;

@@ -1,4 +1,4 @@
-/** The rollouts under a prefix that are in progress or halted, and the groups with unhealthy instances. */
+/** Shows the in-progress and halted rollouts under a prefix, and any groups with unhealthy instances. */
 import type { JSX } from 'preact';
 import { countUpdated, type GroupProgress, isRollingOut } from '../../../model/rollouts/progress.ts';
 import type { MemberState } from '../../../model/rollouts/records.ts';
@@ -14,7 +14,7 @@ const listIn = ({ members }: GroupProgress, wanted: MemberState) =>
   members.filter(({ state }) => state === wanted).map(({ instance }) => ({ name: visible(instance) }));
 
 export function Rollouts({ prefix }: { prefix: Bytes }): JSX.Element | null {
-  // A group that only shares the prefix belongs to another one.
+  // A group that only shares the prefix belongs to another prefix.
   const shown = rollouts.value.filter(
     (group) =>
       (fromText(group.prefix).startsWith(prefix) || group.records.some(({ stamps }) => readsPrefix(stamps, prefix))) &&

@@ -1,11 +1,11 @@
-/** One mark for each subscriber, grouped by the release that it runs. */
+/** Draws one mark per subscriber, grouped by the release that it runs. */
 import type { JSX } from 'preact';
 import type { Subscriber } from '../../../model/releases/subscribers.ts';
 import { t } from '../../text/text.ts';
 import { formatNames, type Group } from './summary.ts';
 
 const PITCH = 15;
-/** More subscribers than these are drawn in proportion. */
+/** Above this many subscribers, the marks are scaled proportionally. */
 const MARKS_MAX = 48;
 
 const LOOKS = { canary: 'go', stable: '', outdated: '', rejected: 'x' } as const;

@@ -1,4 +1,4 @@
-/** Groups the subscribers of a configuration by release, and sums them up in a headline. */
+/** Groups a configuration's subscribers by release and summarizes them in a headline. */
 import { getCanaryRelease, type ReleasedState } from '../../../model/releases/state.ts';
 import { canaryFailure, type Subscriber } from '../../../model/releases/subscribers.ts';
 import { type Phrase, phrase } from '../../fleet/phrase.ts';
@@ -10,7 +10,7 @@ const KINDS = ['canary', 'stable', 'outdated', 'rejected'] as const;
 
 export interface Group {
   readonly kind: (typeof KINDS)[number];
-  /** The release that the subscribers run or, for `rejected`, reject. */
+  /** The release that the subscribers run or, for `rejected`, the release that they rejected. */
   readonly release: number;
   readonly subscribers: readonly Subscriber[];
 }
@@ -45,7 +45,7 @@ export function formatNames(subscribers: readonly Pick<Subscriber, 'name'>[]): s
   return list(more === 0 ? names : [...names, t('{n} more', { n: more })]);
 }
 
-/** `canarySince`: when the canary started, once its release has been read. */
+/** `canarySince` is the canary's start time, or undefined until its release has been loaded. */
 export function summarize(
   state: ReleasedState,
   subscribers: readonly Subscriber[],
@@ -53,7 +53,7 @@ export function summarize(
 ): Phrase {
   const canary = getCanaryRelease(state);
   const time = canarySince === undefined ? undefined : when(canarySince);
-  // During a canary, only its own rejections decide the next step.
+  // During a canary, only rejections of the canary release affect the next step.
   const rejected = groupSubscribers(state, subscribers).find(
     ({ kind, release }) => kind === 'rejected' && release === (canary ?? release),
   );

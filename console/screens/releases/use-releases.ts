@@ -1,4 +1,4 @@
-/** Loads what the screen shows of one configuration, and loads it again when its records change. */
+/** Loads a configuration's data for the releases screen and reloads it when the configuration's records change. */
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { canaryKey, configurationKey } from '../../../model/releases/key-layout.ts';
 import type { Configuration, ReleaseStatus } from '../../../model/releases/reader.ts';
@@ -7,7 +7,7 @@ import { listReadableConfigurations, type PastRelease, pagePastReleases, reader 
 import type { Bytes } from '../../store/bytes.ts';
 import { Mirror } from '../../store/mirror.ts';
 
-/** Pairs per request. */
+/** Keys per request. */
 const PAGE = 500;
 
 export interface Loaded {
@@ -51,14 +51,16 @@ export function useReleases(prefix: Bytes): Loaded {
   return { status, releases, error };
 }
 
-/** Looks for {@link orphans} whenever a configuration record changes. Returns false until the first search has ended. */
+/**
+ * Looks for {@link orphans} whenever a configuration record changes. Returns false until the first search completes.
+ */
 export function useOrphans(): boolean {
   const [isKnown, setKnown] = useState(false);
   const { value: pairs } = configurationsMirror.pairs;
   useEffect(() => {
     let isObsolete = false;
     const search = async () => {
-      // The mirror of the records reports the same errors.
+      // The configurations mirror already reports these errors.
       const all = await listReadableConfigurations().catch(() => []);
       if (isObsolete) return;
       orphans.value = all.filter((prefix) => !pairs.has(configurationKey(prefix)));

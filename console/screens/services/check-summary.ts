@@ -1,4 +1,4 @@
-/** The output of failing checks, shortened for lists. */
+/** Shortens the output of failing checks for display in lists. */
 import type { FailedCheck } from '../../../model/services/failure.ts';
 import { refusedPort } from '../../fleet/said.ts';
 import type { Instance } from '../../fleet/services.ts';
@@ -9,7 +9,7 @@ export function summarizeCheck({ output }: FailedCheck): string {
   return port === undefined ? output : t('connection refused on port {port}', { port });
 }
 
-/** The most common output; '' if no agent has reported one. */
+/** Returns the most common output, or an empty string if no agent has reported any. */
 export function summarizeFailures(instances: readonly Instance[]): string {
   const said = new Map<string, number>();
   for (const { checks } of instances) {

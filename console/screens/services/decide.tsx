@@ -1,4 +1,4 @@
-/** Takes instances out of use and back into it, and changes their weight. Asks why, for others who see it later. */
+/** Dialog for draining, resuming, or reweighting instances. Prompts for a reason, which is recorded in the history. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { removesLastHealthy } from '../../../model/fleet/capacity.ts';
@@ -10,14 +10,14 @@ import { t } from '../../text/text.ts';
 
 export interface Question {
   readonly kind: 'stop' | 'use' | 'weight';
-  /** For `stop`, the choice that the dialog begins with. */
+  /** For `stop`, the option that is initially selected. */
   readonly state?: OverrideState;
-  /** Of one service. */
+  /** The affected instances, all from the same service. */
   readonly instances: readonly Instance[];
 }
 
 export interface DecideProps {
-  /** Of the service. */
+  /** Service name. */
   readonly name: string;
   readonly question: Question;
   /** All instances of the service. */
@@ -26,7 +26,7 @@ export interface DecideProps {
   readonly onClose: () => void;
 }
 
-/** The node, or the address if that is not known. */
+/** Returns the node name, falling back to the address and then the ID. */
 export const placeOf = ({ node, address, id }: Instance): string => node ?? address ?? id;
 
 export function Decide({ name, question, all, onError, onClose }: DecideProps): JSX.Element {
@@ -92,7 +92,7 @@ export function Decide({ name, question, all, onError, onClose }: DecideProps): 
   );
 }
 
-/** Characters, so that the reason has no more bytes than the store takes. */
+/** Maximum reason length in characters, chosen to stay within the store's byte limit. */
 const REASON_MAX = 120;
 
 function How({

@@ -1,9 +1,9 @@
-/** Finds services by name, tag, node, zone, address or id. All words must be there, in any order. */
+/** Searches services by name, tag, node, zone, address, or ID. Every word must match, in any order. */
 import type { Instance, Service } from '../../fleet/services.ts';
 
 export interface Found {
   readonly service: Service;
-  /** The instances that were found, if not the whole service was. */
+  /** The matching instances. Empty if the service itself matched. */
   readonly instances: readonly Instance[];
 }
 
@@ -12,7 +12,7 @@ interface Texts {
   readonly instances: readonly string[];
 }
 
-/** A service is another object when anything in it has changed. */
+/** Keyed by identity: any change to a service produces a new object. */
 const known = new WeakMap<Service, Texts>();
 
 export function find(services: readonly Service[], wanted: string): Found[] {

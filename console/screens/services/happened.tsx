@@ -1,4 +1,7 @@
-/** What happened to a service, the newest first: its state, its files, the keys that it reads, and its operators. */
+/**
+ * A service's events, newest first: health transitions, file failures, edits to the keys that it reads, and operator
+ * overrides.
+ */
 import type { ComponentChildren, JSX } from 'preact';
 import { Differs } from '../../fleet/differs.tsx';
 import { files, nameOf, readsService } from '../../fleet/files.ts';
@@ -13,7 +16,7 @@ import type { FailureChange } from './recoveries.ts';
 
 interface Event {
   readonly id: string;
-  /** In milliseconds since 1970. */
+  /** Unix time in milliseconds. */
   readonly time: number;
   readonly who: string;
   readonly what: ComponentChildren;
@@ -22,7 +25,7 @@ interface Event {
 }
 
 const SHOWN_MAX = 12;
-/** Instances that fail or pass within this time of each other do so together. */
+/** Health transitions within this window of each other are grouped into one event. */
 const TOGETHER_MS = 10_000;
 
 export function Happened({ name, past }: { name: string; past: Past }): JSX.Element | null {

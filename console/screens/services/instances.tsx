@@ -1,4 +1,4 @@
-/** The instances of one service: where they run, how they did in the last minutes, and what can be decided for them. */
+/** A service's instance table: where each instance runs, its recent health, and the available actions. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { moment } from '../../fleet/phrase.ts';
@@ -17,21 +17,21 @@ import { type Course, courseOf } from './spans.ts';
 import { StateWord } from './state-word.tsx';
 import { versionOf } from './unlike.ts';
 
-/** Time that the lines show. */
+/** Time window covered by the timelines. */
 const SHOWN_MS = 15 * 60_000;
 const REDRAW_MS = 15_000;
-/** The name of a person takes the place of a time that is nearer than this part of the line. */
+/** An author label hides a time label that is closer than this fraction of the timeline. */
 const NEAR = 0.4;
-/** Rows that are drawn at once. */
+/** Number of rows rendered per batch. */
 const ROWS = 100;
 const COLUMNS_MAX = 8;
 
 export interface InstancesProps {
   readonly instances: readonly Instance[];
   readonly past: Past;
-  /** Undefined: this user may decide nothing. */
+  /** Undefined if the user lacks permission to set overrides. */
   readonly onAsk: ((question: Question) => void) | undefined;
-  /** The store accepts no decisions at present. */
+  /** True while the store cannot accept overrides. */
   readonly isOff: boolean;
 }
 
@@ -93,7 +93,7 @@ export function Instances({ instances, past, onAsk, isOff }: InstancesProps): JS
   );
 }
 
-/** An instance that is out of use will return with the weight of its override. */
+/** An instance that is out of service will use its override's weight when it is resumed. */
 const findWeight = ({ weight, isInUse, override }: Instance): number | undefined =>
   isInUse ? weight : (override.weight ?? weight);
 
@@ -110,7 +110,7 @@ interface RowProps extends Pick<InstancesProps, 'onAsk' | 'isOff'> {
   readonly instance: Instance;
   readonly has: Readonly<Record<'zone' | 'release' | 'weight', boolean>>;
   readonly now: number;
-  /** Where the last change by a person is on the line, from 0 to 1. */
+  /** Position of the last user change on the timeline, from 0 to 1. */
   readonly at: number | undefined;
   readonly isOdd: boolean;
   readonly course: Course;
@@ -234,7 +234,7 @@ function Line({ course, now, at }: Pick<RowProps, 'course' | 'now' | 'at'>): JSX
   );
 }
 
-/** What most have. */
+/** Returns the most common value. */
 function usualOf<T>(values: readonly T[]): T | undefined {
   const seen = new Map<T, number>();
   for (const value of values) seen.set(value, (seen.get(value) ?? 0) + 1);

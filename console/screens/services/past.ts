@@ -1,6 +1,6 @@
 /**
- * What happened to one service, from the history of the store: when its instances failed and came back, what operators
- * decided, and who changed the keys that it reads.
+ * A service's history, read from the store: instance failures and recoveries, operator overrides, and changes to the
+ * keys that the service reads.
  */
 import { useEffect, useState } from 'preact/hooks';
 import { FAILURES_PREFIX } from '../../../model/services/failure.ts';
@@ -12,7 +12,7 @@ import { type Bytes, fromText, toText } from '../../store/bytes.ts';
 import { readEffectiveOverride } from '../../store/overrides.ts';
 import { type FailureChange, markRecoveries } from './recoveries.ts';
 
-/** A decision of an operator, with what applied before and afterwards. */
+/** An operator's change to an override, with the effective override before and after it. */
 export interface Decided {
   readonly change: Change;
   readonly id: string;
@@ -21,30 +21,32 @@ export interface Decided {
 }
 
 export interface Past {
-  /** Changes of the keys with which the instances are registered. All lists begin with the newest. */
+  /** Changes to the instances' registration keys. All lists are ordered newest first. */
   readonly registered: readonly Change[];
-  /** A record begins when an instance fails, and ends when it passes or its agent stops. */
+  /**
+   * A failure record is created when an instance becomes unhealthy, and deleted when it recovers or its agent stops.
+   */
   readonly failures: readonly FailureChange[];
-  /** From this time on, `registered` and `failures` have every change. */
+  /** `registered` and `failures` are complete from this time onward. */
   readonly completeSince: number;
   readonly decided: readonly Decided[];
-  /** The last change of each key that the service reads. */
+  /** The latest change to each key that the service reads. */
   readonly reads: readonly Change[];
-  /** There are more such keys. */
+  /** Whether `reads` was truncated. */
   readonly readsMore: boolean;
 }
 
 const NEVER = Number.POSITIVE_INFINITY;
 const NOTHING: Past = { registered: [], failures: [], completeSince: NEVER, decided: [], reads: [], readsMore: false };
-/** Changes of one kind that are read. */
+/** Maximum number of changes to read of each kind. */
 const LIMIT = 200;
-/** Decisions whose values are read, and entries of `reads` that are followed. */
+/** Maximum number of override changes to load values for, and of `reads` entries to track. */
 const DECIDED_MAX = 10;
 const PREFIXES_MAX = 10;
-/** Several instances often change together. */
+/** Debounce delay, because several instances often change together. */
 const SETTLE_MS = 300;
 
-/** `keys`: what the service reads; with a slash at the end, all keys below. */
+/** `keys` lists the keys that the service reads. An entry with a trailing slash is a prefix. */
 export function usePast(name: string, service: Service | undefined, keys: readonly string[]): Past {
   const [past, setPast] = useState(NOTHING);
   const newest = changesByPeople.value.find(({ key }) => isBelow(toText(key) ?? '', keys))?.revision;
@@ -92,7 +94,7 @@ type Page = Awaited<ReturnType<typeof readChanges>> & Pick<Past, 'completeSince'
 const newestFirst = (pages: readonly Page[]): Change[] =>
   pages.flatMap(({ changes }) => changes).sort((a, b) => b.revision - a.revision);
 
-/** Nothing where this user may not read, and where the store keeps no history. */
+/** Returns an empty page if the user lacks read permission or the store keeps no history. */
 async function changesOf(prefix: Bytes, isKey = false): Promise<Page> {
   return readChanges(prefix, { limit: LIMIT }, isKey).then(
     (page) => ({ ...page, completeSince: page.next === '' ? 0 : (page.changes.at(-1)?.time ?? NEVER) }),

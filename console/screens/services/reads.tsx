@@ -1,4 +1,4 @@
-/** The keys that a service says it reads, each with its last change. */
+/** Lists the keys that a service reports reading, each with its latest change. */
 import type { JSX } from 'preact';
 import { Differs } from '../../fleet/differs.tsx';
 import { moment } from '../../fleet/phrase.ts';
@@ -8,7 +8,7 @@ import { shown } from '../../store/bytes.ts';
 import { count, t } from '../../text/text.ts';
 import type { Past } from './past.ts';
 
-/** Keys that are listed, and those whose change is told. */
+/** Maximum number of keys to list, and of keys to show a change summary for. */
 const SHOWN_MAX = 10;
 const TOLD_MAX = 3;
 

@@ -1,21 +1,24 @@
-/** Tells recoveries from other ends of a failure record: an agent also removes its records when it stops. */
+/**
+ * Distinguishes recoveries from other deletions of a failure record, because an agent also deletes its records when it
+ * stops.
+ */
 import type { Change } from '../../fleet/changes.ts';
 import { readHealthyAt } from '../../fleet/past-instances.ts';
 import { type Bytes, toLossyText } from '../../store/bytes.ts';
 
-/** An agent writes an instance and its failure record separately, in either order and within this time. */
+/** An agent writes an instance and its failure record separately, in either order, at most this far apart. */
 const WRITE_GAP_MS = 5000;
-/** Each one costs a request per layout. */
+/** Checking a deletion costs one request per layout. */
 const DELETIONS_MAX = 50;
 
 export interface FailureChange extends Change {
-  /** For a deletion, whether the instance then received traffic. Undefined if the history does not tell. */
+  /** For a deletion, whether the instance received traffic afterward. Undefined if the history is inconclusive. */
   readonly recovered?: boolean | undefined;
 }
 
 export const idOf = (key: Bytes): string => toLossyText(key.slice(key.lastIndexOf('/') + 1));
 
-/** Both lists begin with the newest change. */
+/** Both lists must be ordered newest first. */
 export function markRecoveries(
   name: string,
   failures: readonly Change[],

@@ -1,4 +1,4 @@
-/** All services: first those that differ from the others, with the reason, then the rest in as little room as possible. */
+/** The service list: outliers first, each with an explanation, followed by the remaining services in compact form. */
 import { signal } from '@preact/signals';
 import type { ComponentChildren, JSX } from 'preact';
 import { useLayoutEffect, useMemo } from 'preact/hooks';
@@ -15,7 +15,7 @@ import { type Found, find } from './find.ts';
 import { commonOf, isHealthy, order, sentenceOf, type Unlike } from './unlike.ts';
 
 const wanted = signal('');
-/** Rows, and names in columns, that are drawn at once. */
+/** Number of rows, and of names in the compact columns, rendered per batch. */
 const ROWS = 50;
 const NAMES = 300;
 
@@ -183,7 +183,7 @@ function Results({ all, chosen, wanted: text }: ListProps & { wanted: string }):
   );
 }
 
-/** The instances that were found, or how many there are. */
+/** Shows the matching instances, or the instance count if the service itself matched. */
 function Where({ found: { service, instances } }: { found: Found }): JSX.Element {
   const [first] = instances;
   if (first === undefined) return <>{count(service.instances.length, '{n} instance', '{n} instances')}</>;

@@ -1,4 +1,4 @@
-/** One service: what is wrong and what helps, its instances, and what it depends on. */
+/** Service detail pane: problems and suggested fixes, instances, and dependencies. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { OVERRIDES_PREFIX } from '../../../model/services/override.ts';
@@ -72,14 +72,14 @@ interface StateProps {
   readonly onAsk: ((question: Question) => void) | undefined;
 }
 
-/** What is wrong, in the words of the overview; or that nothing is. */
+/** Shows the service's problem, worded as on the overview, or a health summary if there is none. */
 function State({ name, service, onAsk }: StateProps): JSX.Element {
   const problem = problems.value.find(({ kind, subject }) => kind === 'service' && subject === name);
   const instances = service?.instances ?? [];
   const isOut = instances.some(({ state }) => state === 'draining' || state === 'maintenance');
   const out = instances.filter(({ state }) => (state === 'draining' || state === 'maintenance') === isOut);
   const up = instances.filter(({ state }) => state === 'up').length;
-  // Nobody should take a service away by one click while it works.
+  // Do not let a single click drain a fully healthy service.
   const button =
     onAsk === undefined || out.length < 2 || up === instances.length ? null : (
       <button type="button" class="btn" onClick={() => onAsk({ kind: isOut ? 'use' : 'stop', instances: out })}>
@@ -115,9 +115,9 @@ function wellText(name: string, all: number, up: number): string {
   return all === 1 ? t('The only instance is healthy.') : t('All {n} instances are healthy.', { n: all });
 }
 
-/** Attributes that the table of the instances has. */
+/** Attributes that already appear in the instance table. */
 const COLUMNS = ['zone', 'weight'];
-/** Different values of one attribute that are listed. */
+/** Maximum number of distinct values listed per attribute. */
 const VALUES_MAX = 8;
 
 function About({ service: { instances } }: { service: Service }): JSX.Element | null {

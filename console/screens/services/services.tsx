@@ -1,4 +1,4 @@
-/** What runs: all services on one side, and what there is to know of one on the other. */
+/** The services screen: the service list on one side and the selected service's details on the other. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { followFleet } from '../../fleet/problems.ts';
@@ -45,7 +45,10 @@ export function Screen(): JSX.Element {
   );
 }
 
-/** What is open until somebody chooses: the first in the list at that time. It stays when something else comes first. */
+/**
+ * Returns the default selection: the first service in the list at load time. It does not change if the list is
+ * reordered.
+ */
 function useFirst(): string | undefined {
   const [first, setFirst] = useState<string>();
   const isReady = services.value.length > 0;

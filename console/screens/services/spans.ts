@@ -1,4 +1,4 @@
-/** How an instance did in the last minutes, as spans of time to draw. */
+/** Converts an instance's recent health history into time spans for drawing. */
 import type { Instance } from '../../fleet/services.ts';
 import type { Bytes } from '../../store/bytes.ts';
 import type { Past } from './past.ts';
@@ -6,14 +6,14 @@ import { idOf } from './recoveries.ts';
 
 export interface Span {
   readonly kind: 'ok' | 'bad' | 'off';
-  /** In milliseconds since 1970. */
+  /** Unix time in milliseconds. */
   readonly from: number;
   readonly to: number;
 }
 
 export interface Course {
   readonly spans: readonly Span[];
-  /** Since when it has its present state; undefined if the history does not reach back so far. */
+  /** When the instance entered its current state. Undefined if the history does not go back that far. */
   readonly since: number | undefined;
 }
 
@@ -25,7 +25,7 @@ export function courseOf({ id, state, since }: Instance, past: Past, from: numbe
   const began = beginningOf(id, past);
   const gaps = gapsOf(id, past);
   const start = Math.max(from, past.completeSince, Math.min(began ?? from, ...failed.map((span) => span.from)));
-  // Without a change that led to its state, nothing shows that the instance was healthy before.
+  // Unless a recorded change explains the current state, there is no evidence that the instance was healthy earlier.
   const isExplained = state === 'up' || out !== undefined || (state === 'failing' && failed.length > 0);
   const spans: Span[] = [
     ...interrupt({ kind: isExplained ? 'ok' : 'off', from: start, to: out ?? now }, gaps),
@@ -41,7 +41,7 @@ export function courseOf({ id, state, since }: Instance, past: Past, from: numbe
   return { spans: spans.filter((span) => span.to > from && span.to > span.from), since: found };
 }
 
-/** When a key was missing, for example after an expiry, in the order of their beginning. Gaps can overlap. */
+/** Returns the periods in which a key was missing, such as after an expiry, ordered by start time. Gaps can overlap. */
 function gapsOf(id: string, { registered }: Past): Span[] {
   const gaps: Span[] = [];
   const returnedAt = new Map<Bytes, number>();
@@ -54,7 +54,7 @@ function gapsOf(id: string, { registered }: Past): Span[] {
   return gaps;
 }
 
-/** Replaces the parts of `span` that lie in a gap. */
+/** Replaces the parts of `span` that overlap a gap. */
 function interrupt(span: Span, gaps: readonly Span[]): Span[] {
   const parts: Span[] = [];
   let at = span.from;
@@ -67,14 +67,14 @@ function interrupt(span: Span, gaps: readonly Span[]): Span[] {
   return [...parts, { ...span, from: at }];
 }
 
-/** When it failed, the latest time first. */
+/** Returns the periods in which the instance was unhealthy, newest first. */
 function failuresOf(id: string, { failures, registered }: Past, now: number): Span[] {
   const spans: Span[] = [];
   let end = now;
   for (const { key, type, created, time, recovered } of failures) {
     if (idOf(key) !== id || time === undefined) continue;
     if (type === 'delete') {
-      // The failure lasts until the instance is seen healthy, also across a restart of its agent.
+      // A failure lasts until the instance is seen healthy, even across an agent restart.
       end = recovered === false ? (spans.at(-1)?.from ?? nextRegistration(id, registered, time) ?? now) : time;
     } else if (created) spans.push({ kind: 'bad', from: time, to: end });
   }
@@ -84,7 +84,7 @@ function failuresOf(id: string, { failures, registered }: Past, now: number): Sp
 const nextRegistration = (id: string, registered: Past['registered'], after: number): number | undefined =>
   registered.findLast(({ key, type, time = 0 }) => type === 'put' && time > after && idOf(key) === id)?.time;
 
-/** When it was registered; undefined if it was before the history that the store has. */
+/** Returns the registration time, or undefined if it predates the retained history. */
 function beginningOf(id: string, { registered }: Past): number | undefined {
   const first = registered.filter(({ key }) => idOf(key) === id).at(-1);
   return first?.created === true ? first.time : undefined;

@@ -4,7 +4,7 @@ import { type Instance, isFlapping } from '../../fleet/services.ts';
 import { Icon, type Shape } from '../../parts/icon.tsx';
 import { t } from '../../text/text.ts';
 
-/** `t` finds the texts here by their values. */
+/** These labels are passed to `t`, which looks up translations by value. */
 const WORDS: Readonly<Record<InstanceState | 'flapping', readonly [Shape, string, string]>> = {
   up: ['check', 'Healthy', 'good'],
   expired: ['fail', 'Expired', 'bad'],

@@ -1,6 +1,6 @@
 /**
- * What sets a service apart from the others, one sentence for each, and what all the others have in common. What most
- * services share is nothing to tell: on a single host, each of them has one instance.
+ * Finds the services that stand out, describes each in one sentence, and summarizes what the rest have in common. A
+ * trait that most services share is not reported: on a single host, for example, every service has one instance.
  */
 
 import { computed } from '@preact/signals';
@@ -12,7 +12,7 @@ import type { Author } from '../../store/author.ts';
 import { t } from '../../text/text.ts';
 import { summarizeFailures } from './check-summary.ts';
 
-/** In the order in which they are listed. */
+/** In display order. */
 const KINDS = [
   'down',
   'gone',
@@ -32,11 +32,11 @@ const KINDS = [
 ] as const;
 export type Kind = (typeof KINDS)[number];
 
-/** Healthy services with a deliberate or harmless difference. */
+/** Kinds that indicate a deliberate or harmless difference in a healthy service. */
 const NOTES: readonly Kind[] = ['release', 'weight', 'zone', 'single'];
 export const isHealthy = ({ kind }: Unlike): boolean => NOTES.includes(kind);
 
-/** The attribute `release` or `version`. */
+/** Returns the `release` attribute, falling back to `version`. */
 export const versionOf = ({ attrs }: Instance): string | undefined => attrs.release ?? attrs.version;
 
 export interface Unlike {
@@ -50,17 +50,17 @@ export interface Sorted {
 }
 
 interface Traits {
-  /** What is wrong, or differs between the instances. */
+  /** The service's problem, or the way in which its instances differ. */
   readonly kind: Kind | undefined;
   readonly isSingle: boolean;
-  /** Undefined: nobody has said where the instances are. */
+  /** Undefined if no instance declares a zone. */
   readonly zones: number | undefined;
 }
 
-/** All services; the screen and its list share one result. */
+/** Classification of all services, computed once and shared by the screen and its list. */
 export const order = computed(() => sorted(services.value));
 
-/** A service is another object when anything in it has changed. */
+/** Keyed by identity: any change to a service produces a new object. */
 const known = new WeakMap<Service, Traits>();
 
 export function sorted(found: readonly Service[]): Sorted {
@@ -118,7 +118,7 @@ interface Group<T> {
   readonly instances: readonly Instance[];
 }
 
-/** The instances by what they have of something, the smallest group first; of equal ones, that with the lower value. */
+/** Groups instances by the value that `pick` returns. Groups are sorted by size, smallest first, and then by value. */
 function groupsOf<T extends string | number>(
   instances: readonly Instance[],
   pick: (instance: Instance) => T | undefined,
@@ -136,7 +136,7 @@ function groupsOf<T extends string | number>(
     .sort((a, b) => a.instances.length - b.instances.length || (a.value < b.value ? -1 : 1));
 }
 
-/** `deciders`: who has taken instances out of use, by `<name>/<id>`. */
+/** `authors` identifies who took each instance out of service, keyed by `<name>/<id>`. */
 export function sentenceOf({ service, kind }: Unlike, deciders: ReadonlyMap<string, Author>): Phrase {
   const { instances, goneAt, total: all } = service;
   switch (kind) {
@@ -226,14 +226,14 @@ function weights({ instances }: Service): Phrase {
   ]);
 }
 
-/** `texts`: for two groups, and for more. */
+/** `texts` holds one message for exactly two groups and one for more than two. */
 function different(groups: readonly Group<string | number>[], all: number, texts: readonly [string, string]): Phrase {
   const [small, large] = groups;
   if (groups.length > 2) return phrase(texts[1], { list: groups.map(({ value }) => value).join(t(', ')) });
   return phrase(texts[0], { n: small!.instances.length, all, one: small!.value, other: large!.value });
 }
 
-/** What is true of all services that are alike, such as `each in at least 2 zones` and `weight 10`. */
+/** Lists the traits shared by all non-outlier services, such as `each in at least 2 zones` and `weight 10`. */
 export function commonOf(alike: readonly Service[]): string[] {
   const found: string[] = [];
   const zones = Math.min(...alike.map((service) => traitsOf(service).zones ?? 0));

@@ -1,4 +1,4 @@
-/** The files that change with a service; first those that could not be written. */
+/** Lists the rendered files that depend on a service. Files that failed to update come first. */
 import type { JSX } from 'preact';
 import { files, nameOf, type RenderedFile, readsService } from '../../fleet/files.ts';
 import { refusalOf } from '../../fleet/said.ts';
@@ -6,7 +6,7 @@ import { address } from '../../routing/route.ts';
 import { count, t } from '../../text/text.ts';
 import { FileState, goesOnWith } from '../files/file-state.tsx';
 
-/** Files that are listed. */
+/** Maximum number of files to list. */
 const SHOWN_MAX = 20;
 
 export function UsedBy({ name }: { name: string }): JSX.Element | null {

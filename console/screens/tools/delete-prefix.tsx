@@ -8,7 +8,7 @@ import { rpc } from '../../store/session.ts';
 import { count, t } from '../../text/text.ts';
 import { Tool, useWork, Why } from './tool.tsx';
 
-/** Keys that one request deletes, so that no single change is huge. */
+/** Keys deleted per request, so that no single change is too large. */
 const BATCH = 1000;
 
 interface Question {

@@ -1,10 +1,10 @@
-/** The frame of a tool: what it does, its controls, its progress and its result. */
+/** Common layout for a tool: description, controls, progress, and result. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { Wrong } from '../../parts/wrong.tsx';
 import { t } from '../../text/text.ts';
 
-/** Characters, so that no reason has more bytes than the store takes. */
+/** Maximum reason length in characters, chosen to stay within the store's byte limit. */
 const REASON_MAX = 170;
 
 export interface Work {
@@ -14,7 +14,7 @@ export interface Work {
   run(work: (tell: (state: string) => void) => Promise<string>): void;
 }
 
-/** One thing at a time, with its progress, its result or what went wrong. */
+/** Runs one task at a time and tracks its progress, result, or error. */
 export function useWork(): Work {
   const [state, setState] = useState('');
   const [busy, setBusy] = useState(false);
@@ -37,7 +37,7 @@ export function useWork(): Work {
   };
 }
 
-/** Asks for the reason of a change, which the history shows. */
+/** Input for the change reason that appears in the history. */
 export function Why({ onChange }: { onChange: (why: string) => void }): JSX.Element {
   return (
     <input

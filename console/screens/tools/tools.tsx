@@ -1,4 +1,4 @@
-/** Work on the whole store: export and import, deletion of a prefix, transactions, snapshot, compaction. */
+/** Store-wide tools: export, import, prefix deletion, transactions, snapshots, and compaction. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { Confirm } from '../../parts/confirm.tsx';
@@ -75,7 +75,7 @@ function save(content: Blob, name: string): void {
   setTimeout(() => URL.revokeObjectURL(link.href), 10_000);
 }
 
-/** Keys that are named in a plan. */
+/** Maximum number of keys listed in an import plan. */
 const NAMED_MAX = 8;
 
 function Import(): JSX.Element {

@@ -18,7 +18,7 @@ interface Answer {
   readonly responses?: readonly { readonly response_range?: { readonly kvs?: readonly WirePair[] } }[];
 }
 
-/** Transactions in three kinds of lines, which say what they do. */
+/** Runs a transaction written as `if`, `then`, and `else` lines. */
 export function Transaction(): JSX.Element {
   const work = useWork();
   const [why, setWhy] = useState('');
@@ -66,7 +66,7 @@ const CONDITION = /^(version|mod|create|value)\((\S+)\)\s*(=|!=|<|>)\s*(.+)$/;
 const RESULTS = { '=': 'EQUAL', '!=': 'NOT_EQUAL', '<': 'LESS', '>': 'GREATER' } as const;
 const FIELDS = { version: 'version', mod: 'mod_revision', create: 'create_revision', value: 'value' } as const;
 
-/** Throws an Error that names the wrong line. */
+/** Throws an Error that identifies the invalid line. */
 export function parseTransaction(text: string): object {
   const parts = new Map<string, object[]>(['if', 'then', 'else'].map((word) => [word, []]));
   for (const [i, line] of text.split('\n').entries()) {

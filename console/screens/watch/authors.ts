@@ -1,18 +1,18 @@
-/** When and by whom the changes on the screen were made. Asked for the rows that are drawn, many at once. */
+/** Looks up the time and author of the changes on screen. Requests are batched and cover only rendered rows. */
 import { signal } from '@preact/signals';
 import type { Pair } from '../../store/keys.ts';
 import { rpc } from '../../store/session.ts';
 
 export interface Made {
-  /** In milliseconds since 1970. */
+  /** Unix time in milliseconds. */
   readonly time: number;
-  /** '': nobody gave a name. */
+  /** Empty if the client gave no name. */
   readonly name: string;
 }
 
-/** Rows stay for a moment before they are asked about: on a busy store most are gone by then. */
+/** Delay before a lookup. On a busy store, most rows are off screen by then. */
 const ASK_MS = 300;
-/** Of the latest questions. */
+/** Only this many of the most recently queued lookups are sent. */
 const ASKED_MAX = 100;
 const KNOWN_MAX = 10_000;
 
@@ -44,6 +44,6 @@ async function ask(): Promise<void> {
     });
     known.value = new Map([...[...known.value].slice(-KNOWN_MAX), ...found]);
   } catch {
-    // The rows go on without it.
+    // The rows are shown without authors.
   }
 }

@@ -1,33 +1,35 @@
-/** A watch on any prefix: the latest events in a ring, their rate, and a pause that loses none of them. */
+/**
+ * Watch state for a prefix: a ring buffer of the latest events, the event rate, and a pause that does not drop events.
+ */
 import { signal } from '@preact/signals';
 import { type Bytes, prefixEnd, shown } from '../../store/bytes.ts';
 import { type Change, revision, watch } from '../../store/live.ts';
 
 export interface Event extends Change {
   readonly id: number;
-  /** When it was received; undefined: it was made before the watch was started. */
+  /** When the event was received. Undefined if the change predates the watch. */
   readonly at: number | undefined;
 }
 
-/** Events that are kept; older ones are dropped. */
+/** Maximum number of events to keep. Older events are dropped. */
 export const EVENTS_MAX = 5000;
-/** Events of one message, several times a second: nobody could read more of them. */
+/** Maximum number of events per message. Messages arrive several times per second, so more would be unreadable. */
 const NEWEST = 200;
 const RATE_MS = 5000;
-/** Shortest time between two changes of the screen, which must stay usable while many changes arrive. */
+/** Minimum interval between screen updates, which keeps the UI responsive at high change rates. */
 const SHOW_MS = 250;
 
-/** The keys below it are watched. */
+/** The watched key prefix. */
 export const prefix = signal<Bytes>('');
-/** When the watch was started, by `Date.now()`. */
+/** When the watch started, from `Date.now()`. */
 export const startedMs = signal(0);
-/** Revision from which the watch began; undefined: from when it was started. */
+/** The watch's start revision. Undefined if it started at the current revision. */
 export const from = signal<number | undefined>(undefined);
 export const running = signal(false);
-/** Whether all earlier changes have arrived. */
+/** Whether the watch has caught up with all earlier changes. */
 export const isCurrent = signal(false);
 export const paused = signal(false);
-/** The latest first. */
+/** Newest first. */
 export const events = signal<readonly Event[]>([]);
 export const waiting = signal(0);
 export const total = signal(0);
@@ -38,11 +40,11 @@ export const note = signal<{ kind: 'compacted'; revision: number } | { kind: 're
   undefined,
 );
 
-/** Events that are not shown yet, the latest first. */
+/** Events that have not been displayed yet, newest first. */
 let held: Event[] = [];
-/** The changes since the screen was last updated. */
+/** Number of changes since the last screen update. */
 let heldCount = 0;
-/** How many of them were left out. */
+/** Number of changes skipped since the last screen update. */
 let heldSkipped = 0;
 let shownAt = 0;
 let showing: ReturnType<typeof setTimeout> | undefined;
@@ -123,10 +125,10 @@ function show(): void {
   [held, heldCount, heldSkipped, waiting.value] = [[], 0, 0, 0];
 }
 
-/** The texts that a filter has searched, because it searches all events again with each new one. */
+/** Caches each event's searchable text, because the filter rescans all events whenever a new one arrives. */
 const texts = new WeakMap<Event, string>();
 
-/** `wanted` is in lower case. */
+/** `query` must be lowercase. */
 export function matches(event: Event, wanted: string): boolean {
   let text = texts.get(event);
   if (text === undefined) {

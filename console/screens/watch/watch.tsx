@@ -1,4 +1,4 @@
-/** Changes below a prefix as they happen. */
+/** The watch screen: live changes under a prefix. */
 import { signal } from '@preact/signals';
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
@@ -33,7 +33,7 @@ import {
 import './watch.css';
 
 const ROW = 30;
-/** Characters of a value in its row. */
+/** Number of value characters shown in a row. */
 const EXCERPT = 200;
 const filter = signal('');
 
@@ -45,7 +45,7 @@ export function Screen(): JSX.Element {
     () => (wanted === '' ? events.value : events.value.filter((event) => matches(event, wanted))),
     [events.value, wanted],
   );
-  // The watch starts with the screen, as its address says, and goes on while another one is open.
+  // The watch starts when the screen opens, using the URL's parameters, and keeps running while another screen is open.
   const { chosen, query } = route.value;
   const first = Number(query.get('from') ?? 0) || undefined;
   useEffect(() => {
@@ -77,7 +77,7 @@ export function Screen(): JSX.Element {
 
 function Controls(): JSX.Element {
   const form = useRef<HTMLFormElement>(null);
-  // A link can change what is watched while this screen is open.
+  // A link can change the watched prefix while this screen is open.
   useEffect(() => {
     const fields = form.current!.elements;
     (fields.namedItem('prefix') as HTMLInputElement).value = toText(prefix.value) ?? '';

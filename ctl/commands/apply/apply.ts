@@ -1,6 +1,6 @@
 /**
- * apply: makes the keys of a prefix equal to the files of a folder, for example of a git repository. Changes only what
- * nobody else has changed, and deletes only what it has written itself.
+ * The `apply` command: syncs the keys under a prefix with the files in a directory, such as a Git checkout. It updates
+ * only keys that no other client has modified, and deletes only keys that it wrote.
  */
 
 import type { Command } from 'commander';
@@ -44,7 +44,7 @@ interface ApplyFlags extends MappingFlags, ShowFlags, AutoPromoteFlags, WaitFlag
   maxTxnOps: number;
 }
 
-/** Changes between two updates of the progress bar. */
+/** Number of changes between progress bar updates. */
 const CHANGES_AT_ONCE = 500;
 
 export function addApplyCommand(program: Command, context: Context): void {
@@ -136,7 +136,7 @@ async function apply(context: Context, args: readonly string[], flags: ApplyFlag
     throw failure;
   }
   const writeRecords = async (): Promise<void> => {
-    // A record that another run has changed meanwhile is right already.
+    // Conflicts are safe to ignore here: a record that a concurrent run has updated is already correct.
     const recordWriter = new ChangeWriter(context.client, context.call, maxTxnOps);
     await recordWriter.write(records);
     await recordWriter.finish();
@@ -167,7 +167,10 @@ function checkCanaryFlags({ globals }: Context, flags: ApplyFlags): void {
   readPromoteAfter(flags);
 }
 
-/** Returns a function that publishes the changes, or validates them with --plan. Undefined if no release is needed. */
+/**
+ * Returns a function that publishes the changes (or only validates them with --plan), or undefined if no release is
+ * needed.
+ */
 async function prepareRelease(
   context: Context,
   prefix: ByteString,
@@ -183,7 +186,7 @@ async function prepareRelease(
   await checkRelease(context, prefix, applyChanges(configuration, planned));
   const draft = { changes: planned, message: context.globals.message, by: getAuthor(context), applied: flags.name };
   return async (lease) => {
-    // The plan has been shown.
+    // Pass an empty plan because the real plan has already been shown.
     const options = { plan: EMPTY_PLAN, flags, lease };
     const outcome = await publishDraft(context, configuration, draft, options).catch(rethrowForUser);
     if (outcome === undefined) throw overtaken(prefix);
@@ -197,7 +200,7 @@ function overtaken(prefix: ByteString): CommandError {
   return failure;
 }
 
-/** Reads the store at one revision and compares it with the folder. */
+/** Reads the store at a single revision and compares it with the directory. */
 async function decisionOf(
   context: Context,
   prefix: ByteString,

@@ -1,6 +1,6 @@
 /**
- * Decides what `rosterctl apply` changes: compares the folder, the store, and the records of the last run. Whatever
- * others have changed since is a conflict.
+ * Decides what `rosterctl apply` changes by comparing the directory, the store and the ownership records from the last
+ * run. Any key that another client has modified since that run is a conflict.
  */
 import type { KeyValue } from '../../../client/index.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
@@ -11,28 +11,28 @@ import { hashOf, type Owned, type Ownership } from './ownership.ts';
 export interface Decision {
   changes: Change[];
   conflicts: Conflict[];
-  /** Changes of records whose key stays as it is. */
+  /** Ownership record updates for keys that are themselves unchanged. */
   records: Change[];
-  /** Keys that `apply` wrote and that lose their record. */
+  /** Keys written by `apply` whose ownership record is being removed. */
   pruned: ByteString[];
   unchanged: number;
-  /** Keys that were written earlier and are no longer in the folder, if they are not to be deleted. */
+  /** Number of previously applied keys that are no longer in the directory but are not being pruned. */
   left: number;
-  /** Keys that are no longer in the folder, but were never written by `apply`. */
+  /** Number of keys that are no longer in the directory and were never written by `apply`. */
   foreign: number;
 }
 
 export interface Situation {
   wanted: readonly Wanted[];
-  /** The pairs of the store with a key in `wanted` or `owned`, and those that contradict them. */
+  /** Current key-value pairs for the keys in `wanted` or `owned`, plus any that contradict them. */
   present: ReadonlyMap<ByteString, KeyValue>;
   owned: ReadonlyMap<ByteString, Owned>;
   ownership: Ownership;
-  /** Whether to delete a key that is no longer wanted. */
+  /** Whether to delete a key that is no longer in the directory. */
   isPruned: (pair: KeyValue) => boolean;
-  /** Whether an additional key would change what readers make of the wanted ones, such as an extra list item. */
+  /** Whether an extra key, such as an additional list item, would change how readers interpret the desired keys. */
   contradicts: (pair: KeyValue) => boolean;
-  /** Makes changes of conflicts. */
+  /** Applies conflicting changes instead of reporting them. */
   force: boolean;
 }
 
@@ -80,7 +80,9 @@ export function decide({ wanted, present, owned, ownership, isPruned, contradict
   return decision;
 }
 
-/** Why a key must not be changed without being asked; undefined if it is as `apply` left it. */
+/**
+ * Returns the reason that changing a key requires --force, or undefined if the key is unchanged since the last apply.
+ */
 function conflictOf(now: KeyValue | undefined, record: Owned | undefined): string | undefined {
   if (record === undefined)
     return now === undefined ? undefined : 'already exists and is not managed by rosterctl apply';

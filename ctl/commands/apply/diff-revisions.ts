@@ -1,6 +1,6 @@
 /**
- * `diff --from REV --to REV`: the older form of diff, whose output and exit code scripts rely on. diff.ts has the newer
- * one.
+ * The legacy `diff --from REV --to REV` form, kept because scripts depend on its output and exit code. The current form
+ * is in diff.ts.
  */
 import type { KeyValue } from '../../../client/index.ts';
 import { readPages } from '../../../client/kv/pages.ts';

@@ -1,4 +1,7 @@
-/** diff: compares two prefixes, one prefix at two revisions, or a folder with a prefix. Exit codes are those of diff. */
+/**
+ * The `diff` command: compares two prefixes, one prefix at two revisions, or a directory with a prefix. Exit codes
+ * match diff(1).
+ */
 import type { Command } from 'commander';
 import type { KeyValue } from '../../../client/index.ts';
 import { prefixRange } from '../../../client/kv/key.ts';
@@ -31,7 +34,6 @@ interface DiffFlags extends MappingFlags {
   to: number;
 }
 
-/** Exit code if there are differences. */
 const DIFFERENT = 1;
 
 export function addDiffCommand(program: Command, context: Context): void {
@@ -71,7 +73,7 @@ async function diff(context: Context, args: readonly string[], flags: DiffFlags)
   if (flags.from !== undefined) return diffRevisions(context, args, { from: flags.from, to: flags.to });
   const { format } = context.globals;
   if (format !== 'simple' && format !== 'json') throw unsupported(format);
-  // A release alone is compared with the keys as they are.
+  // A release given as the only argument is compared with the current keys.
   const alone = args.length === 1 && flags.dir === undefined ? await releaseAt(context, args[0]!) : undefined;
   const places = alone === undefined ? args : [...args, byteStringToText(alone.prefix)];
   const { left, right } = await sidesOf(context, places, flags);
@@ -83,7 +85,7 @@ async function diff(context: Context, args: readonly string[], flags: DiffFlags)
 
 interface Side<T> {
   name: string;
-  /** Keys are relative if two places are compared. */
+  /** Keys are relative when two different locations are compared. */
   pairs: AsyncIterable<T[]>;
 }
 
@@ -100,7 +102,7 @@ async function sidesOf(
   const rev1 = await revisionFor(context, at, flags.rev1);
   const { header } = await context.client.range({ ...textPrefix(args[0]!), count_only: true }, context.call);
   const now = header?.revision ?? 0;
-  // Two places are compared whole.
+  // When two locations are compared, Roster's internal keys are always included.
   const own = flags.own === true || places === 2 || isOwnRecord(textToByteString(args[0]!));
   const inStore = (prefix: ByteString, revision: number, cut: number): Side<KeyValue> => ({
     name: `${byteStringToText(prefix)}${revision === 0 ? '' : ` at revision ${revision}`}`,
@@ -124,7 +126,7 @@ async function sidesOf(
 
 const asFolder = (prefix: string): ByteString => folderOf({ prefix, separator: '/' });
 
-/** `cut`: number of bytes that are removed from the start of each key. */
+/** `cut` is the number of bytes to strip from the start of each key. */
 async function* storePairs(
   context: Context,
   prefix: ByteString,
@@ -140,7 +142,7 @@ async function* once<T>(item: T): AsyncGenerator<T, void> {
   yield item;
 }
 
-/** Leases are not compared. */
+/** Drops leases, which are not compared. */
 function asWanted({ name, pairs }: Side<KeyValue>): Side<Wanted> {
   async function* converted(): AsyncGenerator<Wanted[], void> {
     for await (const page of pairs) yield page.map(({ key, value }) => ({ key, value, lease: undefined }));

@@ -1,4 +1,4 @@
-/** What the lossless imports share: errors that name the file and line. */
+/** Helpers shared by the lossless importers. Errors include the file name and line number. */
 import { DEPTH_MAX, TOO_DEEP } from '../../../lib/formats/depth.ts';
 import type { SourceDocument } from '../../../lib/formats/documents/document.ts';
 import { documentFormatOf } from '../../../lib/formats/documents/format.ts';
@@ -22,7 +22,7 @@ export function rejectAt(path: string, line: number, reason: string): never {
   throw new CommandError(`${path}, line ${line}: ${reason}`, Exit.INVALID_INPUT);
 }
 
-/** Rejects what only dotted names can express. */
+/** Rejects excessive nesting and conflicting names, which can only arise from dotted property names. */
 export function checkEntries(entries: Entry[], path: string, line: number): Entry[] {
   if (entries.some(({ steps }) => steps.length > DEPTH_MAX)) rejectAt(path, line, `the document has ${TOO_DEEP}`);
   const hidden = findHiddenValue(entries.map(createValueSeparator(entries)));

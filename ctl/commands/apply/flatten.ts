@@ -1,4 +1,4 @@
-/** Converts one configuration file to keys: losslessly, or as confd does and with a warning for each loss. */
+/** Converts a configuration file to keys, either losslessly or by confd's rules with a warning for each lost value. */
 import { documentFormatOf } from '../../../lib/formats/documents/format.ts';
 import { readDocuments } from '../../../lib/formats/documents/read.ts';
 import { parseValues } from '../../../lib/formats/value-file.ts';
@@ -41,7 +41,7 @@ export function flattenLikeConfd(path: string, bytes: Uint8Array, warn: Warn): M
   return keys;
 }
 
-/** Names no value, because warnings end up in CI logs. */
+/** The messages omit values because warnings end up in CI logs. */
 function findLosses(path: string, bytes: Uint8Array, keys: ReadonlyMap<string, unknown>): string[] {
   let documents: ReturnType<typeof readDocuments>;
   try {

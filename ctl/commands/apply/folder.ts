@@ -1,4 +1,4 @@
-/** Reads the files of a directory, for `apply` and `diff`. */
+/** Reads the files in a directory for `apply` and `diff`. */
 import { lstatSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
@@ -13,7 +13,7 @@ import { compileGlob, type Glob } from '../../../lib/text/glob.ts';
 import { CommandError, Exit } from '../../context/context.ts';
 import { humanBytes } from '../../output/text.ts';
 
-/** Limits on what is kept in memory. */
+/** Limits on the data held in memory. */
 export const KEYS_MAX = 100_000;
 const BYTES_MAX = 256 * 1024 * 1024;
 
@@ -36,7 +36,7 @@ function collect(pattern: string, others: Glob[] = []): Glob[] {
   }
 }
 
-/** `path` can also be a single file. Throws a CommandError that names the file. */
+/** `path` may be a directory or a single file. On failure, throws a CommandError that includes the file name. */
 export function listFiles(path: string, flags: FolderFlags): Listing {
   return new FolderReader(utf8ToByteString(resolve(path)), flags).read();
 }
@@ -45,18 +45,18 @@ const invalid = (message: string) => new CommandError(message, Exit.INVALID_INPU
 
 interface Listing {
   readonly files: SourceFile[];
-  /** The paths of hidden files and backups. */
+  /** Paths of hidden files and editor backups. */
   readonly ignored: string[];
 }
 
 export interface SourceFile {
-  /** The path within the directory; undefined for a single file, whose name is not part of the keys. */
+  /** The path relative to the directory. Undefined for a single file, whose name is not part of the keys. */
   readonly key: ByteString | undefined;
   readonly value: Uint8Array;
   readonly path: string;
 }
 
-/** Reads on the calling thread: with thousands of small files, the way to other threads takes most of the time. */
+/** Uses synchronous I/O, because thread pool overhead dominates when reading thousands of small files. */
 class FolderReader {
   readonly #start: ByteString;
   readonly #flags: FolderFlags;
@@ -85,7 +85,7 @@ class FolderReader {
     return { files: this.#found, ignored: this.#ignored };
   }
 
-  /** `above`: the real paths of the folders above, because a link can lead back to one of them. */
+  /** `ancestors` holds the real paths of the parent directories, to detect symlink cycles. */
   #readFolder(path: ByteString, key: ByteString, above: readonly ByteString[]): void {
     const real = realOf(path);
     if (above.includes(real)) throw invalid(`${shown(path)} is a symbolic link to one of its parent directories`);
@@ -108,7 +108,7 @@ class FolderReader {
     }
   }
 
-  /** A link in somebody's pull request must not publish the files of the machine that runs the command. */
+  /** A symlink in an untrusted pull request must not expose files on the host that runs the command. */
   #checkLink(path: ByteString): void {
     const target = realOf(path);
     if (this.#flags.outsideLinks === true || `${target}/`.startsWith(`${this.#root}/`)) return;
@@ -126,15 +126,15 @@ class FolderReader {
 }
 
 const shown = byteStringToUtf8;
-/** A path for system calls. Names need not be UTF-8. */
+/** Converts a path to raw bytes for system calls, because file names may not be valid UTF-8. */
 const fileOf = (path: ByteString): Buffer => Buffer.from(path, 'latin1');
 
 const realOf = (path: ByteString): ByteString =>
   toByteString(realpathSync.native(fileOf(path), { encoding: 'buffer' }));
 
 /**
- * Hidden files (`.git`, and `..data` of a mounted ConfigMap, to which its visible links lead) and the backups of
- * editors.
+ * Matches editor backups and hidden files, such as `.git` and the `..data` directory that a mounted ConfigMap's visible
+ * symlinks point into.
  */
 function isIgnored(name: ByteString): boolean {
   return name.startsWith('.') || name.endsWith('~') || /^#.*#$/s.test(name);
@@ -143,6 +143,7 @@ function isIgnored(name: ByteString): boolean {
 const LINE_FEED = 0x0a;
 const CARRIAGE_RETURN = 0x0d;
 
+/** Strips the trailing newline from single-line UTF-8 values. Other values are returned unchanged. */
 export function trimmed(value: Uint8Array): Uint8Array {
   const end = value.length - 1;
   if (end < 0 || value.indexOf(LINE_FEED) !== end || utf8ToText(value) === undefined) return value;

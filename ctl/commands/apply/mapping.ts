@@ -1,4 +1,4 @@
-/** The flags that decide how files become keys. Parsers are loaded only if they are needed. */
+/** Flags that control how files map to keys. Parsers are loaded on demand. */
 import { type Command, Option } from 'commander';
 import { type ByteString, byteStringToUtf8, utf8ToByteString } from '../../../core/util/bytes.ts';
 import { DOCUMENT_SUFFIX, documentFormatOf } from '../../../lib/formats/documents/format.ts';
@@ -35,7 +35,10 @@ export function addMappingFlags(command: Command): Command {
   return addFolderFlags(command);
 }
 
-/** The pairs of a directory or a configuration file, sorted by key. Throws a CommandError that names the file. */
+/**
+ * Reads a directory or configuration file as key-value pairs sorted by key. On failure, throws a CommandError that
+ * includes the file name.
+ */
 export async function readPairs(
   context: Context,
   path: string,

@@ -1,4 +1,4 @@
-/** What `rosterctl apply` prints: the plan and then the result as text, or both in one line of JSON. */
+/** Output for `rosterctl apply`: the plan followed by the result as text, or both as a single line of JSON. */
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
 import { changeJson, shownKey } from '../../changes/change-text.ts';
@@ -40,7 +40,7 @@ export class ApplyOutput {
     showConflicts(this.#context, conflicts, this.#flags);
   }
 
-  /** For a run that has published nothing. `text` replaces the JSON in the simple format. */
+  /** Shows the result of a run that published no release. `text` is printed only in the simple format. */
   showResult(text?: string): void {
     if (this.#isJson) this.#printJson(null, []);
     else if (text !== undefined) this.#context.print(text);

@@ -1,6 +1,6 @@
 /**
- * The records of `rosterctl apply`: what it last saw in each key that it manages. They are keys of the same store,
- * written in the same transaction as the key, so that they are right even after an interrupted run.
+ * Ownership records for `rosterctl apply`, which track the last value seen for each managed key. A record lives in the
+ * same store and is written in the same transaction as its key, so it stays accurate even if a run is interrupted.
  */
 
 import { createHash } from 'node:crypto';
@@ -17,9 +17,9 @@ import type { Context } from '../../context/context.ts';
 export interface Owned {
   /** SHA-256 of the value. */
   hash: string;
-  /** False if the key had the right value already when it was first seen. Such a key is never deleted. */
+  /** False if the key already had the desired value when it was first seen. Such keys are never deleted. */
   written: boolean;
-  /** The record itself; undefined for a key that a rollback has restored. */
+  /** The stored record, or undefined for a key that was restored by a rollback. */
   pair: KeyValue | undefined;
 }
 
@@ -27,13 +27,13 @@ export class Ownership {
   readonly #prefix: ByteString;
   readonly #start: ByteString;
 
-  /** `name` distinguishes several folders that are applied to the same prefix. */
+  /** `name` distinguishes multiple directories applied to the same prefix. */
   constructor(name: string, prefix: ByteString) {
     this.#prefix = prefix;
     this.#start = appliedStart(name, prefix);
   }
 
-  /** The records by the key that they are about. */
+  /** Returns the ownership records, indexed by managed key. */
   async read(context: Context, revision: number): Promise<Map<ByteString, Owned>> {
     const owned = new Map<ByteString, Owned>();
     const range = prefixRange(fromByteString(this.#start));
@@ -45,14 +45,14 @@ export class Ownership {
     return owned;
   }
 
-  /** The operation that belongs into the transaction of `change`. */
+  /** Builds the record update to include in the same transaction as `change`. */
   recorded({ key, after }: Change): RequestOp {
     const record = this.#keyOf(key);
     if (after === undefined) return del({ key: record });
     return put({ key: record }, content(hashOf(after.value), true));
   }
 
-  /** The change of a record alone. Without a hash, the record is deleted. */
+  /** Builds a change that affects only the record. An undefined `hash` deletes the record. */
   change(key: ByteString, before: Owned | undefined, hash: string | undefined): Change {
     const record = this.#keyOf(key);
     const value = hash === undefined ? undefined : content(hash, before?.written ?? false);
@@ -66,7 +66,7 @@ export class Ownership {
 
 export const hashOf = (value: Uint8Array): string => createHash('sha256').update(value).digest('hex');
 
-/** A record that somebody has damaged fits no value, so that its key counts as changed by others. */
+/** A corrupt record matches no value, so its key is treated as externally modified. */
 function recordOf(value: Uint8Array): Omit<Owned, 'pair'> {
   const { hash, written } = objectOf(Buffer.from(value).toString());
   return { hash: scalarText(hash), written: written === true };

@@ -1,6 +1,6 @@
 /**
- * The keys that `rosterctl apply` wrote and that were later deleted. A rollback restores values but no ownership records,
- * so this list lets the next run recognize its keys, whichever client rolled back.
+ * Tracks keys that `rosterctl apply` wrote and that were later deleted. A rollback restores values but not ownership
+ * records, so the next run uses this list to recognize its keys, regardless of which client rolled back.
  */
 import { type ByteString, fromByteString } from '../../../core/util/bytes.ts';
 import { tryParseJson } from '../../../model/json.ts';
@@ -14,15 +14,15 @@ import type { Context } from '../../context/context.ts';
 import { openReader, openStore } from '../releases/releases.ts';
 import { hashOf, type Owned } from './ownership.ts';
 
-/** The oldest names are dropped first. */
+/** Size limit for the list. The oldest entries are dropped first. */
 const LIST_BYTES_MAX = 256 * 1024;
 
-/** A key relative to the prefix, and the stable release when it was deleted. */
+/** A key relative to the prefix, and the release that was stable when the key was deleted. */
 type Pruned = readonly [name: ByteString, release: number];
 
 interface Rollback {
   readonly values: Values;
-  /** The release that first had these values. */
+  /** The release in which these values first appeared. */
   readonly origin: number;
 }
 
@@ -50,7 +50,7 @@ export class PrunedKeys {
     return this.#releases.keys();
   }
 
-  /** Ownership of the listed keys that a rollback has brought back from before their deletion. */
+  /** Returns ownership records for the listed keys that a rollback restored to a value from before their deletion. */
   async findRestored(entries: readonly Entry[], revision: number): Promise<Map<ByteString, Owned>> {
     const restored = new Map<ByteString, Owned>();
     const candidates = entries.filter(({ key }) => this.#releases.has(key));
@@ -60,7 +60,7 @@ export class PrunedKeys {
     const releases = ((await readIfPermitted(store, listing)) ?? []).sort((a, b) => a.modRevision - b.modRevision);
     const rollbacks = new Map<Entry, Rollback | undefined>();
     for (const { key, createRevision } of candidates) {
-      // A large rollback writes its keys before its record.
+      // A large rollback writes its keys before its release record.
       const release = releases.find(({ modRevision }) => modRevision >= createRevision);
       if (release === undefined) continue;
       if (!rollbacks.has(release)) rollbacks.set(release, await this.#readRollback(release.key, revision));
@@ -98,7 +98,7 @@ export class PrunedKeys {
     });
   }
 
-  /** Undefined unless the release republishes an earlier one. */
+  /** Returns undefined unless the release republishes an earlier release. */
   async #readRollback(key: ByteString, revision: number): Promise<Rollback | undefined> {
     const read = (number: number) => openReader(this.#context).readRelease(this.#prefix, number, revision);
     let origin = Number(key.slice(key.lastIndexOf('/') + 1));
@@ -112,7 +112,7 @@ export class PrunedKeys {
   }
 }
 
-/** Anyone may have written the record. */
+/** Validates each entry, because any client could have written the record. */
 function parseList(value: ByteString): Pruned[] {
   const isPruned = (each: unknown): each is Pruned =>
     Array.isArray(each) && typeof each[0] === 'string' && typeof each[1] === 'number';

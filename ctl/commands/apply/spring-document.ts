@@ -1,19 +1,19 @@
-/** One document of a Spring configuration file: its settings, and the profiles that activate it. */
+/** Parses one document of a Spring configuration file into its settings and the profiles that activate it. */
 import { type Entry, listEntries } from '../../../model/config/document.ts';
 import { formatKey, formatPropertyName } from '../../../model/config/key-path.ts';
 import { checkEntries, readFile, rejectAt, type Warn } from './documents.ts';
 
-/** By key. A whole list is one setting, because Spring never merges two lists. */
+/** Settings indexed by key. A list counts as a single setting because Spring never merges lists. */
 export type Settings = ReadonlyMap<string, readonly Entry[]>;
 
 export interface SpringDocument {
   readonly line: number;
-  /** Any of these activates it. Empty if it is always active. */
+  /** The document is active if any of these profiles is. An empty list means that it is always active. */
   readonly profiles: readonly string[];
   readonly settings: Settings;
 }
 
-/** `spring.profiles` is the form before Spring Boot 2.4. */
+/** Also matches `spring.profiles`, the syntax used before Spring Boot 2.4. */
 const ON_PROFILE = /^spring\.(?:config\.activate\.on[-_]?profile|profiles)(?:\[\d+\])?$/i;
 const ON_PLATFORM = /^spring\.config\.activate\.on[-_]?cloud[-_]?platform$/i;
 const LOADS_MORE = /^spring\.(?:config\.import|profiles\.(?:include|group))\b/;

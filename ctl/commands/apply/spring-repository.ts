@@ -5,7 +5,7 @@ import { rejectAt, type Warn } from './documents.ts';
 import { readSpringDocuments, type Settings, type SpringDocument } from './spring-document.ts';
 
 const SHARED = 'application';
-/** In ascending precedence. */
+/** In increasing order of precedence. */
 const SUFFIXES = ['.yaml', '.yml', '.properties'];
 const USUAL_PROFILES = 'default dev development local test qa uat stage staging prod production docker'.split(' ');
 
@@ -19,7 +19,7 @@ interface Source extends SpringDocument {
   readonly isProfileFile: boolean;
 }
 
-/** `files` are by path. If `profiles` is given, only these are recognized in file names. */
+/** `files` is keyed by path. If `profiles` is given, only those profiles are recognized in file names. */
 export function importSpringRepository(
   files: ReadonlyMap<string, Uint8Array>,
   profiles: readonly string[] | undefined,
@@ -58,13 +58,13 @@ function readSources(
   const findTargets = (path: string, stem: string): Target[] => {
     const certain = findProfile(stem);
     if (certain !== undefined) {
-      // `load-test.yml` may well be an application.
+      // The name may be ambiguous: `load-test.yml` could also be an application.
       const isGuess = chosen === undefined && certain.app !== SHARED && !stems.has(certain.app);
       if (isGuess)
         warn(`${path}: imported as the profile ${certain.profile} of ${certain.app}; choose with --profiles`);
       return [certain];
     }
-    // Spring's server answers with such a file under both names.
+    // Spring Cloud Config Server serves such a file under both names.
     const possible =
       chosen === undefined ? splitName(stem).filter(({ app }) => stems.has(app) && findProfile(app) === undefined) : [];
     for (const { app, profile } of possible) {
@@ -93,7 +93,7 @@ function readSources(
   );
 }
 
-/** Each way to read a file name as `APP-PROFILE`. */
+/** Returns every possible split of a file name into `APP-PROFILE`. */
 function splitName(stem: string): Required<Target>[] {
   return Array.from(stem.matchAll(/(?<=.)-(?=.)/g), ({ index }) => ({
     app: stem.slice(0, index),
@@ -102,8 +102,8 @@ function splitName(stem: string): Required<Target>[] {
 }
 
 /**
- * Roster ranks every profile above every base prefix, whereas Spring ranks the documents of a file together. Where the two
- * would disagree, the profile's prefix repeats the value that wins in Spring.
+ * Roster ranks every profile above every base prefix, whereas Spring ranks a file's documents together. Where the two
+ * orders disagree, the value that wins in Spring is repeated under the profile's prefix.
  */
 function buildLayers(sources: readonly Source[]): Map<string, Settings> {
   const rank = ({ app, isProfileFile }: Source): number => 2 * Number(isProfileFile) + Number(app !== SHARED);

@@ -1,6 +1,6 @@
 /**
- * Writes all changes of the store to files, with the time at which they arrived. Continues where the last run ended, as
- * long as the store has not compacted what came after.
+ * Archives every change to the store in files, along with its arrival time. Resumes where the previous run stopped,
+ * unless the store has since compacted the revisions that follow.
  */
 import { access, type FileHandle, open } from 'node:fs/promises';
 import type { WatchEvent, WatchItem } from '../../../client/index.ts';
@@ -20,42 +20,45 @@ import {
 } from '../../../server/storage/snapshot/change-archive.ts';
 import type { Context } from '../../context/context.ts';
 
-/** Changes are on disk after at most this time. */
+/** Maximum delay before changes are flushed to disk. */
 const WRITE_MS = 500;
-/** Limit on the changes that wait for the disk; the store keeps the rest. */
+/** Maximum size of the write buffer. Additional changes stay in the store until the buffer is flushed. */
 const WAITING_BYTES_MAX = 16 * 1024 * 1024;
 const RETRY_MS = 5_000;
 const AUTHORS_TIMEOUT_MS = 1_000;
-/** Memory of a change beyond its key and value, about. */
+/** Approximate memory overhead per change, excluding its key and value. */
 const RECORD_BYTES = 200;
 const EVERYTHING = prefixRange('');
 
 export class ChangeArchiver {
-  /** Resolves when the first file has been created, or the command was interrupted. */
+  /** Resolves once the first archive file has been created or the command is interrupted. */
   readonly begun: Promise<void>;
   readonly #context: Context;
   readonly #folder: string;
   readonly #tracker: FreshnessTracker;
   #begin!: () => void;
   #incomplete = new AbortController();
-  /** The last revision that is in the files; 0 if it is not known yet. */
+  /** The last archived revision, or 0 if not yet known. */
   #revision = 0;
-  /** The last change in the files, by which a store with another history is recognized. */
+  /** The last archived event, used to detect a store with a different history. */
   #lastEvent: WatchEvent | undefined;
-  /** When the store first failed after its last confirmation. Later snapshots may belong to another history. */
+  /**
+   * Time of the first store failure since the last confirmation. Snapshots taken after it may belong to a different
+   * history.
+   */
   #interruptedMs: number | undefined;
-  /** A snapshot must have this revision to cover the lost changes. */
+  /** The minimum revision that a snapshot needs to cover the lost changes. */
   #lost = 0;
-  /** Counts the losses, so that a snapshot that began before one does not cover it. */
+  /** Number of gaps so far. Ensures that a snapshot started before a gap is not treated as covering it. */
   #losses = 0;
   #path = '';
   #isFileDeleted = false;
   #file: FileHandle | undefined;
-  /** Whether the next changes belong to a new file. */
+  /** Whether the next write should start a new file. */
   #turn = false;
   #waiting: ArchivedChanges[] = [];
   #waitingBytes = 0;
-  /** Whether changes were received and could not be written. */
+  /** Whether any received changes have not been written successfully. */
   #isBehind = false;
   #writing: Promise<void> = Promise.resolve();
 
@@ -68,12 +71,15 @@ export class ChangeArchiver {
     });
   }
 
-  /** Fires when changes were lost, so that a new snapshot is needed. */
+  /** Aborted when changes have been lost and a new snapshot is needed. */
   get incomplete(): AbortSignal {
     return this.#incomplete.signal;
   }
 
-  /** Runs `save`, which returns the snapshot's revision. Later changes go to a new file, so that old ones can be deleted. */
+  /**
+   * Runs `save`, which returns the snapshot's revision. Then rotates the archive file so that older files can be
+   * deleted.
+   */
   async withSnapshot(save: () => Promise<number>): Promise<void> {
     const losses = this.#losses;
     const revision = await save();
@@ -88,14 +94,14 @@ export class ChangeArchiver {
     this.#incomplete.abort();
   }
 
-  /** Runs until the user interrupts. Reports errors and tries again. */
+  /** Runs until interrupted, reporting errors and retrying. */
   async run(): Promise<void> {
     const { io } = this.#context;
     while (!io.signal.aborted) {
       try {
         await this.#archive();
       } catch (error) {
-        // The mirror retries the store's errors, so these come from the disk.
+        // The mirror retries store errors itself, so any error here comes from the disk.
         if ((error as NodeJS.ErrnoException).code === undefined) throw error;
         this.#tracker.fail(this, error);
         await sleep(RETRY_MS, io.signal);
@@ -115,7 +121,7 @@ export class ChangeArchiver {
     let failure: unknown;
     const write = () => {
       this.#writing = this.#writing
-        // After a failure, later changes would follow a gap. They are read again.
+        // Writing after a failure would leave a gap, so later changes are dropped and read again on retry.
         .then(() => (failure === undefined ? this.#write() : undefined))
         .catch((error: unknown) => {
           failure ??= error;
@@ -166,7 +172,7 @@ export class ChangeArchiver {
     };
   }
 
-  /** Returns the position to continue from, once the store is known to have the archived history. */
+  /** Returns the checkpoint to resume from, after verifying that the store's history matches the archive. */
   async #resume(): Promise<Checkpoint | undefined> {
     const { client, io } = this.#context;
     if (this.#revision === 0) await this.#readPosition();
@@ -183,19 +189,22 @@ export class ChangeArchiver {
       if (io.signal.aborted) break;
       if (current !== undefined) await this.#startOver(current);
       else if (this.#lastEvent !== undefined) return checkpoint;
-      // The store repeats its latest change, which then identifies its history.
+      // Start one revision back so that the store replays its latest change, which identifies its history.
       else return new Checkpoint(client, EVERYTHING, { revision: this.#revision - 1 });
     }
     return undefined;
   }
 
-  /** Two histories in one directory would be mixed by a restore, and an empty new store would rotate out every backup. */
+  /**
+   * Moves the existing backups aside. Otherwise a restore would mix two histories, and snapshots of a new, empty store
+   * would rotate out every backup.
+   */
   async #startOver(revision: number): Promise<void> {
     const kept = await setAsideBackups(this.#folder, this.#interruptedMs);
     this.#context.warn(`the store was restored or rebuilt; moved the earlier backups to ${kept}; saving a snapshot`);
     this.#revision = revision;
     this.#lastEvent = undefined;
-    // Any revision will do: a snapshot reports that of its newest key, and an empty store has none.
+    // Accept any revision: a snapshot reports the revision of its newest key, and an empty store has no keys.
     this.#requestSnapshot(0);
   }
 
@@ -229,7 +238,7 @@ export class ChangeArchiver {
     await this.#addAuthors(all);
     await this.#file!.appendFile(Buffer.concat(all.map(archiveRecord)));
     await this.#file!.datasync();
-    // Writes to a file that was deleted or moved succeed.
+    // Check that the file still exists, because writes to a deleted or moved file succeed silently.
     await access(this.#path).catch((error: unknown) => {
       this.#isFileDeleted = true;
       throw error;
@@ -240,7 +249,7 @@ export class ChangeArchiver {
     this.#tracker.forget(this);
   }
 
-  /** Does without them if the store does not answer: the changes are more important. */
+  /** Best effort: if the store does not respond, the changes are archived without authors. */
   async #addAuthors(all: readonly ArchivedChanges[]): Promise<void> {
     const { client } = this.#context;
     const changed = all.filter(({ events }) => events.length > 0);
@@ -266,7 +275,7 @@ export class ChangeArchiver {
     await this.#file.appendFile(archiveRecord({ time_ms, revision: this.#revision, events: [] }));
   }
 
-  /** Reads where the last run has ended. Its last file has no change if the store was idle. */
+  /** Finds where the previous run stopped. Its last file contains no changes if the store was idle. */
   async #readPosition(): Promise<void> {
     let position = 0;
     for (const { path, revision } of (await backupFiles(this.#folder, 'changes')).reverse()) {
@@ -278,7 +287,7 @@ export class ChangeArchiver {
       position ||= end;
       if (this.#lastEvent !== undefined || end < position) break;
     }
-    // Changes between the two were lost, so the event says nothing about the position.
+    // If the revisions differ, changes in between were lost and the event cannot verify the position.
     if (this.#lastEvent?.kv.mod_revision !== position) this.#lastEvent = undefined;
     this.#revision = position;
   }

@@ -1,6 +1,6 @@
 /**
- * backup: saves verified snapshots in a folder, once or on a schedule, and deletes old ones. With --archive, also the
- * changes between them.
+ * The `backup` command: saves verified snapshots to a directory, once or on a schedule, and prunes old snapshots. With
+ * --archive, it also saves the changes between snapshots.
  */
 import { mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
@@ -22,7 +22,7 @@ import { humanBytes } from '../../output/text.ts';
 import { ChangeArchiver } from './archiver.ts';
 
 interface BackupFlags {
-  /** In milliseconds, as `keepFor`. */
+  /** `every` and `keepFor` are in milliseconds. */
   every?: number;
   keep?: number;
   keepFor?: number;
@@ -33,9 +33,9 @@ interface BackupFlags {
 
 const DAY_MS = 24 * 3_600_000;
 const EVERY_MS_MIN = 1_000;
-/** Time until a failed snapshot is tried again; less with a shorter --every. */
+/** Delay before retrying a failed snapshot, capped at the --every interval. */
 const RETRY_MS = 60_000;
-/** Snapshots under way have such a name. */
+/** Matches the temporary file of an in-progress snapshot. */
 const PART = /^\.snapshot-\d+\.part$/;
 
 export function addBackupCommand(program: Command, context: Context): void {
@@ -103,12 +103,12 @@ async function backup(context: Context, args: readonly string[], flags: BackupFl
   }
 }
 
-/** Creates the folder if needed. Two commands in one folder would delete each other's files. */
+/** Creates the directory if needed and locks it, because concurrent runs would delete each other's files. */
 async function openFolder(folder: string): Promise<FolderLock> {
   let lock: FolderLock | undefined;
   try {
     await mkdir(folder, { recursive: true, mode: 0o700 });
-    // Backups may well be on a file system without sockets: there, the lock works within one machine.
+    // Backups often live on file systems without socket support, where the lock is only effective within one host.
     lock = await lockFolder(folder, { what: 'backup directory', warn: () => {} });
     await removeOldParts(folder);
     return lock;
@@ -128,7 +128,7 @@ async function fill(context: Context, folder: string, flags: BackupFlags, tracke
   }
   const archiver = flags.archive === true ? new ChangeArchiver(context, folder, tracker) : undefined;
   const archived = archiver?.run();
-  // The archive begins before the first snapshot, so that nothing is missing in between.
+  // Start archiving before the first snapshot so that there is no gap between them.
   await archiver?.begun;
   if (archiver?.incomplete.aborted !== true) await tellNext(context, folder, flags.every);
   await repeat(context, folder, { ...flags, every: flags.every }, archiver);
@@ -136,7 +136,7 @@ async function fill(context: Context, folder: string, flags: BackupFlags, tracke
   context.exitCode = Exit.OK;
 }
 
-/** A recent snapshot delays the first one, perhaps by days. */
+/** Prints when the next snapshot is due, because a recent snapshot can delay it by days. */
 async function tellNext(context: Context, folder: string, everyMs: number): Promise<void> {
   const last = (await backupFiles(folder, 'snapshot')).at(-1);
   if (last === undefined || last.timeMs + everyMs <= Date.now()) return;
@@ -144,7 +144,7 @@ async function tellNext(context: Context, folder: string, everyMs: number): Prom
   context.print(`the newest snapshot is ${basename(last.path)}; the next one is due at ${due}`);
 }
 
-/** Runs until the user interrupts. */
+/** Runs until interrupted. */
 async function repeat(
   context: Context,
   folder: string,
@@ -157,7 +157,7 @@ async function repeat(
     const leftMs = last === undefined ? 0 : last.timeMs + flags.every - Date.now();
     if (leftMs > 0 && archiver?.incomplete.aborted !== true) {
       const waiting = archiver === undefined ? signal : AbortSignal.any([signal, archiver.incomplete]);
-      // A timer cannot be longer than 24 days.
+      // Timers are limited to about 24 days.
       await sleep(Math.min(leftMs, DAY_MS), waiting);
       continue;
     }
@@ -176,12 +176,12 @@ async function repeat(
   }
 }
 
-/** Returns the revision of the snapshot. The file gets its name only when its content has been read back. */
+/** Returns the snapshot's revision. The file is renamed into place only after it has been read back and verified. */
 async function takeSnapshot(context: Context, folder: string): Promise<number> {
   const part = join(folder, `.snapshot-${process.pid}.part`);
   let revision = 0;
   await receiveSnapshot(context, part, async () => {
-    // Names have whole seconds. All changes in the snapshot must be older than its name.
+    // File names have one-second resolution. Round up so that every change in the snapshot predates its timestamp.
     const timeMs = Math.ceil(Date.now() / 1000) * 1000;
     const bar = new ProgressBar(context.io.stderr, 'verifying');
     const status = await snapshotStatus(part, (done, total) => bar.show(done, total)).finally(() => bar.end());
@@ -209,7 +209,9 @@ async function report(context: Context): Promise<void> {
   }
 }
 
-/** Deletes snapshots beyond --keep or older than --keep-for, and the changes that only they need. */
+/**
+ * Deletes snapshots beyond --keep or older than --keep-for, along with archive files that no remaining snapshot needs.
+ */
 async function prune(context: Context, folder: string, { keep, keepFor }: BackupFlags): Promise<void> {
   const snapshots = await backupFiles(folder, 'snapshot');
   const tooMany = keep === undefined ? 0 : snapshots.length - keep;
@@ -224,7 +226,7 @@ async function prune(context: Context, folder: string, { keep, keepFor }: Backup
   if (old.length > 0) context.print(`deleted ${old.map(({ path }) => basename(path)).join(', ')}`);
 }
 
-/** Files of runs that were killed. */
+/** Removes partial snapshots left behind by killed runs. */
 async function removeOldParts(folder: string): Promise<void> {
   for (const name of await readdir(folder)) {
     const path = join(folder, name);

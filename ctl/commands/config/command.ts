@@ -1,6 +1,6 @@
 /**
- * config show: the options that result from several prefixes, of which the last one with an option wins. The same as
- * `client.config` of the client library.
+ * The `config show` command: merges options from several prefixes, with later prefixes taking precedence. Matches the
+ * behavior of `client.config` in the client library.
  */
 
 import type { Command } from 'commander';
@@ -31,10 +31,10 @@ import { exportConfiguration } from './export.ts';
 import { addSealCommand } from './seal.ts';
 
 interface Option {
-  /** The key without the prefix of its layer. */
+  /** The key relative to its layer's prefix. */
   key: ByteString;
   value: Uint8Array;
-  /** The layers whose values it replaces, followed by its own. */
+  /** The layers that this option overrides, followed by its own layer. */
   layers: ByteString[];
 }
 
@@ -134,7 +134,7 @@ async function show(context: Context, args: readonly string[], flags: ShowFlags)
 
 const compareKeys = (a: { key: ByteString }, b: { key: ByteString }): number => (a.key < b.key ? -1 : 1);
 
-/** Reads all layers at one revision. Options are sorted by key. */
+/** Reads all layers at a single revision and returns the options sorted by key. */
 async function readOptions(
   context: Context,
   layers: readonly ByteString[],
@@ -142,7 +142,7 @@ async function readOptions(
   released: ReadonlyMap<ByteString, Released>,
 ): Promise<{ options: Option[]; revision: number }> {
   const tree: Directory<Option> = new Map();
-  /** By the directory that each has created. */
+  /** Markers, keyed by the directory node that each one created. */
   const markers = new Map<unknown, { option: Option; path: string[] }>();
   const add = (layer: ByteString, pairs: readonly KeyValue[]) => {
     const entries = pairs

@@ -1,4 +1,4 @@
-/** Prints a merged configuration in a format that other programs read. */
+/** Prints a merged configuration in a machine-readable format. */
 import { prefixRange, textOf } from '../../../client/kv/key.ts';
 import { readAll } from '../../../client/kv/pages.ts';
 import { type ByteString, byteStringToUtf8, fromByteString, utf8ToText } from '../../../core/util/bytes.ts';
@@ -17,7 +17,7 @@ import { CommandError, type Context, Exit } from '../../context/context.ts';
 export interface Merged {
   readonly layers: readonly ByteString[];
   readonly revision: number;
-  /** Those that no later layer hides. The last of an option's `layers` is its own. */
+  /** The options that are not overridden by a later layer. The last element of `layers` is the option's own layer. */
   readonly options: readonly {
     readonly key: ByteString;
     readonly value: Uint8Array;

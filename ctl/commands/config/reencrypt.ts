@@ -1,4 +1,4 @@
-/** config reencrypt: moves the secrets under a prefix to the newest key of a key file. */
+/** The `config reencrypt` command: re-encrypts the secrets under a prefix with the newest key in a key file. */
 import type { SecretKeys } from '../../../client/secrets/secret-keys.ts';
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
 import type { ByteText } from '../../../model/byte-text.ts';
@@ -76,7 +76,10 @@ export async function reencrypt(context: Context, text: string, keys: SecretKeys
 
 const toJsonKey = (key: ByteText): string => keyJson(byteStringToText(key));
 
-/** The configurations that contain the entries. Rejects during a canary, whose promotion could bring back an old key. */
+/**
+ * Returns the released prefixes that contain the entries. Rejects during a canary, because promoting it could restore
+ * values encrypted with an old key.
+ */
 async function findReleased(context: Context, entries: readonly Entry[]): Promise<ByteText[]> {
   const released: ByteText[] = [];
   for (const prefix of new Set(entries.flatMap(({ key }) => listAncestors(`${key}/`)))) {
@@ -107,7 +110,7 @@ async function planRenewals(context: Context, prefix: ByteText, entries: readonl
         return age > 0 ? keys.renew(sealed) : sealed;
       });
       if (value === before.value) continue;
-      // Otherwise the next apply would conflict, and with --force restore the old ciphertext.
+      // Skip managed keys. The next apply would report a conflict, and --force would restore the old ciphertext.
       if (isManaged?.(before))
         throw new CommandError('managed by rosterctl apply; pipe its file through config encrypt --renew and apply it');
       renewals.push({ key: before.key, before, value });

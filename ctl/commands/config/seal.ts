@@ -1,4 +1,7 @@
-/** config encrypt, decrypt and reencrypt: values that only applications with a key file can read. */
+/**
+ * The `config encrypt`, `decrypt` and `reencrypt` commands. Only applications with the key file can read encrypted
+ * values.
+ */
 import type { Command } from 'commander';
 import { addSecretKey, readSecretKeys } from '../../../client/secrets/key-file.ts';
 import { isSealed } from '../../../model/config/sealed-text.ts';
@@ -6,7 +9,7 @@ import { CommandError, type Context, Exit, type Io } from '../../context/context
 import { readLimited } from '../../input/limited-input.ts';
 import { askSecret } from '../../input/prompt.ts';
 
-/** Limit on the input: larger values do not fit into the store. */
+/** Maximum input size. Larger values do not fit in the store. */
 const INPUT_BYTES_MAX = 8 * 2 ** 20;
 
 interface SealFlags {
@@ -61,7 +64,7 @@ Example:
   $ rosterctl config reencrypt /config/web/ --secret-key-file team.key`;
 
 export function addSealCommand(config: Command, context: Context): void {
-  // Not with ETCDCTL_WRITE_OUT, because scripts that set it have always captured the bare value.
+  // Ignore ETCDCTL_WRITE_OUT, because existing scripts that set it expect the bare value.
   const isJson = (): boolean =>
     context.globals.format === 'json' && config.getOptionValueSourceWithGlobals('writeOut') === 'cli';
   config
@@ -89,7 +92,7 @@ export function addSealCommand(config: Command, context: Context): void {
       const { reencrypt } = await import('./reencrypt.ts');
       await reencrypt(context, prefix, await readSecretKeys(requireKeyFile(flags)), flags.plan === true);
     });
-  // A command of its own rather than a commander alias, because only this name accepts --open.
+  // This is a separate command rather than a commander alias because only `seal` accepts --open.
   config
     .command('seal', { hidden: true })
     .description('Alias for config encrypt and config decrypt')
@@ -135,7 +138,7 @@ async function run(context: Context, flags: SealFlags, isJson: boolean): Promise
     context.io.stdout.write(output);
     return;
   }
-  // The line end that `get` or `echo` adds to a single line is not part of the value.
+  // The trailing newline that `get` or `echo` adds to a single line is not part of the value.
   const lineEnd = input.length - withoutLineEnd(input).length;
   context.print(JSON.stringify({ value: output.slice(0, output.length - lineEnd) }));
 }
@@ -153,14 +156,14 @@ async function secretFrom(io: Io, question: string): Promise<string> {
 
 function secretOf(input: string): string {
   const secret = withoutLineEnd(input);
-  // Most likely a variable that is not set.
+  // Empty input most likely comes from an unset shell variable.
   if (secret === '') throw new CommandError('nothing to encrypt: the input is empty', Exit.ERROR);
-  // Readers open a text once, and would take the inner one for the secret.
+  // Readers decrypt only once, so they would mistake the inner ciphertext for the secret.
   if (isSealed(secret)) {
     throw new CommandError('the input is already encrypted; use config encrypt --renew or config decrypt', Exit.ERROR);
   }
   return secret;
 }
 
-/** `echo` adds a line end; a text of several lines keeps its last one, as a certificate needs. */
+/** Strips the newline that `echo` adds. Multiline input keeps its trailing newline, which certificates require. */
 const withoutLineEnd = (text: string): string => (/^[^\r\n]*\r?\n$/.test(text) ? text.replace(/\r?\n$/, '') : text);

@@ -1,13 +1,15 @@
-/** Judges whether a cluster can bear that its members are replaced one by one, and tells what the operator needs then. */
+/**
+ * Checks whether a cluster can tolerate a rolling upgrade, and reports what the operator needs to know before starting.
+ */
 import type { Member } from '../../../client/index.ts';
 import { humanBytes, shortHexId } from '../../output/text.ts';
 import type { Examination, Examined, Finding } from './findings.ts';
 
 export type Note = Omit<Finding, 'severity'> & { severity: Finding['severity'] | 'note' };
 
-/** Entries that a member may lag behind without being late. */
+/** Maximum number of entries a member can lag and still count as caught up. */
 const LAG_MAX = 1_000;
-/** An older snapshot lacks too much of what would be lost. */
+/** Restoring an older snapshot would lose too much data. */
 export const SNAPSHOT_AGE_MS_MAX = 24 * 60 * 60 * 1000;
 export const HOUR_MS = 60 * 60 * 1000;
 
@@ -25,7 +27,7 @@ export function beforeUpgrade(examination: Examination, nowMs: number = Date.now
 interface Voter {
   readonly name: string;
   readonly id: string;
-  /** Undefined: it cannot serve. */
+  /** Undefined if the member cannot serve requests. */
   readonly working: Examined | undefined;
 }
 
@@ -44,7 +46,7 @@ function voters({ members, examined }: Examination): Voter[] {
     }));
 }
 
-/** While one member is away, the others must still be a majority. */
+/** The cluster must keep quorum while one member restarts. */
 function majority(all: readonly Voter[]): Note[] {
   const absent = all.filter(({ working }) => working === undefined).map(({ name }) => name);
   const needed = Math.floor(all.length / 2) + 1;
@@ -67,7 +69,7 @@ function majority(all: readonly Voter[]): Note[] {
 function contacts(all: readonly Voter[]): Note[] {
   return all.flatMap(({ name, working }) => {
     const connected = working?.reserves?.connected;
-    // Without metrics, nobody knows.
+    // Connectivity is unknown without metrics.
     if (connected === undefined || connected.size === 0) return [];
     const missing = all.filter((one) => one.name !== name && one.working !== undefined && !connected.has(one.id));
     if (missing.length === 0) return [];
@@ -76,7 +78,7 @@ function contacts(all: readonly Voter[]): Note[] {
   });
 }
 
-/** A member that has missed too much gets the whole state, beside its own. */
+/** A member that falls too far behind receives a full snapshot, which must fit on disk next to its current database. */
 function disks(examined: readonly Examined[]): Note[] {
   return examined.flatMap(({ endpoint, reserves }) => {
     const { diskFreeBytes, databaseBytes = 0 } = reserves ?? {};
@@ -102,7 +104,7 @@ function snapshot(examined: readonly Examined[], nowMs: number): Note[] {
   return [{ severity: 'note', text, remedy: '' }];
 }
 
-/** What runs, what all members can do, and the way back. */
+/** Reports the running versions, the feature set that all members support, and the downgrade path. */
 function releases(examined: readonly Examined[]): Note[] {
   const known = examined.flatMap(({ release }) => release?.replace('Roster ', '') ?? []);
   const running = [...new Set(known)].sort((a, b) => a.localeCompare(b, 'en', { numeric: true }));

@@ -1,6 +1,6 @@
 /**
- * doctor: asks every member for its state, and reports problems with their remedies. findings.ts interprets the
- * answers.
+ * The `doctor` command: queries each member's status and reports problems with suggested fixes. findings.ts interprets
+ * the responses.
  */
 import { X509Certificate } from 'node:crypto';
 import type { Command } from 'commander';
@@ -23,7 +23,7 @@ interface DoctorFlags {
   readonly production?: boolean;
 }
 
-/** Reads per member; the fastest shows its distance. */
+/** Number of reads per member. The fastest read is taken as the member's latency. */
 const PROBES = 3;
 
 const READY = 'Ready to upgrade. Upgrade one member at a time, and run rosterctl doctor after each one.';
@@ -50,14 +50,13 @@ async function doctor(context: Context, { beforeUpgrade: upgrade, production }: 
   if (format !== 'simple' && format !== 'json') throw unsupported(format);
   const members = await memberList(context);
   const advertised = members.flatMap(({ clientURLs }) => clientURLs);
-  // Endpoints given by the user are checked even if no member advertises them, because the user's programs connect to
-  // them.
+  // Check user-supplied endpoints even if no member advertises them, because the user's applications connect to them.
   const known = new Set(advertised.map(bare));
   const asked = [...endpoints.filter((endpoint) => !known.has(bare(endpoint))), ...new Set(advertised)];
   const examined = dropAliases(await Promise.all(asked.map((endpoint) => examine(context, endpoint))));
   const examination = { members, examined, given: endpoints, certificate: ownCertificate(context) };
   const found: Note[] = [...findings(examination), ...(upgrade ? beforeUpgrade(examination) : [])];
-  // Without a readable member, the findings above already say what is wrong.
+  // If no member is readable, the findings above already explain the problem.
   if (examined.some(({ status, readProblem }) => status !== undefined && readProblem === undefined)) {
     found.push(...(await examineNodes(context)), ...(await examineRollouts(context)));
   }
@@ -79,8 +78,8 @@ async function doctor(context: Context, { beforeUpgrade: upgrade, production }: 
 }
 
 /**
- * Several endpoints can lead to one member, such as 127.0.0.1 and localhost. Of those with the same outcome, keeps the
- * last that served metrics, which is an advertised URL rather than a load balancer.
+ * Deduplicates endpoints that reach the same member, such as 127.0.0.1 and localhost. Among endpoints with the same
+ * outcome, keeps the last one that served metrics, which is an advertised URL rather than a load balancer.
  */
 function dropAliases(examined: readonly Examined[]): Examined[] {
   const identify = ({ endpoint, status, readProblem }: Examined) =>
@@ -100,7 +99,7 @@ async function readAuthStatus({ client, call }: Context): Promise<boolean | unde
 
 const bare = (endpoint: string): string => endpoint.replace(/^https?:\/\//, '').replace(/\/$/, '');
 
-/** The members according to any endpoint that answers, even without a quorum; empty if none does. */
+/** Lists the members through any reachable endpoint, even without quorum. Returns an empty list if none responds. */
 async function memberList(context: Context): Promise<Member[]> {
   try {
     return (await context.client.memberList({ serializable: true, ...context.call })).members;
@@ -148,7 +147,7 @@ async function examine(context: Context, endpoint: string): Promise<Examined> {
   return examined;
 }
 
-/** The client certificate that was given to this program. */
+/** Returns the validity period of the client certificate passed to rosterctl. */
 function ownCertificate({ globals }: Context): Examination['certificate'] {
   const cert = globals.tls?.cert;
   if (cert === undefined) return undefined;
@@ -157,7 +156,8 @@ function ownCertificate({ globals }: Context): Examination['certificate'] {
 }
 
 /**
- * The difference between the server's clock and ours, from the Date of an HTTP response; undefined if there is none.
+ * Estimates the server's clock skew from the Date header of an HTTP response. Returns undefined if the header is
+ * unavailable.
  */
 async function clockSkew(context: Context, endpoint: string): Promise<number | undefined> {
   const before = Date.now();
@@ -174,7 +174,7 @@ function tell(context: Context, found: readonly Note[], reached: number, members
     (a, b) => order.indexOf(a.severity) - order.indexOf(b.severity),
   )) {
     const finding = `${LABELS[severity]}: ${text}. ${remedy}`.trimEnd();
-    // In a pipe, each finding stays on one line for grep.
+    // When output is piped, keep each finding on one line for grep.
     const { columns } = context.io.stdout as { columns?: number };
     context.print(columns ? wrapped(finding, columns - 2).join('\n  ') : finding);
   }

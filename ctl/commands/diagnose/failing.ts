@@ -1,6 +1,6 @@
 /**
- * failing: tells which instances of services fail and why, and which files cannot be written. Reads the records of
- * agents and renderers (`model/`), so it works with any etcd.
+ * The `failing` command: reports unhealthy service instances with their causes, and files that cannot be written. It
+ * reads only agent and renderer records (`model/`), so it works with any etcd cluster.
  */
 
 import type { Command } from 'commander';
@@ -26,7 +26,7 @@ import { listNames, quote } from '../services/wording.ts';
 import { readNodes } from './fleet-trouble.ts';
 import { readRollouts } from './rollout-trouble.ts';
 
-/** Something that fails, on some host. */
+/** A failure on a specific host. */
 interface Trouble {
   readonly kind: 'service' | 'outage' | 'file' | 'node' | 'hold' | 'reader' | 'problem' | 'rollout';
   readonly name: string;
@@ -67,7 +67,7 @@ async function failing(context: Context, service: string | undefined): Promise<v
   for (const prefix of view.prefixes.filter((each) => each.startsWith(FAILURES_PREFIX))) {
     for (const trouble of await readRecords(context, prefix, instance)) instances.push(trouble);
   }
-  // Without permission for a layout, a service in it would look empty.
+  // Without read permission for a layout, its services would appear to have no instances.
   const isComplete = (name: string): boolean => DEFAULT_ROOTS.every((root) => wasRead(view, `${root}${name}/`));
   const nodes = await findNodeTroubles(context, view, service);
   const groups = await findGroups(context, service);
@@ -78,7 +78,8 @@ async function failing(context: Context, service: string | undefined): Promise<v
     ...nodes,
     ...groups.flatMap((group) => findRolloutTroubles(group, instances)),
   ];
-  // Not an error, because an older agent with another prefix or layout leaves no trace of a healthy service.
+  // An unknown service is only a warning, because an older agent with a different prefix or layout leaves no trace of a
+  // healthy service.
   const isFound = troubles.length > 0 || groups.length > 0;
   if (service !== undefined && isComplete(service) && !isFound && !isKnown(view, service)) {
     context.warn(`Warning: service ${quote(service)} not found; check the name with "rosterctl service list"`);
@@ -92,7 +93,9 @@ async function failing(context: Context, service: string | undefined): Promise<v
 const isKnown = ({ services, nodes }: View, name: string): boolean =>
   services.length > 0 || nodes.some(({ processes }) => processes.some((each) => Object.hasOwn(each.services, name)));
 
-/** Problems that no failing check reports. An expiry is omitted if `nodes` already has its cause. */
+/**
+ * Finds problems that no failing health check reports. Omits expired instances whose node is already listed in `nodes`.
+ */
 function findOutages({ name, instances, total, usedBy }: ServiceStatus, nodes: readonly Trouble[]): Trouble[] {
   const outage = (host: string, reason: string): Trouble => ({ kind: 'outage', name, host, reasons: [reason] });
   if (total === 0) return usedBy.map((host) => outage(host, 'no instances, but a template uses the service'));
@@ -127,7 +130,7 @@ async function findGroups(context: Context, service: string | undefined): Promis
   return selected;
 }
 
-/** An unhealthy member is omitted if `failures` already has its check output. */
+/** Omits unhealthy members whose check output is already in `failures`. */
 function findRolloutTroubles(group: GroupProgress, failures: readonly Trouble[]): Trouble[] {
   const { group: name, prefix, halts, members } = group;
   const trouble = (host: string, ...reasons: string[]): Trouble => ({ kind: 'rollout', name, prefix, host, reasons });
@@ -147,13 +150,13 @@ function instance(key: string, text: string): Trouble | undefined {
   if (record === undefined) return undefined;
   const [name = '', id = ''] = key.slice(FAILURES_PREFIX.length).split('/');
   const { agent, address, since, checks } = record;
-  // Agents of 0.2.0 ignore --hostname in `host`.
+  // Version 0.2.0 agents ignore --hostname when they set `host`.
   const host = agent || record.host;
   const reasons = checks.map(({ check, output }) => `${check}: ${output}`);
   return { kind: 'service', name, id, host, address: address || undefined, since: since || undefined, reasons };
 }
 
-/** Empty if the file is not failing. */
+/** Returns an empty list if the file has not failed. */
 function describeFailedFile(host: string, record: PublishedTemplate): Trouble[] {
   const { state, dest, resource, error = '', failedAt: since } = record;
   if (state !== 'failed') return [];
@@ -172,7 +175,7 @@ function linesOf(trouble: Trouble): string[] {
   return [head, ...reasons.flatMap((reason) => reason.split('\n').map((line) => `  ${line}`))].map(printable);
 }
 
-/** With `service`, only the nodes that had it, and its holds and problems. */
+/** If `service` is set, includes only the nodes that ran the service, and only its holds and problems. */
 async function findNodeTroubles(context: Context, view: View, service: string | undefined): Promise<Trouble[]> {
   const nodes = await readNodes(context);
   if (nodes === undefined) return [];

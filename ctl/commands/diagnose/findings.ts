@@ -1,4 +1,4 @@
-/** Derives problems and their remedies from the answers of the members, one sentence each. */
+/** Turns member responses into findings, each with a one-sentence problem description and a suggested fix. */
 import type { AlarmMember, Member, StatusResponse } from '../../../client/index.ts';
 import type { RosterError } from '../../../core/errors.ts';
 import { AlarmType } from '../../../core/wire/messages.ts';
@@ -7,34 +7,34 @@ import { remedy } from '../../context/hints.ts';
 import { humanBytes, shortHexId } from '../../output/text.ts';
 import type { MemberProblem, MemberReserves } from './problems.ts';
 
-/** The answers of one endpoint. */
+/** The results of probing one endpoint. */
 export interface Examined {
   endpoint: string;
   status?: StatusResponse;
-  /** The error if it did not answer. */
+  /** Set if the endpoint was unreachable. */
   problem?: RosterError;
-  /** The error if it could not do a linearizable read. */
+  /** Set if a linearizable read failed. */
   readProblem?: RosterError;
   /** The duration of the fastest read. */
   readMs?: number;
   alarms: readonly AlarmMember[];
-  /** The release of a member of Roster. */
+  /** The software version, if the member runs Roster. */
   release?: string | undefined;
-  /** The difference between its clock and ours. */
+  /** The endpoint's clock offset from the local clock. */
   clockSkewMs?: number | undefined;
-  /** What it says is wrong with itself; `older` and undefined: it does not tell. */
+  /** Problems that the member reports about itself. `older` or undefined if it does not support reporting. */
   problems?: readonly MemberProblem[] | 'older' | undefined;
   settings?: Partial<ProductionSettings>;
   reserves?: MemberReserves | undefined;
 }
 
 export interface Examination {
-  /** The members according to the cluster; empty if no endpoint knows them. */
+  /** The cluster's member list, or empty if no endpoint returned it. */
   members: readonly Member[];
   examined: readonly Examined[];
   /** The value of --endpoints. */
   given: readonly string[];
-  /** The life of the client certificate that is used, if there is one. */
+  /** The validity period of the client certificate, if one is in use. */
   certificate?: { readonly fromMs: number; readonly toMs: number; readonly nowMs: number } | undefined;
 }
 
@@ -46,15 +46,18 @@ export interface Finding {
 
 /** In a healthy cluster, a read takes a millisecond or two plus the network latency. */
 const READ_MS_MAX = 100;
-/** HTTP dates have whole seconds. */
+/** Allows for the one-second resolution of HTTP dates. */
 const SKEW_MS_MAX = 2_000;
 const QUOTA_SHARE_MAX = 0.8;
-/** Share of free pages in a large database above which defragmentation is worthwhile, which only etcd needs. */
+/** Defragmentation is worthwhile once this fraction of a large database is free pages. Only etcd needs it. */
 const FREE_SHARE_MAX = 0.5;
 const FREE_BYTES_MIN = 100_000_000;
 const APPLY_LAG_MAX = 1_000;
 const LEARNER_LAG_MAX = 1_000;
-/** A certificate ends soon when less than this is left, or less than this part of its life. */
+/**
+ * A certificate is expiring soon once its remaining validity is below both this duration and this fraction of its
+ * lifetime.
+ */
 const CERTIFICATE_LEFT_MS = 14 * 24 * 60 * 60 * 1000;
 const CERTIFICATE_LEFT_PART = 1 / 5;
 
@@ -96,7 +99,7 @@ function reachability({ members, examined }: Examination): Finding[] {
   });
   for (const { ID, name, clientURLs, isLearner } of members) {
     if (name !== '') {
-      // Every member publishes its client URLs when it first starts; founders have their names before that.
+      // Every member publishes its client URLs on first start. Initial members already have a name before that.
       if (clientURLs.length > 0) continue;
       const text = `member ${name} has never joined the cluster`;
       found.push(
@@ -119,7 +122,7 @@ function reachability({ members, examined }: Examination): Finding[] {
   return found;
 }
 
-/** Members report a peer port that accepts user certificates only since 0.3.0. */
+/** Before 0.3.0, members do not report whether their peer port accepts user certificates. */
 function uncheckedPeerPorts(examination: Examination): Finding[] {
   return answering(examination).flatMap(({ endpoint, status, release = '' }) => {
     const member = examination.members.find(({ ID }) => ID === status.header?.member_id);
@@ -185,7 +188,10 @@ function alarms(examination: Examination): Finding[] {
   });
 }
 
-/** What the members know of themselves. Several can report the same about another one. */
+/**
+ * Collects the problems that members report. Deduplicates them, because several members can report the same problem
+ * with a peer.
+ */
 function reports({ examined }: Examination): Finding[] {
   const found = new Map<string, { readonly by: string[]; readonly problem: MemberProblem }>();
   for (const { endpoint, problems } of examined) {

@@ -1,4 +1,4 @@
-/** Unreachable nodes, held instances, stale readers and agent problems, for `failing` and `doctor`. */
+/** Detects unreachable nodes, held instances, stale readers and agent problems for `failing` and `doctor`. */
 import { RosterError } from '../../../core/errors.ts';
 import { buildFleet } from '../../../model/fleet/fleet.ts';
 import { findNodeProblems } from '../../../model/fleet/node-problems.ts';
@@ -11,19 +11,19 @@ import type { Note } from './before-upgrade.ts';
 
 const NODES_DENIED = `cannot check nodes without read permission on ${NODES_PREFIX}`;
 
-/** Returns undefined if the permission is missing. */
+/** Returns undefined if the user lacks read permission. */
 export async function readNodes(context: Context): Promise<readonly NodeStatus[] | undefined> {
   const { records, denied } = await readSources(context, { required: [], optional: ['nodes'] });
   if (denied.length > 0) return undefined;
   const { nodes } = buildFleet(records);
   if (nodes.every(({ state }) => state !== 'unreachable')) return nodes;
-  // The instances show whether an agent without a record has taken over.
+  // Read the instances too: they show whether an agent without a node record has taken over.
   return buildFleet(
     (await readSources(context, { required: [], optional: ['nodes', 'instances', 'failures'] })).records,
   ).nodes;
 }
 
-/** These are warnings, because the cluster itself works. */
+/** Reports node problems as warnings, because they do not affect the cluster itself. */
 export async function examineNodes(context: Context): Promise<Note[]> {
   let nodes: readonly NodeStatus[] | undefined;
   try {

@@ -1,4 +1,4 @@
-/** Reads from /metrics what a member of Roster says of itself, and what is wrong with it (server/member/problems). */
+/** Parses a Roster member's self-reported state and problems from /metrics (see server/member/problems). */
 import { PRODUCTION_SETTING_METRIC, type ProductionSettings } from '../../../model/production-settings.ts';
 
 export interface MemberProblem {
@@ -7,7 +7,9 @@ export interface MemberProblem {
   readonly remedy: string;
 }
 
-/** `older`: a Roster that does not report its problems yet. Undefined: another server, such as etcd. */
+/**
+ * Returns `older` for a Roster version that predates problem reporting, and undefined for other servers such as etcd.
+ */
 export function readProblems(metrics: string): readonly MemberProblem[] | 'older' | undefined {
   if (!/^roster_member_problems /m.test(metrics)) return isRoster(metrics) ? 'older' : undefined;
   return [...metrics.matchAll(/^roster_member_problem\{(.*)\} 1$/gm)].map(([, labels]) => {
@@ -21,20 +23,20 @@ export function readProductionSettings(metrics: string): Partial<ProductionSetti
   return Object.fromEntries([...lines].map(([, labels, value]) => [labelsOf(labels!).name, value === '1']));
 }
 
-/** Whether these are metrics of Roster. */
+/** Whether the metrics come from a Roster server. */
 export function isRoster(metrics: string): boolean {
   return /^roster_store_/m.test(metrics);
 }
 
-/** What matters before a member is stopped. Undefined: it does not tell, or not yet. */
+/** Metrics to check before stopping a member. A field is undefined if the member does not report it, or has not yet. */
 export interface MemberReserves {
-  /** The ids of the members to which it is connected. */
+  /** IDs of the peers that the member is connected to. */
   readonly connected: ReadonlySet<string>;
   readonly databaseBytes: number | undefined;
   readonly diskFreeBytes: number | undefined;
-  /** When it last sent a snapshot to a client; 0: not since its start. */
+  /** When the member last sent a snapshot to a client, or 0 if it has sent none since startup. */
   readonly snapshotAtMs: number | undefined;
-  /** When the last reported backup was saved; 0: never. */
+  /** When the last reported backup was saved, or 0 if none has been reported. */
   readonly backupAtMs?: number | undefined;
 }
 
@@ -55,7 +57,7 @@ export function readReserves(metrics: string): MemberReserves {
   };
 }
 
-/** The labels of a line in Prometheus' text format. */
+/** Parses a label set in the Prometheus text format. */
 function labelsOf(text: string): Partial<Record<string, string>> {
   const found = text.matchAll(/(\w+)="((?:[^"\\]|\\.)*)"/g);
   return Object.fromEntries(

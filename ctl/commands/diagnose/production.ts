@@ -1,4 +1,4 @@
-/** The checklist of `doctor --production`. An item passes only if the cluster has confirmed it. */
+/** The `doctor --production` checklist. An item passes only if the cluster confirms it. */
 import type { ProductionSettings } from '../../../model/production-settings.ts';
 import { shortHexId } from '../../output/text.ts';
 import { HOUR_MS, type Note, SNAPSHOT_AGE_MS_MAX } from './before-upgrade.ts';
@@ -13,7 +13,7 @@ export interface ChecklistItem extends Note, Pick<Verdict, 'result'> {
   readonly check: keyof typeof CHECKS;
 }
 
-/** Titles and remedies. */
+/** The title and suggested fix for each check. */
 const CHECKS = {
   authentication: ['Authentication', 'Run rosterctl user add root, then rosterctl auth enable.'],
   client_tls: ['TLS on the client port', 'Use https:// in --listen-client-urls (docs/tls.md).'],

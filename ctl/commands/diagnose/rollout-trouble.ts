@@ -1,4 +1,4 @@
-/** Halted rollouts and unhealthy members of rollout groups, for `failing` and `doctor`. */
+/** Detects halted rollouts and unhealthy rollout group members for `failing` and `doctor`. */
 import { ProgressReader } from '../../../client/rollout/progress-reader.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { SUBSCRIBERS_PREFIX } from '../../../model/releases/report.ts';
@@ -11,7 +11,7 @@ import type { Note } from './before-upgrade.ts';
 
 export interface Rollouts {
   readonly groups: readonly GroupProgress[];
-  /** How many of the groups the user may read. */
+  /** Whether the user has permission to read all, some or none of the groups. */
   readonly coverage: 'all' | 'some' | 'none';
 }
 
@@ -22,7 +22,7 @@ export async function readRollouts(context: Context): Promise<Rollouts> {
   return { groups, coverage: store.narrowed.size > 0 ? 'some' : 'all' };
 }
 
-/** These are warnings, because the cluster itself works. */
+/** Reports rollout problems as warnings, because they do not affect the cluster itself. */
 export async function examineRollouts(context: Context): Promise<Note[]> {
   let rollouts: Rollouts;
   try {

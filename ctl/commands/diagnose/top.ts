@@ -1,4 +1,7 @@
-/** top: the current load of each member, from two samples of its status and metrics. Redraws itself on a terminal. */
+/**
+ * The `top` command: shows each member's current load, computed from consecutive samples of its status and metrics.
+ * Refreshes in place on a terminal.
+ */
 import type { Command } from 'commander';
 import { tableLines } from '../../../core/util/text-table.ts';
 import { parseDuration } from '../../../lib/flags/duration.ts';
@@ -16,14 +19,13 @@ interface TopFlags {
   cluster?: boolean;
 }
 
-/** One sample of one member. */
 interface Look {
   atMs: number;
   role: string;
   version: string;
   dbBytes: number;
   raftIndex: number;
-  /** Counters of the server by name; empty if it has no metrics. */
+  /** Server counters by name. Empty if the server exposes no metrics. */
   totals: ReadonlyMap<string, number>;
 }
 

@@ -1,4 +1,4 @@
-/** du: how many keys and bytes are below a prefix. */
+/** The `du` command: reports key counts and sizes under a prefix. */
 import type { Command } from 'commander';
 import { prefixRange } from '../../../client/kv/key.ts';
 import { readPages } from '../../../client/kv/pages.ts';

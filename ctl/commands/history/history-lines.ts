@@ -1,11 +1,11 @@
 /**
- * The past of one key as release 0.1.0 printed it, the newest change last. Scripts read these lines, for example to find
- * the revision for `rosterctl restore`.
+ * Formats a single key's history in the version 0.1.0 format, with the newest change last. Scripts parse these lines,
+ * for example to find a revision for `rosterctl restore`.
  */
 import { preview, shortHexId } from '../../output/text.ts';
 import type { Valued } from './values.ts';
 
-/** `changes`: the newest one first. */
+/** `changes` must be ordered newest first. */
 export function historyLines(changes: readonly Valued[]): string[] {
   return changes.map(lineOf).reverse();
 }

@@ -1,4 +1,7 @@
-/** The table of `rosterctl history`: when, who and what in columns, and why, if a reason was given, below. */
+/**
+ * Formats the `rosterctl history` table, with columns for the time, author and change. The reason, if any, goes below
+ * the change.
+ */
 
 import { shownKey, shownValue } from '../../changes/change-text.ts';
 import { shownWho } from '../../output/author.ts';
@@ -7,7 +10,7 @@ import { shortTime } from '../../output/time.ts';
 import { chunks, wrapped } from '../../output/wrap.ts';
 import type { Valued } from './values.ts';
 
-/** Characters that a value needs at least, beside its key. */
+/** Minimum width for displaying a value next to its key. */
 const VALUE_MIN = 12;
 const GAP = '  ';
 
@@ -30,7 +33,7 @@ export function historyTable(changes: readonly Valued[], width: number, withKeys
     const [first, ...more] = whatOf(change, room, withKeys);
     lines.push(left(cells) + first);
     for (const line of more) lines.push(indent + line);
-    // Once for all changes of a transaction.
+    // Print the reason only once per transaction.
     if (changes[index + 1]?.revision === change.revision) continue;
     for (const line of wrapped(printable(change.author.reason ?? ''), room - GAP.length))
       lines.push(`${indent}${GAP}${line}`);
@@ -38,7 +41,7 @@ export function historyTable(changes: readonly Valued[], width: number, withKeys
   return lines;
 }
 
-/** As in the output of diff and restore: + created, ~ changed, - deleted. */
+/** Uses the same signs as diff and restore: + created, ~ changed, - deleted. */
 function whatOf({ type, key, revision, createdRevision, value }: Valued, room: number, withKeys: boolean): string[] {
   const sign = type === 'delete' ? '-' : createdRevision === revision ? '+' : '~';
   const head = withKeys ? `${sign} ${shownKey(key)}` : sign;

@@ -1,4 +1,6 @@
-/** history: who changed a key, or the keys below a prefix, when, to what and why. */
+/**
+ * The `history` command: shows the changes to a key or to the keys under a prefix, with author, time, value and reason.
+ */
 
 import type { Command } from 'commander';
 import { keepsNoHistory } from '../../../client/history/authors.ts';
@@ -33,9 +35,9 @@ interface HistoryFlags {
   changes?: boolean;
 }
 
-/** Changes in a table, unless --since or --limit says otherwise. */
+/** Default number of changes in table output, unless --since or --limit is given. */
 const TABLE_CHANGES = 20;
-/** Limit on what one call keeps in memory. --cursor continues after it. */
+/** Maximum number of changes that one invocation holds in memory. --cursor fetches the rest. */
 const CHANGES_MAX = 10_000;
 
 export function addHistoryCommand(program: Command, context: Context): void {
@@ -76,7 +78,7 @@ async function history(context: Context, args: readonly string[], flags: History
   if (format !== 'simple' && format !== 'table' && format !== 'json') throw unsupported(format);
   if (args.length > 1) throw new CommandError('history accepts at most one key or prefix', Exit.BAD_ARGUMENTS);
   const name = args[0] ?? '';
-  // Everything else is about changes of keys.
+  // Only a bare prefix lists releases. Any flag or the table format implies key changes.
   if (name.endsWith('/') && format !== 'table' && Object.keys(flags).length === 0) {
     if (await printReleases(context, textToByteString(name))) return;
   }
@@ -99,7 +101,7 @@ async function history(context: Context, args: readonly string[], flags: History
 
 interface Found {
   changes: readonly PastChange[];
-  /** The cursor of older changes; '' if there are none. */
+  /** Cursor for fetching older changes, or empty if there are none. */
   next: string;
 }
 
@@ -113,7 +115,7 @@ async function foundChanges(context: Context, range: KeyRange, flags: HistoryFla
     const options = { pageSize: limit - changes.length, cursor: next, own: flags.own === true };
     const { value: page } = await pastChanges(context.client, range, options, context.call).next();
     if (page === undefined) break;
-    // Changes without a time are older than all that have one.
+    // Changes without a timestamp predate all changes that have one.
     const end = page.changes.findIndex(
       ({ author: { time } }) => from !== undefined && (time === undefined || time < from),
     );
@@ -135,7 +137,7 @@ async function sinceOf(context: Context, text: string): Promise<Date> {
   return time;
 }
 
-/** What a table cannot show: how to see more, and what is not known any more. */
+/** Prints notes after the output, such as how to see more changes and which history is no longer available. */
 async function notes(
   context: Context,
   args: readonly string[],
@@ -153,7 +155,7 @@ async function notes(
     }
   }
   if (next !== '') {
-    // A script that gives a limit wants no more.
+    // Omit the hint for scripts that pass an explicit limit.
     if (isTable || !flags.limit) context.warn(`to see older changes, add --cursor ${next}, or --limit 0 for all`);
     return;
   }
@@ -176,7 +178,7 @@ async function notes(
 }
 
 const isTerminal = ({ io }: Context): boolean => (io.stdout as { isTTY?: boolean }).isTTY === true;
-/** Whether the call is one that release 0.1.0 knew, and its output goes to another program. */
+/** Whether the output is piped and the invocation uses only arguments that version 0.1.0 supported. */
 const isForScripts = (context: Context, range: KeyRange, { limit: _limit, ...others }: HistoryFlags): boolean =>
   !isTerminal(context) && !isRange(range) && Object.values(others).every((flag) => flag === undefined);
 const isRange = ({ range_end }: KeyRange): boolean => range_end !== '';

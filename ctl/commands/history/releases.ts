@@ -1,4 +1,7 @@
-/** The releases of a configuration for `history`: which one everyone runs, who published each, when and why. */
+/**
+ * Lists a configuration's releases for `history`, showing which release is stable and the author, time and reason for
+ * each.
+ */
 
 import { authorsOf } from '../../../client/history/authors.ts';
 import type { Author } from '../../../client/index.ts';
@@ -22,22 +25,22 @@ import { describeSource, hasReleases, loadConfiguration, openReader } from '../r
 interface Row {
   readonly release: number;
   readonly author: Author;
-  /** Others who have rewritten the record, for example by ending its canary. */
+  /** Other users who rewrote the release record, for example by ending its canary. */
   readonly editors: readonly Author[];
   readonly message: string;
   readonly again: number | undefined;
-  /** Describes the release that this one republishes; '' for none. */
+  /** Description of the release that this one republishes, or empty if it is not a republication. */
   readonly source: string;
   readonly current: boolean;
-  /** For whom it is or was; '' for everyone. */
+  /** The canary selector that the release targets or targeted. Empty means all instances. */
   readonly only: string;
 }
 
 const GAP = '  ';
-/** If the other columns leave less room than this, each message goes under its row. */
+/** Minimum width of the message column. With less space, each message is printed below its row. */
 const MESSAGE_MIN = 20;
 
-/** Returns false, and prints nothing, if the prefix has no releases, or the user may not read them. */
+/** Returns false without printing if the prefix has no releases or the user lacks permission to read them. */
 export async function printReleases(context: Context, prefix: ByteString): Promise<boolean> {
   if (!(await hasReleases(context, prefix).catch(ignoreDenial))) return false;
   const configuration = await loadConfiguration(context, prefix);
@@ -53,7 +56,7 @@ export async function printReleases(context: Context, prefix: ByteString): Promi
   const rows = found.map(({ number: release, record }, i): Row => {
     const { message, by, at, again, canary = '', ended } = record;
     const known = authors[i]!;
-    // Another store than Roster knows only what the record says.
+    // Stores other than Roster do not track authors, so fall back to the release record.
     const author = known.time === undefined ? { ...known, time: new Date(at), name: by, kind: 'claimed' } : known;
     const current = release === getStableRelease(configuration);
     const isCanary = getCanaryRelease(configuration) === release;

@@ -1,4 +1,4 @@
-/** The values that past changes wrote: read at their revisions, several at once. */
+/** Fetches the values written by past changes, reading each at its own revision with bounded concurrency. */
 
 import type { PastChange } from '../../../client/history/past-change.ts';
 import type { KeyValue } from '../../../client/index.ts';
@@ -7,10 +7,10 @@ import { CommandError, type Context } from '../../context/context.ts';
 import { compactRevisionOf } from '../../reading/past-pages.ts';
 
 const READS_AT_ONCE = 16;
-/** Limit on the values in memory. */
+/** Maximum total size of the values held in memory. */
 const BYTES_MAX = 64 * 1024 * 1024;
 
-/** A change with the value that it wrote, unless that has been compacted meanwhile. */
+/** A change and the value it wrote. The value is absent if it has since been compacted. */
 export interface Valued extends PastChange {
   readonly value?: Uint8Array;
   readonly version?: number;
@@ -55,7 +55,7 @@ async function pairOf(
   } catch (error) {
     if (!isCompacted(error)) throw error;
   }
-  // The last change before a compaction can be read at its revision.
+  // The last change before a compaction is still readable at the compaction revision.
   const pair = await readAt(await oldest()).catch((error: unknown) => {
     if (!isCompacted(error)) throw error;
     return undefined;

@@ -1,6 +1,6 @@
 /**
- * An exported file that has been validated completely. Returns its entries in key order as often as needed: from the
- * file or, if they were reordered by hand, from memory.
+ * A fully validated export file. Its entries can be iterated repeatedly in key order. They are streamed from disk, or
+ * served from memory if the file was reordered by hand.
  */
 import { stat } from 'node:fs/promises';
 import type { ByteString } from '../../../core/util/bytes.ts';
@@ -8,7 +8,7 @@ import { CommandError, Exit } from '../../context/context.ts';
 import { humanBytes } from '../../output/text.ts';
 import { type Entry, ExportFile } from './export-file.ts';
 
-/** Limit on the size of a file that must be sorted in memory. */
+/** Maximum size of an unsorted file, which must be sorted in memory. */
 const SORTED_BYTES_MAX = 256 * 1024 * 1024;
 
 export interface CheckedFile {
@@ -19,7 +19,7 @@ export interface CheckedFile {
   entries(): AsyncIterable<Entry[]>;
 }
 
-/** `name` is the file's name in messages. */
+/** `name` identifies the file in error messages. */
 export async function checkedFile(path: string, name = path): Promise<CheckedFile> {
   const { size } = await stat(path).catch((error: Error) => {
     throw new CommandError(`cannot read ${name}: ${error.message}`, Exit.INVALID_INPUT);
@@ -56,7 +56,7 @@ export async function checkedFile(path: string, name = path): Promise<CheckedFil
   return { prefix, count, leases, entries: () => inParts(all) };
 }
 
-/** If the first and the last key have the prefix, so do all keys in between. */
+/** The keys are sorted, so if the first and last have the prefix, they all do. */
 function expectPrefix(file: ExportFile, entries: readonly (Entry | undefined)[]): void {
   const { prefix } = file;
   const wrong = entries.find((entry) => entry !== undefined && !entry.key.startsWith(prefix ?? ''));

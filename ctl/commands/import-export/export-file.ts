@@ -1,6 +1,6 @@
 /**
- * Reads a file of exported keys entry by entry, and reports mistakes with their position, because people edit these
- * files. export-text.ts describes the format.
+ * Reads an export file entry by entry. Errors include the line and column because users edit these files by hand. See
+ * export-text.ts for the format.
  */
 import { type ByteString, fromBase64, toByteString, utf8ToByteString } from '../../../core/util/bytes.ts';
 import type { Wanted } from '../../changes/changes.ts';
@@ -18,10 +18,13 @@ export interface Entry extends Wanted {
   place: Place;
 }
 
-/** The entries of the file at `path`, in chunks. Throws a CommandError with line and column. */
+/**
+ * Streams the entries of the file at `path` in batches. Throws a CommandError with the line and column of any invalid
+ * input.
+ */
 export class ExportFile {
   readonly #tokens: JsonTokens;
-  /** Known after all entries have been read; undefined if the file has none. */
+  /** Available once all entries have been read. Undefined if the file declares no prefix. */
   prefix: ByteString | undefined;
 
   constructor(path: string, name = path) {
@@ -134,7 +137,7 @@ export class ExportFile {
     return octets;
   }
 
-  /** Yields the field names of an object up to its }. The caller reads each value. */
+  /** Yields an object's field names until the closing brace. The caller must consume each value. */
   async *#fields(): AsyncGenerator<Token, void> {
     let token = await this.#tokens.next();
     if (token.kind === '}') return;

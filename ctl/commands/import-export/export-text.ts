@@ -1,6 +1,6 @@
 /**
- * Writes keys and values as readable JSON with one key per line, so that equal data gives equal text. docs/rosterctl.md
- * describes the format.
+ * Formats keys and values as readable JSON with one key per line, so identical data always produces identical output.
+ * See docs/rosterctl.md for the format.
  */
 import type { KeyValue } from '../../../client/index.ts';
 import { type ByteString, toBase64, utf8ToText } from '../../../core/util/bytes.ts';
@@ -15,7 +15,7 @@ export function headText(prefix: ByteString): string {
 
 export const TAIL_TEXT = '\n  }\n}\n';
 
-/** One entry, with the comma or line end before it. `ttl` is given if the lease is to be included. */
+/** Formats one entry, including the preceding comma and newline. Pass `ttl` to include the lease. */
 export function entryText({ key, value, lease }: KeyValue, first: boolean, ttl?: number): string {
   const start = `${first ? '' : ','}\n    ${keyText(key)}: `;
   const form = valueForm(value);

@@ -1,6 +1,6 @@
 /**
- * export: writes the keys of a prefix at one revision as readable JSON to standard output. Holds only one page in
- * memory.
+ * The `export` command: writes the keys under a prefix to standard output as readable JSON, all from a single revision.
+ * Holds only one page in memory at a time.
  */
 import { once } from 'node:events';
 import type { Command } from 'commander';
@@ -58,7 +58,7 @@ async function exportKeys(context: Context, args: readonly string[], flags: Expo
   let ended = 0;
   try {
     for await (const { kvs, left } of readPages(context.client, textPrefix(prefix), { ...context.call, revision })) {
-      // Written only after the first page has arrived, so that an early error leaves no partial file.
+      // Write the header only after the first page arrives, so that an early error leaves no partial file.
       if (written + ended === 0) await write(headText(textToByteString(prefix)));
       if (flags.leases === true) await ttls.learn(kvs);
       let text = '';
@@ -83,7 +83,7 @@ async function exportKeys(context: Context, args: readonly string[], flags: Expo
   }
 }
 
-/** The granted TTLs of leases; 0 for leases that have ended. */
+/** Caches the granted TTL of each lease. Expired leases have a TTL of 0. */
 class LeaseTtls {
   readonly #context: Context;
   readonly #known = new Map<bigint, number>();

@@ -1,6 +1,6 @@
 /**
- * import: writes the content of a file from `rosterctl export` to a store, and with --prune deletes everything else.
- * The whole file is validated first.
+ * The `import` command: writes a file created by `rosterctl export` to a store. With --prune, also deletes keys that
+ * are not in the file. The whole file is validated first.
  */
 
 import { createWriteStream } from 'node:fs';
@@ -58,7 +58,7 @@ async function importFile(context: Context, args: readonly string[], flags: Impo
     throw new CommandError('import requires exactly one file, or - for standard input', Exit.BAD_ARGUMENTS);
   context.because(`imported from ${args[0] === '-' ? 'standard input' : args[0]}`);
   if (args[0] !== '-') return importFrom(context, await checkedFile(args[0]!), flags);
-  // The file is read several times, so standard input is saved first.
+  // The file is read several times, so spool standard input to disk first.
   const folder = await mkdtemp(join(tmpdir(), 'rosterctl-import-'));
   try {
     const path = join(folder, 'stdin.json');
@@ -104,7 +104,7 @@ async function importFrom(context: Context, file: CheckedFile, flags: ImportFlag
   }
 }
 
-/** Compares the keys of the file with the same keys in the store, without reading those in between. */
+/** Compares the file's keys with the same keys in the store, without scanning the whole prefix. */
 async function* lookedUp(context: Context, file: CheckedFile, revision: number): AsyncGenerator<Step, void> {
   for await (const entries of file.entries()) {
     if (entries.length === 0) continue;
@@ -119,7 +119,7 @@ async function pairsOf(
   entries: readonly Entry[],
   revision: number,
 ): Promise<Map<ByteString, KeyValue>> {
-  // Usually the store has these keys and few in between, so one read is enough.
+  // The range usually contains few keys besides these, so a single read is enough.
   const span = { key: entries[0]!.key, range_end: `${entries.at(-1)!.key}\0`, revision };
   const { count } = await client.range({ ...span, count_only: true }, call);
   if (count <= entries.length * 2) return byKey((await client.range(span, call)).kvs);

@@ -1,6 +1,6 @@
 /**
- * Tokenizes a JSON text that arrives in chunks, with line and column of each token for error messages. Strict JSON (RFC
- * 8259): common extensions are rejected by name.
+ * Streaming JSON tokenizer that tracks each token's line and column for error messages. Accepts only strict JSON (RFC
+ * 8259), with specific error messages for common extensions.
  */
 import { CommandError, Exit } from '../../context/context.ts';
 import { goQuote } from '../../input/go-text.ts';
@@ -13,11 +13,11 @@ export interface Place {
 
 export interface Token extends Place {
   kind: 'string' | 'number' | 'word' | 'end' | '{' | '}' | '[' | ']' | ':' | ',';
-  /** The value of a string; the source text of other tokens. */
+  /** The decoded value for strings, or the source text for other tokens. */
   text: string;
 }
 
-/** Far above the size of any value in a store. */
+/** Far larger than any value that a store accepts. */
 const STRING_CHARACTERS_MAX = 256 * 1024 * 1024;
 
 const MISTAKES: readonly [RegExp, string][] = [
@@ -33,7 +33,7 @@ export class JsonTokens {
   #at = 0;
   #ended = false;
   #line = 1;
-  /** Offset of the current line; negative if that part is no longer in memory. */
+  /** Offset of the start of the current line. Negative if it has already been discarded from the buffer. */
   #lineStart = 0;
 
   constructor(file: string, pieces: AsyncIterable<string>) {
@@ -62,7 +62,7 @@ export class JsonTokens {
     throw this.wrong(this.#place(), mistake?.[1] ?? `unexpected ${goQuote(word || character)}`);
   }
 
-  /** An error at this position in the file. */
+  /** Creates an error for the given position in the file. */
   wrong({ line, column }: Place, what: string): CommandError {
     return new CommandError(`${this.#file}, line ${line}, column ${column}: ${what}`, Exit.INVALID_INPUT);
   }
@@ -77,20 +77,20 @@ export class JsonTokens {
     return token;
   }
 
-  /** Returns true if there is something other than white space. */
+  /** Skips whitespace. Returns true if any buffered input remains. */
   #skipSpace(): boolean {
     for (; this.#at < this.#text.length; this.#at++) {
       const code = this.#text.charCodeAt(this.#at);
       if (code === 0x0a) {
         this.#line++;
         this.#lineStart = this.#at + 1;
-        // Skips a byte-order mark wherever an editor or `cat` has put it.
+        // Skip byte-order marks anywhere, since editors and `cat` can leave them mid-file.
       } else if (code !== 0x20 && code !== 0x09 && code !== 0x0d && code !== 0xfeff) return true;
     }
     return false;
   }
 
-  /** Appends a chunk to the unused text. Returns false at the end. */
+  /** Appends the next chunk to the unconsumed input. Returns false at the end of the file. */
   async #load(): Promise<boolean> {
     if (this.#ended) return false;
     try {
@@ -111,7 +111,7 @@ export class JsonTokens {
   }
 
   async #string(): Promise<Token> {
-    /** The number of characters that cannot end the string. */
+    /** Number of characters already scanned without finding the closing quote. */
     let length = 1;
     for (;;) {
       const quote = this.#text.indexOf('"', this.#at + length);

@@ -1,13 +1,13 @@
 /**
- * Decodes a text file in chunks: UTF-8 or UTF-16, with or without a byte-order mark. An error about invalid bytes comes
- * after all text before them.
+ * Decodes a UTF-8 or UTF-16 text file in chunks, with or without a byte-order mark. If the file contains invalid bytes,
+ * all preceding text is yielded before the error is thrown.
  */
 import { isUtf8 } from 'node:buffer';
 import { createReadStream } from 'node:fs';
 
 const PIECE_BYTES = 256 * 1024;
 
-/** Thrown after the last text that could be decoded. */
+/** Thrown after all decodable text has been yielded. */
 export class NoText extends Error {
   override name = 'NoText';
 }
@@ -17,7 +17,7 @@ export async function* textOf(path: string): AsyncGenerator<string, void> {
   let held: Buffer = Buffer.alloc(0);
   for await (const chunk of createReadStream(path, { highWaterMark: PIECE_BYTES }) as AsyncIterable<Buffer>) {
     held = held.length === 0 ? chunk : Buffer.concat([held, chunk]);
-    // The first bytes show the encoding.
+    // Wait for enough bytes to detect the encoding.
     if (decode === undefined && held.length < 4) continue;
     decode ??= decoderOf(held);
     if (decode === utf8) {
@@ -36,7 +36,7 @@ export async function* textOf(path: string): AsyncGenerator<string, void> {
 
 const utf8 = (bytes: Buffer): string => bytes.toString('utf8');
 
-/** JSON begins with an ASCII character, so UTF-16 without a byte-order mark shows by its zero byte. */
+/** JSON starts with an ASCII character, so a zero byte identifies UTF-16 even without a byte-order mark. */
 function decoderOf(start: Buffer): (bytes: Buffer, last: boolean) => string {
   const [first, second] = start;
   const utf16 = (label: string) => {
@@ -48,7 +48,10 @@ function decoderOf(start: Buffer): (bytes: Buffer, last: boolean) => string {
   return utf8;
 }
 
-/** The start of a last character that may continue in the next chunk; else the end. */
+/**
+ * Returns the offset of a trailing character that may continue in the next chunk, or the buffer length if there is
+ * none.
+ */
 function wholeCharacters(bytes: Buffer): number {
   for (let back = 1; back <= Math.min(3, bytes.length); back++) {
     const byte = bytes[bytes.length - back]!;
@@ -64,7 +67,7 @@ function* strictUtf8(bytes: Buffer): Generator<string, void> {
     yield text;
     return;
   }
-  // The decoder inserts U+FFFD for invalid bytes. One that is in the file is fine.
+  // The decoder substitutes U+FFFD for invalid bytes, but a literal U+FFFD in the file is valid.
   for (let at = text.indexOf('\ufffd'); at !== -1; at = text.indexOf('\ufffd', at + 1)) {
     const byte = Buffer.byteLength(text.slice(0, at));
     if (bytes[byte] === 0xef && bytes[byte + 1] === 0xbf && bytes[byte + 2] === 0xbd) continue;

@@ -1,6 +1,6 @@
 /**
- * migrate: copies a running store into another one, replicates further changes, and compares both. Never writes to the
- * source.
+ * The `migrate` command: copies a running store to another store, replicates subsequent changes, and verifies that the
+ * two match. It never writes to the source.
  */
 import type { Command } from 'commander';
 import type { FreshnessTracker } from '../../../client/mirror/freshness.ts';
@@ -45,7 +45,7 @@ export function addMigrateCommand(program: Command, context: Context): void {
     .option('--max-txn-ops <n>', 'maximum number of operations per transaction', integer('max-txn-ops'), 128)
     .addHelpText('after', HELP)
     .action((args: string[], flags: MigrateFlags & SideFlags) => migrate(context, args, flags));
-  // Flags of etcdctl and etcdutl, which convert data directories.
+  // Accept the flags of the etcdctl and etcdutl `migrate` commands, which convert data directories.
   for (const flag of [
     'data-dir <dir>',
     'wal-dir <dir>',
@@ -115,8 +115,8 @@ async function copy(context: Context, flags: MigrateFlags & SideFlags, tracker: 
 }
 
 /**
- * Returns the revision up to which the target has everything, or 0 when all keys must be compared. Rejects a target
- * that is in use.
+ * Returns the source revision that the target is synced to, or 0 if all keys must be compared. Rejects a target that is
+ * already in use.
  */
 async function begin(migration: Migration): Promise<number> {
   const { context, from, to, mark, leases, source, overwrite } = migration;
@@ -138,7 +138,7 @@ async function begin(migration: Migration): Promise<number> {
     throw new CommandError(`${from.name} and ${to.name} are the same store`, Exit.BAD_ARGUMENTS);
   }
   if (!isSame || standing.revision === 0) return 0;
-  // A lease missing at the target may have expired there and deleted its keys.
+  // A lease that is missing on the target may have expired there and taken its keys with it.
   if (from.prefix !== '' || (await leases.adoptAll()) > 0) return 0;
   context.print(`Resuming from revision ${standing.revision}.`);
   return standing.revision;
@@ -174,7 +174,7 @@ async function run(migration: Migration, start: number, forever: boolean): Promi
     context.print("To finish, stop the source's clients and run the same command again.");
     return;
   }
-  // Read before auth may be enabled, after which there may be no login yet.
+  // Read the status before enabling auth, because the client may have no credentials for the target.
   const there = await lookAt(to);
   await mark.remove();
   if (auth?.enabled === true) await enableAuth(migration, passwords);
@@ -186,7 +186,7 @@ async function run(migration: Migration, start: number, forever: boolean): Promi
 }
 
 /**
- * Copies everything if `start` is 0, then replicates changes until the target has the current revision of the source.
+ * Performs a full copy if `start` is 0, then replicates changes until the target reaches the source's current revision.
  */
 async function catchUp(migration: Migration, start: number): Promise<Followed> {
   const { context, from } = migration;
@@ -197,7 +197,7 @@ async function catchUp(migration: Migration, start: number): Promise<Followed> {
       const { revision: goal } = await lookAt(from);
       const followed = await follow(migration, at, goal, context.io.signal);
       context.io.signal.throwIfAborted();
-      // The changes of a second copy are not counted one by one, but there are some.
+      // Changes made by a repeated full copy are not counted individually, so report at least one.
       if (!followed.compacted) return again ? { ...followed, changes: followed.changes + 1 } : followed;
     } catch (error) {
       if (!(error instanceof RosterError) || error.code !== 'Compacted') throw error;

@@ -1,6 +1,6 @@
 /**
- * Makes the target equal to the source at one revision. Writes only the differences, so a second run costs little more
- * than reading both.
+ * Syncs the target with the source at a single revision. Only differences are written, so a second run costs little
+ * more than reading both stores.
  */
 import { ChangeWriter } from '../../changes/change-writer.ts';
 import { changesBetween, type Wanted } from '../../changes/changes.ts';
@@ -8,10 +8,15 @@ import { count, type Migration, Progress } from './migration.ts';
 import { reasonsOf } from './origins.ts';
 import { lookAt, pairsOf, renamedKey } from './side.ts';
 
-/** Keys that different people wrote at the source are in different, small transactions. */
+/**
+ * Concurrency is high because keys with different authors on the source are written in separate, small transactions.
+ */
 const TRANSACTIONS_AT_ONCE = 16;
 
-/** Returns the revision of the source. Rejects with Compacted if the source compacts it in the meantime. */
+/**
+ * Returns the source revision that was copied. Rejects with Compacted if the source compacts that revision during the
+ * copy.
+ */
 export async function copyAll(migration: Migration): Promise<number> {
   const { context, from, to, mark, leases, source } = migration;
   const { revision, keys } = await lookAt(from);

@@ -1,7 +1,7 @@
 /**
- * Replicates changes of the source to the target in order, each revision as one transaction if the target allows
- * transactions of that size. When the target is far behind, several revisions are merged into one transaction:
- * intermediate states are skipped, but never mixed.
+ * Replicates changes from the source to the target in order, with one transaction per revision if it fits the target's
+ * limits. When the target is far behind, several revisions are merged into one transaction. This skips intermediate
+ * states but never produces a state that the source did not have.
  */
 
 import type { Event, RequestOp, WatchItem } from '../../../client/index.ts';
@@ -20,44 +20,47 @@ import { count, type Migration } from './migration.ts';
 import { reasonsOf } from './origins.ts';
 import { renamedKey } from './side.ts';
 
-/** Above this number of waiting revisions, those with the same reason are merged. */
+/** Above this backlog, pending revisions with the same reason are merged. */
 const BEHIND_REVISIONS = 50;
-/** Above this number, all that fit are merged, and who made each change is not copied. */
+/** Above this backlog, all revisions that fit in a transaction are merged, and authors are not copied. */
 const FAR_BEHIND_REVISIONS = 500;
-/** Limit on the received items that wait for the target; the source keeps the rest. */
+/** Maximum number of watch items buffered for the target. Additional changes stay on the source until there is room. */
 const WAITING_ITEMS_MAX = 2_000;
 const WAITING_BYTES_MAX = 32 * 1024 * 1024;
 const COMBINED_BYTES_MAX = 512 * 1024;
-/** Interval at which the source is asked for the progress of the watch. */
+/** Interval between watch progress requests to the source. */
 const PROGRESS_MS = 200;
 /**
- * etcd before 3.5 may report progress before it has sent earlier events, so a time without events is needed as well.
+ * Before 3.5, etcd may report progress ahead of earlier events, so progress is trusted only after this long without
+ * events.
  */
 const QUIET_MS = 1_000;
 const REPORT_MS = 30_000;
-/** The migration is stale if the target takes longer than this for a revision. */
+/** The migration is reported as stale if writing one revision to the target takes longer than this. */
 const STALL_MS = 8_000;
 
 type Change = Sized & { event: Event };
 
-/** Revisions merged into one transaction. */
+/** One or more revisions to write in a single transaction. */
 interface Step {
   revision: number;
   changes: Map<ByteString, Change>;
   bytes: number;
-  /** Undefined: that of the migration. */
+  /** Undefined to use the migration's default reason. */
   reason: string | undefined;
 }
 
 export interface Followed {
-  /** The target has everything up to this revision. */
+  /** The source revision that the target is synced to. */
   revision: number;
   changes: number;
-  /** Changes were lost: the source has compacted them, or it was restored or rebuilt. */
+  /** Whether changes were lost because the source compacted them or was restored or rebuilt. */
   compacted: boolean;
 }
 
-/** Replicates everything after revision `after` until `goal` is reached or, without one, until `signal` fires. */
+/**
+ * Replicates all changes after revision `after` until `goal` is reached or, if there is no goal, until `signal` aborts.
+ */
 export async function follow(
   migration: Migration,
   after: number,
@@ -97,13 +100,13 @@ export async function follow(
     }
   } finally {
     await inbox.close();
-    // Copying and comparing can take long, and report their own progress.
+    // Stop tracking the watch: copying and comparing can take a long time and report their own progress.
     migration.tracker.forget(undefined);
   }
   return result;
 }
 
-/** The source confirms only that the watch is current, not that the target is. */
+/** Reports a slow write as lag. The source can confirm only that the watch is current, not that the target is. */
 async function reportStall({ tracker, to }: Migration, writing: Promise<void>): Promise<void> {
   const stall = () =>
     tracker.fail(to, new LagError(`the target ${to.name} has not completed a write for ${STALL_MS / 1_000} s`));
@@ -116,7 +119,10 @@ async function reportStall({ tracker, to }: Migration, writing: Promise<void>): 
   }
 }
 
-/** Copying an empty, rebuilt source would delete the only copy of the keys. */
+/**
+ * Requires --overwrite after a source reset, because syncing from an empty, rebuilt source would delete the only copy
+ * of the keys.
+ */
 function confirmReset({ context, from, to, overwrite }: Migration): void {
   if (!overwrite) {
     const failure = new CommandError(
@@ -128,7 +134,7 @@ function confirmReset({ context, from, to, overwrite }: Migration): void {
   context.warn(`${from.name} was restored or rebuilt`);
 }
 
-/** Receives the items of the watch while the target is being written to. */
+/** Buffers watch items while writes to the target are in flight. */
 class Inbox {
   readonly #items: WatchItem[] = [];
   readonly #stop = new AbortController();
@@ -140,9 +146,9 @@ class Inbox {
   readonly #arrived = new Notifier();
   readonly #taken = new Notifier();
 
-  /** `isEndless`: also wait out a source that rejects the requests. */
+  /** With `isEndless`, keeps retrying even if the source rejects the requests. */
   constructor({ from, tracker }: Migration, after: number, isEndless: boolean, signal: AbortSignal) {
-    // Starts one revision early: a change at `after` identifies the source's history.
+    // Start one revision early, because the change at `after` identifies the source's history.
     const checkpoint = new Checkpoint(from.client, from.range, { revision: after - 1 });
     const options = { signal: AbortSignal.any([signal, this.#stop.signal]), tracker, isFatal: () => !isEndless };
     this.#timer = setInterval(() => from.client.requestProgress(), PROGRESS_MS);
@@ -153,7 +159,7 @@ class Inbox {
     return this.#items.length;
   }
 
-  /** Returns everything received, at least one item; nothing at the end of the watch. */
+  /** Waits for at least one item and drains the buffer. Returns an empty array once the watch has ended. */
   async take(): Promise<WatchItem[]> {
     await this.#arrived.until(() => this.#items.length > 0 || this.#ended);
     if (this.#items.length === 0 && this.#failure !== undefined) throw this.#failure.error;
@@ -210,7 +216,7 @@ async function stepsOf({ from, to, opsMax }: Migration, items: readonly WatchIte
       last.bytes + step.bytes <= COMBINED_BYTES_MAX;
     if (!fits) steps.push(step);
     else {
-      // Of several changes of a key, the last one counts.
+      // The last change to each key wins.
       for (const [key, change] of step.changes) last.changes.set(key, change);
       last.revision = step.revision;
       last.bytes += step.bytes;
@@ -219,13 +225,16 @@ async function stepsOf({ from, to, opsMax }: Migration, items: readonly WatchIte
   return steps;
 }
 
-/** Writes one transaction, or as many as the target needs. The last one records that the revision is complete. */
+/**
+ * Writes a step, splitting it into several transactions if the target requires it. The last transaction marks the
+ * revision as complete.
+ */
 async function write(migration: Migration, step: Step): Promise<void> {
   const { mark, source, opsMax, context } = migration;
   const before = mark.standing?.revision ?? 0;
   let written = 0;
   let transactions = 0;
-  // One operation is needed for the progress record.
+  // Reserve one operation for the progress record.
   const batches = new Batches<Change>(opsMax - 1, 1, async (batch) => {
     const isLast = written + batch.length === step.changes.size;
     await withLeases(migration, batch, (ops) =>
@@ -258,7 +267,7 @@ async function withLeases(
   }
 }
 
-/** A key whose lease has expired at the source gets no lease: its deletion follows. */
+/** A key whose lease has expired on the source is written without a lease, because its delete event will follow. */
 function operation({ key, event }: Change, hasLease: boolean): RequestOp {
   if (event.type === EventType.values.DELETE) return del({ key });
   const { value, lease } = event.kv!;

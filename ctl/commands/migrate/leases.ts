@@ -1,6 +1,6 @@
 /**
- * Keeps the leases of the source alive at the target, with the same ids and TTLs. They are renewed at the target when
- * their owners renew them at the source, and revoked when they have ended. Changes nothing at the source.
+ * Mirrors the source's leases on the target with the same IDs and TTLs. A lease is renewed on the target when its owner
+ * renews it on the source, and is no longer kept alive once it expires there. Never modifies the source.
  */
 
 import { RosterError } from '../../../core/errors.ts';
@@ -9,15 +9,15 @@ import { patiently } from './retry.ts';
 import type { Side } from './side.ts';
 
 const CALLS_AT_ONCE = 32;
-/** How often a lease is checked within its remaining time. */
+/** Number of times a lease is checked during its remaining TTL. */
 const LOOKS_PER_TTL = 3;
 const LOOK_MS_MAX = 60_000;
-/** Interval of checks for leases that are due. */
+/** Interval between scans for leases that are due for a check. */
 const ROUND_MS = 200;
 
 interface Held {
   ttlSeconds: number;
-  /** When the target would end the lease (performance.now()). */
+  /** When the lease would expire on the target, in performance.now() time. */
   endsAt: number;
   dueAt: number;
 }
@@ -26,7 +26,7 @@ export class LeaseMirror {
   readonly #from: Side;
   readonly #to: Side;
   readonly #held = new Map<bigint, Held>();
-  /** Leases that the target has lost together with their keys. */
+  /** Number of leases that expired on the target, taking their keys with them. */
   lost = 0;
 
   constructor(from: Side, to: Side) {
@@ -38,13 +38,13 @@ export class LeaseMirror {
     return this.#held.size;
   }
 
-  /** Creates all leases of the source at the target. Returns how many were missing there. */
+  /** Grants all of the source's leases on the target. Returns the number that were missing. */
   async adoptAll(): Promise<number> {
     const { leases } = await this.#from.client.leases(this.#from.call);
     return this.adopt(leases.map(({ ID }) => ID));
   }
 
-  /** Creates these leases at the target. `has` tells afterwards whether one has ended at the source. */
+  /** Grants the given leases on the target. Afterward, `has` returns false for any that have expired on the source. */
   async adopt(ids: Iterable<bigint>): Promise<number> {
     let granted = 0;
     const unknown = [...new Set(ids)].filter((id) => id !== 0n && !this.#held.has(id));
@@ -62,12 +62,12 @@ export class LeaseMirror {
     return this.#held.has(id);
   }
 
-  /** Must be called when the target does not know a lease: `adopt` then grants it again. */
+  /** Must be called when the target reports a lease as missing, so that `adopt` grants it again. */
   forget(id: bigint): void {
     this.#held.delete(id);
   }
 
-  /** Renews and revokes leases until `signal` fires. Rejects when a store has failed for too long. */
+  /** Keeps the leases in sync until `signal` aborts. Rejects if either store keeps failing for too long. */
   async follow(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       const now = performance.now();
@@ -77,13 +77,13 @@ export class LeaseMirror {
     }
   }
 
-  /** The number of leases that are missing at the target or have a shorter TTL there. */
+  /** Returns the number of leases that are missing on the target or have a shorter TTL there. */
   async differences(): Promise<number> {
     let different = 0;
     await inParallel([...this.#held], async ([id, { ttlSeconds }]) => {
       const there = await this.#to.client.leaseTimeToLive(id, this.#to.call);
       if (there.TTL > 0 && there.grantedTTL >= ttlSeconds) return;
-      // It may have ended at the source, too.
+      // The lease may have expired on the source too.
       const here = await this.#from.client.leaseTimeToLive(id, this.#from.call);
       if (here.TTL > 0) different++;
       else this.#held.delete(id);
@@ -91,7 +91,7 @@ export class LeaseMirror {
     return different;
   }
 
-  /** Returns false if the target has the lease already. */
+  /** Returns false if the lease already exists on the target. */
   async #grant(id: bigint, ttlSeconds: number): Promise<boolean> {
     try {
       await this.#to.client.leaseGrant(ttlSeconds, { id, ...this.#to.call });
@@ -106,7 +106,7 @@ export class LeaseMirror {
   async #look(id: bigint, held: Held): Promise<void> {
     const here = await this.#from.client.leaseTimeToLive(id, this.#from.call);
     if (here.TTL <= 0) {
-      // The deletion of its keys will arrive as an event. Until then the target keeps them.
+      // Delete events for the lease's keys will arrive through the watch. The target keeps the keys until then.
       this.#held.delete(id);
       return;
     }
@@ -124,7 +124,7 @@ export class LeaseMirror {
   }
 }
 
-/** Includes rejected credentials, because a password may be changing. */
+/** Includes authentication failures, because a password rotation may be in progress. */
 const isStoreError = (error: unknown): boolean => error instanceof RosterError;
 
 const dueAfter = (seconds: number): number =>

@@ -1,7 +1,7 @@
 /**
- * The progress record of a migration: a key of the target, written in the same transaction as the changes it describes,
- * so that it is always correct. Every transaction compares it first, so that two migrations cannot write to the same
- * target.
+ * A migration's progress record. It is a key on the target, written in the same transaction as the changes it
+ * describes, so it is always accurate. Every transaction is conditional on the record, which prevents two migrations
+ * from writing to the same target.
  */
 
 import type { RequestOp } from '../../../client/index.ts';
@@ -15,16 +15,16 @@ import { patiently } from './retry.ts';
 import type { Side } from './side.ts';
 
 export interface Standing {
-  /** Cluster id and prefix of the source. */
+  /** The source's cluster ID and prefix. */
   source: string;
-  /** The target has everything up to this revision of the source; 0 while the copy is incomplete. */
+  /** The source revision that the target is synced to, or 0 while the full copy is incomplete. */
   revision: number;
 }
 
 export class Mark {
   readonly #side: Side;
   readonly #key: ByteString;
-  /** Identifies this run, so that two runs never write the same record. */
+  /** Unique per run, so that two runs never write an identical record. */
   readonly #run = crypto.randomUUID();
   #written = 0;
   #modRevision = 0;
@@ -35,7 +35,7 @@ export class Mark {
     this.#key = MIGRATION_PREFIX + side.prefix;
   }
 
-  /** Reads the record from the target; `standing` is undefined if no migration is in progress. */
+  /** Reads the record from the target. `position` is undefined if no migration is in progress. */
   static async read(side: Side): Promise<Mark> {
     const mark = new Mark(side);
     const found = (await side.client.range({ key: mark.#key }, side.call)).kvs[0];
@@ -52,13 +52,16 @@ export class Mark {
     return mark;
   }
 
-  /** Whether `other` is the same store as the target, because it has the record that was written there. */
+  /** Whether `other` contains this run's record, which means that it is the same store as the target. */
   async isIn(other: Side): Promise<boolean> {
     const found = (await other.client.range({ key: this.#key }, other.call)).kvs[0];
     return found !== undefined && Buffer.from(found.value).includes(this.#run);
   }
 
-  /** Runs `ops` and writes the record in one transaction, exactly once. `reason` replaces that of the migration. */
+  /**
+   * Runs `ops` and writes the record in one transaction, exactly once. `reason` overrides the migration's default
+   * reason.
+   */
   async write(standing: Standing, ops: readonly RequestOp[] = [], reason?: string): Promise<void> {
     const value = Buffer.from(JSON.stringify({ ...standing, run: this.#run, written: ++this.#written }));
     await this.#commit([...ops, put({ key: this.#key }, value)], value, reason);
@@ -71,7 +74,7 @@ export class Mark {
     this.standing = undefined;
   }
 
-  /** `value` is the new record; empty to delete it. */
+  /** `value` is the new record, or empty if the record is being deleted. */
   async #commit(success: RequestOp[], value: Uint8Array, reason?: string): Promise<void> {
     const compare = unchanged({ key: this.#key }, this.#modRevision);
     const failure = [get({ key: this.#key })];

@@ -1,4 +1,4 @@
-/** Shared state of the steps of a migration, and their progress output. */
+/** State and progress reporting shared by all migration steps. */
 import type { FreshnessTracker } from '../../../client/mirror/freshness.ts';
 import type { Context } from '../../context/context.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
@@ -14,9 +14,9 @@ export interface Migration {
   source: string;
   mark: Mark;
   leases: LeaseMirror;
-  /** Limit on the operations in a transaction. */
+  /** Maximum number of operations per transaction. */
   opsMax: number;
-  /** Whether keys of the target may be changed and deleted to match a source with another history. */
+  /** Whether keys on the target may be changed or deleted to match a source with a different history. */
   overwrite: boolean;
   tracker: FreshnessTracker;
 }
@@ -26,7 +26,7 @@ const LINE_MS = 10_000;
 export const count = (number: number, noun: string): string =>
   `${number.toLocaleString('en-US')} ${noun}${number === 1 ? '' : 's'}`;
 
-/** A progress bar on a terminal, occasional lines in a log. */
+/** Shows a progress bar on a terminal, or prints periodic log lines otherwise. */
 export class Progress {
   readonly #context: Context;
   readonly #label: string;

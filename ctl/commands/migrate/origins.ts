@@ -1,6 +1,6 @@
 /**
- * Who made a change at the source. The target has the time of the copy and whoever makes it, so the rest stands in the
- * reason of the copy.
+ * Preserves the original author of each copied change. The target records the time of the copy and the user who ran it,
+ * so the original details go into the change's reason.
  */
 import { authorsOf } from '../../../client/history/authors.ts';
 import type { Author } from '../../../client/index.ts';
@@ -10,13 +10,13 @@ import type { Side } from './side.ts';
 
 const WRITTEN = '; written there ';
 
-/** A pair or an event of the source, with the key that it has there. */
+/** A key-value pair or event from the source, identified by its source key. */
 interface SourceChange {
   readonly key: ByteString;
   readonly mod_revision: number;
 }
 
-/** Returns the reason of each copy. `reason` is that of the whole migration. */
+/** Returns the reason to record for each copied change. `reason` is the migration's default reason. */
 export async function reasonsOf(from: Side, changes: readonly SourceChange[], reason: string): Promise<string[]> {
   const authors = await authorsOf(from.client, changes, { signal: from.call.signal });
   return authors.map((author) => withOrigin(reason, author));
@@ -24,7 +24,7 @@ export async function reasonsOf(from: Side, changes: readonly SourceChange[], re
 
 function withOrigin(reason: string, { time, name, kind, reason: why = '' }: Author): string {
   if (time === undefined) return reason;
-  // The copy of a copy names the person, not the copies in between.
+  // A copy of a copy keeps the original author rather than the intermediate migrations.
   if (why.includes(WRITTEN)) return why;
   const who = name === undefined ? '' : `by ${name}${kind === 'claimed' ? '?' : ''} `;
   const at = `${time.toISOString().slice(0, 19).replace('T', ' ')} UTC`;
@@ -37,7 +37,7 @@ function shortened(text: string): string {
   const bytes = encoder.encode(text);
   if (bytes.length <= REASON_BYTES_MAX) return text;
   let end = REASON_BYTES_MAX - 3;
-  // Not in the middle of a character.
+  // Avoid splitting a UTF-8 character.
   while ((bytes[end]! & 0xc0) === 0x80) end--;
   return `${new TextDecoder().decode(bytes.subarray(0, end))}...`;
 }

@@ -1,6 +1,6 @@
 /**
- * Source or target of a migration: its flags, client and keys. Keys of the source are named as they will be at the
- * target.
+ * One side of a migration (source or target): its flags, client and keys. Source keys are translated to their names on
+ * the target.
  */
 import type { Command } from 'commander';
 import type { Client, KeyValue } from '../../../client/index.ts';
@@ -17,7 +17,7 @@ import { textPrefix } from '../../input/key-range.ts';
 import { patiently } from './retry.ts';
 
 export interface Side {
-  /** The name that the user gave. */
+  /** The endpoints as the user specified them. */
   name: string;
   client: Client;
   call: { signal: AbortSignal; reason?: string };
@@ -25,7 +25,7 @@ export interface Side {
   range: KeyRange;
 }
 
-/** The flags of each side, without `--from-` or `--to-`. */
+/** Per-side flags, without the `--from-` or `--to-` prefix. */
 const FLAGS: readonly [string, string][] = [
   ['user <name:password>', 'username; must be root if authentication is enabled'],
   ['password <password>', 'password, if not included with the username'],
@@ -42,7 +42,7 @@ export function addSideFlags(command: Command, side: 'from' | 'to', what: string
 
 export type SideFlags = Readonly<Record<string, unknown>>;
 
-/** Creates the client of one side, which the caller must close. */
+/** Creates a client for one side. The caller must close it. */
 export async function sideOf(context: Context, flags: SideFlags, side: 'from' | 'to', prefix: string): Promise<Side> {
   const flag = (name: string) => (flags[`${side}${name}`] as string | undefined) ?? '';
   const name = flags[side] as string | undefined;
@@ -66,11 +66,14 @@ export async function sideOf(context: Context, flags: SideFlags, side: 'from' | 
 
 export interface PairsPage {
   pairs: KeyValue[];
-  /** The number of keys in and after this page. */
+  /** Number of keys remaining, including this page. */
   left: number;
 }
 
-/** All pairs at one revision (0 for the current one), without the progress record, and renamed to `prefix`. */
+/**
+ * Reads all key-value pairs at `revision` (0 for the latest), excluding the progress record, and rewrites their keys to
+ * `prefix`.
+ */
 export async function* pairsOf(side: Side, revision: number, prefix = side.prefix): AsyncGenerator<PairsPage, void> {
   for await (const { kvs, left } of readPages(side.client, side.range, { ...side.call, revision })) {
     const pairs = kvs.filter(({ key }) => !key.startsWith(MIGRATION_PREFIX));
@@ -83,7 +86,7 @@ export async function* pairsOf(side: Side, revision: number, prefix = side.prefi
 export const renamedKey = (side: Side, prefix: ByteString, key: ByteString): ByteString =>
   prefix + key.slice(side.prefix.length);
 
-/** The current revision and the number of keys. */
+/** Returns the current revision, key count and cluster ID. */
 export async function lookAt({
   client,
   range,

@@ -1,6 +1,7 @@
 /**
- * Copies users with their password hashes, roles, and whether auth is enabled. Reads them from a snapshot of the
- * source, because nothing else contains the hashes. Adds and changes users and roles at the target, but deletes none.
+ * Copies users and their password hashes, roles, and the auth enabled state. These are read from a snapshot of the
+ * source, which is the only way to get the hashes. Users and roles on the target are added or updated but never
+ * deleted.
  */
 import { randomBytes } from 'node:crypto';
 import { mkdtemp, open, rm } from 'node:fs/promises';
@@ -15,7 +16,7 @@ import type { SnapshotAuth } from '../../../server/storage/snapshot/auth.ts';
 import { count, type Migration, Progress } from './migration.ts';
 import type { Side } from './side.ts';
 
-/** Returns undefined if the source has no users. */
+/** Returns undefined if the source has no users or roles. */
 export async function authOf({ context, from }: Migration): Promise<SnapshotAuth | undefined> {
   const { users } = await from.client.call(rpcs.userList, {}, from.call);
   const { roles } = await from.client.call(rpcs.roleList, {}, from.call);
@@ -44,8 +45,8 @@ export async function authOf({ context, from }: Migration): Promise<SnapshotAuth
 }
 
 /**
- * Reports what was copied. Returns false if the target does not accept password hashes, so that nobody could log in
- * there.
+ * Copies the users and roles and prints a summary. Returns false if the target does not accept password hashes, in
+ * which case the copied users cannot log in.
  */
 export async function copyUsers(migration: Migration, auth: SnapshotAuth): Promise<boolean> {
   const { context, to } = migration;
@@ -72,7 +73,7 @@ export async function copyUsers(migration: Migration, auth: SnapshotAuth): Promi
 
 async function copyRole(to: Side, name: string, wanted: readonly Permission[]): Promise<void> {
   await unlessThere(to.client.call(rpcs.roleAdd, { name }, to.call), 'RoleAlreadyExist');
-  // The root role has all permissions, and no list of them.
+  // The root role has every permission implicitly, so there is no list to copy.
   if (name === 'root') return;
   const { perm } = await to.client.call(rpcs.roleGet, { role: name }, to.call);
   const same = (a: Permission, b: Permission) => a.key === b.key && a.range_end === b.range_end;
@@ -86,7 +87,7 @@ async function copyRole(to: Side, name: string, wanted: readonly Permission[]): 
 async function copyUser(to: Side, { name, password, roles, options }: User, there: boolean, takesHashes: boolean) {
   const { client, call } = to;
   if (!there) {
-    // A random password, so that nobody can log in before the hash is set.
+    // Use a random password so that nobody can log in before the hash is set.
     const request = { name, password: randomBytes(24).toString('base64'), options, hashedPassword: '' };
     await client.call(rpcs.userAdd, request, call);
   }

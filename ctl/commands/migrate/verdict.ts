@@ -1,6 +1,6 @@
 /**
- * Compares keys, values and leases of both stores, each at one revision: by a hash over everything, and by name where
- * they differ.
+ * Compares the keys, values and leases of both stores, each at a single revision. Reports a hash of each store's
+ * contents and lists the keys that differ.
  */
 import { createHash } from 'node:crypto';
 import type { KeyValue } from '../../../client/index.ts';
@@ -12,7 +12,9 @@ import { lookAt, pairsOf, type Side } from './side.ts';
 
 const NAMED_MAX = 10;
 
-/** Compares the source at `revision` with the target now. Reports the result, and returns true if they are equal. */
+/**
+ * Compares the source at `revision` with the target's current state. Prints the result and returns true if they match.
+ */
 export async function verdict(migration: Migration, revision: number): Promise<boolean> {
   const { context, from, to, leases } = migration;
   const there = await lookAt(to);
@@ -27,7 +29,7 @@ export async function verdict(migration: Migration, revision: number): Promise<b
   for await (const met of sideBySide(sources, targets)) {
     for (const { a, b } of met) {
       keys++;
-      // A lease that has ended since then exists in neither store.
+      // A lease that has expired since `revision` no longer exists in either store, so ignore it.
       const lease = a !== undefined && b?.lease === 0n && !leases.has(a.lease) ? 0n : a?.lease;
       if (a !== undefined) add(here, a, lease!);
       if (b !== undefined) add(copy, b, b.lease);

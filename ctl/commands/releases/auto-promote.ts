@@ -1,6 +1,6 @@
 /**
- * `--promote-after`: monitors a canary, and promotes it after a healthy period or aborts it. The canary record is on a
- * lease of this command, so the canary ends if the command dies.
+ * Implements `--promote-after`: monitors a canary and either promotes it after a healthy period or aborts it. The
+ * canary record is attached to this command's lease, so the canary ends if the command dies.
  */
 import { type Command, Option } from 'commander';
 import type { ByteString } from '../../../core/util/bytes.ts';
@@ -64,7 +64,7 @@ export function readPromoteAfter(flags: AutoPromoteFlags): PromoteAfter | undefi
   return { periodMs, check, service };
 }
 
-/** `start` starts the canary on the lease. */
+/** `start` must attach the canary to the given lease. */
 export async function autoPromote(
   context: Context,
   prefix: ByteString,
@@ -84,7 +84,7 @@ export async function autoPromote(
     if (problem !== undefined) throw new CommandError(printable(problem));
   } finally {
     await lease.revoke().catch(() => {
-      // It expires.
+      // The lease will expire on its own.
     });
   }
 }

@@ -1,4 +1,4 @@
-/** What `--promote-after` knows about canaries besides their own reports. */
+/** Health signals that `--promote-after` uses in addition to the canaries' own reports. */
 import { isDenial } from '../../../client/kv/denial.ts';
 import { decodeUtf8, encodeUtf8 } from '../../../model/byte-text.ts';
 import { InvalidRecord } from '../../../model/invalid-record.ts';
@@ -11,15 +11,18 @@ import { CommandError, type Context } from '../../context/context.ts';
 import { printable } from '../../output/columns.ts';
 import { openStore } from './releases.ts';
 
-/** A new leader extends all leases by about an election timeout, which is no sign of life. */
+/** A new leader extends all leases by about one election timeout, which must not be mistaken for a renewal. */
 const LEADER_CHANGE_MS = 3_000;
 
-/** The health checks of each canary's service on its node. */
+/** Tracks the health checks of each canary's service on that canary's node. */
 export class ServiceHealth {
   readonly #context: Context;
-  /** From the flags, which take precedence over the canaries' reports. */
+  /** Set by the flags, which take precedence over the canaries' reports. */
   readonly #service: string | false | undefined;
-  /** By name: its ID or node, and the most instances seen there. A failing one is missing from the `address` layout. */
+  /**
+   * Maps each canary name to its instance ID or node and the highest instance count seen there. The count is needed
+   * because the `address` layout omits failing instances.
+   */
   readonly #canaries = new Map<string, { place: string; count: number }>();
 
   constructor(context: Context, service: string | false | undefined) {
@@ -27,7 +30,10 @@ export class ServiceHealth {
     this.#service = service;
   }
 
-  /** Returns what is failing, by the name of each unhealthy canary. Throws if a canary's health is unknown. */
+  /**
+   * Returns a description of the failing instance for each unhealthy canary, keyed by name. Throws if a canary's health
+   * is unknown.
+   */
   async read(canaries: readonly Subscriber[]): Promise<Map<string, string>> {
     const services = new Map<string, Map<string, Instance[]>>();
     const unhealthy = new Map<string, string>();
@@ -37,7 +43,7 @@ export class ServiceHealth {
       const byPlace = services.get(service) ?? (await this.#readService(service));
       services.set(service, byPlace);
       const known = this.#canaries.get(name);
-      // An instance that is named like the canary is its own; otherwise, any on its node may be.
+      // Prefer an instance whose ID matches the canary's name. Otherwise, any instance on its node could be the canary.
       const place =
         known?.place ?? [name, ...reporters.flatMap(({ node }) => node ?? [])].find((each) => byPlace.has(each));
       if (place === undefined) {
@@ -58,7 +64,7 @@ export class ServiceHealth {
     return unhealthy;
   }
 
-  /** By node and by ID. */
+  /** Returns the service's instances, indexed by both node and ID. */
   async #readService(service: string): Promise<Map<string, Instance[]>> {
     const records: InstanceRecord[] = [];
     for (const root of [DEFAULT_PREFIXES.address, DEFAULT_PREFIXES.json]) {
@@ -88,10 +94,12 @@ function unknownHealth(reason: string): CommandError {
   return failure;
 }
 
-/** The report of a process that was killed stays until its lease expires, so only a renewal proves that it is alive. */
+/**
+ * A killed process's report remains until its lease expires, so only a lease renewal proves that the process is alive.
+ */
 export class Liveness {
   readonly #context: Context;
-  /** By lease: it was renewed at this time or later. */
+  /** Lower bound on the last renewal time of each lease. */
   readonly #renewedMs = new Map<bigint, number>();
   #term: number | undefined;
   #trustedFromMs = 0;

@@ -1,4 +1,4 @@
-/** Polls everything that decides on a canary, until it has passed or failed. */
+/** Polls all of a canary's health signals until it passes or fails. */
 import { ProgressReader } from '../../../client/rollout/progress-reader.ts';
 import { isTransient } from '../../../core/errors.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
@@ -27,16 +27,16 @@ export interface WatchedCanary {
   readonly canaries: readonly Subscriber[];
   readonly periodMs: number;
   readonly check: string | undefined;
-  /** False turns health checks off. */
+  /** False disables health checks. */
   readonly service: string | false | undefined;
-  /** Fires when the canary's lease is lost. */
+  /** Aborted when the canary's lease is lost. */
   readonly lost: AbortSignal;
   onProgress(healthyMs: number): void;
 }
 
 export interface Decision {
   readonly state: CanaryState;
-  /** Undefined if the canaries have been healthy for the period, and are known to have outlived it. */
+  /** Undefined if the canaries stayed healthy for the whole period and are known to have been alive at its end. */
   readonly problem: string | undefined;
 }
 
@@ -46,7 +46,7 @@ export class CanaryWatch {
   readonly #monitor: CanaryMonitor;
   readonly #health: ServiceHealth;
   readonly #liveness: Liveness;
-  /** The last report of each. */
+  /** The latest report from each canary, by name. */
   readonly #subscribers: Map<string, Subscriber>;
   #changes: Awaited<ReturnType<typeof loadCanaryChanges>> | undefined;
   #canaryRevision: number | undefined;
@@ -123,13 +123,16 @@ export class CanaryWatch {
     if (check !== undefined && (startMs - last.endMs >= CHECK_INTERVAL_MS || (isOver && last.startMs < endMs))) {
       const problem = await runCheck(check, this.#context.call.signal);
       this.#lastCheck = { startMs, endMs: performance.now() };
-      // The canaries may have failed while the command ran.
+      // Poll again even if the check passed, because the canaries may have failed while it ran.
       return problem === undefined ? undefined : { state, problem };
     }
     return isOver && (await this.#liveness.isAliveSince(canaries, endMs)) ? { state, problem: undefined } : undefined;
   }
 
-  /** A key for which the canaries do not run the release's value. Instances reject a release that is unreadable. */
+  /**
+   * Finds a key that was changed during the canary, so that the canaries are not running the release's value. An
+   * unreadable release is ignored here because the instances reject it.
+   */
   async #findHotfix(): Promise<ByteString | undefined> {
     const store = openStore(this.#context);
     this.#changes ??= await loadCanaryChanges(store, this.#canary.prefix, this.#canary.release);

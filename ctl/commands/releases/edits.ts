@@ -1,4 +1,4 @@
-/** The options of `config publish`: NAME=VALUE, --delete NAME, or names to copy with --from. */
+/** Parses the option edits for `config publish`: NAME=VALUE, --delete NAME, or names to copy with --from. */
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { byteStringToText, textToByteString } from '../../../lib/text/byte-text.ts';
 import { type Edits, getCurrentValues } from '../../../model/releases/plan.ts';
@@ -13,7 +13,7 @@ export interface EditFlags {
   from?: string;
 }
 
-/** The options that a command line changes: keys with their new value, or undefined to delete them. */
+/** Returns the edits requested on the command line, mapping each key to its new value, or to undefined for a delete. */
 export async function readEdits(
   context: Context,
   prefix: ByteString,
@@ -43,7 +43,7 @@ export async function readEdits(
   return values;
 }
 
-/** The options of another configuration with these names. Each must match something. */
+/** Reads the named options from another configuration. Every name must match at least one option. */
 async function copyOptions(
   context: Context,
   place: Place,

@@ -1,4 +1,4 @@
-/** rosterctl's wording of the model's release errors. */
+/** Translates the model's release errors into rosterctl messages. */
 import { ReleaseError } from '../../../model/releases/errors.ts';
 import { shellKey, shownKey } from '../../changes/change-text.ts';
 import { plural } from '../../changes/plan.ts';

@@ -3,7 +3,10 @@ import { SUBSCRIBERS_PREFIX } from '../../../model/releases/report.ts';
 import type { Entry, ListOptions } from '../../../model/store.ts';
 import { ReadableStore } from '../../reading/readable-store.ts';
 
-/** Reports and rollout records share a prefix. Listing it once halves the load, and shows both at one revision. */
+/**
+ * Caches the listing of the prefix that reports and rollout records share. This halves the load and ensures that both
+ * come from the same revision.
+ */
 export class ListingCache extends ReadableStore {
   #last: { readonly prefix: ByteString; readonly pages: Entry[][] } | undefined;
 

@@ -1,4 +1,4 @@
-/** What the commands that change releases print. */
+/** Output for the commands that modify releases. */
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { byteStringToText } from '../../../lib/text/byte-text.ts';
 import type { CanarySelection } from '../../../model/releases/canary.ts';
@@ -16,13 +16,13 @@ import { describeSource, toPair } from './releases.ts';
 
 export interface PrintFlags {
   keysOnly?: boolean;
-  /** The changes have been shown before. */
+  /** Whether the changes have already been shown. */
   known?: boolean;
 }
 
 export type Outcome =
   | { kind: 'unchanged'; release: number }
-  /** `keys`: number of keys, for a release without changes. */
+  /** `keys` is the key count, reported for a release with no changes. */
   | { kind: 'stable'; release: number; plan: Plan; keys: number; source: Release | undefined }
   | {
       kind: 'canary';
@@ -59,7 +59,7 @@ export function showDriftConflicts(context: Context, prefix: ByteString, plan: P
   showConflicts(context, conflicts, flags);
 }
 
-/** The form in which rosterctl prints and validates changes. */
+/** Converts a change to the form that rosterctl prints and validates. */
 export function toPairChange({ key, before, value }: Change): PairChange {
   const after = value === undefined ? undefined : { ...toPair(key, value), lease: undefined };
   return { key, before: before && toPair(key, before.value), after };
@@ -92,7 +92,7 @@ function linesOf(key: ByteString, outcome: Outcome): string[] {
     const same = source === undefined ? '' : ` ${describeSource(source.number, source.record)}`;
     const isUnchanged = plan.changes.length === 0 && keys > 0 && same === '';
     const what = isUnchanged ? `: ${plural(keys, 'key')}, no changes` : ' to all instances';
-    // A mistyped prefix shows.
+    // Point out a new prefix so that a typo is easy to spot.
     const isNew = release === 1 && keys === 0 ? [`${prefix} is a new prefix: it had no keys before this release.`] : [];
     return [`Published release ${release} of ${prefix}${what}${same}.`, ...isNew];
   }

@@ -1,4 +1,7 @@
-/** config publish: releases the keys below a prefix, with changes or as they are, for everyone or for a few first. */
+/**
+ * The `config publish` command: publishes the keys under a prefix as a release, with or without edits, to all instances
+ * or to a canary first.
+ */
 import type { Command } from 'commander';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { ownPrefixAt } from '../../../model/prefixes.ts';
@@ -64,7 +67,7 @@ async function runPublish(context: Context, args: readonly string[], flags: Comm
   await waitForRollout(context, place.prefix, flags);
 }
 
-/** Throws a CommandError for a prefix with keys that Roster's programs write. */
+/** Throws a CommandError if the prefix overlaps keys that are reserved for Roster. */
 function refuseOwnKeys(prefix: ByteString): void {
   const own = ownPrefixAt(prefix);
   if (own === undefined) return;

@@ -1,4 +1,4 @@
-/** Turns a request to publish into a transition of model/releases, and retries if another client was faster. */
+/** Translates a publish request into a model/releases transition, and retries if another client wins the race. */
 import { ownName } from '../../../client/etcd/author-name.ts';
 import { type CanarySelection, parseSelector, selectCanaries } from '../../../model/releases/canary.ts';
 import {
@@ -61,12 +61,12 @@ export interface PublishFlags extends PrintFlags {
 
 interface PublishRequest {
   readonly place: Place;
-  /** Empty if `place` is a release. */
+  /** Empty if `place` refers to an existing release. */
   readonly edits: Edits;
   readonly flags: PublishFlags;
-  /** Of the canary record; 0n for none. */
+  /** Lease for the canary record, or 0n for none. */
   readonly lease: bigint;
-  /** The canary that must be in progress; null if there must be none. */
+  /** The canary release that must be in progress, or null to require that no canary is in progress. */
   readonly expectedCanary?: number | null;
 }
 
@@ -76,7 +76,10 @@ export function getAuthor({ globals, io }: Context): string {
   return globals.credentials.user ?? globals.author ?? ownName(io.env);
 }
 
-/** Promotes if `release` is the canary, and aborts if it is the stable release. Fails if the canary has ended. */
+/**
+ * Promotes the canary if `release` is the canary release, or aborts it if `release` is the stable release. Fails if the
+ * canary has already ended.
+ */
 export function endCanary(
   context: Context,
   state: CanaryState,
@@ -100,7 +103,7 @@ async function publishWithRetries(context: Context, request: PublishRequest): Pr
   for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
     const now = await loadConfiguration(context, prefix);
     const isAbort = checkCanaryStep(now, request);
-    // An abort writes no value, so neither a schema nor a damaged stable release may block it.
+    // An abort writes no values, so it must not be blocked by a schema or a corrupt stable release.
     const source =
       place.release === undefined || isAbort ? undefined : await requireRelease(context, prefix, place.release);
     const plan = isAbort ? EMPTY_PLAN : planRequest(now, source, edits, flags);
@@ -147,7 +150,9 @@ function planRequest(now: Configuration, source: Release | undefined, edits: Edi
   return planEdits(now, edits);
 }
 
-/** With --plan, only validates the publication. Returns false if the configuration has changed. */
+/**
+ * Commits the publication, or only validates it with --plan. Returns false if the configuration changed concurrently.
+ */
 async function send(context: Context, publication: Publication, flags: PublishFlags): Promise<boolean> {
   const store = openStore(context);
   if (flags.plan === true) {
@@ -159,7 +164,7 @@ async function send(context: Context, publication: Publication, flags: PublishFl
   return commit(store, publication, onProgress).finally(() => bar.end());
 }
 
-/** Publishes a stable release or starts a canary. Returns undefined if the configuration has changed. */
+/** Publishes a stable release or starts a canary. Returns undefined if the configuration changed concurrently. */
 export async function publishDraft(
   context: Context,
   configuration: Configuration,
@@ -178,7 +183,10 @@ export async function publishDraft(
   return { kind: 'canary', release, plan, selection, canaries, stable: configuration.record.release };
 }
 
-/** Promotes or retargets the canary with `record`, or aborts it without. Undefined if the configuration has changed. */
+/**
+ * Promotes or retargets the canary if `record` is given, and aborts it otherwise. Returns undefined if the
+ * configuration changed concurrently.
+ */
 async function advanceCanary(
   context: Context,
   state: Configuration & CanaryState,
@@ -228,7 +236,10 @@ async function askMessage({ globals, io }: Context, { release }: Place): Promise
   throw new CommandError('a release requires a message; add -m MESSAGE', Exit.BAD_ARGUMENTS);
 }
 
-/** During a canary, only its release or the stable one can be published. Returns true for the latter, an abort. */
+/**
+ * During a canary, only the canary release or the stable release can be published. Returns true for the stable release,
+ * which aborts the canary.
+ */
 function checkCanaryStep(state: ReleaseState, { place, flags, expectedCanary }: PublishRequest): boolean {
   if (expectedCanary === null) assertNoCanary(state);
   else if (expectedCanary !== undefined && expectedCanary !== getCanaryRelease(state)) {
@@ -240,7 +251,7 @@ function checkCanaryStep(state: ReleaseState, { place, flags, expectedCanary }: 
   return isAbort;
 }
 
-/** Edits can follow a concurrent release that changed other keys. A rollback cannot. */
+/** Edits can be applied on top of a concurrent release that changed other keys, but a rollback cannot. */
 function assertNotOvertaken(first: Configuration, now: Configuration, { changes }: Plan, place: Place): void {
   const release = getStableRelease(now);
   if (release === getStableRelease(first)) return;

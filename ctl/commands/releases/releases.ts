@@ -1,4 +1,4 @@
-/** Connects rosterctl to model/releases, and resolves names such as `/config/web/@3`. */
+/** Connects rosterctl to model/releases and resolves references such as `/config/web/@3`. */
 import type { KeyValue } from '../../../client/index.ts';
 import { ClientStore } from '../../../client/kv/model-store.ts';
 import { type ByteString, fromByteString } from '../../../core/util/bytes.ts';
@@ -23,13 +23,13 @@ export const openReader = (context: Context, store: Store = openStore(context)):
   new ReleaseReader(store, (key) => warnOfInvalidRecord(context, key));
 
 export interface Place {
-  /** With a trailing slash. */
+  /** Includes a trailing slash. */
   readonly prefix: ByteString;
-  /** Undefined for the current keys. */
+  /** Undefined refers to the current keys rather than a release. */
   readonly release: number | undefined;
 }
 
-/** Adds a missing trailing slash. */
+/** Parses `PREFIX` or `PREFIX/@N`, adding a trailing slash to the prefix if needed. */
 export function parsePlace(text: string): Place {
   const [, prefix, release] = /^(.*\/)@([1-9]\d{0,8})$/s.exec(text) ?? [];
   if (prefix !== undefined) return { prefix: textToByteString(prefix), release: Number(release) };
@@ -40,7 +40,10 @@ export interface Released extends Release {
   readonly prefix: ByteString;
 }
 
-/** Undefined if `text` names no release: a prefix without releases may have a directory called `@3`. */
+/**
+ * Returns undefined if `text` does not refer to a release. A prefix with no releases may contain a directory named
+ * `@3`.
+ */
 export async function releaseAt(context: Context, text: string): Promise<Released | undefined> {
   await refuseMistypedRelease(context, text);
   const { prefix, release } = parsePlace(text);
@@ -52,7 +55,7 @@ export async function hasReleases(context: Context, prefix: ByteString): Promise
   return (await openReader(context).readStatus(prefix)).kind !== 'unreleased';
 }
 
-/** Warns if the records are damaged. */
+/** Prints a warning if the release records are corrupt. */
 export async function loadConfiguration(context: Context, prefix: ByteString): Promise<Configuration> {
   const configuration = await openReader(context).readConfiguration(prefix).catch(rethrowForUser);
   if (configuration.isDamaged) {
@@ -67,7 +70,7 @@ export async function loadConfiguration(context: Context, prefix: ByteString): P
   return configuration;
 }
 
-/** Rejects with a CommandError if the release is missing or damaged. */
+/** Rejects with a CommandError if the release is missing or corrupt. */
 export async function requireRelease(context: Context, prefix: ByteString, number: number): Promise<Release> {
   const reader = openReader(context);
   const record = await reader.readRelease(prefix, number);
@@ -84,7 +87,7 @@ export async function requireRelease(context: Context, prefix: ByteString, numbe
   throw new CommandError(`${name} has no release ${number}: ${range}`, Exit.INVALID_INPUT);
 }
 
-/** The values of a release as if they were in the store, sorted by key. */
+/** Converts a release's values to key-value pairs, sorted by key. */
 export function pairsOf(release: ReleaseRecord, prefix: ByteString): KeyValue[] {
   return Array.from(decodeValues(release, prefix), ([key, value]) => toPair(key, value));
 }
@@ -93,7 +96,7 @@ export function toPair(key: ByteString, value: ByteString): KeyValue {
   return { ...defaults(KeyValueType), key, value: fromByteString(value) };
 }
 
-/** Labels a release that republishes release `number`. Only a return to a formerly stable release is a rollback. */
+/** Labels a release that republishes release `number`. It counts as a rollback only if that release was once stable. */
 export function describeSource(number: number, record: ReleaseRecord | undefined): string {
   const wasStable = record !== undefined && wasEverStable(record);
   return wasStable ? `(rollback to release ${number})` : `(copy of release ${number})`;

@@ -1,4 +1,4 @@
-/** config resume: continues a halted rollout. */
+/** The `config resume` command: continues a halted rollout. */
 import type { Command } from 'commander';
 import { ProgressReader } from '../../../client/rollout/progress-reader.ts';
 import { byteStringToText } from '../../../lib/text/byte-text.ts';

@@ -1,4 +1,4 @@
-/** config status: which release each program runs, and why some do not run what they should. */
+/** The `config status` command: shows which release each instance is running and why any are out of sync. */
 import type { Command } from 'commander';
 import { ProgressReader } from '../../../client/rollout/progress-reader.ts';
 import { type ByteString, utf8ToByteString } from '../../../core/util/bytes.ts';
@@ -23,7 +23,7 @@ import { ListingCache } from './listing-cache.ts';
 import { refuseMistyped } from './mistyped.ts';
 import { loadConfiguration, openReader, parsePlace } from './releases.ts';
 
-/** Exit code if a program does not run what it should. */
+/** Exit code when an instance is out of sync. */
 const DIFFERS = 2;
 
 export function addStatusCommand(config: Command, context: Context): void {
@@ -79,7 +79,7 @@ async function status(context: Context, args: readonly string[], all: boolean): 
         `Warning: these instances of ${printable(shownKey(prefix))} restart without taking turns:\n  ${listNames(uncoordinated)}`,
       );
   }
-  // A rollout needs no release.
+  // A prefix can have a rollout without having any releases.
   for (const group of isOverview ? allGroups : []) {
     const lines = describeGroup(group);
     if (lines.length === 0 || prefixes.some((prefix) => isUnder(prefix, group))) continue;

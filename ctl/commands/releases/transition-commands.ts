@@ -1,4 +1,7 @@
-/** config promote, config abort and config rollback. Each does only what its name says, whatever the state. */
+/**
+ * The `config promote`, `config abort` and `config rollback` commands. Each performs only its named transition,
+ * regardless of the current state.
+ */
 import type { Command } from 'commander';
 import { assertNoCanary } from '../../../model/releases/publication.ts';
 import type { Configuration } from '../../../model/releases/reader.ts';
@@ -94,7 +97,7 @@ function requireCanary(state: ReleasedState): CanaryState {
   );
 }
 
-/** The operator decides, but should know what the canaries report. */
+/** Warns about failures that the canaries report, but leaves the decision to the operator. */
 async function promote(context: Context, configuration: ReleasedState, flags: PublishFlags): Promise<void> {
   const state = requireCanary(configuration);
   const subscribers = await readIfPermitted(openStore(context), openReader(context).readSubscribers(state));

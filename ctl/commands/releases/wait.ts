@@ -1,4 +1,4 @@
-/** `--wait`: polls the instances' reports until a change has reached all of them, or cannot. */
+/** Implements `--wait`: polls instance reports until a change has reached every instance or the rollout fails. */
 import type { Command } from 'commander';
 import { ProgressReader } from '../../../client/rollout/progress-reader.ts';
 import { isTransient } from '../../../core/errors.ts';
@@ -30,7 +30,7 @@ export interface WaitFlags {
   wait?: boolean;
   timeout?: number;
   plan?: boolean;
-  /** Set if the change is a canary, so that only its instances are awaited. */
+  /** Set for a canary, in which case only the canary instances are awaited. */
   canary?: string;
 }
 
@@ -50,7 +50,7 @@ export function addWaitFlags(command: Command): Command {
     });
 }
 
-/** Does nothing without `--wait`. Must be called right after the change. */
+/** Does nothing without `--wait`. Must be called immediately after the change. */
 export async function waitForRollout(context: Context, prefix: ByteString, flags: WaitFlags): Promise<void> {
   if (!flags.wait || flags.plan) return;
   const startMs = performance.now();
@@ -67,7 +67,7 @@ export async function waitForRollout(context: Context, prefix: ByteString, flags
   if (failure !== undefined) throw new CommandError(failure);
 }
 
-/** Resolves with a pending result if time runs out. */
+/** Resolves with a pending result on timeout. */
 async function poll(context: Context, prefix: ByteString, flags: WaitFlags, bar: ProgressBar): Promise<Result> {
   const { client, call } = context;
   const reader = openReader(context);
@@ -90,7 +90,7 @@ async function poll(context: Context, prefix: ByteString, flags: WaitFlags, bar:
     const elapsedMs = performance.now() - startMs;
     const tally = tallyRollout({ groups, subscribers, stamps, canary, hasDrift, revision: first.revision, elapsedMs });
     const exited = attendance.observe(tally, subscribers, elapsedMs);
-    // Instances that take no turns start to report with the first release.
+    // Instances that do not take turns only start reporting with the first release, so give them time to appear.
     const isEarly = (getStableRelease(state) === 1 && elapsedMs < REPORT_DELAY_MS) || !attendance.areStable(elapsedMs);
     const isDoubtful = !attendance.isLasting(tally, elapsedMs) && groups.length > 0;
     let { completion } = tally;
@@ -121,7 +121,7 @@ function showProgress(context: Context, bar: ProgressBar, result: Result, last: 
   if (total === 0) return;
   bar.show(done, total, String);
   const isNews = last === undefined || done !== last.updated || total !== last.total;
-  // A pipeline's log has no progress bar.
+  // There is no progress bar without a terminal, as in CI, so log a line instead.
   if (isNews && !('isTTY' in context.io.stderr && context.io.stderr.isTTY))
     context.warn(`Waiting: ${formatCount(done, total)} updated.`);
 }

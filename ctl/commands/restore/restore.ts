@@ -1,6 +1,6 @@
 /**
- * restore: resets a key or prefix to its content at an older revision that is not compacted. Shows the differences,
- * then writes them.
+ * The `restore` command: resets a key or prefix to its state at an earlier, uncompacted revision. Shows the differences
+ * before applying them.
  */
 import type { Command } from 'commander';
 import type { KeyValue } from '../../../client/index.ts';

@@ -1,11 +1,11 @@
-/** Suggests how to undo a change that has failed. */
+/** Suggests commands to undo a failed change. */
 import { byteStringToUtf8, utf8ToByteString } from '../../../core/util/bytes.ts';
 import type { ReleaseState } from '../../../model/releases/state.ts';
 import { matchesStamps } from '../../../model/rollouts/change.ts';
 import type { Turn } from '../../../model/rollouts/records.ts';
 import { shellKey, shownKey } from '../../changes/change-text.ts';
 
-/** `turn` is the one that failed. It shows what has changed since the values that worked, under any prefix. */
+/** `turn` is the failed turn. It records what has changed, under any prefix, since the last known good values. */
 export function suggestUndo(state: ReleaseState, turn?: Pick<Turn, 'change' | 'previous'>): string[] {
   const own = shellKey(state.prefix);
   if (state.kind === 'canary') return [`rosterctl config abort ${own}`];

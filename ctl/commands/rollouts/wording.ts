@@ -1,4 +1,4 @@
-/** How rosterctl describes rollouts. */
+/** Formats rollout status for rosterctl. */
 import { utf8ToByteString } from '../../../core/util/bytes.ts';
 import { countUpdated, type GroupProgress, isRollingOut, type ReportedHalt } from '../../../model/rollouts/progress.ts';
 import type { Member, MemberState } from '../../../model/rollouts/records.ts';

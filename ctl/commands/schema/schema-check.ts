@@ -1,4 +1,6 @@
-/** Checks values against the schemas of a store before they are written, also where the store cannot. */
+/**
+ * Validates values against the store's schemas before writing them, even if the store cannot enforce schemas itself.
+ */
 import { createContext, Script } from 'node:vm';
 import type { KeyValue } from '../../../client/index.ts';
 import { isDenial } from '../../../client/kv/denial.ts';
@@ -17,24 +19,24 @@ import { CommandError, type Context } from '../../context/context.ts';
 import { schemaHint } from '../../context/hints.ts';
 import { printable } from '../../output/columns.ts';
 
-/** Limit on the values that do not fit and are named. */
+/** Maximum number of schema violations to list. */
 const NAMED_MAX = 20;
 
 export type Pair = Pick<KeyValue, 'key' | 'value'>;
 
-/** The stored schema of exactly this prefix. */
+/** Reads the schema stored for this exact prefix. */
 export async function storedSchema({ client, call }: Context, prefix: ByteString): Promise<Uint8Array | undefined> {
   return (await client.range({ key: formatSchemaKey(prefix) }, call)).kvs[0]?.value;
 }
 
-/** The values that do not fit. Only the first are named. */
+/** Collects schema violations. All are counted, but only the first few are listed. */
 export class Misfits {
   count = 0;
   readonly #lines: string[] = [];
   readonly #limit = new TimeLimit();
 
   async check(prefix: ByteString, schema: Schema, pairs: readonly Pair[]): Promise<void> {
-    // Most commands meet no schema.
+    // Imported lazily because most commands never encounter a schema.
     const { brokenRule } = await import('../../../lib/formats/schema/check.ts');
     for (const { key, value } of pairs) {
       const rule = this.#limit.run(
@@ -42,7 +44,7 @@ export class Misfits {
         value.length,
       );
       if (rule === undefined) continue;
-      // Each further value could take as long.
+      // Fail immediately, because every remaining value could take just as long.
       if (rule === TOO_SLOW) throw new CommandError(refusalText(key, rule, prefix));
       if (++this.count <= NAMED_MAX) this.#lines.push(refusalText(key, rule));
     }
@@ -53,13 +55,16 @@ export class Misfits {
     for (const line of [...this.#lines, ...more]) io.stderr.write(`! ${line}\n`);
   }
 
-  /** Such as `2 values do not match`. */
+  /** For example, `2 values do not match`. */
   get summary(): string {
     return `${plural(this.count, 'value')} ${this.count === 1 ? 'does' : 'do'} not match`;
   }
 }
 
-/** Only a script can have a time limit; it also ends the functions that the script calls. */
+/**
+ * Runs a check with a timeout. Only a vm script can be given a timeout, which also interrupts any functions that the
+ * script calls.
+ */
 class TimeLimit {
   readonly #script = new Script('check()');
   readonly #globals = createContext({});
@@ -77,7 +82,10 @@ class TimeLimit {
   }
 }
 
-/** Throws a CommandError if a new value under `under` is invalid. Schemas that the user may not read are left to the store. */
+/**
+ * Throws a CommandError if a new value under `rootPrefix` violates its schema. Schemas that the user cannot read are
+ * left for the store to enforce.
+ */
 export async function refuseMisfits(
   context: Context,
   under: ByteString,
@@ -105,7 +113,10 @@ export async function refuseMisfits(
   }
 }
 
-/** Checks the rules that span keys. A rollback only gets a warning, because it must not wait for a newer schema. */
+/**
+ * Checks the rules that span multiple keys. For a rollback, violations are only warnings, because a newer schema must
+ * not block it.
+ */
 export async function checkRelease(
   context: Context,
   prefix: ByteString,

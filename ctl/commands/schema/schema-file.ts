@@ -1,4 +1,4 @@
-/** Reads the file of a JSON Schema, as JSON with comments, YAML or TOML. */
+/** Reads a JSON Schema file written in JSON (with comments), YAML or TOML. */
 import { createReadStream } from 'node:fs';
 import { decodeText } from '../../../core/util/decode-text.ts';
 import { documentFormatOf } from '../../../lib/formats/documents/format.ts';
@@ -11,7 +11,7 @@ import { KEY_SYNTAX, SCHEMA_BYTES_MAX } from '../../../model/schemas/schema.ts';
 import { CommandError, Exit, type Io } from '../../context/context.ts';
 import { readLimited } from '../../input/limited-input.ts';
 
-/** Comments and indentation are not stored, so a file may be larger than a schema. */
+/** Comments and indentation are not stored, so the file may exceed the schema size limit. */
 const FILE_BYTES_MAX = 16 * SCHEMA_BYTES_MAX;
 const TOO_LARGE = `schemas are limited to ${SCHEMA_BYTES_MAX / 1024} KiB; use separate schemas for nested prefixes`;
 
@@ -20,7 +20,7 @@ const FILE_ERRORS: Readonly<Record<string, string>> = {
   EISDIR: 'is a directory; specify a schema file',
 };
 
-/** `text` is the JSON to store. */
+/** The returned `text` is the JSON to store. */
 export async function readSchemaFile(io: Io, file: string): Promise<{ schema: Schema; text: Uint8Array }> {
   try {
     const bytes = await readLimited(file === '-' ? io.stdin : createReadStream(file), FILE_BYTES_MAX);
@@ -47,7 +47,9 @@ function parse(file: string, source: string): unknown {
   return first?.data;
 }
 
-/** A file of values is a valid schema, too, and would allow everything. */
+/**
+ * Rejects a schema with no rules. A values file passed by accident is also a valid schema, and would allow everything.
+ */
 function withRules(schema: Schema): Schema {
   const { properties, patternProperties, additionalProperties, propertyNames, $ref, allOf, anyOf, oneOf, items } =
     schema.root;

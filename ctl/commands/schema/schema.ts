@@ -1,4 +1,4 @@
-/** config schema: sets, shows and deletes the JSON Schema of a prefix. */
+/** The `config schema` command: sets, shows or deletes a prefix's JSON Schema. */
 import type { Command } from 'commander';
 import { isDenial } from '../../../client/kv/denial.ts';
 import { prefixRange } from '../../../client/kv/key.ts';
@@ -32,7 +32,7 @@ import { ReadableStore } from '../../reading/readable-store.ts';
 import { Misfits, storedSchema } from './schema-check.ts';
 import { readSchemaFile } from './schema-file.ts';
 
-/** Where the registrator writes by default, in each layout that has a default. */
+/** The prefixes that the agent registers services under, for each layout that has a default. */
 const SERVICE_PREFIXES = [...Object.values(DEFAULT_PREFIXES), '/skydns'].map((prefix) => `${prefix}/`);
 
 interface SchemaFlags {
@@ -163,7 +163,7 @@ function fitText(values: number): string {
   return values === 1 ? 'The existing value is valid.' : `All ${plural(values, 'value')} are valid.`;
 }
 
-/** Checks the values that were written at revision `since` or later, except those below a nearer schema. */
+/** Validates the values written at or after revision `since`, except those covered by a more specific schema. */
 async function checkValues(context: Context, prefix: ByteString, schema: Schema, since: number) {
   const prefixes = (await listSchemaPrefixes(new ClientStore(context.client, context.call), prefix)).add(prefix);
   const result = { misfits: new Misfits(), values: 0, revision: 0, leased: undefined as ByteString | undefined };
@@ -185,7 +185,7 @@ async function checkValues(context: Context, prefix: ByteString, schema: Schema,
   return result;
 }
 
-/** The profiles of an application share its schema. Those that the user may not read are left out. */
+/** An application's profiles share its schema. Profiles that the user cannot read are skipped. */
 async function* readWithProfiles({ client, call }: Context, prefix: ByteString): ReturnType<typeof readPages> {
   yield* readPages(client, prefixRange(fromByteString(prefix)), call);
   const profiles = `${prefix.slice(0, -1)},`;
@@ -197,7 +197,7 @@ async function* readWithProfiles({ client, call }: Context, prefix: ByteString):
   }
 }
 
-/** `leased`: a key below the prefix that has a lease, as those of services do. */
+/** `leased` is any key under the prefix that has a lease, which suggests a service registration. */
 function refuseAtServices(prefix: ByteString, leased: ByteString | undefined): void {
   const known = SERVICE_PREFIXES.find((one) => prefix.startsWith(one));
   if (known === undefined && leased === undefined) return;
@@ -211,9 +211,9 @@ function refuseAtServices(prefix: ByteString, leased: ByteString | undefined): v
   throw failure;
 }
 
-/** etcd and Roster 0.1.0 store a schema like any other key. */
+/** Whether the store enforces schemas. etcd and Roster 0.1.0 treat a schema like any other key. */
 async function storeChecks({ client, call, globals }: Context): Promise<boolean> {
   const status = await Promise.any(globals.endpoints.map((endpoint) => client.status(endpoint, call))).catch(() => {});
-  // With auth, etcd tells its status only to root.
+  // With auth enabled, etcd returns its status only to root.
   return status?.roster !== undefined;
 }

@@ -26,7 +26,7 @@ import { WAIT_TIMEOUT_MS, waitUntil } from './wait-until.ts';
 import { listNames } from './wording.ts';
 import { type Edit, type Written, writeOverrides } from './write-overrides.ts';
 
-/** With more services, one watch on all of them is cheaper. */
+/** Above this many services, a single watch on all services is cheaper. */
 const WATCHED_SERVICES_MAX = 32;
 
 export interface ChangeFlags extends RemainingFlags {
@@ -38,14 +38,14 @@ export interface ChangeFlags extends RemainingFlags {
 export interface Change {
   readonly edit: Edit;
   readonly stopsTraffic?: boolean;
-  /** Whether a record of the instance shows that its agent has applied the override. */
+  /** Whether an instance record shows that the agent has applied the override. */
   readonly isApplied: (instance: Instance, layout: string) => boolean;
-  /** Whether the change concerns an instance, which it may leave as it was. */
+  /** Whether the change applies to the instance, even if it leaves the instance unchanged. */
   readonly affects: (written: Written) => boolean;
-  /** Whether the instance stays out of use for an earlier reason, which the output names. */
+  /** Whether the instance stays out of service because of an earlier override, which the output mentions. */
   readonly isKept?: (written: Written) => boolean;
   readonly describe: (ids: string) => string;
-  /** Added to the error if no agent applies the change. */
+  /** Appended to the error message if no agent applies the change. */
   readonly advice?: string;
 }
 
@@ -56,7 +56,7 @@ const isWithdrawn = ({ state }: Instance): boolean => state === 'draining' || st
 export const DRAIN: Change = {
   edit: { update: (before) => ({ ...before, isServiceDrain: true }) },
   stopsTraffic: true,
-  // An unhealthy instance is not enough, because a template that fails open lists it.
+  // Being unhealthy is not enough, because a template that fails open still lists unhealthy instances.
   isApplied: isWithdrawn,
   affects: ({ after }) => after.state === 'draining',
   isKept: ({ after }) => after.state === 'maintenance',
@@ -71,7 +71,7 @@ export const MAINTENANCE: Change = {
   describe: (ids) => `Started maintenance of ${ids}.`,
 };
 
-/** Undoes one of `service drain`, `service maintenance` and `node drain`, in this order of precedence. */
+/** Undoes the first of these that applies: `service drain`, `service maintenance`, `node drain`. */
 export const RESUME: Change = {
   edit: {
     isResume: true,
@@ -94,7 +94,7 @@ export const RESUME_NODE: Change = {
   edit: { isResume: true, update: (before) => ({ ...before, node: undefined }) },
 };
 
-/** Undefined restores the weight of the service definition, which only the agent knows. */
+/** Passing undefined restores the weight from the service definition, which only the agent knows. */
 export const changeWeight = (weight: number | undefined): Change => ({
   edit: { weight },
   stopsTraffic: weight === 0,
@@ -106,7 +106,7 @@ export const changeWeight = (weight: number | undefined): Change => ({
 
 export type Target = Pick<InstanceStatus, 'name' | 'id' | 'node'>;
 
-/** Writes the overrides of `targets`, and waits until they have taken effect. */
+/** Writes overrides for `targets` and waits for them to take effect. */
 export async function applyChange(
   context: Context,
   targets: readonly Target[],
@@ -116,7 +116,7 @@ export async function applyChange(
   const guard = change.stopsTraffic && flags.minRemaining ? () => checkRemaining(context, targets, flags) : undefined;
   const written = await writeOverrides(context, targets, change.edit, guard);
   const affected = written.filter(change.affects);
-  // Instances that were already in maintenance may still be in a file.
+  // Instances that were already in maintenance may still appear in a rendered file.
   const { files, duplicates } = await confirm(context, flags.wait ? written : affected, change, flags).catch(
     (error: unknown) => {
       if (error instanceof CommandError)
@@ -168,7 +168,7 @@ function describeKept({ after, drainedNode }: Written): string {
 
 interface Outcome {
   readonly files: readonly RenderedFile[];
-  /** Healthy instances of the same service at the address of one that was taken out of service. */
+  /** Healthy instances of the same service that share an address with an instance taken out of service. */
   readonly duplicates: readonly Instance[];
 }
 

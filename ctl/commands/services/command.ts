@@ -1,4 +1,4 @@
-/** service: the subcommands and their flags. */
+/** Defines the `service` subcommands and their flags. */
 
 import type { Command } from 'commander';
 import type { InstanceStatus } from '../../../model/fleet/instance-status.ts';
@@ -150,7 +150,10 @@ function leavesOnlyZeroWeights(
   return hasOnlyZeroWeights(instances.map((each) => (changed.has(each) ? { ...each, weight } : each)));
 }
 
-/** Adds the former IDs whose overrides withdraw the targets. Throws if that would resume another instance, too. */
+/**
+ * Adds any former IDs whose overrides keep the targets out of service. Throws if that would also resume another
+ * instance.
+ */
 function withFormerIds({ instances }: ServiceStatus, targets: readonly InstanceStatus[]): InstanceStatus[] {
   const others = instances.filter((each) => !targets.includes(each));
   const had =
@@ -177,7 +180,7 @@ function withFormerIds({ instances }: ServiceStatus, targets: readonly InstanceS
   return [...targets, ...formers];
 }
 
-/** Only the agent can end a maintenance that was started through its API. */
+/** Maintenance that was started through the agent's API can only be ended by that agent. */
 function rejectAgentState(targets: readonly InstanceStatus[]): void {
   const own = targets.filter(({ state, override }) => state === 'maintenance' && override.state === undefined);
   if (own.length === 0 || targets.some(({ override }) => override.state !== undefined)) return;

@@ -1,4 +1,4 @@
-/** service explain: why each instance is or is not in use, and whether the rendered files agree. */
+/** The `service explain` command: shows why each instance is or is not in use, and whether the rendered files match. */
 import { shell } from '../../../core/util/shell-words.ts';
 import { type InstanceStatus, STATE_LABELS } from '../../../model/fleet/instance-status.ts';
 import { summarizeService } from '../../../model/fleet/service-status.ts';

@@ -1,4 +1,4 @@
-/** Flags and help that the service and node commands share. */
+/** Flags and help text shared by the service and node commands. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { timeoutOption } from './wait-until.ts';
 

@@ -1,4 +1,4 @@
-/** Keeps a view of services and nodes current. */
+/** Maintains an up-to-date view of services and nodes. */
 import { prefixRange } from '../../../client/kv/key.ts';
 import { type Freshness, FreshnessTracker } from '../../../client/mirror/freshness.ts';
 import { mirror } from '../../../client/mirror/mirror.ts';
@@ -8,10 +8,13 @@ import { aborted, sleep } from '../../../lib/host/wait.ts';
 import type { Context } from '../../context/context.ts';
 import { buildView, readPair, rootsOf, type Scope, type StoredRecord, type View } from './read-fleet.ts';
 
-/** The keys of one change arrive on separate watches. This delay lets them show as one change. */
+/** The keys for a single change arrive on separate watches. This delay coalesces them into one update. */
 const SETTLE_MS = 50;
 
-/** Yields a view once all `prefixes` are listed, and after every change, until `signal` fires. Warns while it is stale. */
+/**
+ * Yields a view once all `prefixes` have been listed, then again after every change, until `signal` aborts. Prints a
+ * warning when the view is stale.
+ */
 export async function* followFleet(
   context: Context,
   scope: Scope,
@@ -52,7 +55,7 @@ export async function* followFleet(
     }
   };
   const following = Promise.all(prefixes.map(follow));
-  // Wakes the loop when `signal` fires or a mirror fails. The failure is thrown at the end.
+  // Wake the loop when `signal` aborts or a mirror fails. Any failure is rethrown in the finally block.
   const wake = (): void => {
     stop.abort();
     changed.abort();

@@ -1,4 +1,7 @@
-/** node forget: removes what an unreachable or stopped node has left, so that a new host can take its name. */
+/**
+ * The `node forget` command: removes the records left behind by an unreachable or stopped node, so that a new host can
+ * reuse its name.
+ */
 import { isDenial } from '../../../client/kv/denial.ts';
 import { absent, del, unchanged } from '../../../client/kv/txn.ts';
 import { formatNodeKey } from '../../../model/fleet/node-record.ts';
@@ -59,7 +62,7 @@ async function removeOverrides(context: Context, { nodes, services, records }: V
     processes.some(({ role, state }) => role === 'agent' && state === 'alive') ||
     [...instances.values()].some((each) => each.node === name && isRegistered(each));
   if (isRunning) return 0;
-  // Only these records tell the node of an instance with a custom ID.
+  // Drain records are the only way to find the node of an instance with a custom ID.
   const drained = new Set(
     await readRecords(context, DRAINS_PREFIX, (key, text) => (objectOf(text).node === name ? key : '')),
   );

@@ -1,4 +1,4 @@
-/** service forget: releases held instances. */
+/** The `service forget` command: releases held instances. */
 import { forgetInstances } from '../../../client/registration/forget.ts';
 import { CommandError, type Context } from '../../context/context.ts';
 import { checkNames, isJson, quote } from './wording.ts';

@@ -1,4 +1,4 @@
-/** Adds what the history of a Roster store knows to the status of instances. etcd keeps no times or reasons. */
+/** Enriches instance status with timestamps and reasons from a Roster store's history. etcd records neither. */
 
 import { authorsOf } from '../../../client/history/authors.ts';
 import { isDenial } from '../../../client/kv/denial.ts';
@@ -13,7 +13,10 @@ import type { Context } from '../../context/context.ts';
 import { shownWho } from '../../output/author.ts';
 import type { StoredRecord, View } from './read-fleet.ts';
 
-/** Without an override, a later change of the instance's key makes `since` later than the start of the state. */
+/**
+ * For an instance without an override, `since` can be later than the actual state change if its key was modified
+ * afterward.
+ */
 export async function addHistory(
   context: Context,
   view: View,
@@ -62,7 +65,7 @@ async function findOverrideChange({ client, call }: Context, pair: KeyValue) {
 
 function findChange(instance: InstanceStatus, records: ReadonlyMap<string, StoredRecord>) {
   const stored = instance.keys.flatMap((key) => records.get(key) ?? []);
-  // This key exists exactly while the instance is usable.
+  // The address key exists if and only if the instance is usable.
   const address = stored.find(
     (part) => part.kind === 'instance' && !(part.record instanceof InvalidRecord) && part.record.layout === 'address',
   );

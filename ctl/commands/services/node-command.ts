@@ -1,4 +1,4 @@
-/** node: the subcommands and their flags. */
+/** Defines the `node` subcommands and their flags. */
 import type { Command } from 'commander';
 import type { Context } from '../../context/context.ts';
 import type { ChangeFlags } from './change.ts';

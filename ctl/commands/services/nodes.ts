@@ -1,4 +1,4 @@
-/** node list, drain and resume. */
+/** The `node list`, `node drain` and `node resume` commands. */
 
 import type { NodeStatus } from '../../../model/fleet/node-status.ts';
 import { groupBy } from '../../../model/grouping.ts';
@@ -113,7 +113,8 @@ function printNothing(context: Context, name: string, verb: string): void {
 export async function drainInstances(context: Context, name: string, flags: ChangeFlags): Promise<void> {
   isJson(context);
   const { view, instances } = await readInstances(context, name, flags);
-  // A node that has stopped cleanly is known only from its overrides.
+  // Only check that the node exists if it has no instances, because a cleanly stopped node is known only from its
+  // overrides.
   if (instances.length === 0) findNode(view, name);
   warnOfLastHealthy(context, view.services, instances, flags);
   if (instances.length > 0) await applyChange(context, instances, drainNode(name), flags);
@@ -128,13 +129,13 @@ export async function drainInstances(context: Context, name: string, flags: Chan
   if (instances.length === 0) printNothing(context, name, 'drain');
 }
 
-/** The services of which the node's running agents report more instances than the view has. */
+/** Returns the services for which the node's running agents report more instances than the view contains. */
 function findUnlistedServices({ nodes, services }: View, name: string): string[] {
   const processes = nodes.find((node) => node.name === name)?.processes ?? [];
   const reported = processes.flatMap(({ state, services }) => (state === 'alive' ? Object.entries(services) : []));
   return [...groupBy(reported, ([service]) => service)].flatMap(([service, counts]) => {
     const { instances = [] } = services.find((each) => each.name === service) ?? {};
-    // Without a document, nothing names the node of a drained instance that has a custom ID.
+    // A drained instance with a custom ID and no document has no known node, so assume that it is on this node.
     const listed = instances.filter(({ node, override }) =>
       node === undefined ? override.state !== undefined : node === name,
     );
@@ -145,7 +146,7 @@ function findUnlistedServices({ nodes, services }: View, name: string): string[]
 export async function resumeInstances(context: Context, name: string, flags: ChangeFlags): Promise<void> {
   isJson(context);
   const { view, instances } = await readInstances(context, name, flags);
-  // The records also name the instances whose node no other key tells.
+  // Drain records also cover instances whose node cannot be determined from any other key.
   const recorded = await readRecords(context, DRAINS_PREFIX, (key, text): Target[] => {
     const [service = '', id = ''] = key.slice(DRAINS_PREFIX.length).split('/');
     return objectOf(text).node === name ? [{ name: service, id, node: name }] : [];

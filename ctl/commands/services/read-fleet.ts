@@ -1,4 +1,4 @@
-/** Reads the keys that describe services and nodes, all at one revision. */
+/** Reads the keys that describe services and nodes at a single revision. */
 import { isDenial } from '../../../client/kv/denial.ts';
 import { prefixRange, textOf } from '../../../client/kv/key.ts';
 import { readPages } from '../../../client/kv/pages.ts';
@@ -20,7 +20,7 @@ import { warnOfInvalidRecord } from '../../reading/read-records.ts';
 import { listNames, notFound, quote } from './wording.ts';
 
 export interface PrefixFlags {
-  /** The prefixes of the layouts, if they are not the default ones. */
+  /** Layout prefixes to use instead of the defaults. */
   readonly prefix?: readonly string[] | undefined;
 }
 
@@ -36,11 +36,14 @@ export type Source = keyof typeof SOURCES | 'instances';
 export interface Scope extends PrefixFlags {
   /** Undefined for all services. */
   readonly services?: readonly string[] | undefined;
-  /** Without `services`, a user who may read only some services gets those, unless this is set. */
+  /**
+   * If set, requires permission to read all services. Otherwise, when `services` is omitted, the result contains only
+   * the services that the user can read.
+   */
   readonly needsAllServices?: boolean;
-  /** A missing permission for these is an error. One readable layout is enough for `instances`. */
+  /** Sources for which a missing permission is an error. For `instances`, one readable layout is enough. */
   readonly required: readonly Source[];
-  /** A missing permission for these causes a warning. */
+  /** Sources for which a missing permission is only a warning. */
   readonly optional?: readonly Source[];
 }
 
@@ -48,19 +51,19 @@ export type StoredRecord = FleetRecord & { readonly pair: KeyValue };
 
 export interface View extends Fleet {
   readonly records: readonly StoredRecord[];
-  /** The prefixes that could be read. */
+  /** The prefixes that were read successfully. */
   readonly prefixes: readonly string[];
 }
 
 interface Reading extends Pick<View, 'records' | 'prefixes'> {
-  /** The prefixes of which nothing could be read. */
+  /** Prefixes that could not be read at all. */
   readonly denied: readonly string[];
-  /** The prefixes of which only a part could be read. */
+  /** Prefixes that could be read only in part. */
   readonly narrowed: readonly string[];
   readonly revision: number;
 }
 
-/** Whether the absence of a key under `prefix` means that it does not exist. */
+/** Whether `prefix` was read in full, so that a key missing from the view is known not to exist. */
 export const wasRead = ({ prefixes }: Pick<View, 'prefixes'>, prefix: string): boolean =>
   prefixes.some((each) => prefix.startsWith(each));
 
@@ -73,7 +76,7 @@ function prefixesOf(source: Source, scope: Scope): readonly string[] {
   return roots.flatMap((root) => scope.services?.map((name) => `${root}${name}/`) ?? root);
 }
 
-/** Node records are never narrowed, because they tell which renderers exist. */
+/** Node records are never read partially, because they determine which renderers exist. */
 function mayNarrow(source: Source, { services, needsAllServices }: Scope): boolean {
   return source === 'files' || (source !== 'nodes' && services === undefined && !needsAllServices);
 }
@@ -87,8 +90,8 @@ export function readPair(pair: KeyValue, roots: readonly string[]): StoredRecord
 }
 
 /**
- * Node records name every service, so those whose instances were not read are dropped. Renderers use
- * the default layouts, so a service that they miss says nothing about other prefixes.
+ * Node records mention every service, so drop services whose instances were not read. Renderers use the default
+ * layouts, so a service that a renderer finds empty may still have instances under other prefixes.
  */
 export function buildView({ records, prefixes }: Pick<View, 'records' | 'prefixes'>, scope: Scope): View {
   const { services, nodes } = buildFleet(records);
@@ -107,7 +110,10 @@ export async function readFleet(context: Context, scope: Scope): Promise<View> {
   return buildView(reading, scope);
 }
 
-/** Node records also tell which services a renderer uses, so only the commands that show files warn about those. */
+/**
+ * Node records also list the services that each renderer uses, so only commands that show files warn about unreadable
+ * file records.
+ */
 function warnOfGaps(context: Context, { denied, narrowed }: Reading): void {
   const matters = (prefix: string): boolean => prefix !== PUBLISHED_PREFIX;
   if (denied.some(matters)) warnOfDenial(context, denied.filter(matters));
@@ -167,7 +173,7 @@ export async function readSources(context: Context, scope: Scope): Promise<Readi
   return { records, prefixes, denied, narrowed, revision };
 }
 
-/** Invalid records of instances appear in their status instead. */
+/** Excludes invalid instance records, which are reported in the instance's status instead. */
 function isUnreadable(part: FleetRecord): boolean {
   return part.kind === 'file'
     ? part.record === undefined

@@ -1,4 +1,6 @@
-/** Protects the last healthy instances of a service: a warning by default, and an error with `--min-remaining`. */
+/**
+ * Guards against removing a service's last healthy instances: a warning by default, or an error with `--min-remaining`.
+ */
 import { prefixRange } from '../../../client/kv/key.ts';
 import { absent, unchanged, unchangedSince } from '../../../client/kv/txn.ts';
 import type { Compare } from '../../../core/wire/messages.ts';
@@ -13,7 +15,7 @@ import { CommandError, type Context } from '../../context/context.ts';
 import { buildView, type PrefixFlags, readSources, type Scope, wasRead } from './read-fleet.ts';
 import { count, listNames, quote } from './wording.ts';
 
-/** With more services, the conditions cover all of them, so that they fit into one transaction. */
+/** Above this many services, the conditions cover all services so that they fit in one transaction. */
 const SERVICES_MAX = 8;
 
 export interface RemainingFlags extends PrefixFlags {
@@ -35,8 +37,8 @@ export function warnOfLastHealthy(
 }
 
 /**
- * Rejects if a service of `targets` would keep too few healthy instances. Otherwise resolves with the conditions under
- * which the count holds, starting with those that exclude a concurrent command.
+ * Rejects if any service in `targets` would be left with too few healthy instances. Otherwise resolves with the
+ * transaction conditions that keep the count valid, starting with those that guard against a concurrent command.
  */
 export async function checkRemaining(
   context: Context,

@@ -1,4 +1,7 @@
-/** Whether the files that use a service have its current instances, and whether their renderers can be trusted. */
+/**
+ * Checks whether the rendered files that use a service reflect its current instances, and whether their renderers'
+ * reports are reliable.
+ */
 import { shell } from '../../../core/util/shell-words.ts';
 import { EVERY_SERVICE } from '../../../model/fleet/node-record.ts';
 import type { NodeStatus } from '../../../model/fleet/node-status.ts';
@@ -13,25 +16,25 @@ import { listNames } from './wording.ts';
 
 export interface RenderedFile {
   readonly node: string;
-  /** Undefined if the entry is about the renderer as a whole. */
+  /** Undefined if the entry describes the renderer rather than a file. */
   readonly path?: string;
-  /** A `failed` file may still succeed. Waiting does not help one that is `unconfirmed`. */
+  /** A `failed` file may still recover. An `unconfirmed` file will not resolve by waiting. */
   readonly state: 'applied' | 'pending' | 'failed' | 'unconfirmed';
   readonly reason?: string;
   /** Set for an `applied` file with a reload method. If false, the proxy may still use an earlier version. */
   readonly reloadConfirmed?: boolean | undefined;
-  /** The unhealthy or drained instances that its template has selected; with `removedIds`, only those. */
+  /** Unhealthy or drained instances that the file's template selected, limited to `removedIds` if given. */
   readonly unusable?: readonly string[];
 }
 
-/** The valid records of a service in all layouts. */
+/** Returns a service's valid instance records across all layouts. */
 export function instanceRecords({ records }: View, service: string): InstanceRecord[] {
   return records.flatMap((part) =>
     part.kind !== 'instance' || part.name !== service || part.record instanceof InvalidRecord ? [] : part.record,
   );
 }
 
-/** With `removedIds`, other held instances may stay in the files. */
+/** If `removedIds` is given, other held instances are allowed to remain in the files. */
 export function listRenderedFiles(view: View, service: string, removedIds?: readonly string[]): RenderedFile[] {
   const instances = instanceRecords(view, service);
   const reporting = new Set<string>();
@@ -89,7 +92,7 @@ export function describeFile({ path = 'the renderer', node, reason, reloadConfir
   return `${path} on ${node}: ${reason ?? (reloadConfirmed === false ? 'written; reload sent, not confirmed' : 'up to date')}`;
 }
 
-/** `pending` is why the services themselves are not ready yet, if they are not. */
+/** `pending`, if set, is the reason that the services themselves are not ready yet. */
 export function judgeFiles(
   files: readonly RenderedFile[],
   services: readonly string[],
@@ -109,7 +112,7 @@ export function judgeFiles(
   return waiting === undefined ? { state: 'done', result: files } : { state: 'pending', reason: describeFile(waiting) };
 }
 
-/** Such as `nginx.conf on lb-1 and lb-2`. */
+/** Formats a summary such as `nginx.conf on lb-1 and lb-2`. */
 export function summarizeFiles(files: readonly RenderedFile[]): string {
   const byName = groupBy(files, ({ path = '' }) => path.slice(path.lastIndexOf('/') + 1));
   return [...byName]
@@ -117,7 +120,7 @@ export function summarizeFiles(files: readonly RenderedFile[]): string {
     .join('; ');
 }
 
-/** Up to two sentences: `lead`, such as `Applied to`, is claimed only for files that are known to be live. */
+/** Returns up to two sentences. `label`, such as `Applied to`, is used only for files that are confirmed to be live. */
 export function describeApplied(lead: string, files: readonly RenderedFile[]): string[] {
   const unconfirmed = files.filter(({ reloadConfirmed }) => reloadConfirmed === false);
   const live = files.filter(({ reloadConfirmed }) => reloadConfirmed !== false);
@@ -127,7 +130,7 @@ export function describeApplied(lead: string, files: readonly RenderedFile[]): s
   ];
 }
 
-/** One entry for each file, even if it uses several of the services. */
+/** Returns one entry per file, even if a file uses several of the services. */
 export function filesJson(files: readonly RenderedFile[]): object[] {
   const entries = files.map(({ node, path, reloadConfirmed }) => ({ node, path, reloadConfirmed }));
   return [...new Map(entries.map((entry) => [`${entry.node}\n${entry.path}`, entry])).values()];

@@ -1,4 +1,4 @@
-/** Finds the instances that a command names by ID, `--node` or `--all`. */
+/** Selects a command's target instances by ID, `--node` or `--all`. */
 import { shell } from '../../../core/util/shell-words.ts';
 import type { InstanceStatus } from '../../../model/fleet/instance-status.ts';
 import type { ServiceStatus } from '../../../model/fleet/service-status.ts';

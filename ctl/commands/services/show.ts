@@ -1,4 +1,4 @@
-/** service list and service get. */
+/** The `service list` and `service get` commands. */
 import { type InstanceStatus, STATE_LABELS } from '../../../model/fleet/instance-status.ts';
 import {
   buildServiceStatus,
@@ -37,17 +37,17 @@ const INSTANCE_COLUMNS: readonly Column<InstanceStatus>[] = [
 
 const listTags = ({ instances }: ServiceStatus): string[] => [...new Set(instances.flatMap(({ tags }) => tags))].sort();
 
-/** The tags of lost instances are unknown. */
+/** Drops lost instances when filtering, because their tags are unknown. */
 function filterByTag(service: ServiceStatus, tag: string | undefined): ServiceStatus {
   if (tag === undefined) return service;
   const instances = service.instances.filter(({ tags }) => tags.includes(tag));
   return buildServiceStatus(service.name, instances, [], service.usedBy);
 }
 
-/** Every command that shows health reads the same sources as the console, so that they all agree. */
+/** Every command that shows health reads the same sources as the console, so their results are consistent. */
 export const STATUS_SOURCES = ['failures', 'overrides', 'markers', 'nodes', 'files'] as const;
 
-/** Everything that is known about the instances of one service. */
+/** Builds a scope that covers every source for one service. */
 export function serviceScope(name: string, { prefix }: PrefixFlags): Scope {
   checkNames(name);
   return { prefix, services: [name], required: ['instances'], optional: STATUS_SOURCES };

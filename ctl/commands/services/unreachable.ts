@@ -1,4 +1,4 @@
-/** How long nodes have been unreachable, which only the leases of their records tell. */
+/** Measures how long nodes have been unreachable, which can only be inferred from the leases on their records. */
 import { RosterError } from '../../../core/errors.ts';
 import { minUnreachableSeconds, NODE_RECORD_TTL_SECONDS } from '../../../model/fleet/node-record.ts';
 import type { NodeStatus } from '../../../model/fleet/node-status.ts';
@@ -7,7 +7,7 @@ import { count, formatAge } from './wording.ts';
 
 const PARALLEL_CALLS_MAX = 32;
 
-/** Returns a lower bound in seconds, by node. It is missing or 0 if the store cannot prove any. */
+/** Returns a lower bound in seconds for each node. The value is missing or 0 if no bound can be established. */
 export async function measureUnreachable(context: Context, nodes: readonly NodeStatus[]): Promise<Map<string, number>> {
   const queue = nodes.flatMap(({ name, processes }) =>
     processes.flatMap(({ state, lease }) => (state === 'unreachable' ? { name, lease: BigInt(lease) } : [])),
@@ -21,7 +21,7 @@ export async function measureUnreachable(context: Context, nodes: readonly NodeS
         seconds.set(next.name, Math.max(seconds.get(next.name) ?? 0, minUnreachableSeconds(TTL)));
       } catch (error) {
         if (!(error instanceof RosterError)) throw error;
-        // The list is useful without the times, and the other calls would fail too.
+        // Stop early: the remaining calls would fail too, and the list is still useful without durations.
         queue.length = 0;
       }
     }
@@ -30,7 +30,7 @@ export async function measureUnreachable(context: Context, nodes: readonly NodeS
   return seconds;
 }
 
-/** Such as `unreachable for at least 12m (had 15 instances)`. */
+/** Formats a status such as `unreachable for at least 12m (had 15 instances)`. */
 export function describeUnreachable({ processes, hadInstances }: NodeStatus, seconds = 0): string {
   const vanished = processes.filter(({ state }) => state === 'unreachable');
   const subject = vanished.length === processes.length ? '' : `${vanished.length} of ${processes.length} processes `;

@@ -23,8 +23,8 @@ export function timeoutOption(description = `how long to wait (default: ${format
 }
 
 /**
- * Rejects if the verdict is `failed`, or still `pending` after `timeoutMs`. The watches of a live view lag by different
- * amounts, so only a read at one revision decides.
+ * Rejects if the verdict is `failed`, or is still `pending` after `timeoutMs`. The watches behind a live view lag by
+ * different amounts, so the final verdict is confirmed with a read at a single revision.
  */
 export async function waitUntil<T>(
   context: Context,

@@ -1,4 +1,4 @@
-/** service wait: blocks a deploy script until a service is healthy and, on request, rendered. */
+/** The `service wait` command: blocks a deploy script until a service is healthy and, optionally, rendered. */
 import { hasOnlyZeroWeights } from '../../../model/fleet/service-status.ts';
 import type { Context } from '../../context/context.ts';
 import { printText } from '../../output/columns.ts';

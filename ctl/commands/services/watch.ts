@@ -1,4 +1,4 @@
-/** service watch: prints the instances of a service, and then each change with its reason. */
+/** The `service watch` command: prints a service's instances, then each change and its reason. */
 import { type InstanceStatus, STATE_LABELS } from '../../../model/fleet/instance-status.ts';
 import type { Context } from '../../context/context.ts';
 import { printText } from '../../output/columns.ts';
@@ -17,7 +17,7 @@ export async function watchService(context: Context, name: string, flags: Prefix
     else printText(context, `${shortTime(time, time)}  ${line}`);
   };
   let known = new Map<string, InstanceStatus>();
-  /** The listed instances that have had a marker. If one of these expires, its marker keeps it listed. */
+  /** IDs of listed instances that have had a hold marker. If such an instance expires, its marker keeps it listed. */
   const marked = new Set<string>();
   const printChanges = (view: View): void => {
     const current = new Map(view.services[0]?.instances.map((instance) => [instance.id, instance]));
@@ -54,7 +54,7 @@ function explainRemoval({ state, keys, override, lease }: InstanceStatus, wasMar
   if (state === 'expired' || state === 'held') return 'forgotten after it expired';
   if (keys.length === 0 && override.state !== undefined) return 'its override was deleted';
   if (keys.length > 0 && lease === '0') return 'its key was deleted';
-  // Only healthy instances have markers, and only from agents of 0.3.0 or later.
+  // Only healthy instances have hold markers, and only with agent version 0.3.0 or later.
   if (state === 'up' && wasMarked) return 'deregistered';
   return `deregistered or expired while ${state === 'maintenance' ? 'in ' : ''}${STATE_LABELS[state]}`;
 }

@@ -1,17 +1,17 @@
-/** Phrases and argument checks that the service and node commands share. */
+/** Formatting helpers and argument validation shared by the service and node commands. */
 import { similarNames } from '../../../core/util/similar-names.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
 import { printable } from '../../output/columns.ts';
 import { unsupported } from '../../output/print.ts';
 
-/** Limit on the names in one sentence. */
+/** Maximum number of names to list in a message. */
 const NAMED_MAX = 5;
 
 export const quote = (text: string): string => printable(JSON.stringify(text));
 
 export const count = (number: number, noun: string): string => `${number} ${noun}${number === 1 ? '' : 's'}`;
 
-/** `a`, `a and b`, or `a, b, c, d, e and 7 more`. */
+/** Formats names as `a`, `a and b`, or `a, b, c, d, e and 7 more`. */
 export function listNames(names: readonly string[]): string {
   const items = names.length > NAMED_MAX ? [...names.slice(0, NAMED_MAX), `${names.length - NAMED_MAX} more`] : names;
   return printable(items.length < 2 ? items.join('') : `${items.slice(0, -1).join(', ')} and ${items.at(-1)}`);
@@ -23,13 +23,13 @@ const UNITS = [
   ['m', 60],
 ] as const;
 
-/** Rounds down to one unit, such as `12m`. */
+/** Formats an age rounded down to its largest unit, such as `12m`. */
 export function formatAge(seconds: number): string {
   const [unit, size] = UNITS.find(([, size]) => seconds >= size) ?? ['s', 1];
   return `${Math.floor(Math.max(seconds, 0) / size)}${unit}`;
 }
 
-/** Whether the user wants JSON. Throws for a format that these commands lack. */
+/** Whether JSON output was requested. Throws if the format is not supported by these commands. */
 export function isJson({ globals: { format } }: Context): boolean {
   if (format !== 'simple' && format !== 'json') throw unsupported(format);
   return format === 'json';
@@ -41,7 +41,10 @@ export function checkNames(...names: readonly (string | undefined)[]): void {
   }
 }
 
-/** Suggests one of `known`, or else `command`, which lists them and is already quoted. */
+/**
+ * Creates a not-found error whose hint suggests a similar name from `known`, or otherwise running `command` to list
+ * them. `command` must already be shell-quoted.
+ */
 export function notFound(message: string, word: string, known: readonly string[], command: string): CommandError {
   const guess = similarNames(word, known)[0] ?? known.find((name) => name.includes(word));
   const error = new CommandError(message);

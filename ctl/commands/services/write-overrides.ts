@@ -1,4 +1,6 @@
-/** Changes the state or the weight of overrides and keeps the other, even if another operator writes at the same time. */
+/**
+ * Updates either the state or the weight of overrides while preserving the other field, even with concurrent writers.
+ */
 
 import { textOf } from '../../../client/kv/key.ts';
 import { del, get, nested, pairAt, put, unchanged } from '../../../client/kv/txn.ts';
@@ -16,9 +18,9 @@ import type { InstanceName } from '../../../model/services/instance.ts';
 import { OVERRIDES_PREFIX, type Override, readOverride, writeOverride } from '../../../model/services/override.ts';
 import { CommandError, type Context } from '../../context/context.ts';
 
-/** With two keys each, within etcd's default limit of 128 operations in a transaction. */
+/** Each instance has two keys, so this stays within etcd's default limit of 128 operations per transaction. */
 const BATCH_INSTANCES_MAX = 64;
-/** Nested transactions hold 4,096 writes if there are at most 64 conditions. */
+/** Nested transactions can hold 4,096 writes as long as there are at most 64 conditions. */
 const GUARDED_INSTANCES_MAX = 2_048;
 const GUARDED_CONDITIONS_MAX = 64;
 const ATTEMPTS_MAX = 10;
@@ -30,14 +32,14 @@ export type Edit =
 export interface Written extends InstanceName {
   readonly before: Override;
   readonly after: Override;
-  /** The node whose drain includes the instance afterward. */
+  /** The node whose drain covers the instance after the write. */
   readonly drainedNode: string | undefined;
 }
 
-/** Resolves with additional conditions for the write, the most important first. Rejects if nothing must be written. */
+/** Resolves with additional conditions for the write, most important first. Rejects if the write must not proceed. */
 export type Guard = () => Promise<readonly Compare[]>;
 
-/** With `guard`, all instances change in one transaction. */
+/** If `guard` is given, all instances are updated in a single transaction. */
 export async function writeOverrides(
   context: Context,
   instances: readonly InstanceName[],
@@ -76,7 +78,7 @@ async function writeBatch(
   }
   const plans = instances.map((instance, at) => plan(instance, pairs[2 * at], pairs[2 * at + 1], edit));
   const own = keys.map((key, index) => unchanged(key, pairs[index]?.mod_revision ?? 0));
-  // The first conditions of a guard cover every put of these keys.
+  // Truncating is safe because the guard's first conditions detect any put to these keys.
   const compare = guarded === undefined ? own : [...guarded, ...own].slice(0, GUARDED_CONDITIONS_MAX);
   const success = nestWrites(
     plans.flatMap(({ writes }) => writes),
@@ -90,7 +92,7 @@ async function writeBatch(
 function plan({ name, id }: InstanceName, override: KeyValue | undefined, drain: KeyValue | undefined, edit: Edit) {
   const stored = readOverride(override === undefined ? '{}' : textOf(override.value));
   const before = stored instanceof InvalidRecord ? {} : stored;
-  // An older record belongs to an override that another program has deleted since.
+  // A drain record older than the override belongs to a previous override that another client has since deleted.
   const isCurrent = drain !== undefined && drain.mod_revision >= (override?.create_revision ?? 0);
   const earlier = readWithdrawal(before.state, isCurrent ? textOf(drain.value) : undefined);
   const isState = 'update' in edit;

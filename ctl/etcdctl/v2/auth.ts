@@ -1,4 +1,4 @@
-/** The v2 commands user, role and auth. */
+/** The v2 `user`, `role` and `auth` commands. */
 import type { Command } from 'commander';
 import { readUserAndPassword } from '../../connection/credentials.ts';
 import { type Context, PlainError } from '../../context/context.ts';
@@ -50,7 +50,7 @@ export function addAuthCommands(program: Command, context: Context): void {
 
 const refusal = (text: string) => new PlainError(text, Exit2.BAD_ARGUMENTS);
 
-/** Returns the response of a successful call to /v2/auth. */
+/** Calls /v2/auth and returns the parsed response body. Throws if the request fails. */
 async function call(context: Context, what: Call2): Promise<unknown> {
   const reply = await getStore(context).call(what);
   if (reply.status !== 200 && reply.status !== 201) throw refusal(messageOf(reply));

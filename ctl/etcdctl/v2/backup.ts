@@ -1,4 +1,6 @@
-/** The v2 commands backup and import: an offline copy of a data directory, and the keys of an etcd 0.4 snapshot. */
+/**
+ * The v2 `backup` and `import` commands: copy a data directory offline, and import the keys from an etcd 0.4 snapshot.
+ */
 import { readFile } from 'node:fs/promises';
 import type { Command } from 'commander';
 import { RosterError } from '../../../core/errors.ts';
@@ -16,7 +18,7 @@ interface ImportFlags {
 }
 
 const CLIENTS_MAX = 100;
-/** Minimum TTL of imported keys, because the clients that renew them must be moved, too. */
+/** Minimum TTL for imported keys, because the clients that renew them need time to migrate too. */
 const TTL_SECONDS_MIN = 300;
 
 export function addBackupCommands(program: Command, context: Context): void {

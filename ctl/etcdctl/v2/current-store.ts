@@ -1,4 +1,4 @@
-/** The v2 client of a running command. It is not part of the context, which all other commands share. */
+/** The v2 client for the running command. Kept out of the context, which all other commands share. */
 import { assert } from '../../../core/util/assert.ts';
 import type { Context } from '../../context/context.ts';
 import type { Store2 } from './store.ts';

@@ -1,4 +1,4 @@
-/** Exit codes and errors of the v2 commands. As in etcdctl, errors have two spaces after the colon. */
+/** Exit codes and errors for the v2 commands. As in etcdctl, error messages have two spaces after the colon. */
 import { CommandError } from '../../context/context.ts';
 
 export const Exit2 = {
@@ -10,6 +10,6 @@ export const Exit2 = {
   UNHEALTHY: 5,
 } as const;
 
-/** An error in etcdctl's format. */
+/** Creates an error in etcdctl's format. */
 export const failure = (message: string, exitCode: number): CommandError => new CommandError(` ${message}`, exitCode);
 export const badArguments = (message: string): CommandError => failure(message, Exit2.BAD_ARGUMENTS);

@@ -1,4 +1,4 @@
-/** The global flags of the v2 commands, and etcdctl's variables for them. */
+/** Global flags for the v2 commands, and the corresponding etcdctl environment variables. */
 
 import { type Command, Option } from 'commander';
 import { ownName } from '../../../client/etcd/author-name.ts';
@@ -35,7 +35,7 @@ interface Flags {
   message?: string;
 }
 
-/** Flag to variable. */
+/** Maps each flag to its environment variable. */
 const VARIABLES: Readonly<Record<string, string>> = {
   peers: 'ETCDCTL_PEERS',
   endpoint: 'ETCDCTL_ENDPOINT',

@@ -1,4 +1,4 @@
-/** Requests to /v2/keys, their responses, and how these are printed. */
+/** Sends /v2/keys requests, and parses and prints the responses. */
 
 import type { Context } from '../../context/context.ts';
 import { PlainError } from '../../context/context.ts';
@@ -33,7 +33,7 @@ interface KeyError {
   index: number;
 }
 
-/** The URL path of a key, with escapes where needed. */
+/** Returns the percent-encoded URL path for a key. */
 export function keyPath(key: string): string {
   const segments = key.split('/').filter((segment) => segment !== '');
   return `/v2/keys/${segments.map(encodeURIComponent).join('/')}`;
@@ -46,7 +46,7 @@ export async function callKeys(context: Context, call: Call2): Promise<Event2> {
   throw keyError(reply);
 }
 
-/** Undefined for an empty response: the server has ended the watch. */
+/** Parses an event from a response. The body must not be empty, as it is when the server closes a watch. */
 export function eventOf(reply: Reply2): Event2 {
   const event = json(reply) as Omit<Event2, 'index'>;
   return { ...event, index: Number(reply.headers['x-etcd-index'] ?? 0) };
@@ -66,7 +66,7 @@ export function keyError(reply: Reply2): Error {
 const UNAUTHORIZED = 110;
 const EVENT_INDEX_CLEARED = 401;
 
-/** Prints the event, except for a directory in plain output, which has nothing to show. */
+/** Prints the event, unless it is for a directory and the output format is `simple`, where there is nothing to show. */
 export function printUnlessPlainDirectory(context: Context, event: Event2): void {
   if (event.node.dir !== true || getStore(context).settings.output !== 'simple') printEvent(context, event);
 }
@@ -92,7 +92,7 @@ export function printEvent(context: Context, event: Event2): void {
   else context.print(node.value ?? '');
 }
 
-/** The JSON of a node, as Go writes the client's struct. */
+/** Serializes a node the way Go marshals the etcd client's struct. */
 function nodeJson(node: Node2 | undefined): string {
   if (node === undefined) return 'null';
   const members = [`"key":${goString(node.key ?? '')}`];

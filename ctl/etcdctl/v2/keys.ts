@@ -121,7 +121,7 @@ function keyOf(args: readonly string[]): string {
   return args[0];
 }
 
-/** A parameter with the integer `text`; none if it is 0. */
+/** Parses `text` as an integer and returns it as a request parameter. Omits the parameter if the value is 0. */
 function nonZero(name: string, text: string): Record<string, string> {
   const value = parseInteger(text);
   if (typeof value !== 'bigint') throw badArguments(`invalid value "${text}" for ${name}: ${value.complaint}`);

@@ -1,4 +1,4 @@
-/** The v2 commands cluster-health and member list, add, remove, update. */
+/** The v2 `cluster-health` and `member list|add|remove|update` commands. */
 import type { Command } from 'commander';
 import { sleep } from '../../../lib/host/wait.ts';
 import { CommandError, type Context, PlainError } from '../../context/context.ts';
@@ -57,7 +57,7 @@ async function clusterHealth(context: Context, forever: boolean): Promise<void> 
   }
 }
 
-/** Asks the member at each of its addresses; the first answer decides. */
+/** Tries each of the member's client URLs in turn. The first response determines the result. */
 async function isHealthy(context: Context, { id, clientURLs }: Member2): Promise<boolean> {
   if ((clientURLs ?? []).length === 0) {
     context.print(`member ${id} is unreachable: no available published client urls`);

@@ -1,15 +1,15 @@
 /**
- * Reads the keys in a snapshot of etcd 0.4: a JSON tree of nodes, either alone or in the server's file, which has a
- * checksum before it.
+ * Reads the keys from an etcd 0.4 snapshot. The snapshot is a JSON tree of nodes, either bare or wrapped in the
+ * server's snapshot file, which starts with a checksum.
  */
 import { z } from 'zod';
 import { tryParseJson } from '../../../model/json.ts';
 
-/** A pair to write. */
+/** A key-value pair to import. */
 export interface Entry04 {
   key: string;
   value: string;
-  /** Remaining time; undefined if the key does not expire. */
+  /** Remaining TTL, or undefined if the key does not expire. */
   ttlSeconds: number | undefined;
 }
 
@@ -27,12 +27,12 @@ const Node: z.ZodType<Node04> = z.object({
   Children: z.lazy(() => z.record(z.string(), Node).nullish()),
 });
 const Tree = z.object({ Root: Node });
-/** `state` is the tree as bytes, in base64 or in an array. */
+/** `state` holds the serialized tree, as base64 or as a byte array. */
 const File = z.object({ state: z.union([z.string(), z.array(z.number())]) });
 
 /**
- * The pairs of the snapshot, without expired ones and without hidden directories except `hidden`. `nowMs` is the
- * current time (epoch). Undefined if `text` is not a snapshot.
+ * Returns the snapshot's key-value pairs, or undefined if `text` is not a snapshot. Skips expired keys, and hidden
+ * directories that are not listed in `hidden`. `nowMs` is the current Unix time.
  */
 export function entriesOf(text: string, hidden: readonly string[], nowMs: number): Entry04[] | undefined {
   const root = rootOf(text);
@@ -44,7 +44,7 @@ export function entriesOf(text: string, hidden: readonly string[], nowMs: number
 }
 
 function rootOf(text: string): Node04 | undefined {
-  // The server's file begins with a line that has the checksum.
+  // The server's snapshot file starts with a checksum line.
   const start = text.indexOf('{');
   const value = start === -1 ? undefined : tryParseJson(text.slice(start));
   const tree = Tree.safeParse(value);
@@ -61,7 +61,7 @@ function collect(node: Node04, hidden: readonly string[], nowMs: number, entries
   const name = node.Path.slice(node.Path.lastIndexOf('/') + 1);
   if (name.startsWith('_') && !hidden.includes(node.Path)) return;
   const end = node.ExpireTime === undefined ? Number.NaN : Date.parse(node.ExpireTime);
-  // Go writes the year 1 for "never".
+  // Go encodes "never expires" as the zero time (year 1).
   const ttlSeconds = end > 0 ? Math.ceil((end - nowMs) / 1_000) : undefined;
   if (ttlSeconds !== undefined && ttlSeconds <= 0) return;
   if (node.Children === undefined || node.Children === null) {

@@ -1,7 +1,4 @@
-/**
- * An HTTP client for etcd's v2 API: chooses the member, applies time limits and credentials, and interprets the
- * responses.
- */
+/** HTTP client for etcd's v2 API. Selects a member, applies timeouts and credentials, and interprets responses. */
 
 import { type IncomingMessage, request as plainRequest } from 'node:http';
 import { request as secureRequest } from 'node:https';
@@ -22,7 +19,7 @@ export interface Settings2 {
   totalTimeoutMs: number;
   tls: Pem;
   credentials: { user: string; password: string } | undefined;
-  /** Headers that say who writes and why. */
+  /** Headers that identify the author of a write and the reason for it. */
   authorship: Readonly<Record<string, string>>;
 }
 
@@ -34,7 +31,7 @@ export interface Call2 {
   form?: Record<string, string>;
   /** Sent as JSON. */
   body?: unknown;
-  /** Set for a watch, which has no time limit. */
+  /** Set for watches, which have no timeout. */
   patient?: boolean;
 }
 
@@ -66,14 +63,15 @@ export class Store2 {
   }
 
   /**
-   * Returns the response of the first member that answers. Rejects with a CommandError that names those that did not.
+   * Returns the response from the first member that responds. If none does, rejects with a CommandError that lists the
+   * failed endpoints.
    */
   async call(call: Call2): Promise<Reply2> {
     if (this.settings.sync && !this.#synced) await this.#sync();
     return this.direct(call);
   }
 
-  /** Like `call`, without fetching the list of members first. */
+  /** Like `call`, but does not fetch the member list first. */
   async direct(call: Call2): Promise<Reply2> {
     const problems: string[] = [];
     for (const endpoint of this.#endpoints) {
@@ -83,13 +81,13 @@ export class Store2 {
         reply === undefined ? `${endpoint}: ${problem}` : `${endpoint}: ${reply.status} ${reply.text.trim()}`,
       );
       if (this.#context.io.signal.aborted) break;
-      // The request may have been carried out: repeating it would create an in-order key twice.
+      // The request may have been applied, and retrying it could create an in-order key twice.
       if (sent && call.method !== 'GET') throw doubtful(problems);
     }
     throw unavailable(problems);
   }
 
-  /** Returns the response of one address, or why there is none. */
+  /** Sends the request to a single endpoint. Returns the response, or the reason it failed. */
   async ask(endpoint: string, call: Call2): Promise<{ reply?: Reply2; problem?: string; sent: boolean }> {
     const socket = /^unixs?:/.test(endpoint) ? parseEndpoint(endpoint, false) : undefined;
     if (socket === undefined && !/^https?:\/\//.test(endpoint)) {
@@ -109,7 +107,7 @@ export class Store2 {
     }
   }
 
-  /** The reason why a connection with or without TLS failed; undefined if the connection was not the problem. */
+  /** Returns the reason for a TLS-related connection failure, or undefined if TLS was not the cause. */
   async #tlsRefusal(endpoint: string, code = ''): Promise<string | undefined> {
     if (NEVER_CONNECTED.has(code) || this.#context.io.signal.aborted) return undefined;
     const { whyNotConnected } = await import('../../../client/transport/connection-probe.ts');
@@ -124,7 +122,7 @@ export class Store2 {
     if (this.settings.debug) this.#context.warn(line());
   }
 
-  /** Sends all further requests to the addresses that the members advertise. */
+  /** Switches subsequent requests to the members' advertised client URLs. */
   async #sync(): Promise<void> {
     this.#synced = true;
     this.debug(() => `start to sync cluster using endpoints(${this.#endpoints.join(',')})`);
@@ -224,7 +222,7 @@ function unavailable(problems: readonly string[]): CommandError {
   return failed;
 }
 
-/** Parses a JSON response. Rejects anything else with a CommandError: the server is not etcd. */
+/** Parses a JSON response. Throws a CommandError for anything else, which indicates that the server is not etcd. */
 export function json(reply: Reply2): unknown {
   try {
     return JSON.parse(reply.text);
@@ -235,7 +233,7 @@ export function json(reply: Reply2): unknown {
   }
 }
 
-/** The error message in a response of the members and auth APIs. */
+/** Extracts the error message from a members API or auth API response. */
 export function messageOf(reply: Reply2): string {
   return scalarText(objectOf(reply.text).message) || reply.text.trim() || `HTTP ${reply.status}`;
 }

@@ -1,4 +1,7 @@
-/** The v2 commands watch and exec-watch: print one change or all further ones, or run a command for each. */
+/**
+ * The v2 `watch` and `exec-watch` commands: print the next change, stream all changes, or run a command for each
+ * change.
+ */
 import type { Command } from 'commander';
 import { sleep } from '../../../lib/host/wait.ts';
 import { CommandError, type Context } from '../../context/context.ts';
@@ -14,7 +17,7 @@ interface WatchFlags {
   recursive?: boolean;
 }
 
-/** Delay before the next request, for servers that end watches at once. */
+/** Delay before polling again, in case the server closes watches immediately. */
 const RETRY_MS = 100;
 
 export function addWatchCommands(program: Command, context: Context): void {
@@ -44,7 +47,7 @@ Example:
     .action((args: string[], flags: WatchFlags) => execWatch(context, args, flags));
 }
 
-/** The changes after the given index, or from now on. */
+/** Yields the changes after the given index, or from now on if no index is given. */
 async function* changes(context: Context, key: string, flags: WatchFlags): AsyncGenerator<Event2> {
   const index = parseInteger(flags.afterIndex);
   if (typeof index !== 'bigint') throw badArguments(`invalid value "${flags.afterIndex}" for --after-index`);
@@ -59,7 +62,7 @@ async function* changes(context: Context, key: string, flags: WatchFlags): Async
     const reply = await getStore(context).call({ method: 'GET', path: keyPath(key), query, patient: true });
     if (reply.status !== 200) throw keyError(reply);
     if (reply.text.trim() === '') {
-      // The server has ended the long poll. Changes before the next request must not be missed.
+      // The server closed the long poll. Pin the index so that no change is missed before the next request.
       if (next === 0) next = Number(reply.headers['x-etcd-index'] ?? 0) + 1;
       await sleep(RETRY_MS, signal);
       continue;
@@ -89,7 +92,9 @@ async function execWatch(context: Context, args: readonly string[], flags: Watch
   }
 }
 
-/** Runs the commands one after the other, so that they see the changes in order. Their exit codes are ignored. */
+/**
+ * Runs the command for one event and waits for it, so that commands see the changes in order. Ignores the exit code.
+ */
 async function execute(context: Context, command: readonly string[], { action, node }: Event2): Promise<void> {
   const { key = '', value = '', modifiedIndex = 0 } = node;
   const variables = {

@@ -1,6 +1,6 @@
 /**
- * check perf and check datascale: run a fixed load, judge the results by etcdctl's limits, and delete the keys that
- * they wrote.
+ * The `check perf` and `check datascale` commands. Each runs a fixed workload, checks the results against etcdctl's
+ * thresholds, and deletes the keys it wrote.
  */
 
 import { randomBytes } from 'node:crypto';
@@ -37,14 +37,14 @@ const PERF = {
   l: { rate: 8_000, clients: 500 },
   xl: { rate: 15_000, clients: 1_000 },
 } as const;
-/** Number of pairs of 1 KiB. */
+/** Number of 1 KiB key-value pairs, and the number of clients that write them. */
 const SCALE = {
   s: { pairs: 10_000, clients: 50 },
   m: { pairs: 100_000, clients: 200 },
   l: { pairs: 1_000_000, clients: 500 },
   xl: { pairs: 3_000_000, clients: 1_000 },
 } as const;
-/** Clients share connections, because the server is what is measured. */
+/** Clients share connections, because the check measures the server rather than the client. */
 const CONNECTIONS_MAX = 10;
 const SLOWEST_SECONDS_MAX = 0.5;
 const STDDEV_SECONDS_MAX = 0.1;
@@ -90,7 +90,7 @@ async function withClients(context: Context, count: number, work: (clients: Clie
   }
 }
 
-/** Runs `count` writers in parallel until `go` returns false. */
+/** Runs `count` concurrent writers until `shouldContinue` returns false. */
 async function write(
   context: Context,
   clients: readonly Client[],

@@ -1,4 +1,4 @@
-/** endpoint status, health and hashkv. A failed endpoint does not hide the results of the others. */
+/** The `endpoint status|health|hashkv` commands. If one endpoint fails, results from the others are still shown. */
 import type { Command } from 'commander';
 import { RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
@@ -34,7 +34,7 @@ export function addEndpointCommands(program: Command, context: Context): void {
     .action((flags: { cluster?: boolean; rev: number }) => hashKv(context, flags.cluster === true, flags.rev));
 }
 
-/** The endpoints of --endpoints or, with --cluster, those that the members advertise. */
+/** Returns the --endpoints list or, with --cluster, the members' advertised client URLs. */
 export async function endpointsOf(context: Context, cluster: boolean): Promise<string[]> {
   if (!cluster) return context.globals.endpoints;
   try {
@@ -54,7 +54,8 @@ interface Answered<T> {
 }
 
 /**
- * The results of all endpoints, in their order. Reports endpoints that fail, and returns their last error as `failed`.
+ * Queries all endpoints and returns the results in endpoint order. Warns about each failure and returns the last error
+ * as `failed`.
  */
 async function askAll<T>(
   context: Context,
@@ -160,7 +161,7 @@ function statusLines({ endpoint, answer: status }: Answered<StatusResponse>): st
   ];
 }
 
-/** Release and commit of Roster; `-` for etcd and Roster 0.1.0. */
+/** Formats the Roster version and commit. Returns `-` for etcd and Roster 0.1.0. */
 function releaseText({ roster }: StatusResponse): string {
   if (roster === undefined) return '-';
   return roster.commit === '' ? roster.release : `${roster.release} (${roster.commit})`;
@@ -244,13 +245,16 @@ function healthJson({ endpoint, took, problem }: Health): string {
   return `{"endpoint":${goString(endpoint)},"health":${problem === undefined},"took":"${took}"${error}}`;
 }
 
-/** Returns what is wrong with an endpoint: a linearizable read fails, or an alarm is raised. */
+/**
+ * Returns the reason an endpoint is unhealthy (a failed linearizable read or an active alarm), or undefined if it is
+ * healthy.
+ */
 async function problemOf(context: Context, endpoint: string): Promise<string | undefined> {
   const options = { endpoint, ...context.call };
   try {
     await context.client.get('health', options);
   } catch (error) {
-    // "Permission denied" proves as much as a successful read: the request went through consensus.
+    // "Permission denied" is as good as a successful read: the request went through consensus.
     if (!(error instanceof RosterError) || error.code !== 'PermissionDenied') return (error as Error).message;
   }
   try {
@@ -261,7 +265,7 @@ async function problemOf(context: Context, endpoint: string): Promise<string | u
   }
 }
 
-/** NOSPACE, CORRUPT, or the number of an unknown alarm. */
+/** Returns NOSPACE, CORRUPT, or the numeric value for an unknown alarm type. */
 export function alarmName(alarm: number): string {
   return ALARMS.get(alarm) ?? String(alarm);
 }

@@ -1,6 +1,6 @@
 /**
- * Watches keys and prints their events, across reconnects. If compaction overtakes the watch, it reports the missing
- * revisions, prints the latest put of every key that changed in them, and continues.
+ * Watches keys and prints their events across reconnects. If the watch falls behind a compaction, reports the missed
+ * revisions, prints the latest put for each key that changed in that range, and continues.
  */
 import type { WatchEvent, WatchItem } from '../../../client/index.ts';
 import { RosterError } from '../../../core/errors.ts';
@@ -18,24 +18,24 @@ import { runForChange } from '../child.ts';
 export interface Followed {
   key: Uint8Array;
   rangeEnd: Uint8Array;
-  /** The start revision; 0 for now. */
+  /** The start revision, or 0 to watch from now on. */
   revision: number;
   prevKv: boolean;
   progressNotify: boolean;
   /** Continue even if the start revision itself is compacted. */
   resume: boolean;
-  /** The command to run for each event; empty for none. */
+  /** The command to run for each event, or empty to run nothing. */
   command: readonly string[];
 }
 
 type Events = Extract<WatchItem, { kind: 'events' }>;
 
-/** Runs until the user interrupts. Rejects when the server ends the watch or a command fails. */
+/** Runs until interrupted. Rejects if the server cancels the watch or a command fails. */
 export async function follow(context: Context, what: Followed): Promise<void> {
   if (context.globals.format === 'table') throw unsupported('table');
   const { signal } = context.io;
   let next = what.revision;
-  /** Whether the server has created this watch: only after that, compacted revisions are missed ones. */
+  /** Whether the server has established this watch. Compacted revisions count as missed only after that. */
   let stood = false;
   let created = 0;
   let trouble = '';
@@ -48,13 +48,13 @@ export async function follow(context: Context, what: Followed): Promise<void> {
       whole: true,
       signal,
       onCreated: (revision) => {
-        // If the watch is created a second time, the first time succeeded.
+        // A second creation means that the first one succeeded.
         stood ||= created++ > 0 || next === 0;
         if (next === 0) next = revision + 1;
         trouble = '';
       },
       onUnreachable: (error) => {
-        // Once for each reason: it tries every few seconds, for ever.
+        // Warn once per distinct error, because the client retries every few seconds indefinitely.
         if (error.message === trouble) return;
         trouble = error.message;
         context.warn(`waiting for a connection: ${trouble}`);
@@ -82,7 +82,7 @@ export async function follow(context: Context, what: Followed): Promise<void> {
 
 const COMPACTED = 'etcdserver: mvcc: required revision has been compacted';
 
-/** Yields the items; if the server ends the watch, fails with etcdctl's message. */
+/** Yields the items. If the server cancels the watch, throws an error with etcdctl's message. */
 async function* told(context: Context, items: AsyncIterable<WatchItem>): AsyncGenerator<WatchItem, void> {
   try {
     yield* items;
@@ -99,7 +99,10 @@ function cancelled(context: Context, why: string, cause?: RosterError): CommandE
   return failure;
 }
 
-/** Prints what is still known of the revisions `from` to `compacted`. Returns the revision from which to continue. */
+/**
+ * Prints the changes that can still be recovered for revisions `from` through `compacted`. Returns the revision to
+ * resume from.
+ */
 async function catchUp(context: Context, what: Followed, from: number, compacted: number): Promise<number> {
   const answer = await context.client.range(
     {

@@ -1,4 +1,7 @@
-/** Explains why the hashes of members with the same data can differ, because a member that differs is to be replaced. */
+/**
+ * Explains why members with identical data can report different hashes. This matters because operators replace a member
+ * whose hash differs.
+ */
 import type { HashKVResponse, StatusResponse } from '../../../core/wire/messages.ts';
 import type { Context } from '../../context/context.ts';
 
@@ -7,7 +10,7 @@ interface Hashed {
   answer: HashKVResponse;
 }
 
-/** Which of these hashes cannot be compared; undefined if they are equal, or if all can be. */
+/** Explains which hashes are not comparable. Returns undefined if the hashes match or are all comparable. */
 export async function incomparable(
   hashes: readonly Hashed[],
   releaseOf: (endpoint: string) => Promise<string>,
@@ -36,12 +39,12 @@ export async function incomparable(
 
 const names = (members: readonly Hashed[]): string => members.map(({ endpoint }) => endpoint).join(', ');
 
-/** The release that decides how a member makes its hashes; `unknown` if it does not answer. */
+/** Returns the member's version, which determines how it computes hashes, or `unknown` if it is unreachable. */
 export async function releaseOf(context: Context, endpoint: string): Promise<string> {
   return context.client.status(endpoint, context.call).then(releaseName, () => 'unknown');
 }
 
-/** `Roster 0.2.0`, or the version of etcd's API for other servers, Roster 0.1.0 among them. */
+/** Returns a string such as `Roster 0.2.0`, or the etcd API version for other servers, including Roster 0.1.0. */
 function releaseName({ version, roster }: StatusResponse): string {
   return roster === undefined ? version : `Roster ${roster.release}`;
 }

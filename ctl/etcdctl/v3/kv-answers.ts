@@ -18,7 +18,7 @@ export function printPut(context: Context, message: PutResponse): void {
   printAnswer(context, { type: PutResponse, message, simple, fields: () => putLines(message) });
 }
 
-/** `authors`: one for each pair, for the format `fields`. */
+/** `authors` has one entry per key and is used by the `fields` format. */
 export function printRange(
   context: Context,
   message: RangeResponse,

@@ -1,4 +1,7 @@
-/** put, get and del, with Roster's additions --ttl and --children. Their flags are in requests.ts. */
+/**
+ * The `put`, `get` and `del` commands, with the Roster extensions --ttl and --children. The etcdctl flags are defined
+ * in requests.ts.
+ */
 import { buffer } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import { authorsOf } from '../../../client/history/authors.ts';

@@ -1,4 +1,4 @@
-/** lease grant, revoke, timetolive, list and keep-alive. */
+/** The `lease grant|revoke|timetolive|list|keep-alive` commands. */
 import type { Command } from 'commander';
 import { RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
@@ -71,7 +71,7 @@ async function grant(context: Context, args: readonly string[]): Promise<void> {
   });
 }
 
-/** clientv3's structs about leases have the header's fields at the top level. */
+/** clientv3's lease response structs embed the header fields at the top level. */
 const flat = (members: readonly string[]): string => `{${members.join(',')}}`;
 
 async function explained<T>(what: 'grant' | 'revoke', answer: Promise<T>): Promise<T> {

@@ -1,7 +1,10 @@
-/** Load generation: the pace of requests, and statistics of their latency. */
+/** Load generation: request pacing and latency statistics. */
 import { sleep } from '../../../lib/host/wait.ts';
 
-/** A fixed rate of requests for a fixed time, shared by all callers. A caller that falls behind need not catch up. */
+/**
+ * Paces requests at a fixed rate for a fixed duration, shared across all callers. Callers that fall behind do not have
+ * to catch up.
+ */
 export class Pace {
   readonly #started = performance.now();
   readonly #stepMs: number;
@@ -17,7 +20,7 @@ export class Pace {
     return (performance.now() - this.#started) / 1_000;
   }
 
-  /** Waits for the next turn. Returns false when the time is over. */
+  /** Waits for the next slot. Returns false once the duration has elapsed. */
   async next(signal: AbortSignal): Promise<boolean> {
     const now = performance.now() - this.#started;
     const at = Math.max(this.#nextMs, now - 1_000);
@@ -31,7 +34,7 @@ export class Pace {
 /** Accumulates statistics without storing each request. */
 export class Results {
   count = 0;
-  /** Seconds. */
+  /** Highest latency, in seconds. */
   slowest = 0;
   #sum = 0;
   #squares = 0;
@@ -49,7 +52,7 @@ export class Results {
     this.#squares += seconds * seconds;
   }
 
-  /** Seconds. */
+  /** Standard deviation of the latency, in seconds. */
   get stddev(): number {
     if (this.count === 0) return 0;
     const mean = this.#sum / this.count;

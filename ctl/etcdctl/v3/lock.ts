@@ -1,4 +1,7 @@
-/** lock and elect: held while the command, or the one it starts, is running, and released at its end. */
+/**
+ * The `lock` and `elect` commands. The lock or leadership is held while rosterctl or its child process runs, and is
+ * released on exit.
+ */
 import type { Command } from 'commander';
 import type { KeptLease } from '../../../client/index.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
@@ -14,7 +17,7 @@ import { runCommand } from '../child.ts';
 import { printRange } from './kv-answers.ts';
 
 const SESSION_TTL_SECONDS = 60;
-/** Time limit for releasing the lock after the user's interrupt, which aborts all other calls. */
+/** Timeout for releasing the lock after an interrupt, which aborts all other calls. */
 const FAREWELL_MS = 5_000;
 
 export function addLockCommands(program: Command, context: Context): void {
@@ -40,7 +43,7 @@ Examples:
     .action((args: string[], flags: { listen?: boolean }) => elect(context, args, flags.listen === true));
 }
 
-/** Runs `work` with a lease that is renewed, and always revokes it at the end. */
+/** Runs `work` with a lease that is kept alive, and always revokes the lease afterward. */
 async function withLease(context: Context, ttlSeconds: number, work: (lease: KeptLease) => Promise<void>) {
   const lease = await context.client.keepLease(ttlSeconds, context.call);
   try {
@@ -76,7 +79,7 @@ async function lock(context: Context, args: readonly string[], ttlSeconds: numbe
   });
 }
 
-/** Waits until the user interrupts, which is the normal end. Rejects when the lease is lost. */
+/** Waits for an interrupt, which is the normal way to exit. Rejects if the lease is lost. */
 async function untilOver(context: Context, lease: KeptLease): Promise<void> {
   const over = await new Promise<'interrupted' | 'lost'>((resolve) => {
     onAbort(context.io.signal, () => resolve('interrupted'));
@@ -86,7 +89,7 @@ async function untilOver(context: Context, lease: KeptLease): Promise<void> {
   context.exitCode = Exit.OK;
 }
 
-/** Runs the command with the lock's key in its environment. Rejects with its exit code if that is not 0. */
+/** Runs the command with the lock key in its environment. Rejects with the command's exit code if it is nonzero. */
 async function execute(context: Context, command: readonly string[], key: ByteString, revision: number): Promise<void> {
   const variables = { ETCD_LOCK_KEY: byteStringToText(key), ETCD_LOCK_REV: String(revision) };
   const { code } = await runCommand(context, command, variables).catch((error: Error) => {

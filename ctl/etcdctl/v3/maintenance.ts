@@ -1,4 +1,4 @@
-/** compaction, alarm, defrag, move-leader and downgrade. */
+/** The `compaction`, `alarm`, `defrag`, `move-leader` and `downgrade` commands. */
 import type { Command } from 'commander';
 import { RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
@@ -112,7 +112,7 @@ async function defrag(context: Context, flags: { cluster?: boolean; dataDir?: st
   if (failed !== undefined) throw toldAlready(failed);
 }
 
-/** Only the leader can transfer leadership, so it is looked for among the endpoints. */
+/** Only the leader can transfer leadership, so this searches the endpoints for the leader. */
 async function moveLeader(context: Context, args: readonly string[]): Promise<void> {
   expectArguments(args, 1, 'move-leader command needs 1 argument');
   const target = await resolveMemberId(context, args[0]!, (complaint) => complaint);
@@ -173,7 +173,7 @@ function addDowngrade(program: Command, context: Context): void {
 }
 
 async function changeVersion(context: Context, name: string, action: number, target: string): Promise<void> {
-  // Only etcd 3.8 accepts v3.7, too.
+  // Strip the prefix from versions such as v3.7, because only etcd 3.8 accepts it.
   const version = target.replace(/^v(?=\d)/, '');
   const message = await context.client.call(rpcs.downgrade, { action, version }, context.call);
   const simple = () => context.print(`Downgrade ${name} success, cluster version ${message.version}`);

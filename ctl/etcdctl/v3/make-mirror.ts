@@ -1,6 +1,6 @@
 /**
- * make-mirror: copies a prefix to another cluster and keeps the copy up to date, each revision as one transaction if
- * the destination allows transactions of that size.
+ * The `make-mirror` command. Copies a prefix to another cluster and keeps the copy up to date. Each revision is applied
+ * as a single transaction, unless it exceeds the destination's transaction size limit.
  */
 
 import type { Command } from 'commander';
@@ -44,7 +44,7 @@ export function addMakeMirrorCommand(program: Command, context: Context): void {
     .option('--rev <n>', 'revision to start from; 0 copies all keys first', integer('rev'), 0)
     .option('--max-txn-ops <n>', 'maximum number of operations per transaction', integer('max-txn-ops'), 128)
     .option('--dest-prefix <prefix>', 'mirror the prefix to a different prefix', '');
-  // Adds the flag under this name: commander would treat "--no-" as a negation.
+  // Commander treats "--no-" as a negation, so --no-dest-prefix sets `destPrefix` to false.
   command
     .option('--no-dest-prefix', 'mirror key-values to the root of the destination cluster')
     .option('--dest-cert <file>', 'TLS client certificate file for the destination', '')
@@ -97,7 +97,7 @@ class Mirror {
     this.#to = (flags.destPrefix as unknown) === false ? '' : textToByteString(to);
   }
 
-  /** Runs until the user interrupts, or the source has compacted revisions that were not copied yet. */
+  /** Runs until interrupted, or until the source compacts revisions that have not been copied yet. */
   async run(): Promise<void> {
     let next = this.#flags.rev;
     if (next === 0) next = (await this.#copyAll()) + 1;
@@ -123,7 +123,7 @@ class Mirror {
     return put({ key: this.#renamed(key) }, value);
   }
 
-  /** Copies all pages of one revision, and returns it. */
+  /** Copies all keys, page by page, at a single revision. Returns that revision. */
   async #copyAll(): Promise<number> {
     const { client, call } = this.#context;
     let revision = 0;

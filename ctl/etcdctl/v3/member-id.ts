@@ -1,4 +1,4 @@
-/** Resolves the argument that selects a member. */
+/** Resolves a member name or ID argument to a member ID. */
 import { RosterError } from '../../../core/errors.ts';
 import { findMembers } from '../../../server/config/member-names.ts';
 import { CommandError, type Context, Exit } from '../../context/context.ts';
@@ -8,7 +8,8 @@ const badMemberId = (complaint: string) => `bad member ID arg (${complaint}), ex
 
 /** Accepts a name or a hexadecimal ID. Anything else fails as in etcdctl, with the message from `describe`. */
 export async function resolveMemberId(context: Context, reference: string, describe = badMemberId): Promise<bigint> {
-  // Names such as "a" are valid IDs too, so the list is always needed. Without quorum, only a local read returns it.
+  // Names such as "a" are also valid IDs, so always fetch the member list. Use a serializable read, which works without
+  // quorum.
   const list = await context.client.memberList({ serializable: true, ...context.call }).catch((error: unknown) => {
     if (error instanceof RosterError) return error;
     throw error;

@@ -1,4 +1,4 @@
-/** member add, remove, update, promote and list. */
+/** The `member add|remove|update|promote|list` commands. */
 import type { Command } from 'commander';
 import { rpcs } from '../../../core/rpc/table.ts';
 import {
@@ -70,7 +70,7 @@ export function addMemberCommands(program: Command, context: Context): void {
     .action((flags: { consistency: string }) => list(context, flags.consistency));
 }
 
-/** Ids in Go's format %16x, padded with spaces. */
+/** Formats an ID like Go's %16x, padded with spaces. */
 const wideId = (id: bigint): string => shortHexId(id).padStart(16);
 
 function urlsOf(text: string): string[] {

@@ -1,9 +1,9 @@
-/** Reads the memory use of a server from its /metrics. */
+/** Reads a server's memory usage from its /metrics endpoint. */
 
 import { getText } from '../../connection/http.ts';
 import { CommandError, type Context } from '../../context/context.ts';
 
-/** The resident memory of the first endpoint. Rejects with a CommandError if it does not report it. */
+/** Returns the first endpoint's resident memory. Rejects with a CommandError if the metric is unavailable. */
 export async function residentBytes(context: Context): Promise<number> {
   const endpoint = context.globals.endpoints[0]!;
   const text = await getText(context, endpoint, '/metrics').catch(() => '');

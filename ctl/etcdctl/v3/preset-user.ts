@@ -1,6 +1,6 @@
 /**
- * `user add --preset`. The auth API has no transactions, so each step is skipped if it is already done, and an
- * interrupted command can be repeated. Nothing is revoked, because running programs may depend on it.
+ * `user add --preset`. The auth API has no transactions, so each step is idempotent and an interrupted command can be
+ * rerun. Nothing is revoked, because running applications may depend on existing permissions.
  */
 import { prefixRange } from '../../../client/kv/key.ts';
 import { BACKUP_ROLE } from '../../../core/auth/permit.ts';

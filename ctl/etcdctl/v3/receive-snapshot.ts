@@ -1,4 +1,4 @@
-/** Receives a snapshot from a member into a file, and verifies it. */
+/** Downloads a snapshot from a member to a file and verifies it. */
 import { createHash } from 'node:crypto';
 import { type FileHandle, open, rm } from 'node:fs/promises';
 import { RosterError } from '../../../core/errors.ts';
@@ -10,8 +10,8 @@ const HASH_BYTES = 32;
 const BLOCK_BYTES = 512;
 
 /**
- * Writes the file `path`, and when it is on disk, calls `finish` to rename it. After an error there is no file. Returns
- * the storage version of the snapshot.
+ * Writes the snapshot to `path`, syncs it to disk, and then calls `finish` to rename it. Removes the file on error.
+ * Returns the snapshot's storage version.
  */
 export async function receiveSnapshot(context: Context, path: string, finish: () => Promise<void>): Promise<string> {
   const file = await open(path, 'w', 0o600).catch((error: Error) => {
@@ -31,7 +31,7 @@ export async function receiveSnapshot(context: Context, path: string, finish: ()
   }
 }
 
-/** Writes the received data and verifies the hash at its end. Returns the storage version of the snapshot. */
+/** Writes the stream to the file and verifies the trailing hash. Returns the snapshot's storage version. */
 async function receive(context: Context, file: FileHandle): Promise<string> {
   const bar = new ProgressBar(context.io.stderr, 'saving');
   const hash = createHash('sha256');
@@ -42,7 +42,7 @@ async function receive(context: Context, file: FileHandle): Promise<string> {
     await file.write(piece.blob);
     bytes += piece.blob.length;
     version = piece.version || version;
-    // The last bytes are the hash, so they are kept out of the computation.
+    // The trailing bytes are the hash itself, so exclude them from the digest.
     held = Buffer.concat([held, piece.blob]);
     const settled = Math.max(held.length - HASH_BYTES, 0);
     hash.update(held.subarray(0, settled));

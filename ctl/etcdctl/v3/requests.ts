@@ -1,6 +1,4 @@
-/**
- * Converts the arguments and flags of put, get and del to requests, for the commands themselves and for lines of a txn.
- */
+/** Builds put, get and del requests from arguments and flags. Used by those commands and by `txn` input lines. */
 import type { Command } from 'commander';
 import { defaults } from '../../../core/wire/binary.ts';
 import { DeleteRangeRequest, PutRequest, RangeRequest, SortOrder, SortTarget } from '../../../core/wire/messages.ts';
@@ -49,7 +47,7 @@ export function putFlags(command: Command): Command {
 
 export const PUT_ARGUMENTS = 'put command needs 1 argument and input from stdin or 2 arguments';
 
-/** Without the value, if that comes from standard input. */
+/** Leaves the value empty if it comes from standard input. */
 export function putRequest(args: readonly string[], flags: PutFlags): Decoded<typeof PutRequest> {
   if (args.length === 0 || args.length > 2 || (args.length === 2 && flags.ignoreValue)) {
     throw new CommandError(PUT_ARGUMENTS, Exit.BAD_ARGUMENTS);
@@ -140,7 +138,7 @@ function named(values: Readonly<Record<string, number>>, what: string, text: str
   return values[name]!;
 }
 
-/** Whether `--consistency` asks for a serializable read. */
+/** Returns whether `--consistency` selects a serializable read. */
 export function serializable(consistency: string): boolean {
   if (consistency === 's') return true;
   if (consistency === 'l') return false;

@@ -1,4 +1,4 @@
-/** role add, delete, get, list, grant-permission, revoke-permission. */
+/** The `role add|delete|get|list|grant-permission|revoke-permission` commands. */
 import type { Command } from 'commander';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { prefixEnd } from '../../../core/util/bytes.ts';
@@ -81,7 +81,6 @@ async function list(context: Context, args: readonly string[]): Promise<void> {
 
 const TYPES = PermissionType.values;
 
-/** Prints the permissions of a role. */
 export function printRole(context: Context, role: string, message: AuthRoleGetResponse): void {
   printAnswer(context, {
     type: AuthRoleGetResponse,

@@ -1,6 +1,6 @@
 /**
- * snapshot save, status and restore, and hashkv. save gets the snapshot from a running member; the others read files
- * with the code of `roster snapshot`. A failed save leaves no file.
+ * The `snapshot save|status|restore` and `hashkv` commands. `save` downloads a snapshot from a running member and
+ * leaves no file behind if it fails. The other commands read files, using the `roster snapshot` implementation.
  */
 import { rename } from 'node:fs/promises';
 import type { Command } from 'commander';
@@ -114,7 +114,7 @@ async function restore(context: Context, args: readonly string[], flags: Restore
     context.io.stdout.write(text);
   } catch (error) {
     bar.end();
-    // Reports wrong flags as errors of this command.
+    // Report invalid flags as errors from this command.
     if (error instanceof UsageError) throw new CommandError(error.message, Exit.BAD_ARGUMENTS);
     throw error;
   }

@@ -1,4 +1,7 @@
-/** txn: reads compares and two lists of requests from standard input, each ended by a blank line, and sends them. */
+/**
+ * The `txn` command. Reads the comparisons and two request lists from standard input, each terminated by a blank line,
+ * and submits the transaction.
+ */
 import { Command } from 'commander';
 import { readOnlyTxn, rpcs } from '../../../core/rpc/table.ts';
 import { asBuffer, fromByteString } from '../../../core/util/bytes.ts';

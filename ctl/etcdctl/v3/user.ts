@@ -1,4 +1,4 @@
-/** auth enable, disable, status; user add, delete, get, list, passwd, grant-role, revoke-role. */
+/** The `auth enable|disable|status` and `user add|delete|get|list|passwd|grant-role|revoke-role` commands. */
 import type { Command } from 'commander';
 import { RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
@@ -206,9 +206,12 @@ async function changePassword(context: Context, args: readonly string[], interac
   await change(context, rpcs.userChangePassword, { name, password }, 'Password updated', verify);
 }
 
-/** Like etcd, the cluster accepts and ignores a password for a user that was added without one. Only a login shows it. */
+/**
+ * Like etcd, the cluster accepts but ignores a new password for a user created without one. The only way to detect this
+ * is to authenticate.
+ */
 async function verifyPassword(context: Context, name: string, password: string): Promise<void> {
-  // The command's own login may have ended with the change.
+  // Use a separate client, because the password change may have invalidated this command's own credentials.
   const client = context.clientOf({ credentials: {} });
   try {
     await client.call(rpcs.authenticate, { name, password }, context.call);

@@ -1,6 +1,6 @@
 /**
- * watch: prints events or runs a command for each; with -i, reads watches from standard input. follow.ts watches the
- * keys.
+ * The `watch` command. Prints events or runs a command for each event. With -i, reads watch requests from standard
+ * input. The watch itself is implemented in watch-loop.ts.
  */
 import { Command } from 'commander';
 import { fromByteString } from '../../../core/util/bytes.ts';
@@ -63,7 +63,7 @@ function watchFlags(command: Command): Command {
 
 const badArguments = (text: string) => new CommandError(text, Exit.BAD_ARGUMENTS);
 
-/** The watched keys, from the command line or the environment. */
+/** Builds the watch spec. The keys come from the command line or the environment. */
 function followed(
   { io: { env } }: Context,
   given: readonly string[],
@@ -88,7 +88,7 @@ function followed(
   };
 }
 
-/** Starts one watch per line, and runs all of them until the input ends. */
+/** Starts one watch per input line and runs them all until the input is closed. */
 async function interactive(context: Context): Promise<void> {
   const lines = linesOf(context.io.stdin);
   const over = new Promise<undefined>((resolve) => {

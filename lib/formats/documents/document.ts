@@ -1,12 +1,12 @@
 import { FormatError } from '../format-error.ts';
 
-/** A number, boolean or date is the text with which it was written. */
+/** Numbers, booleans and dates are represented by their source text. */
 export type DocumentNode = string | null | DocumentNode[] | DocumentMap;
 export type DocumentMap = Map<string, DocumentNode>;
 
 export interface SourceDocument {
   readonly root: DocumentNode;
-  /** Where the document starts. */
+  /** The line on which the document starts. */
   readonly line: number;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Reads `.env` files with Docker Compose's quoting, but without interpolation. The dotenv package would silently skip a
- * malformed line, and cut an unquoted value at any `#`.
+ * Reads `.env` files with Docker Compose's quoting rules, but without interpolation. The dotenv package is unsuitable:
+ * it silently skips malformed lines and truncates unquoted values at any `#`.
  */
 import { FormatError } from '../format-error.ts';
 import type { DocumentMap, SourceDocument } from './document.ts';
@@ -21,7 +21,7 @@ export function readEnvDocuments(text: string): SourceDocument[] {
     throw new FormatError(reason, text, at);
   };
   const isAtLineEnd = (): boolean => take(/([ \t]*(?:#[^\n]*)?)(?:\n|$)/y) !== undefined;
-  /** As in a shell, quoted parts may adjoin, which is how `'it'\''s'` holds a quote. */
+  /** As in a shell, adjacent quoted parts are concatenated, which is how `'it'\''s'` embeds a quote. */
   const readShellWord = (): string | undefined => {
     let value = '';
     while (!isAtLineEnd()) {

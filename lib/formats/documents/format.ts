@@ -1,4 +1,4 @@
-/** Tells the format of a configuration file from its name, without loading a parser. */
+/** Detects a configuration file's format from its name, without loading a parser. */
 import { type Format, formatOf } from '../format-of.ts';
 
 export type DocumentFormat = Format | 'properties' | 'env';

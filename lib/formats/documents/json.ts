@@ -1,4 +1,4 @@
-/** Reads JSON with comments and trailing commas, as .NET and VS Code write it. */
+/** Reads JSON with comments and trailing commas, as used by .NET and VS Code. */
 import { getNodeValue, type Node, parseTree, printParseErrorCode, visit } from 'jsonc-parser';
 import { DEPTH_MAX, TOO_DEEP } from '../depth.ts';
 import { FormatError } from '../format-error.ts';
@@ -31,7 +31,10 @@ export function parseJsonWithComments(text: string): unknown {
   return tree && getNodeValue(tree);
 }
 
-/** The parser is recursive and skips errors, so a first pass stops it at the first error or the depth limit. */
+/**
+ * The parser is recursive and tolerates errors, so a validation pass runs first and stops at the first error or the
+ * depth limit.
+ */
 function parseChecked(text: string): Node | undefined {
   let depth = 0;
   const enter = (offset: number): void => {

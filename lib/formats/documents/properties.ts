@@ -3,7 +3,7 @@ import { type Comment, type EmptyLine, type Pair, parseLines } from 'dot-propert
 import { FormatError, lineAt } from '../format-error.ts';
 import { checkUnicode, type DocumentMap, type SourceDocument } from './document.ts';
 
-/** Spring Boot starts a new document at such a comment. */
+/** Spring Boot treats this comment as a document separator. */
 const SEPARATOR = /^[#!]---\s*$/;
 
 /** @throws FormatError */

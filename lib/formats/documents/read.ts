@@ -1,4 +1,4 @@
-/** Reads a configuration file without losing or changing a value. */
+/** Reads a configuration file, preserving every value exactly. */
 import { isUtf8 } from 'node:buffer';
 import { decodeText } from '../../../core/util/decode-text.ts';
 import { FormatError } from '../format-error.ts';
@@ -18,10 +18,11 @@ const READERS = {
   yaml: readYamlDocuments,
 };
 
-/** Omits empty documents. Throws an error that names the line, to which the caller adds the file. */
+/** Omits empty documents. Errors include the line number; the caller adds the filename. */
 export function readDocuments(format: DocumentFormat, bytes: Uint8Array, isSpring = false): SourceDocument[] {
   const isCodePage = !isUtf8(bytes) && !bytes.includes(0);
-  // Java's own encoding for properties is ISO 8859-1. Its control characters suggest another code page.
+  // Java's default encoding for properties files is ISO 8859-1. Bytes in its control range suggest a different code
+  // page.
   const isLatin1 = isCodePage && format === 'properties' && !bytes.some((byte) => byte >= 0x80 && byte < 0xa0);
   const text = (isLatin1 ? Buffer.from(bytes).toString('latin1') : decodeText(bytes)).replaceAll('\r\n', '\n');
   const documents = READERS[format](text, isSpring).filter(({ root }) =>

@@ -1,4 +1,4 @@
-/** Reads TOML from its syntax tree, because a parsed value has lost the spelling of its numbers and dates. */
+/** Reads TOML from its syntax tree, because parsed values lose the original spelling of numbers and dates. */
 import { type AST, ParseError, parseTOML } from 'toml-eslint-parser';
 import { FormatError } from '../format-error.ts';
 import { parseToml } from '../toml.ts';
@@ -27,7 +27,7 @@ export function readTomlDocuments(text: string): SourceDocument[] {
 }
 
 function parse(text: string): AST.TOMLProgram {
-  // For the limits and messages that all TOML files have.
+  // Run the shared parser first, so that the same limits and error messages apply to all TOML files.
   parseToml(text, { integersAsBigInt: true });
   try {
     return parseTOML(text, { tomlVersion: '1.1' });
@@ -36,7 +36,7 @@ function parse(text: string): AST.TOMLProgram {
   }
 }
 
-/** A number in `path` is an index in an array of tables. */
+/** A number in `path` is an index into an array of tables. */
 function openTable(root: DocumentMap, path: readonly (string | number)[]): DocumentMap {
   let node: DocumentMap | DocumentNode[] = root;
   for (const [at, step] of path.entries()) {

@@ -51,7 +51,10 @@ function formatInteger(text: string): string {
   return String(text.startsWith('-') ? -magnitude : magnitude);
 }
 
-/** Like Java's `Double.toString`, except that an overflow, such as the commit `12e4567`, keeps its text. */
+/**
+ * Like Java's `Double.toString`, except that a value that overflows, such as the commit hash `12e4567`, is left
+ * unchanged.
+ */
 function formatDouble(text: string): string {
   const value = Number(text.replaceAll('_', ''));
   if (!Number.isFinite(value)) return text;

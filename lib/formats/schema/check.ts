@@ -1,4 +1,7 @@
-/** Checks a pair against the schema of its prefix, with the same words in the store, `rosterctl` and the console. */
+/**
+ * Validates a key-value pair against the schema for its prefix. The server, `rosterctl` and the console share this
+ * code, so their messages match.
+ */
 
 import { DEPTH_MAX } from '../depth.ts';
 import { evaluate, KeyPath, type WholeFolder } from './evaluate.ts';
@@ -7,8 +10,8 @@ import { type ByteString, decodeLenient } from './utf8.ts';
 import { isMisfit, type Verdict } from './verdict.ts';
 
 /**
- * Returns the rule that the pair breaks, or undefined if it fits. `name` is the key without the prefix. The time of a
- * check has no bound, because a pattern may backtrack: callers must set one.
+ * Returns the rule that the key-value pair violates, or undefined if it is valid. `name` is the key without the prefix.
+ * Patterns may backtrack, so the running time is unbounded and callers must enforce a timeout.
  */
 export function brokenRule(schema: Schema, name: ByteString, bytes: ByteString): string | undefined {
   const { names, marker } = schema.syntax.parseKey(decodeLenient(name), bytes === '');
@@ -19,7 +22,10 @@ export function brokenRule(schema: Schema, name: ByteString, bytes: ByteString):
   );
 }
 
-/** The same for all keys of a folder, including the rules that span keys. `names` leads from the schema's prefix to it. */
+/**
+ * Like {@link findViolation}, but validates all keys in a directory, including rules that span keys. `names` is the
+ * path from the schema's prefix to the directory.
+ */
 export function brokenFolderRule(schema: Schema, names: readonly string[], folder: WholeFolder): string | undefined {
   return describe(evaluate(schema, schema.root, names.length === 0 ? folder : new KeyPath(names, folder)));
 }

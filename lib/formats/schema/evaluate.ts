@@ -1,6 +1,7 @@
 /**
- * Applies a schema to one key, or to all keys of a release. The folders of one key are objects of which one member is
- * known. A value is read as the type that the schema asks for. Only what is certainly wrong is a misfit.
+ * Evaluates a schema against a single key or all keys in a release. For a single key, each parent directory is treated
+ * as an object with only one known property. Values are parsed as the type that the schema expects. Only definite
+ * violations are reported.
  */
 import { similarNames } from '../../../core/util/similar-names.ts';
 import { isObject } from '../json.ts';
@@ -19,21 +20,21 @@ import type { Schema } from './schema.ts';
 import { findRespelled, foldName } from './spellings.ts';
 import { all, isMisfit, misfit, some, type Verdict, within, wrongType } from './verdict.ts';
 
-/** All keys of a folder. */
+/** All keys in a directory. */
 export interface WholeFolder {
   readonly children: ReadonlyMap<string, WholeFolder | StoredValue>;
-  /** Names that exist, but whose content is checked elsewhere, such as those of a lower layer. */
+  /** Names that exist but whose content is validated elsewhere, such as names from a lower layer. */
   readonly external: ReadonlySet<string>;
 }
 
 const isWholeFolder = (subject: unknown): subject is WholeFolder =>
   isObject(subject) && subject.children instanceof Map;
 
-/** The rest of a key: at least one name, then the value. */
+/** The remainder of a key (at least one segment) and its value. */
 export class KeyPath {
   readonly names: readonly string[];
   readonly value: StoredValue | WholeFolder;
-  /** The names are only another reading of the key, so that nothing but the value can be wrong. */
+  /** Whether `names` is an alternate spelling of the key, in which case only the value can be invalid. */
   readonly isRespelled: boolean;
 
   constructor(names: readonly string[], value: StoredValue | WholeFolder, isRespelled = false) {
@@ -43,10 +44,10 @@ export class KeyPath {
   }
 }
 
-/** Limit on the allowed values that a message lists. */
+/** Maximum number of allowed values to list in a message. */
 const LISTED_MAX = 12;
 
-/** `subject` is a {@link KeyPath}, a {@link WholeFolder}, or a value of JSON. */
+/** `subject` is a {@link KeyPath}, a {@link DirectoryNode} or a JSON value. */
 export function evaluate(schema: Schema, rules: Rules, subject: unknown): Verdict {
   if (typeof rules === 'boolean') return rules ? 'fits' : misfit('the schema does not allow a value here');
   if (typeof subject === 'string' && schema.secrets.isSecret(subject)) return 'unknown';
@@ -86,7 +87,7 @@ function* ofCombinations(schema: Schema, rules: Keywords, subject: unknown): Gen
 
 // ---- keys
 
-/** Never fits for certain, because the other keys of the folder are unknown. */
+/** Never returns a definite match, because the other keys in the directory are unknown. */
 function ofFolder(schema: Schema, rules: Keywords, { names, value, isRespelled }: KeyPath): Verdict {
   const name = names[0]!;
   const types = declaredTypes(rules);
@@ -120,7 +121,7 @@ function ofNode(schema: Schema, rules: Rules, node: StoredValue | WholeFolder): 
   return isWholeFolder(node) ? evaluate(schema, rules, node) : ofStored(schema, rules, node);
 }
 
-/** Rules that compare whole documents are unknown, because values have no type of their own. */
+/** Rules that compare whole documents evaluate to unknown, because stored values are untyped. */
 function ofWholeFolder(schema: Schema, rules: Keywords, { children, external }: WholeFolder): Verdict {
   const names = new Set([...children.keys(), ...external]);
   const types = declaredTypes(rules);
@@ -169,7 +170,7 @@ function ofStored(schema: Schema, rules: Rules, stored: StoredValue): Verdict {
   const readings = Array.from(types.size > 0 ? types : (['string'] as const), (type) =>
     readingOf(schema, type, stored),
   );
-  // A schema that asks for no type also accepts binary values.
+  // A schema that specifies no type also accepts binary values.
   if (types.size === 0 && 'expected' in readings[0]!) return evaluate(schema, rules, stored.bytes);
   const ofReading = (value: unknown): Verdict => {
     const documents = typeof value === 'object' && value !== null ? [value, ...readLaterDocuments(stored)] : [value];
@@ -211,7 +212,7 @@ function ofChoice(schema: Schema, allowed: readonly unknown[], value: unknown): 
   return misfit(`expected ${texts.length === 1 ? '' : 'one of '}${listed}`);
 }
 
-/** The same text for equal values, whatever the order of their names. */
+/** Serializes equal values identically, regardless of property order. */
 function canonical(value: unknown): string {
   return JSON.stringify(value, (_, inner: unknown) =>
     isObject(inner) ? Object.fromEntries(Object.entries(inner).sort(([a], [b]) => (a < b ? -1 : 1))) : inner,
@@ -250,7 +251,7 @@ function* ofObject(
   const names = Object.keys(object);
   for (const name of names) {
     const verdict = all(ofName(schema, rules, name, (member) => evaluate(schema, member, object[name])));
-    // A name that the schema does not have is part of the value, and may be a secret.
+    // A property name that the schema does not declare is part of the value and may be secret.
     yield within(Object.hasOwn(properties, name) ? name : '*', verdict);
   }
   yield* ofNames(schema, rules, new Set(names), object);
@@ -258,7 +259,7 @@ function* ofObject(
 
 type Names = Pick<ReadonlySet<string>, 'has' | 'size'>;
 
-/** The rules about which names an object or folder has. */
+/** Evaluates the rules that constrain which properties an object or directory has. */
 function* ofNames(schema: Schema, rules: Keywords, names: Names, subject: object): Generator<Verdict, void> {
   const { required = [], minProperties, maxProperties } = rules;
   yield ofRequired(required, names);
@@ -276,7 +277,7 @@ function ofRequired(required: readonly string[], names: Names): Verdict {
   return missing === undefined ? 'fits' : misfit(`missing required property ${JSON.stringify(missing)}`);
 }
 
-/** Checks one name of an object or folder. `inner` checks what it has under that name. */
+/** Evaluates one property of an object or directory. `evaluateChild` evaluates the property's value. */
 function* ofName(
   schema: Schema,
   rules: Keywords,

@@ -1,11 +1,11 @@
-/** What a key without a value declares. */
+/** The type that a key with an empty value declares. */
 export type Marker = 'list' | 'map' | 'null';
 
-/** How keys map to the document that a schema describes. The caller defines it. */
+/** Defines how keys map to the document that a schema describes. Supplied by the caller. */
 export interface KeySyntax {
   parseKey(key: string, isValueEmpty: boolean): { names: string[]; marker: Marker | undefined };
   isListIndex(name: string): boolean;
-  /** Matches each encrypted part of a value, which cannot be checked. Has the flag `g`. */
+  /** Matches each encrypted part of a value, which cannot be validated. Must have the `g` flag. */
   readonly secret: RegExp;
 }
 
@@ -32,7 +32,7 @@ export class Secrets {
     return text.replace(this.#part, standIn);
   }
 
-  /** Turns each secret outside of a string into one, so that the JSON can be parsed. */
+  /** Quotes each secret that is not already inside a string, so that the JSON can be parsed. */
   quote(json: string): string {
     return json.replace(this.#stringOrPart, (found) => (found.startsWith('"') ? found : `"${found}"`));
   }

@@ -1,4 +1,4 @@
-/** The keywords of JSON Schema that Roster checks, from draft 4 to 2020-12, and the form of each. */
+/** The JSON Schema keywords that Roster supports (draft 4 through 2020-12), and the syntax of each. */
 import { isObject } from '../json.ts';
 
 export const TYPES = ['null', 'boolean', 'integer', 'number', 'array', 'object', 'string'] as const;
@@ -35,7 +35,7 @@ export interface Keywords {
   readonly format?: string;
 
   readonly prefixItems?: readonly Rules[];
-  /** Before 2020-12, a list stands for `prefixItems`, and `additionalItems` for `items`. */
+  /** Before 2020-12, an array here is equivalent to `prefixItems`, and `additionalItems` is equivalent to `items`. */
   readonly items?: Rules | readonly Rules[];
   readonly additionalItems?: Rules;
   readonly minItems?: number;
@@ -54,7 +54,7 @@ export interface Keywords {
   readonly maxProperties?: number;
   readonly dependentRequired?: Named<readonly string[]>;
   readonly dependentSchemas?: Named<Rules>;
-  /** The two above, before 2019-09. */
+  /** The pre-2019-09 form of `dependentRequired` and `dependentSchemas`. */
   readonly dependencies?: Named<Rules | readonly string[]>;
 
   readonly $defs?: Named<Rules>;
@@ -62,12 +62,12 @@ export interface Keywords {
 }
 
 export interface Form {
-  /** Completes "must be". */
+  /** Describes a valid value. Follows "must be" in error messages. */
   readonly text: string;
   readonly has: (value: unknown) => boolean;
-  /** The schemas within a value of this form, each with the rest of its JSON Pointer. */
+  /** Returns the subschemas in the keyword's value, each with its JSON Pointer suffix. */
   readonly inner?: (value: never) => (readonly [string, unknown])[];
-  /** The one type of values that the keyword concerns. */
+  /** The value type that the keyword applies to, if there is only one. */
   readonly of?: Type;
 }
 
@@ -162,10 +162,10 @@ export const FORMS: { readonly [K in keyof Keywords]-?: Form } = {
 export const formOf = (keyword: string): Form | undefined =>
   Object.hasOwn(FORMS, keyword) ? FORMS[keyword as keyof Keywords] : undefined;
 
-/** Rules that Roster cannot check. A schema with one is refused, so that nobody relies on it. */
+/** Keywords that Roster cannot enforce. Schemas that use them are rejected, so that users do not rely on them. */
 export const UNSUPPORTED = ['unevaluatedProperties', 'unevaluatedItems', '$dynamicRef', '$recursiveRef'];
 
-/** Keywords that check nothing. Other unknown ones are skipped, too, unless they look like a mistyped rule. */
+/** Keywords with no effect on validation. Other unknown keywords are also ignored, unless they look like typos. */
 export const ANNOTATIONS = [
   '$schema',
   '$id',

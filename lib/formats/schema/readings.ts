@@ -1,4 +1,4 @@
-/** Reads the bytes of a value as the types that its schema asks for. */
+/** Parses a stored value as the types that its schema expects. */
 
 import { FormatError } from '../format-error.ts';
 import { formatOf } from '../format-of.ts';
@@ -9,9 +9,9 @@ import { formOf, type Keywords, type Rules, type Type } from './keywords.ts';
 import type { Schema } from './schema.ts';
 import { type ByteString, decodeStrict } from './utf8.ts';
 
-/** A value of the store, which has no type yet. */
+/** A raw, untyped value from the store. */
 export interface StoredValue {
-  /** The last part of its key. */
+  /** The last segment of the key. */
   readonly name: string;
   readonly bytes: ByteString;
   readonly marker?: Marker | undefined;
@@ -39,7 +39,9 @@ export function declaredTypes({ type, nullable }: Keywords): Type[] | undefined 
   return type === undefined ? undefined : [type, nullable === true ? (['null'] as const) : []].flat();
 }
 
-/** The types that `rules` name. Without `type`, the other keywords tell: `maximum` asks for a number. */
+/**
+ * Returns the types that `rules` expects. Without `type`, infers them from other keywords: `maximum` implies a number.
+ */
 export function wantedTypes(schema: Schema, rules: Rules | undefined): Type[] {
   if (typeof rules !== 'object') return [];
   if (rules.type !== undefined) return declaredTypes(rules)!;
@@ -52,11 +54,14 @@ export function wantedTypes(schema: Schema, rules: Rules | undefined): Type[] {
 }
 
 const DECIMAL = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
-/** The words of zod's `stringbool`. */
+/** The values that zod's `stringbool` accepts. */
 const TRUE = /^(?:true|1|yes|on|y|enabled)$/i;
 const FALSE = /^(?:false|0|no|off|n|disabled)$/i;
 
-/** The value that `text` stands for; undefined if it is not of `type`. Throws {@link FormatError} for documents. */
+/**
+ * Parses `text` as `type`, or returns undefined if it is not of that type. Throws {@link FormatError} for a malformed
+ * document.
+ */
 function readAs(schema: Schema, type: Type, text: string, name: string): unknown {
   switch (type) {
     case 'string':
@@ -83,7 +88,10 @@ function readDocument(schema: Schema, text: string, name: string): unknown {
   return parseJson(schema.secrets.quote(text).replace(/^\ufeff/, ''));
 }
 
-/** Returns `text` itself if it may be a string, has none of the types, or is an integer that JSON readers would round. */
+/**
+ * Returns `text` unchanged if strings are allowed, if it matches none of the types, or if it is an integer that JSON
+ * parsers would round.
+ */
 export function readTyped(schema: Schema, types: ReadonlySet<Type>, text: string): unknown {
   if (types.has('string') || (/^[+-]?\d+$/.test(text) && !Number.isSafeInteger(Number(text)))) return text;
   for (const type of ['integer', 'number', 'boolean', 'null', 'array', 'object'] as const) {
@@ -97,7 +105,7 @@ export function readTyped(schema: Schema, types: ReadonlySet<Type>, text: string
   return text;
 }
 
-/** The documents after the first, if the value is valid YAML under a name that says so. */
+/** Returns the documents after the first, if the value is valid YAML and its key has a YAML extension. */
 export function readLaterDocuments({ name, bytes }: StoredValue): unknown[] {
   if (formatOf(name) !== 'yaml' || !/\n(?:---|\.\.\.)/.test(bytes)) return [];
   return Array.from(parseYaml(decodeStrict(bytes) ?? '', { merge: true }), ({ data }) => data)
@@ -105,7 +113,7 @@ export function readLaterDocuments({ name, bytes }: StoredValue): unknown[] {
     .filter((data) => data !== null);
 }
 
-/** The value as one of its types, or in words what it would have to be. */
+/** The parsed value, or a description of what was expected. */
 export type Reading = { readonly value: unknown } | { readonly expected: string };
 
 export function readingOf(schema: Schema, type: Type, { name, bytes }: StoredValue): Reading {

@@ -1,33 +1,36 @@
-/** The limit on the time of a check, and the words of a refusal. Apart from the checker, which few programs load. */
+/** Validation timeouts and rejection messages. Kept separate from the validator, which few processes need to load. */
 import { type ByteString, decodeLenient } from './utf8.ts';
 
-/** Limit on the characters of a key or a rule in a message: gRPC sends it in a header. */
+/** Maximum length of a key or rule in a message, because gRPC sends the message in a header. */
 const SHOWN_MAX = 300;
 
-/** The time that values of this size get on top of a limit. YAML is read at about a megabyte a second. */
+/** Returns the extra time allowed for parsing values of this size. YAML parses at about 1 MB/s. */
 export const readingMs = (bytes: number): number => Math.floor(bytes / 256);
 
-/** The time after which a check is given up, besides {@link readingMs}. */
+/** Validation timeout, in addition to {@link computeParseBudgetMs}. */
 export const CHECK_MS_MAX = 1_000;
 
 export const TOO_SLOW = 'validation timed out; look for a pattern with nested quantifiers, such as (a+)+';
 
-/** Such as `/web/port: expected an integer (schema of /web/)`. Without `prefix`, the key is that of a schema. */
+/**
+ * Formats a message such as `/web/port: expected an integer (schema of /web/)`. If `prefix` is omitted, `key` is the
+ * schema's own key.
+ */
 export function refusalText(key: ByteString, rule: string, prefix?: ByteString): string {
   const schema = prefix === undefined ? '' : ` (schema of ${shown(decodeLenient(prefix))})`;
   return `${shown(decodeLenient(key))}: ${shown(rule)}${schema}`;
 }
 
-/** The prefix whose schema has caused an error with this message, if any. */
+/** Extracts the schema's prefix from a rejection message, if present. */
 export function refusingPrefix(message: string): string | undefined {
   const prefix = / \(schema of (.*\/)\)$/.exec(message)?.[1];
-  // Undoes `shown`, because suggested commands need the prefix itself.
+  // Reverse `toDisplayText`, because suggested commands need the unescaped prefix.
   return prefix?.replace(/\\u(00[0189][\da-f]|007f|202[89])/g, (_, hex: string) =>
     String.fromCharCode(Number.parseInt(hex, 16)),
   );
 }
 
-/** One line, because clients write errors to their logs. */
+/** Truncates and escapes text to a single line, because clients write errors to their logs. */
 function shown(text: string): string {
   const cut = text.length > SHOWN_MAX ? `${text.slice(0, SHOWN_MAX)}...` : text;
   return cut.replace(

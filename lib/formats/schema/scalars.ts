@@ -1,4 +1,7 @@
-/** The rules for numbers and strings. Each function returns what the schema expects, or undefined if the value fits. */
+/**
+ * Validation rules for numbers and strings. Each function returns a description of what the schema expects, or
+ * undefined if the value is valid.
+ */
 import { regexes } from 'zod/v4/core';
 import type { Keywords } from './keywords.ts';
 import type { Schema } from './schema.ts';
@@ -18,7 +21,7 @@ export function numberRule(rules: Keywords, value: number): string | undefined {
 /** Allows for rounding: 0.3 / 0.1 is 2.9999999999999996. */
 const isWhole = (ratio: number): boolean => Math.abs(ratio - Math.round(ratio)) <= 4 * Number.EPSILON * Math.abs(ratio);
 
-/** A text around a secret fits if it does with one of these in the secret's place. */
+/** A string that contains a secret is valid if it passes with any of these placeholders substituted for the secret. */
 const STAND_INS = ['a', '1', 'a'.repeat(32), 'Aa1-'.repeat(8)];
 
 export function stringRule(schema: Schema, rules: Keywords, text: string): string | undefined {
@@ -40,7 +43,7 @@ export function countRule(count: number, min = 0, max = count, unit: string): st
 }
 
 function formRule(schema: Schema, { pattern, format = '' }: Keywords, text: string): string | undefined {
-  // The format first: its name says more than the pattern that generators write beside it.
+  // Check the format first: its name is more informative than the pattern that schema generators emit alongside it.
   if (FORMATS.get(format)?.(text) === false) return `expected the format ${format}`;
   if (pattern !== undefined && !schema.pattern(pattern).test(text)) return `expected a value matching ${pattern}`;
   return undefined;
@@ -54,7 +57,7 @@ function isIPv6(text: string): boolean {
   return address !== undefined && URL.canParse(`http://[${address}]`);
 }
 
-/** Other formats check nothing, as the standard says. */
+/** Other formats are ignored, as the spec prescribes. */
 const FORMATS = new Map<string, (text: string) => boolean>([
   ['date', matches(regexes.date)],
   ['date-time', matches(regexes.datetime({ offset: true }))],

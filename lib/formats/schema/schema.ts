@@ -1,4 +1,4 @@
-/** Reads a JSON Schema, and refuses one that would silently check less than its author expects. */
+/** Parses a JSON Schema. Rejects schemas that would silently enforce less than their author expects. */
 import { similarNames } from '../../../core/util/similar-names.ts';
 import { FormatError } from '../format-error.ts';
 import { isObject, parseJson } from '../json.ts';
@@ -6,10 +6,10 @@ import { type KeySyntax, Secrets } from './key-syntax.ts';
 import { ANNOTATIONS, FORMS, formOf, type Keywords, type Rules, UNSUPPORTED } from './keywords.ts';
 import { decodeLenient } from './utf8.ts';
 
-/** Limit on the schemas that apply to one value through each other, by `$ref`, `allOf` and the like. */
+/** Maximum length of a chain of schemas that apply to the same value via `$ref`, `allOf` and similar keywords. */
 const CHAIN_MAX = 20;
 
-/** The message names the place in the schema. */
+/** The message includes the location in the schema. */
 export class SchemaError extends Error {
   override name = 'SchemaError';
 }
@@ -20,7 +20,7 @@ export class Schema {
   readonly secrets: Secrets;
   readonly #patterns = new Map<string, RegExp>();
   readonly #targets = new Map<string, Rules>();
-  /** Every schema within this one, with its JSON Pointer. */
+  /** Maps each subschema to its JSON Pointer. */
   readonly #places = new Map<Keywords, string>();
 
   /** Throws {@link SchemaError}. */
@@ -39,7 +39,7 @@ export class Schema {
     this.syntax = syntax;
     this.secrets = new Secrets(syntax);
     this.#read(data, '#');
-    // The loop also reaches the schemas that it adds. Recursion could overflow the stack on a long chain.
+    // The loop also visits the schemas that it adds. Recursion could overflow the stack on a long chain.
     for (const [{ $ref }, place] of this.#places) if ($ref !== undefined) this.#link($ref, place);
     const heights = new Map<Keywords, number>();
     for (const rules of this.#places.keys()) this.#measure(rules, heights, 0);
@@ -71,7 +71,7 @@ export class Schema {
   }
 
   #compile(source: string, place: string): void {
-    // The standard asks for Unicode, which forbids common escapes such as `\_`.
+    // The spec calls for Unicode mode, but that forbids common escapes such as `\_`.
     const pattern = compiled(source, 'u') ?? compiled(source, '');
     if (pattern === undefined)
       throw new SchemaError(`${place}: ${source} is not a valid JavaScript regular expression`);
@@ -88,7 +88,10 @@ export class Schema {
     this.#targets.set($ref, target as Rules);
   }
 
-  /** The longest chain of schemas that apply to the same value. An endless one would never finish a check. */
+  /**
+   * Returns the length of the longest chain of schemas that apply to the same value. A cycle would make validation loop
+   * forever.
+   */
   #measure(rules: Rules | undefined, heights: Map<Keywords, number>, above: number): number {
     if (typeof rules !== 'object') return 0;
     let height = heights.get(rules);
@@ -125,13 +128,13 @@ function compiled(source: string, flags: string): RegExp | undefined {
   }
 }
 
-/** Unlike `decodeURIComponent`, accepts a percent sign that starts no escape. */
+/** Unlike `decodeURIComponent`, tolerates a percent sign that does not start an escape. */
 function percentDecoded(text: string): string {
   const toByte = (_: string, hex: string) => String.fromCharCode(Number.parseInt(hex, 16));
   return text.replace(/(?:%[\da-f]{2})+/gi, (escapes) => decodeLenient(escapes.replace(/%(..)/g, toByte)));
 }
 
-/** Follows a JSON Pointer in the fragment of a URL. */
+/** Resolves a JSON Pointer in URL fragment form. */
 function pointedAt(root: unknown, pointer: string): unknown {
   let found = root;
   for (const step of percentDecoded(pointer).split('/').slice(1)) {

@@ -1,6 +1,6 @@
 /**
- * Spring reads `server.port`, `server/port` and `SERVER/Port` as the same property, and `max-pool` as `maxPool`. A key
- * with such a name must not escape the rules for the property.
+ * Spring treats `server.port`, `server/port` and `SERVER/Port` as the same property, and `max-pool` as `maxPool`. A key
+ * that uses an alternate spelling must not bypass the property's rules.
  */
 import type { Rules } from './keywords.ts';
 
@@ -8,19 +8,19 @@ type Properties = Readonly<Record<string, Rules>>;
 
 export interface Respelled {
   readonly rules: Rules;
-  /** The names below the property. */
+  /** The path segments under the property. */
   readonly rest: readonly string[];
 }
 
 const split = (name: string): string[] => name.split(/[.[\]]+/).filter((part) => part !== '');
 const fold = (part: string): string => part.toLowerCase().replace(/[-_]/g, '');
 
-/** The same for all spellings of a name. */
+/** Normalizes a name so that all of its spellings compare equal. */
 export const foldName = (name: string): string => split(name).map(fold).join('.');
 
 const foldedNames = new WeakMap<Properties, (readonly [parts: string[], rules: Rules])[]>();
 
-/** The properties with which `names` begins, in any spelling. */
+/** Returns the properties that match the start of `names` in any spelling. */
 export function findRespelled(properties: Properties, names: readonly string[]): Respelled[] {
   const declared =
     foldedNames.get(properties) ??

@@ -1,4 +1,7 @@
-/** Gives the values of a configuration the types that its schemas declare. A value that does not fit stays a string. */
+/**
+ * Converts configuration values to the types that their schemas declare. A value that cannot be converted remains a
+ * string.
+ */
 import { itemRules } from './evaluate.ts';
 import type { KeySyntax } from './key-syntax.ts';
 import type { Keywords, Rules, Type } from './keywords.ts';
@@ -8,7 +11,7 @@ import { foldName } from './spellings.ts';
 
 type Tree = Map<string, unknown> & { marker?: string | undefined };
 
-/** The schemas on and under the prefix of one layer, by the rest of their prefix. */
+/** The schemas at and under a layer's prefix, keyed by relative prefix. */
 export interface SchemaLayer {
   readonly prefix: string;
   readonly values: Readonly<Record<string, string>>;
@@ -58,7 +61,7 @@ function* convert(
   }
 }
 
-/** All schemas that may apply to the same value. */
+/** Returns all schemas that may apply to the same value. */
 function expand(schema: Schema, given: readonly (Rules | undefined)[]): Keywords[] {
   const all = new Set(given);
   for (const rules of all) {
@@ -70,7 +73,7 @@ function expand(schema: Schema, given: readonly (Rules | undefined)[]): Keywords
   return [...all].filter((rules) => typeof rules === 'object');
 }
 
-/** Every pattern counts as a match, because running one could block a member. */
+/** Assumes that every pattern matches, because running a pattern could block the cluster member. */
 function memberRules(schema: Schema, rules: Keywords, name: string): (Rules | undefined)[] {
   const { properties = {}, patternProperties = {}, additionalProperties } = rules;
   const folded = foldName(name);

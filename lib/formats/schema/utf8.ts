@@ -1,4 +1,4 @@
-/** Decodes byte strings without Buffer, which core/util/bytes.ts needs and the console does not have. */
+/** Decodes byte strings without Buffer, which core/util/bytes.ts requires but the web console lacks. */
 
 /** One character (0 to 255) per byte. */
 export type ByteString = string;

@@ -1,13 +1,16 @@
-/** The result of a check. It can be unknown: a secret is sealed, and a key tells nothing about the keys beside it. */
+/**
+ * A validation result. It can be unknown, because secrets are encrypted and a single key reveals nothing about its
+ * siblings.
+ */
 
 export type Verdict = 'fits' | 'unknown' | Misfit;
 
 export interface Misfit {
-  /** What the schema expects. Contains no part of the value. */
+  /** Describes what the schema expects. Never includes any part of the value. */
   readonly rule: string;
-  /** The place within a value that is a document. */
+  /** The location of the violation, if the value is a document. */
   readonly path: readonly string[];
-  /** Set if the value has another type: the types that would do, in words. */
+  /** Descriptions of the acceptable types. Set only for a type mismatch. */
   readonly types?: readonly string[];
 }
 
@@ -19,12 +22,12 @@ export function wrongType(types: readonly string[]): Misfit {
   return { rule: `expected ${types.join(' or ')}`, path: [], types };
 }
 
-/** The verdict about a member, seen from its object or list. */
+/** Makes a child's verdict relative to its parent object or list. */
 export function within(name: string, verdict: Verdict): Verdict {
   return isMisfit(verdict) ? { rule: verdict.rule, path: [name, ...verdict.path] } : verdict;
 }
 
-/** All must fit. Stops at the first misfit. */
+/** Requires all verdicts to pass. Stops at the first violation. */
 export function all(verdicts: Iterable<Verdict>): Verdict {
   let result: Verdict = 'fits';
   for (const verdict of verdicts) {
@@ -34,7 +37,10 @@ export function all(verdicts: Iterable<Verdict>): Verdict {
   return result;
 }
 
-/** One must fit. Otherwise, the alternative that came closest tells why: one of the right type, and then the deepest. */
+/**
+ * Requires at least one verdict to pass. Otherwise reports the closest alternative, preferring the right type and then
+ * the deepest path.
+ */
 export function some(verdicts: readonly Verdict[]): Verdict {
   if (verdicts.includes('fits')) return 'fits';
   if (verdicts.includes('unknown')) return 'unknown';

@@ -1,10 +1,10 @@
 /**
- * One response that is sent several times, each time with another value in one 64-bit field (the id of a watch), so
- * that it is encoded only once.
+ * A response that is encoded once and sent multiple times, each time with a different value in one 64-bit field (the
+ * watch ID).
  */
 
 export class Copies<Res extends object = object> {
-  /** Shared with other copies, possibly on other streams: must not change after it is sent. */
+  /** Shared with other copies, possibly on other streams, so it must not be mutated after it is sent. */
   readonly response: Res;
   readonly field: keyof Res & string;
   /** The response is sent once for each value. Never empty. */

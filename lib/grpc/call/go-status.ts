@@ -1,7 +1,7 @@
-/** Names of the gRPC statuses as Go spells them. grpc-go's metrics and error texts contain them. */
+/** gRPC status code names in Go's spelling, as used in grpc-go's metrics and error messages. */
 import type { GrpcStatus, RosterError } from '../../../core/errors.ts';
 
-/** Indexed by status number. */
+/** Indexed by status code. */
 export const GO_STATUS_NAMES = [
   'OK',
   'Canceled',
@@ -22,7 +22,7 @@ export const GO_STATUS_NAMES = [
   'Unauthenticated',
 ] as const satisfies Record<GrpcStatus, string>;
 
-/** Formats an error as grpc-go does. Clients look for this text in the cancel reason of a watch. */
+/** Formats an error like grpc-go. Clients match on this string in a watch's cancel reason. */
 export function goStatusText({ status, message }: RosterError): string {
   return `rpc error: code = ${GO_STATUS_NAMES[status]} desc = ${message}`;
 }

@@ -1,4 +1,4 @@
-/** Calls the RPCs of this server, guards included, on behalf of a client. */
+/** Calls this server's own RPCs in-process on behalf of a client. Guards still apply. */
 import { RosterError } from '../../../core/errors.ts';
 import type { Rpc } from '../../../core/rpc/rpc.ts';
 import { assert } from '../../../core/util/assert.ts';
@@ -12,7 +12,7 @@ export class OwnRpcs {
     this.#methods = new Map(methods.map((method) => [method.path, method]));
   }
 
-  /** Resolves with the response. Rejects with the RPC's error. Missing fields of the request have their defaults. */
+  /** Resolves to the response, or rejects with the RPC's error. Omitted request fields take their default values. */
   async call<Req extends object, Res extends object>(
     rpc: Rpc<Req, Res>,
     call: CallContext,
@@ -23,7 +23,7 @@ export class OwnRpcs {
     return result;
   }
 
-  /** Like {@link call}, but resolves with the error. */
+  /** Like {@link call}, but resolves to the error instead of rejecting. */
   ask<Req extends object, Res extends object>(
     rpc: Rpc<Req, Res>,
     call: CallContext,

@@ -1,20 +1,20 @@
 /**
- * A response that is encoded while it is sent: its length is known in advance, its bytes are not. For responses that
- * are too large to hold in memory. Only transports that set `CallContext.takesPieces` receive one.
+ * A response that is encoded incrementally as it is sent, for responses too large to hold in memory. Only its length is
+ * known in advance. Only transports that set `CallContext.takesPieces` receive one.
  */
 import type { RosterError } from '../../../core/errors.ts';
 
-/** Receives the pieces. */
+/** Receives the chunks of a response. */
 export interface PieceSink {
   /**
-   * Takes the next bytes of the message; the caller may reuse their memory afterwards. Each piece consists of whole
-   * fields, so it can be decoded alone; elements of a list come in pieces without other fields. Returns false to pause
-   * until `drained`.
+   * Accepts the next chunk of the message. The caller may reuse the buffer afterward. Each chunk contains only complete
+   * fields, so it can be decoded on its own, and list elements never share a chunk with other fields. Returns false to
+   * pause until `drained` is called.
    */
   write(piece: Uint8Array): boolean;
   /** Called after the last byte. */
   end(): void;
-  /** Called if the rest cannot be read; the response is then incomplete. */
+  /** Called if the remainder cannot be read, which leaves the response incomplete. */
   fail(error: RosterError): void;
 }
 
@@ -22,11 +22,11 @@ export interface PiecedReply {
   readonly pieced: true;
   /** Size of the whole message in bytes. */
   readonly bytes: number;
-  /** Starts to write to `sink`. Called once. */
+  /** Starts writing to `sink`. Called once. */
   begin(sink: PieceSink): void;
-  /** Called when the sink accepts data again. */
+  /** Called when the sink can accept more data. */
   drained(): void;
-  /** Called when the rest is no longer wanted. */
+  /** Called when the rest of the response is no longer needed. */
   cancel(): void;
 }
 

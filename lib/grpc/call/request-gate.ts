@@ -1,9 +1,9 @@
 /**
- * Flow control for the requests of one stream. While a hold is active, the transport delivers no further request and
- * stops reading, so that a client that sends too fast is slowed down instead of refused. Does not store requests.
+ * Flow control for the requests on one stream. While a hold is active, the transport stops reading and delivering
+ * requests, so a client that sends too fast gets backpressure instead of errors. The gate does not buffer requests.
  */
 
-/** Number of waiting requests on one stream at which the transport stops reading. */
+/** Number of pending requests on a stream at which the transport stops reading. */
 export const REQUESTS_WAITING_PAUSE = 500;
 
 export class RequestGate {
@@ -17,14 +17,14 @@ export class RequestGate {
     return this.#holds === 0 || this.#ended;
   }
 
-  /** Called when the call has ended: the transport may read and discard the remaining requests. */
+  /** Called when the call has finished, so that the transport can read and discard the remaining requests. */
   end(): void {
     if (this.#ended) return;
     this.#ended = true;
     if (this.#holds > 0) this.onOpen?.();
   }
 
-  /** Creates a hold, which is not active yet. The gate is open while no hold is active. */
+  /** Creates an inactive hold. The gate is open while no hold is active. */
   hold(): Hold {
     return new Hold((change) => {
       this.#holds += change;
@@ -37,19 +37,22 @@ export class Hold {
   readonly #change: (change: 1 | -1) => void;
   #on = false;
 
-  /** Called by {@link RequestGate.hold} only. */
+  /** Called only by {@link RequestGate.hold}. */
   constructor(change: (change: 1 | -1) => void) {
     this.#change = change;
   }
 
-  /** Releasing a hold may run the handler of the next request before this returns. */
+  /** Releasing a hold may synchronously run the next request's handler. */
   set(on: boolean): void {
     if (on === this.#on) return;
     this.#on = on;
     this.#change(on ? 1 : -1);
   }
 
-  /** Activates the hold at {@link REQUESTS_WAITING_PAUSE} waiting requests, and releases it below half of that. */
+  /**
+   * Activates the hold at {@link PENDING_REQUESTS_HIGH_WATER_MARK} pending requests, and releases it below half that
+   * number.
+   */
   waiting(requests: number): void {
     this.set(requests >= (this.#on ? REQUESTS_WAITING_PAUSE / 2 : REQUESTS_WAITING_PAUSE));
   }

@@ -1,13 +1,16 @@
 /**
- * Keeps the event loop of an overloaded server turning. Once requests have used up their slice of a turn, further ones
- * wait here in order of arrival. Lease renewals, pings and Raft messages never do, so they overtake the backlog, and a
- * cancellation is seen before any work is spent on its call.
+ * Keeps the event loop of an overloaded server responsive. Once requests have used up their time slice in an event loop
+ * iteration, later requests wait here in FIFO order. Lease renewals, pings and Raft messages are never queued, so they
+ * overtake the backlog, and a cancellation is seen before any work is spent on its call.
  */
 
 export const SLICE_MS = 10;
 /** A slice begins only after this many requests, so that a lightly loaded server pays nothing for the queue. */
 export const UNTIMED_REQUESTS = 16;
-/** At either limit, the oldest requests run at once, which keeps the server from reading more. None is rejected. */
+/**
+ * Above either limit, the oldest requests run immediately, which keeps the server from reading more. No request is
+ * rejected.
+ */
 export const QUEUED_REQUESTS_MAX = 20_000;
 export const QUEUED_BYTES_MAX = 32 * 1024 * 1024;
 

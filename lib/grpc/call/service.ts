@@ -1,6 +1,6 @@
 /**
- * What an RPC is, independent of its transport (gRPC or JSON gateway). Handlers see requests, responses and the
- * store, never frames, JSON or HTTP.
+ * Transport-independent RPC types, shared by gRPC and the JSON gateway. Handlers see requests, responses and the store,
+ * never frames, JSON or HTTP.
  */
 import type { GrpcStatus, RosterError } from '../../../core/errors.ts';
 import type { ProposedRequest, ResultOf } from '../../../core/machine/machine.ts';
@@ -14,40 +14,45 @@ export interface CallContext {
   metadata(name: string): string | undefined;
   /** Address of the peer, for logs. */
   readonly remote: string;
-  /** Whether the caller has cancelled, disconnected or exceeded its deadline. */
+  /** Whether the caller has canceled, disconnected or exceeded its deadline. */
   readonly cancelled: boolean;
   /** The time until the caller's deadline. */
   readonly remainingMs?: number;
   /** The encoded size of a unary gRPC request. */
   readonly requestBytes?: number;
-  /** The status with which the call was cancelled. */
+  /** The status with which the call was canceled. */
   readonly cancelStatus?: GrpcStatus;
-  /** Calls `listener` once when the call is cancelled or exceeds its deadline, at once if it already has. */
+  /**
+   * Calls `listener` once when the call is canceled or exceeds its deadline, or immediately if that has already
+   * happened.
+   */
   onCancel(listener: () => void): void;
   /**
-   * Whether the transport encodes each response at once and does nothing else with it. Responses may then contain
-   * messages that consist only of their encoding (encoded.ts), whose memory may be reused once they are sent.
+   * Whether the transport encodes each response immediately and does nothing else with it. If so, responses may contain
+   * pre-encoded messages (encoded.ts), whose memory may be reused once they are sent.
    */
   readonly onlyEncodes?: boolean;
   /**
-   * Calls `free` once when the response is no longer in memory: the client has received it or left. Absent: soon after
-   * `done` has returned.
+   * Calls `free` once when the response is no longer in memory because the client has received it or disconnected. If
+   * this hook is absent, the response is released soon after `done` returns.
    */
   readonly whenSent?: ((free: () => void) => void) | undefined;
-  /** Whether a unary method may answer with a PiecedReply (pieced-reply.ts). */
+  /** Whether a unary method may respond with a PiecedReply (pieced-reply.ts). */
   readonly takesPieces?: boolean;
   /**
-   * Slows down a client that sends requests on a stream faster than they are handled. Absent if there is only one
-   * request.
+   * Applies backpressure to a client that streams requests faster than they are handled. Absent for single-request
+   * calls.
    */
   readonly requests?: RequestGate;
   /** Common name in the verified certificate of a client that is connected to this server directly. */
   readonly commonName?: string | undefined;
-  /** Permission checks for the caller. Set by the guard: for unary calls while auth is enabled, for streams always. */
+  /**
+   * Permission checks for the caller. The guard sets this for every stream, and for unary calls while auth is enabled.
+   */
   admission?: Admission | undefined;
 }
 
-/** `undefined`: the call may proceed. */
+/** Receives the rejection error, or `undefined` if the call may proceed. */
 export type CheckDone = (refusal: RosterError | undefined) => void;
 
 /**
@@ -63,16 +68,16 @@ export interface Admission {
   readonly author: string | undefined;
   /** Checks against this member's state. */
   check(request: object, done: CheckDone): void;
-  /** Like `check`, but refuses only after a ReadIndex, because this member may lag behind. */
+  /** Like `check`, but rejects only after a ReadIndex, because this member may lag behind. */
   checkConfirmed(request: object, done: CheckDone): void;
   /** Checks whether the caller may see `response`, if that depends on its content. */
   checkAnswer(response: object, done: CheckDone): void;
   /**
-   * Repeats the check for an open stream, as the user identified before. Fails if that user was deleted or has a new
+   * Repeats the check for an open stream as the previously identified user. Fails if that user was deleted or has a new
    * password.
    */
   stillMay(request: object, done: CheckDone): void;
-  /** Proposes a request on behalf of the caller, whose permission is checked where the entry is applied. */
+  /** Proposes a request on behalf of the caller. Permissions are checked when the entry is applied. */
   propose<R extends ProposedRequest>(request: R, done: (result: ResultOf<R>) => void): void;
 }
 
@@ -94,7 +99,10 @@ export type UnaryDone<Res> = (result: Res | RosterError) => void;
 
 /** Sends the responses of a streaming call. */
 export interface Responder<Res extends object> {
-  /** Sends one response. False: it is queued, but the peer is slow; wait for `onDrain` before sending more. */
+  /**
+   * Sends one response. Returns false if it was queued because the peer is slow; wait for `onDrain` before sending
+   * more.
+   */
   send(response: Res | Copies<Res>): boolean;
   /** Whether `send` accepts Copies (copies.ts). Otherwise each response must be sent separately. */
   readonly takesCopies?: boolean;
@@ -110,8 +118,8 @@ export interface StreamHandler<Req> {
   /** The client has finished sending; the call continues. */
   halfClose(): void;
   /**
-   * The client has cancelled, disconnected or exceeded its deadline: release everything. Called at most once, and not
-   * after `end`.
+   * The client has canceled, disconnected or exceeded its deadline, so the handler must release its resources. Called
+   * at most once, and never after `end`.
    */
   cancel(): void;
 }

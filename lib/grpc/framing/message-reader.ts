@@ -1,6 +1,6 @@
 /**
- * Assembles length-prefixed messages from DATA frames (gRPC over HTTP/2: Length-Prefixed-Message). The size of each
- * message is limited, and so is the memory for incomplete messages of all calls together.
+ * Assembles length-prefixed messages from DATA frames (gRPC over HTTP/2: Length-Prefixed-Message). Limits both the size
+ * of each message and the total memory held by incomplete messages across all calls.
  */
 import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
 import { PREFIX_BYTES } from './prefix.ts';
@@ -21,7 +21,7 @@ export class AssemblyMemory {
     return this.#bytes;
   }
 
-  /** False if fewer bytes are left. */
+  /** Returns false if not enough memory is left. */
   take(bytes: number): boolean {
     if (this.#bytes + bytes > this.#bytesMax) return false;
     this.#bytes += bytes;
@@ -37,9 +37,9 @@ export class AssemblyMemory {
 export type Decompress = (bytes: Buffer, bytesMax: number) => Buffer;
 
 export interface MessageSink {
-  /** The length of the next message, before it is read. */
+  /** Reports the length of the next message before it is read. */
   announce?(bytes: number): void;
-  /** One message, decompressed: `bytes[start..end]`. Returning false pauses the reader. */
+  /** Receives one decompressed message in `bytes[start..end]`. Returning false pauses the reader. */
   message(bytes: Uint8Array, start: number, end: number): boolean;
 }
 
@@ -106,7 +106,7 @@ export class MessageReader {
     return at;
   }
 
-  /** Returns the shared memory; to be called when the call has ended. */
+  /** Releases the shared memory. Must be called when the call ends. */
   release(): void {
     if (this.#body === undefined) return;
     this.#memory.give(this.#body.length);
@@ -127,8 +127,8 @@ export class MessageReader {
   #keep(bytes: Buffer, start: number, end: number): void {
     const needed = this.#bodyBytes + end - start;
     if (this.#body === undefined || this.#body.length < needed) {
-      // The buffer grows with the received bytes, not with the announced length: a prefix of five bytes must not
-      // reserve memory for a whole message.
+      // The buffer grows with the bytes received, not with the declared length: a five-byte prefix must not reserve
+      // memory for a whole message.
       const size = Math.min(this.#announced, Math.max(BUFFER_BYTES_MIN, 2 * needed));
       const more = size - (this.#body?.length ?? 0);
       if (!this.#memory.take(more)) {

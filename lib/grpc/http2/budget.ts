@@ -15,7 +15,7 @@ export class Budget {
     this.#filledAtMs = performance.now();
   }
 
-  /** Takes `cost` tokens; false if there are fewer. */
+  /** Takes `cost` tokens. Returns false if not enough are available. */
   spend(cost: number): boolean {
     const nowMs = performance.now();
     this.#tokens = Math.min(this.#burst, this.#tokens + (nowMs - this.#filledAtMs) * this.#perMs);
@@ -25,7 +25,7 @@ export class Budget {
     return true;
   }
 
-  /** Returns tokens, up to the burst. Does not read the clock, because every request calls this. */
+  /** Refunds tokens, up to the burst size. Does not read the clock, because every request calls this. */
   refund(tokens: number): void {
     if (this.#tokens < this.#burst) this.#tokens = Math.min(this.#burst, this.#tokens + tokens);
   }

@@ -1,6 +1,6 @@
 /**
- * One HTTP/2 connection of the server, from the preface to the final GOAWAY (RFC 9113): the socket, its timeouts and
- * its shutdown. receiver.ts checks incoming frames, sender.ts writes outgoing ones, `onStream` handles the requests.
+ * A server-side HTTP/2 connection, from the preface to the final GOAWAY (RFC 9113). Owns the socket, timeouts and
+ * shutdown. receiver.ts validates incoming frames, sender.ts writes outgoing frames, and `onStream` handles requests.
  */
 import type { Duplex } from 'node:stream';
 import { commonNameOf } from './common-name.ts';
@@ -56,8 +56,8 @@ export class Http2Connection {
   /** Data has arrived since the last tick. */
   #heard = true;
   /**
-   * The number of complete frames received when a tick first found an unfinished one (-1: none), and the time of that
-   * tick.
+   * The count of complete frames when a tick first saw the current partial frame (-1 if there is none), and the time of
+   * that tick.
    */
   #partialFrame = -1;
   #partialSinceMs = 0;
@@ -68,7 +68,7 @@ export class Http2Connection {
   #goawayReceived = false;
   /** No more frames are processed. */
   #ended = false;
-  /** Set once the last frame is written: how long the peer has to read it. */
+  /** Deadline for the peer to read the last frame. Set once that frame is written. */
   #lingerUntilMs: number | undefined;
   #end: ConnectionEnd = { code: ErrorCode.NO_ERROR, text: 'closed by the peer' };
 
@@ -121,14 +121,14 @@ export class Http2Connection {
     return this.#sender.queuedBytes + this.#sender.output.unsentBytes;
   }
 
-  /** Writes pending output now instead of at the end of this turn of the event loop. */
+  /** Writes pending output now instead of at the end of this event loop iteration. */
   flush(): void {
     this.#sender.output.flush();
   }
 
   /**
-   * Shuts down gracefully (RFC 9113 section 6.8): sends GOAWAY, finishes the requests in progress, refuses later ones
-   * and closes after the last stream. A stream that never ends keeps the connection open until `destroy`.
+   * Shuts down gracefully (RFC 9113 section 6.8): sends GOAWAY, finishes in-flight requests, rejects new requests and
+   * closes after the last stream. A stream that never ends keeps the connection open until `destroy`.
    */
   shutdown(): void {
     if (this.#shutdownMs !== undefined || this.#ended) return;
@@ -167,7 +167,7 @@ export class Http2Connection {
     const { output } = this.#sender;
     if (this.#ended || output.unsentBytes <= this.#limits.outputPauseBytes) return;
     this.flush();
-    // Until the socket drains: a peer that does not read its responses may not send more requests.
+    // Pause until the socket drains: a peer that does not read its responses may not send more requests.
     if (output.blocked) this.#socket.pause();
   }
 
@@ -188,7 +188,7 @@ export class Http2Connection {
     if (more > 0) this.#sender.word(FrameType.WINDOW_UPDATE, 0, more);
   }
 
-  // ---- the end
+  // ---- shutdown
 
   #goaway(lastStreamId: number, code: ErrorCode, debug: string): void {
     const text = Buffer.from(debug);
@@ -198,7 +198,9 @@ export class Http2Connection {
     this.#sender.control(FrameType.GOAWAY, 0, payload);
   }
 
-  /** The second GOAWAY. The peer has seen the first one, so it can safely send later requests to another connection. */
+  /**
+   * Sends the second GOAWAY. The peer has seen the first, so it can safely send later requests on another connection.
+   */
   #finalGoaway(): void {
     const { streams } = this.#receiver;
     if (streams.servedId !== STREAM_ID_MAX || this.#ended) return;
@@ -243,7 +245,7 @@ export class Http2Connection {
     if (!this.#ended) this.#end = { code, text };
   }
 
-  // ---- time
+  // ---- timeouts
 
   /** Checks all timeouts; called by the ticker. */
   tick(nowMs: number): void {

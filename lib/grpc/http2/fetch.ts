@@ -7,7 +7,7 @@ import type { CloseReason, Http2Stream, StreamEvents } from './stream.ts';
 export type FetchHandler = (request: Request) => Response | Promise<Response>;
 
 export interface FetchLimits {
-  /** Larger request bodies are answered with 413. */
+  /** Larger request bodies are rejected with 413. */
   readonly bodyBytesMax: number;
 }
 
@@ -21,8 +21,8 @@ const CONNECTION_FIELDS: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Answers `stream` with the response of `fetch`. If the handler fails, `onError` gets the error and the client a 500,
- * or a reset if the response has begun. The request's `signal` aborts when the client disconnects.
+ * Serves `stream` with the response from `fetch`. If the handler fails, the error goes to `onError` and the client gets
+ * a 500, or a reset if the response has already started. The request's `signal` aborts when the client disconnects.
  */
 export function serveFetch(
   stream: Http2Stream,
@@ -46,7 +46,7 @@ class Exchange implements StreamEvents {
   readonly #abort = new AbortController();
   #body: ReadableStreamDefaultController<Uint8Array> | undefined;
   #bodyBytes = 0;
-  /** Sizes of the chunks that are in the request's body and have not been read from it. */
+  /** Sizes of the request body chunks that are queued but not yet read. */
   #unread: number[] = [];
   #drained: (() => void) | undefined;
 
@@ -63,7 +63,7 @@ class Exchange implements StreamEvents {
 
   // ---- the request
 
-  /** The request, or the status code with which to reject it. */
+  /** Returns the request, or the status code to reject it with. */
   #request(): Request | number {
     const { headers } = this.#stream;
     const url = urlOf(headers);

@@ -6,11 +6,11 @@ import { FRAME_HEADER_BYTES, readUint31 } from './frames.ts';
 
 export interface FrameSink {
   /**
-   * One frame: its payload is `bytes[start..end]`, and the sink may keep views of it. Returning false stops the reader
-   * for good.
+   * Receives one frame. Its payload is `bytes[start..end]`, and the sink may keep views of it. Returning false stops
+   * the reader permanently.
    */
   frame(type: number, flags: number, streamId: number, bytes: Buffer, start: number, end: number): boolean;
-  /** A frame announces a payload above the limit. The payload is not read and the reader stops. */
+  /** Called when a frame declares a payload above the limit. The payload is not read and the reader stops. */
   oversizedFrame(type: number, streamId: number, payloadBytes: number): void;
 }
 

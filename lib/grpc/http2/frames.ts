@@ -1,10 +1,10 @@
 /**
- * Constants of HTTP/2 framing (RFC 9113 sections 4, 6 and 7), and functions that write frame headers and small control
- * frames. Independent of the role, so clients can use it too.
+ * HTTP/2 framing constants (RFC 9113 sections 4, 6 and 7), and functions that write frame headers and small control
+ * frames. Usable by both servers and clients.
  */
 
 export const FRAME_HEADER_BYTES = 9;
-/** The largest frame payload that every peer must accept (RFC 9113 section 4.2); we neither announce nor send more. */
+/** The largest frame payload that every peer must accept (RFC 9113 section 4.2). We never advertise or send more. */
 export const FRAME_BYTES_MAX = 16_384;
 /** The initial window of every stream and connection (RFC 9113 section 6.9.2). */
 export const INITIAL_WINDOW_BYTES = 65_535;
@@ -100,14 +100,14 @@ export function readUint32(bytes: Uint8Array, at: number): number {
   return ((bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!) >>> 0;
 }
 
-/** One complete frame in newly allocated memory. */
+/** Encodes a complete frame into a new buffer. */
 export function frame(type: number, flags: number, streamId: number, payload: Uint8Array): Buffer {
   const bytes = Buffer.allocUnsafe(FRAME_HEADER_BYTES + payload.length);
   bytes.set(payload, putFrameHeader(bytes, 0, payload.length, type, flags, streamId));
   return bytes;
 }
 
-/** The payload of a SETTINGS frame. */
+/** Encodes the payload of a SETTINGS frame. */
 export function settingsPayload(settings: readonly (readonly [id: number, value: number])[]): Buffer {
   const bytes = Buffer.allocUnsafe(settings.length * 6);
   let at = 0;

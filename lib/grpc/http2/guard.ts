@@ -15,7 +15,7 @@ export class Guard {
   readonly #resets: Budget;
   readonly #control: Budget;
   readonly #repliesOwedMax: number;
-  /** Acknowledgements and resets written since the socket last accepted all output. */
+  /** Acknowledgments and resets written since the socket last drained. */
   #repliesOwed = 0;
 
   constructor(limits: Http2Limits) {
@@ -24,7 +24,7 @@ export class Guard {
     this.#repliesOwedMax = limits.repliesOwedMax;
   }
 
-  /** A stream was reset by the peer, or by us because of its error. */
+  /** Charges for a stream that the peer reset, or that we reset because of a peer error. */
   chargeReset(): void {
     if (!this.#resets.spend(1)) throw new ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, 'too many stream resets');
   }
@@ -33,14 +33,14 @@ export class Guard {
     if (!this.#control.spend(cost)) throw new ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, 'too many control frames');
   }
 
-  /** To be called before an acknowledgement or a reset is written. */
+  /** Must be called before an acknowledgment or a reset is written. */
   chargeReply(): void {
     if (++this.#repliesOwed > this.#repliesOwedMax) {
       throw new ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, 'too many unread acknowledgements and resets');
     }
   }
 
-  /** A frame carried part of a request or of a response. */
+  /** Records that a frame carried part of a request or response. */
   progress(): void {
     this.#control.refund(CONTROL_REFUND);
   }

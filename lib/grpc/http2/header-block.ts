@@ -7,8 +7,8 @@ export class HeaderBlock {
   readonly streamId: number;
   readonly endStream: boolean;
   /**
-   * The stream depends on itself. The block is decoded before the request is refused, since it may change the HPACK
-   * table.
+   * The stream depends on itself. The block is still decoded before the request is rejected, since it may change the
+   * HPACK table.
    */
   readonly selfDependent: boolean;
   readonly startedMs: number;
@@ -41,10 +41,10 @@ export class HeaderBlock {
     if (this.#continuations > this.#limits.continuationsMax || this.#bytes > this.#limits.headerBlockBytesMax) {
       throw new ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, 'header block too large');
     }
-    this.#pieces.push(Buffer.from(fragment)); // a copy: a view would keep the received chunk
+    this.#pieces.push(Buffer.from(fragment)); // copy, because a view would retain the whole received chunk
   }
 
-  /** The whole block. */
+  /** Returns the complete block. */
   join(): Buffer {
     return Buffer.concat(this.#pieces, this.#bytes);
   }

@@ -1,6 +1,6 @@
 /**
- * Decoded header sections, and the checks for a well-formed request (RFC 9113 section 8). Lists are immutable and
- * shared: equal header blocks of a connection decode to the same object, so the checks run once for all of them.
+ * Decoded header sections and request validation (RFC 9113 section 8). Lists are immutable and shared: identical header
+ * blocks on a connection decode to the same object, so they are validated only once.
  */
 
 export type HeaderField = readonly [name: string, value: string];
@@ -22,8 +22,8 @@ export class HeaderList {
   }
 
   /**
-   * The first value of a lower-case name. A linear scan: lists are short, and names like `constructor` need no special
-   * care.
+   * Returns the first value for a lowercase name. Uses a linear scan: lists are short, and names like `constructor`
+   * need no special handling.
    */
   get(name: string): string | undefined {
     return firstValue(this.fields, name);
@@ -50,7 +50,7 @@ export class RequestHeaders {
   readonly path: string;
   /** Empty for CONNECT only. */
   readonly scheme: string;
-  /** `:authority`, else the Host field; may be undefined. */
+  /** `:authority`, falling back to the Host field; may be undefined. */
   readonly authority: string | undefined;
   /** -1 if the header is absent. */
   readonly contentLength: number;
@@ -73,7 +73,7 @@ export class RequestHeaders {
     this.fields = fields;
   }
 
-  /** The first value of a lower-case name. */
+  /** Returns the first value for a lowercase name. */
   get(name: string): string | undefined {
     return firstValue(this.fields, name);
   }

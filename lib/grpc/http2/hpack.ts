@@ -14,7 +14,10 @@ import {
 } from './hpack-table.ts';
 import { huffmanDecode, huffmanEncode, huffmanLength } from './huffman.ts';
 
-/** The block cannot be decoded, so the tables of both ends differ from now on: a connection error COMPRESSION_ERROR. */
+/**
+ * The block cannot be decoded, so the two endpoints' tables are out of sync. This is a connection error of type
+ * COMPRESSION_ERROR.
+ */
 export class HpackError extends Error {
   override name = 'HpackError';
 }
@@ -33,7 +36,7 @@ interface CachedBlock {
   readonly list: HeaderList;
 }
 
-/** The string being decoded; grows as needed. */
+/** Scratch buffer for the string being decoded; grows as needed. */
 let scratch = Buffer.allocUnsafe(4096);
 
 export class HpackDecoder {
@@ -65,7 +68,7 @@ export class HpackDecoder {
 
   /**
    * `listBytesMax` limits the decoded list (RFC 9113 section 6.5.2, SETTINGS_MAX_HEADER_LIST_SIZE); `tableBytesMax` is
-   * the SETTINGS_HEADER_TABLE_SIZE that we have announced.
+   * the SETTINGS_HEADER_TABLE_SIZE that we advertised.
    */
   constructor(listBytesMax: number, tableBytesMax = DEFAULT_TABLE_BYTES) {
     this.#listBytesMax = listBytesMax;
@@ -122,7 +125,7 @@ export class HpackDecoder {
     return undefined;
   }
 
-  /** Dynamic table size updates, which are allowed only at the beginning of a block. */
+  /** Reads dynamic table size updates, which are allowed only at the beginning of a block. */
   #sizeUpdates(): void {
     for (let updates = 1; this.#at < this.#end && (this.#bytes[this.#at]! & 0xe0) === 0x20; updates++) {
       if (updates > SIZE_UPDATES_MAX) throw new HpackError('too many dynamic table size updates');
@@ -219,7 +222,7 @@ export class HpackDecoder {
     throw new HpackError(`integer above ${INTEGER_MAX}`);
   }
 
-  /** Reads a string (RFC 7541 section 5.2). Sets #badText. */
+  /** Reads a string (RFC 7541 section 5.2). Sets #lastLiteralInvalid. */
   #text(isName: boolean): string {
     if (this.#at >= this.#end) throw new HpackError('missing string in header block');
     const huffman = (this.#bytes[this.#at]! & 0x80) !== 0;
@@ -269,7 +272,7 @@ function putText(out: Uint8Array, at: number, text: string): number {
   return at;
 }
 
-/** Writes a literal field; `pattern` and `mask` belong to its first byte (RFC 7541 section 6.2). */
+/** Writes a literal field; `pattern` and `mask` apply to its first byte (RFC 7541 section 6.2). */
 function putLiteral(
   out: Uint8Array,
   at: number,
@@ -285,8 +288,8 @@ function putLiteral(
 }
 
 /**
- * Encodes a header block without the dynamic table, so that it can be made once and sent on any connection. The caller
- * passes lower-case names, latin1 text, and pseudo-headers first.
+ * Encodes a header block without the dynamic table, so it can be built once and sent on any connection. The caller must
+ * pass lowercase names and latin1 strings, with pseudo-headers first.
  */
 export function encodeHeaderBlock(fields: readonly HeaderField[]): Buffer {
   let room = 0;
@@ -353,7 +356,7 @@ export class HpackEncoder {
   #evict(bytes: number): void {
     for (const key of this.#inserted.keys()) {
       if (this.#tableBytes <= bytes) return;
-      this.#inserted.delete(key); // oldest first: a Map keeps the order of insertion
+      this.#inserted.delete(key); // oldest first: a Map preserves insertion order
       this.#tableBytes -= key.length - 1 + FIELD_OVERHEAD_BYTES;
     }
   }

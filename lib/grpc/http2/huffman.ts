@@ -1,6 +1,6 @@
 /**
- * HPACK's Huffman code (RFC 7541 section 5.2 and appendix B). The code is canonical, so the lengths of the symbols'
- * codes define it; the decoder is a state machine that consumes four bits at a time.
+ * HPACK's Huffman code (RFC 7541 section 5.2 and appendix B). The code is canonical, so the code lengths fully define
+ * it. The decoder is a state machine that consumes four bits at a time.
  */
 
 /** Code length of each octet, as a letter: 'a' is 6 bits, '`' 5, 'b' 7 and so on (length = char code - 91). */
@@ -18,9 +18,7 @@ const codes = new Uint32Array(257);
 const transitions = new Int32Array(256 * 16);
 const EMITS = 1 << 16;
 const FAIL = -1;
-/**
- * 1 for states in which a string may end: since the last symbol there were at most seven bits, all ones (the padding).
- */
+/** 1 for states in which a string may end: at most seven bits, all ones (the padding), follow the last symbol. */
 const accepting = new Uint8Array(256);
 
 assignCodes();
@@ -96,14 +94,14 @@ export function huffmanDecode(bytes: Uint8Array, start: number, end: number, out
   return accepting[state] === 1 ? length : -1;
 }
 
-/** Number of bytes that {@link huffmanEncode} writes for a latin1 text. */
+/** Number of bytes that {@link huffmanEncode} writes for a latin1 string. */
 export function huffmanLength(text: string): number {
   let bits = 0;
   for (let i = 0; i < text.length; i++) bits += codeLengths[text.charCodeAt(i) & 0xff]!;
   return (bits + 7) >>> 3;
 }
 
-/** Writes the code of a latin1 text at `at`, padded with ones; returns the position after it. */
+/** Encodes a latin1 string at `at`, padded with ones. Returns the end position. */
 export function huffmanEncode(text: string, out: Uint8Array, at: number): number {
   let pending = 0; // fewer than eight bits
   let pendingBits = 0;

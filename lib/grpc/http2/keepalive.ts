@@ -1,10 +1,10 @@
 /**
- * Keepalive in both directions: limits the rate of the client's pings (grpc-go's enforcement policy), and decides when
- * the server has to ping a silent client.
+ * Keepalive in both directions: rate-limits client pings (grpc-go's enforcement policy) and decides when the server
+ * must ping an idle client.
  */
 import type { Http2Limits } from './limits.ts';
 
-/** Tolerated pings that come too early; one more closes the connection. */
+/** Number of too-early pings that are tolerated. One more closes the connection. */
 const STRIKES_MAX = 2;
 
 export class Keepalive {
@@ -20,8 +20,8 @@ export class Keepalive {
   }
 
   /**
-   * Records a ping of the client; false if it pings too often. `replied`: HEADERS or DATA were sent since its last
-   * ping.
+   * Records a client ping. Returns false if the client pings too often. `replied` is true if HEADERS or DATA were sent
+   * since its last ping.
    */
   ping(nowMs: number, replied: boolean, streams: number): boolean {
     const sinceMs = nowMs - this.#lastPingMs;
@@ -41,7 +41,7 @@ export class Keepalive {
     this.#pingedMs = undefined;
   }
 
-  /** What to do about the client's silence. Returns `ping` once per silence. */
+  /** Decides how to handle an idle client. Returns `ping` once per idle period. */
   check(nowMs: number): 'nothing' | 'ping' | 'close' {
     if (this.#pingedMs !== undefined) {
       return nowMs - this.#pingedMs >= this.#limits.keepaliveTimeoutMs ? 'close' : 'nothing';

@@ -6,49 +6,51 @@ import { assert } from '../../../core/util/assert.ts';
 import { FRAME_BYTES_MAX, INITIAL_WINDOW_BYTES, WINDOW_BYTES_MAX } from './frames.ts';
 
 export interface Http2Limits {
-  /** Concurrent streams of a connection (SETTINGS_MAX_CONCURRENT_STREAMS); further ones are refused. */
+  /** Concurrent streams per connection (SETTINGS_MAX_CONCURRENT_STREAMS). Additional streams are rejected. */
   readonly maxConcurrentStreams: number;
   /** Receive window of a stream (SETTINGS_INITIAL_WINDOW_SIZE): request bytes in transit or unread. */
   readonly streamWindowBytes: number;
   /** Receive window of a connection, shared by its streams; at least 65,535. */
   readonly connectionWindowBytes: number;
 
-  /** A decoded header list, counted as in RFC 9113 section 6.5.2; longer ones are answered with 431 (HPACK bomb). */
+  /**
+   * Size of a decoded header list, counted as in RFC 9113 section 6.5.2. Longer lists are rejected with 431 (HPACK
+   * bomb).
+   */
   readonly headerListBytesMax: number;
-  /** An encoded header block across HEADERS and CONTINUATION frames (CONTINUATION flood, CVE-2024-27316). */
+  /** Size of an encoded header block across HEADERS and CONTINUATION frames (CONTINUATION flood, CVE-2024-27316). */
   readonly headerBlockBytesMax: number;
   /** CONTINUATION frames in one header block. */
   readonly continuationsMax: number;
   /** Settings in one SETTINGS frame. */
   readonly settingsEntriesMax: number;
 
-  /** Bytes queued on one stream above which `sendData` returns false. */
+  /** `sendData` returns false when more than this many bytes are queued on the stream. */
   readonly streamHighWaterBytes: number;
   /**
-   * Bytes queued on one stream at which a further write resets it, because the sender ignores backpressure. A single
-   * chunk may exceed the limit.
+   * Once this many bytes are queued on a stream, another write resets it, because the sender is ignoring backpressure.
+   * A single chunk may exceed the limit.
    */
   readonly streamQueueBytesMax: number;
-  /** The same limit for all streams of a connection together. */
+  /** The same limit, summed over all streams of a connection. */
   readonly connectionQueueBytesMax: number;
-  /** Output waiting for the socket above which DATA frames stay in the queues of their streams. */
+  /** While unsent socket output exceeds this size, DATA frames stay in their stream queues. */
   readonly outputHighWaterBytes: number;
-  /**
-   * Output waiting for the socket above which nothing more is read from the peer, since it does not read its responses.
-   */
+  /** While unsent socket output exceeds this size, reading pauses, because the peer is not reading its responses. */
   readonly outputPauseBytes: number;
-  /** Acknowledgements and resets written for a peer that does not read them (CVE-2019-9512, 9514, 9515). */
+  /** Acknowledgments and resets written for a peer that does not read them (CVE-2019-9512, 9514, 9515). */
   readonly repliesOwedMax: number;
 
-  /** Burst of streams reset by the peer, or by us because of its errors (CVE-2023-44487, CVE-2025-8671) ... */
+  /** Burst limit for streams reset by the peer, or by us because of peer errors (CVE-2023-44487, CVE-2025-8671). */
   readonly resetBurst: number;
-  /** ... and the rate sustained after that. Each stream that completes normally allows one more. */
+  /** Sustained reset rate after the burst. Each stream that completes normally allows one more reset. */
   readonly resetsPerSecond: number;
   /**
-   * Burst of frames that do not advance a request (PING, SETTINGS, PRIORITY, WINDOW_UPDATE, empty DATA, unknown) ...
+   * Burst limit for frames that do not advance a request (PING, SETTINGS, PRIORITY, WINDOW_UPDATE, empty DATA,
+   * unknown).
    */
   readonly controlFrameBurst: number;
-  /** ... and the rate sustained after that. Each frame that does advance a request allows two more. */
+  /** Sustained control frame rate after the burst. Each frame that advances a request allows two more. */
   readonly controlFramesPerSecond: number;
 
   /** From the start of the connection to the end of the client's preface, its SETTINGS frame included. */
@@ -58,11 +60,12 @@ export interface Http2Limits {
   /** From a frame's first byte to its last. */
   readonly frameTimeoutMs: number;
   /**
-   * In this time, a stream with queued output must send `streamStallBytesMin` of it, or all (zero window, slow drip).
+   * Within this time, a stream with queued output must send all of it or at least `streamStallBytesMin` (zero-window
+   * and slow-read attacks).
    */
   readonly streamStallTimeoutMs: number;
   readonly streamStallBytesMin: number;
-  /** In this time, the socket must accept some of the output buffered in it. */
+  /** Within this time, the socket must write some of its buffered output. */
   readonly writeStallTimeoutMs: number;
   /** Time for the peer to read the final GOAWAY before the socket is closed. */
   readonly lingerMs: number;
@@ -71,9 +74,9 @@ export interface Http2Limits {
   readonly keepaliveMinTimeMs: number;
   /** Minimum interval between client pings while no stream is open. */
   readonly keepaliveIdleMinTimeMs: number;
-  /** The server pings a peer that has been silent for this long ... */
+  /** The server pings a peer that has been idle for this long. */
   readonly keepaliveTimeMs: number;
-  /** ... and closes the connection when nothing arrives within this time. */
+  /** The server closes the connection if nothing arrives within this time after its ping. */
   readonly keepaliveTimeoutMs: number;
   /** How long `shutdown` waits for the peer to acknowledge the first GOAWAY. */
   readonly shutdownNoticeMs: number;

@@ -1,15 +1,15 @@
 /**
- * The output buffer of one socket. Collects what is written in a turn of the event loop and passes it on in one write;
- * large output is written earlier, so that the peer can read while the rest is being produced.
+ * The output buffer of one socket. Coalesces the output of an event loop iteration into a single write. Large output is
+ * flushed earlier, so the peer can read while the rest is being produced.
  */
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 
 const BUFFER_BYTES_MIN = 1024;
 /**
- * A full buffer of this size is written immediately. With 10,000 watchers of one key on 100 connections, 33 kB for each
- * connection, that delivers a third more events per second than one write at the end of the turn, for the same
- * processor time.
+ * A full buffer of this size is written immediately. With 10,000 watchers of one key on 100 connections (33 kB per
+ * connection), this delivers a third more events per second than a single write at the end of the iteration, for the
+ * same CPU time.
  */
 export const BUFFER_BYTES_MAX = 16 * 1024;
 /** Payloads of at least this size are passed to the socket by reference instead of being copied. */
@@ -33,16 +33,14 @@ function flushDirty(): void {
 export class Output {
   readonly #socket: Duplex;
   readonly #flushed: () => void;
-  /**
-   * A plain socket no longer uses the memory of a write once its buffer is empty; other streams may keep a reference.
-   */
+  /** A plain socket is done with a written buffer once its own queue is empty; other streams may keep a reference. */
   readonly #reuses: boolean;
   #scheduled = false;
   #closed = false;
   /** Full buffers and payloads kept by reference, in order; `buffer` follows them. */
   #sealed: Uint8Array[] = [];
   #sealedBytes = 0;
-  /** Where {@link reserve} has made room; valid until the next call. */
+  /** The buffer that {@link reserve} allocated space in; valid until the next call. */
   buffer: Buffer = NOTHING;
   #length = 0;
   /** The socket's buffer is full until it emits 'drain'. */
@@ -50,7 +48,7 @@ export class Output {
   /** Total bytes written to the socket. */
   flushedBytes = 0;
 
-  /** `flushed` is called after each write to the socket. */
+  /** `onFlush` is called after each write to the socket. */
   constructor(socket: Duplex, flushed: () => void) {
     this.#socket = socket;
     this.#flushed = flushed;
@@ -118,7 +116,7 @@ export class Output {
     if (dirty.push(this) === 1) process.nextTick(flushDirty);
   }
 
-  /** Called at the end of a turn in which something was written. */
+  /** Called at the end of an event loop iteration in which something was written. */
   turnEnds(): void {
     this.#scheduled = false;
     this.flush();

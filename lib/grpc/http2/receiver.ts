@@ -1,5 +1,5 @@
 /**
- * The receiving half of a connection: checks the client's frames (RFC 9113 sections 5 and 6), keeps the receive
+ * The receiving half of a connection: validates the client's frames (RFC 9113 sections 5 and 6), maintains the receive
  * windows, and passes requests to their streams. Protocol violations throw a ConnectionError.
  */
 import { ConnectionError } from './connection-error.ts';
@@ -25,7 +25,7 @@ import { readSettings } from './settings.ts';
 import { type CloseReason, Http2Stream, type StreamOwner } from './stream.ts';
 import { StreamTable } from './stream-table.ts';
 
-/** What the receiving half needs from the connection. */
+/** The connection, as seen by its receiver. */
 export interface ReceiverOwner {
   readonly remote: string;
   readonly commonName: string | undefined;
@@ -55,7 +55,7 @@ export class Receiver implements FrameSink, StreamOwner {
   coarseNowMs: number;
   /** The client's SETTINGS have arrived. */
   greeted = false;
-  /** The header block that is incomplete. */
+  /** The header block being assembled, if any. */
   block: HeaderBlock | undefined;
   readonly reader: FrameReader;
 
@@ -91,7 +91,7 @@ export class Receiver implements FrameSink, StreamOwner {
     return this.#owner.commonName;
   }
 
-  /** Ignores all further frames. */
+  /** Ignores all subsequent frames. */
   stop(): void {
     this.#stopped = true;
   }
@@ -249,11 +249,11 @@ export class Receiver implements FrameSink, StreamOwner {
     }
   }
 
-  /** A new request (RFC 9113 section 5.1.1). */
+  /** Opens a stream for a new request (RFC 9113 section 5.1.1). */
   #open(streamId: number, list: HeaderList, endStream: boolean, selfDependent: boolean): void {
     this.streams.lastId = streamId;
     if (streamId > this.streams.servedId) {
-      this.guard.chargeControl(1); // the GOAWAY has announced that this stream is ignored
+      this.guard.chargeControl(1); // the GOAWAY already told the peer that this stream is ignored
       return;
     }
     const headers = list.request;
@@ -341,7 +341,7 @@ export class Receiver implements FrameSink, StreamOwner {
     }
     this.greeted = true;
     const { initialWindow } = readSettings(bytes, start, end);
-    // A changed window affects every stream, so its cost grows with their number.
+    // A window change affects every stream, so its cost grows with the stream count.
     this.guard.chargeControl(1 + length / 6 + (initialWindow === undefined ? 0 : this.streams.size >>> 5));
     if (initialWindow !== undefined) this.#changeInitialWindow(initialWindow);
     this.guard.chargeReply();
@@ -361,7 +361,7 @@ export class Receiver implements FrameSink, StreamOwner {
     }
   }
 
-  /** The peer knows our stream window now, so it applies even if it is below the default. */
+  /** The peer has acknowledged our stream window, so it now applies even if it is below the default. */
   #onSettingsAck(): void {
     if (this.#settingsAcknowledged) return;
     this.#settingsAcknowledged = true;
@@ -388,7 +388,7 @@ export class Receiver implements FrameSink, StreamOwner {
     this.#owner.onGoaway();
   }
 
-  // ---- rules
+  // ---- stream errors
 
   /**
    * Handles a frame on a closed stream. Frames that were in transit when we reset the stream are allowed (RFC 9113
@@ -407,14 +407,14 @@ export class Receiver implements FrameSink, StreamOwner {
     }
   }
 
-  /** Resets a stream because of the peer's error, which counts like a reset by the peer (CVE-2025-8671). */
+  /** Resets a stream because of a peer error. This counts as a reset by the peer (CVE-2025-8671). */
   #refuse(stream: Http2Stream, code: ErrorCode): void {
     this.guard.chargeReply();
     stream.reset(code);
     this.guard.chargeReset();
   }
 
-  /** Like {@link #refuse}, for a request that has not become a stream. */
+  /** Like {@link #rejectStream}, for a request that has no stream object yet. */
   #refuseNew(streamId: number, code: ErrorCode): void {
     this.guard.chargeReply();
     this.sender.word(FrameType.RST_STREAM, streamId, code);
@@ -422,9 +422,11 @@ export class Receiver implements FrameSink, StreamOwner {
     this.guard.chargeReset();
   }
 
-  // ---- for streams
+  // ---- StreamOwner
 
-  /** Returns bytes to the connection's receive window. Once half of the window has been returned, the peer is told. */
+  /**
+   * Returns bytes to the connection's receive window. Sends WINDOW_UPDATE once half of the window has been returned.
+   */
   credit(bytes: number): void {
     this.#unannouncedBytes += bytes;
     if (this.#unannouncedBytes * 2 < this.#limits.connectionWindowBytes || this.#stopped) return;

@@ -16,21 +16,21 @@ import type { Guard } from './guard.ts';
 import type { Http2Limits } from './limits.ts';
 import { Output, REFERENCE_BYTES_MIN } from './output.ts';
 
-/** What several connections share, so that their clients together cannot use up the memory. */
+/** Counters shared across connections, so that clients cannot collectively exhaust memory. */
 export interface ConnectionTotals {
   /** Open streams. */
   streams: number;
-  /** Further streams are refused. */
+  /** Additional streams are rejected. */
   readonly streamsMax: number;
-  /** Output that waits in streams. */
+  /** Output queued in streams. */
   queuedBytes: number;
-  /** From then on, connections with more than QUEUE_SHARE_BYTES cannot queue more. */
+  /** Once this limit is reached, connections holding more than QUEUE_SHARE_BYTES cannot queue more. */
   readonly queuedBytesMax: number;
 }
 
 const QUEUE_SHARE_BYTES = 4 * 1024 * 1024;
 
-/** A stream with output that waits for a window or for the socket. */
+/** A stream whose output is waiting for a flow control window or for the socket. */
 export interface QueuedStream {
   /** The peer's window for this stream; may be negative. */
   sendWindow: number;
@@ -46,12 +46,12 @@ export class Sender {
   window = INITIAL_WINDOW_BYTES;
   /** Initial send window of new streams, as set by the peer. */
   initialWindow = INITIAL_WINDOW_BYTES;
-  /** Bytes queued over all streams; changed by {@link queue}. */
+  /** Bytes queued across all streams; updated by {@link addQueuedBytes}. */
   queuedBytes = 0;
   readonly #totals: ConnectionTotals | undefined;
   /** HEADERS or DATA were written since the client's last ping, so it may ping again. */
   repliedSincePing = false;
-  /** Streams that wait for the connection's window or the socket, not for their own window; served in turn. */
+  /** Streams blocked on the connection window or the socket rather than on their own window. Served round-robin. */
   readonly #ready = new Set<QueuedStream>();
   readonly #guard: Guard;
   #pumping = false;
@@ -70,7 +70,7 @@ export class Sender {
     if (this.#totals !== undefined) this.#totals.queuedBytes += bytes;
   }
 
-  /** Whether too much is queued for all clients together, and much of it for this one. */
+  /** Whether the global queue limit is reached and this connection holds more than its share. */
   get exceedsShare(): boolean {
     const totals = this.#totals;
     return totals !== undefined && totals.queuedBytes >= totals.queuedBytesMax && this.queuedBytes > QUEUE_SHARE_BYTES;
@@ -98,8 +98,8 @@ export class Sender {
   }
 
   /**
-   * Writes one DATA frame with `payload[start..end]` and deducts it from the connection's window; the caller deducts it
-   * from the stream's.
+   * Writes one DATA frame with `payload[start..end]` and deducts it from the connection window. The caller deducts it
+   * from the stream window.
    */
   data(streamId: number, payload: Uint8Array, start: number, end: number, endStream: boolean): void {
     this.repliedSincePing = true;
@@ -120,7 +120,9 @@ export class Sender {
     return putFrameHeader(this.output.buffer, at, bytes, FrameType.DATA, endStream ? Flag.END_STREAM : 0, streamId);
   }
 
-  /** Writes a whole response at once. The caller has checked both windows and that the body fits one frame. */
+  /**
+   * Writes a complete response in one step. The caller has checked both windows and that the body fits in one frame.
+   */
   response(streamId: number, headers: Uint8Array, body: Uint8Array, trailers: Uint8Array): void {
     this.repliedSincePing = true;
     this.window -= body.length;
@@ -137,7 +139,7 @@ export class Sender {
     out.set(trailers, at);
   }
 
-  /** A frame whose payload is one 32-bit word: RST_STREAM, WINDOW_UPDATE. */
+  /** Writes a frame whose payload is one 32-bit word (RST_STREAM or WINDOW_UPDATE). */
   word(type: number, streamId: number, value: number): void {
     const at = this.output.reserve(FRAME_HEADER_BYTES + 4);
     putUint32(this.output.buffer, putFrameHeader(this.output.buffer, at, 4, type, 0, streamId), value);
@@ -174,7 +176,7 @@ export class Sender {
     this.#ready.delete(stream);
   }
 
-  /** Lets waiting streams send one frame each in turn, as far as the connection's window and the socket allow. */
+  /** Sends one frame per waiting stream, round-robin, as far as the connection window and the socket allow. */
   pump(): void {
     if (this.#pumping || this.#closed) return;
     this.#pumping = true;
@@ -182,12 +184,12 @@ export class Sender {
       if (this.window <= 0 || !this.open) break;
       this.#ready.delete(stream);
       stream.sendQueued();
-      if (stream.queuedBytes > 0 && stream.sendWindow > 0) this.#ready.add(stream); // behind the others
+      if (stream.queuedBytes > 0 && stream.sendWindow > 0) this.#ready.add(stream); // to the back of the queue
     }
     this.#pumping = false;
   }
 
-  /** The socket accepts output again. */
+  /** Called when the socket accepts output again. */
   drained(): void {
     this.output.blocked = false;
     this.#guard.drained();
@@ -199,7 +201,7 @@ export class Sender {
     this.#schedulePump();
   }
 
-  /** Runs in a later turn of the event loop, so that one large response never blocks it. */
+  /** Defers the pump to a later event loop iteration, so that one large response never blocks the loop. */
   #schedulePump(): void {
     if (this.#pumpScheduled || this.#ready.size === 0 || this.window <= 0 || this.output.blocked) return;
     this.#pumpScheduled = true;

@@ -5,7 +5,7 @@ import { ErrorCode, FRAME_BYTES_MAX, readUint32, Setting, WINDOW_BYTES_MAX } fro
 
 const FRAME_BYTES_LARGEST = 0xffffff;
 
-/** The settings that affect a sender without a dynamic table that never exceeds the minimum frame size. */
+/** The peer settings that affect our sender, which uses no dynamic table and never exceeds the minimum frame size. */
 export interface PeerSettings {
   /** SETTINGS_INITIAL_WINDOW_SIZE; the last value if it occurs more than once. */
   readonly initialWindow: number | undefined;

@@ -1,12 +1,12 @@
-/** The open streams of a connection by id, and a bounded memory of closed ones (RFC 9113 section 5.1). */
+/** A connection's open streams by ID, and a bounded history of closed streams (RFC 9113 section 5.1). */
 import { IdTable } from '../../../core/util/id-table.ts';
 import { STREAM_ID_MAX } from './frames.ts';
 import type { ConnectionTotals } from './sender.ts';
 import type { Http2Stream } from './stream.ts';
 
-/** Number of remembered streams that we have reset; late frames on them are ignored. */
+/** How many locally reset streams are remembered. Late frames on them are ignored. */
 const RESET_STREAMS_REMEMBERED = 4096;
-/** Number of remembered streams that ended otherwise, so that a late frame gets the right error code. */
+/** How many other closed streams are remembered, so that a late frame gets the right error code. */
 const ENDED_STREAMS_REMEMBERED = 32;
 
 export class StreamTable {
@@ -24,7 +24,7 @@ export class StreamTable {
     this.#totals = totals;
   }
 
-  /** Whether the connections together have no room for another stream. */
+  /** Whether the stream limit across all connections has been reached. */
   get totalReached(): boolean {
     return this.#totals !== undefined && this.#totals.streams >= this.#totals.streamsMax;
   }
@@ -42,12 +42,12 @@ export class StreamTable {
     if (this.#totals !== undefined) this.#totals.streams++;
   }
 
-  /** The open streams at this moment, the oldest first. */
+  /** Returns a snapshot of the open streams, oldest first. */
   all(): Http2Stream[] {
     return this.#open.all().sort((a, b) => a.id - b.id);
   }
 
-  /** Removes a closed stream. `reset`: we ended it with RST_STREAM. */
+  /** Removes a closed stream. `reset` is true if we ended it with RST_STREAM. */
   remove(id: number, reset: boolean): void {
     this.#open.delete(id);
     if (this.#totals !== undefined) this.#totals.streams--;

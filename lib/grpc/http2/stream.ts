@@ -1,6 +1,6 @@
 /**
- * One HTTP/2 stream as its handler sees it: incoming and outgoing data, and flow control in both directions (RFC 9113
- * sections 5 and 6.9). Queues output until the peer's window and the socket allow it.
+ * The handler's view of an HTTP/2 stream: incoming and outgoing data, and flow control in both directions (RFC 9113
+ * sections 5 and 6.9). Queues output until the peer's window and the socket can accept it.
  */
 import { assert } from '../../../core/util/assert.ts';
 import { allocateBytes } from '../../../core/util/bytes.ts';
@@ -31,7 +31,7 @@ export interface StreamEvents {
   close(reason: CloseReason): void;
 }
 
-/** What a stream needs from its connection. */
+/** The connection, as seen by its streams. */
 export interface StreamOwner {
   readonly sender: Sender;
   readonly remote: string;
@@ -41,7 +41,7 @@ export interface StreamOwner {
   readonly coarseNowMs: number;
   /** Returns `bytes` to the connection's receive window. */
   credit(bytes: number): void;
-  /** The stream has closed. `reset`: we ended it with RST_STREAM. */
+  /** Called when the stream has closed. `reset` is true if we ended it with RST_STREAM. */
   closed(stream: Http2Stream, reason: CloseReason, reset: boolean): void;
 }
 
@@ -56,11 +56,11 @@ const SILENT: StreamEvents = Object.freeze({ data() {}, end() {}, drain() {}, cl
 export class Http2Stream {
   readonly id: number;
   readonly headers: RequestHeaders;
-  /** To be set before `onStream` returns; events that arrive without a handler are lost. */
+  /** Must be set before `onStream` returns; events that arrive without a handler are lost. */
   events: StreamEvents = SILENT;
   /** The peer has ended its side. */
   requestEnded = false;
-  /** The stream has closed: further output is discarded. */
+  /** The stream has closed, and any later output is discarded. */
   closed = false;
 
   readonly #owner: StreamOwner;
@@ -106,7 +106,7 @@ export class Http2Stream {
     return this.#owner.remote;
   }
 
-  /** Common name in the peer's certificate, if it has presented one that was verified. */
+  /** Common name in the peer's verified certificate, if any. */
   get commonName(): string | undefined {
     return this.#owner.commonName;
   }
@@ -125,9 +125,9 @@ export class Http2Stream {
     return this.#headersSent;
   }
 
-  // ---- the handler's side
+  // ---- called by the handler
 
-  /** Returns flow control credit for body bytes that `data` has delivered, so that the peer may send as many more. */
+  /** Returns flow control credit for body bytes delivered by `data`, so that the peer may send that many more. */
   consumed(bytes: number): void {
     assert(bytes <= this.#unconsumedBytes, 'consumed: more bytes than were delivered');
     if (this.closed) return; // its credit was returned when the stream closed
@@ -141,7 +141,7 @@ export class Http2Stream {
     this.#unannouncedBytes = 0;
   }
 
-  /** Sends the response's header section, as fields or as a block made by `encodeHeaderBlock`. */
+  /** Sends the response headers, given as fields or as a block from `encodeHeaderBlock`. */
   sendHeaders(block: Uint8Array | readonly HeaderField[], endStream = false): void {
     if (this.closed) return;
     assert(!this.#headersSent, 'sendHeaders: headers were already sent');
@@ -170,9 +170,9 @@ export class Http2Stream {
   }
 
   /**
-   * Like {@link sendData}, but the caller may reuse the chunk: it is copied, into the output buffer as far as it can be
-   * sent now. New memory for each chunk of a long response would make V8 collect all garbage once or twice a second,
-   * which delays other requests by tens of milliseconds.
+   * Like {@link sendData}, but the caller may reuse the chunk. The chunk is copied, and whatever can be sent now goes
+   * straight into the output buffer. Allocating memory for each chunk of a long response would trigger a full V8
+   * garbage collection once or twice a second, delaying other requests by tens of milliseconds.
    */
   sendLent(chunk: Uint8Array): boolean {
     if (this.closed) return true;
@@ -192,7 +192,8 @@ export class Http2Stream {
 
   /**
    * Reserves the next `bytes` bytes of the body in the output buffer. They count as sent and must be filled
-   * synchronously. Returns undefined if they would have to wait or do not fit one frame: use `sendData` then.
+   * synchronously. Returns undefined if they would have to wait or do not fit in one frame; use `sendData` in that
+   * case.
    */
   room(bytes: number): Uint8Array | undefined {
     const sender = this.#sender;
@@ -217,7 +218,10 @@ export class Http2Stream {
     this.#finish();
   }
 
-  /** Sends a whole response at once: the fast path of unary calls, with a single copy and no frame objects. */
+  /**
+   * Sends a complete response in one step. This is the fast path for unary calls, with a single copy and no frame
+   * objects.
+   */
   respond(headers: Uint8Array, body: Uint8Array, trailers: Uint8Array): void {
     if (this.closed) return;
     assert(!this.#headersSent, 'respond: headers were already sent');
@@ -242,7 +246,7 @@ export class Http2Stream {
     this.#close({ by: 'local', code }, true);
   }
 
-  // ---- the connection's side
+  // ---- called by the connection
 
   /** Delivers body bytes that are within the receive window. */
   receive(bytes: Buffer, start: number, end: number): void {
@@ -256,8 +260,8 @@ export class Http2Stream {
   }
 
   /**
-   * Adds `bytes` to the send window; negative after the peer has lowered its initial window. The caller has checked the
-   * sum.
+   * Adds `bytes` to the send window. `bytes` is negative if the peer lowered its initial window. The caller has checked
+   * for overflow.
    */
   widen(bytes: number): void {
     const before = this.sendWindow;
@@ -308,7 +312,7 @@ export class Http2Stream {
     return false;
   }
 
-  // ---- inner parts
+  // ---- internals
 
   /** Sends as much as the windows and the socket allow; returns the number of bytes. */
   #sendNow(chunk: Uint8Array, endStream: boolean): number {
@@ -376,7 +380,7 @@ export class Http2Stream {
     this.#markBytes = this.#sentBytes;
   }
 
-  /** Ends our side. If the request is still being sent, the client is told to stop (RFC 9113 section 8.1). */
+  /** Ends our side. If the client is still sending the request, RST_STREAM tells it to stop (RFC 9113 section 8.1). */
   #finish(): void {
     this.#ended = true;
     if (!this.requestEnded) this.#sender.word(FrameType.RST_STREAM, this.id, ErrorCode.NO_ERROR);

@@ -1,6 +1,6 @@
 /**
- * One coarse timer for the timeouts of all connections, so that none needs a timer of its own. Runs only while
- * something is registered, and never keeps the process alive.
+ * One coarse timer that drives the timeouts of all connections, avoiding a timer per connection. Runs only while a
+ * listener is registered, and never keeps the process alive.
  */
 
 export interface Ticking {

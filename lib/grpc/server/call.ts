@@ -1,6 +1,6 @@
 /**
- * One gRPC call on one HTTP/2 stream, with everything that unary and streaming calls share: reading messages, the
- * deadline, cancellation and the final status.
+ * Base class for a gRPC call on an HTTP/2 stream. Implements the logic common to unary and streaming calls: reading
+ * messages, the deadline, cancellation and the final status.
  */
 
 import { type GrpcStatus, RosterError, GrpcStatus as Status } from '../../../core/errors.ts';
@@ -14,13 +14,13 @@ import { type Deadlines, Timed } from './deadlines.ts';
 import { chooseDecompressor } from './decompress.ts';
 import { trailers, trailersOnly } from './status.ts';
 
-/** Bytes of the messages of all calls, including prefixes. */
+/** Message bytes across all calls, including prefixes. */
 export interface Traffic {
   received: number;
   sent: number;
 }
 
-/** What all calls of a server share. */
+/** State shared by all calls on a server. */
 export interface CallEnvironment {
   readonly maxRequestBytes: number;
   readonly memory: AssemblyMemory;
@@ -82,8 +82,8 @@ export abstract class Call extends Timed implements StreamEvents, CallContext, M
   }
 
   /**
-   * Passes the messages in `bytes[start..end]` to the method, up to the one at which it pauses; returns the position
-   * reached. An invalid message ends the call.
+   * Passes the messages in `bytes[start..end]` to the method until it pauses, and returns the position reached. An
+   * invalid message ends the call.
    */
   protected read(bytes: Buffer, start: number, end: number): number {
     try {
@@ -126,7 +126,7 @@ export abstract class Call extends Timed implements StreamEvents, CallContext, M
     this.#whenSent?.();
     if (this.over || reason.by === 'complete') return;
     this.over = true;
-    // We have reset the stream, because the client has left too much unread for too long.
+    // We reset the stream because the client left too much output unread for too long.
     if (reason.by === 'local') this.cancelStatus = Status.INTERNAL;
     this.#cancel();
   }
@@ -138,14 +138,14 @@ export abstract class Call extends Timed implements StreamEvents, CallContext, M
   /** The call has ended: the method must release its resources. */
   protected abstract release(): void;
 
-  // ---- ends
+  // ---- termination
 
   /** The deadline has passed. */
   expire(): void {
     this.fail(Status.DEADLINE_EXCEEDED, 'context deadline exceeded');
   }
 
-  /** Ends the call with a status, for a reason that the method does not know. */
+  /** Ends the call with a status, for a reason that originates outside the method. */
   fail(status: GrpcStatus, message: string): void {
     if (this.over) return;
     this.finish(status, message);

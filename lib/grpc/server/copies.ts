@@ -1,5 +1,5 @@
 /**
- * Encodes copies of a response that differ in one field. The shared part is encoded once and kept with the response.
+ * Encodes copies of a response that differ in one field. The shared part is encoded once and cached on the response.
  */
 
 import type { MessageType } from '../../../core/wire/schema.ts';
@@ -13,7 +13,10 @@ interface Carrier {
   [stencil]?: Stencil<object>;
 }
 
-/** The stencil of the response, for prefixed messages. All copies of one response must vary the same field. */
+/**
+ * Returns the response's cached stencil for length-prefixed messages. All copies of a response must vary the same
+ * field.
+ */
 export function stencilOf(type: MessageType<object>, { response, field }: Copies): Stencil<object> {
   const carrier = response as Carrier;
   carrier[stencil] ??= new Stencil(type, response, field as never, PREFIX_BYTES, writePrefix);

@@ -1,21 +1,21 @@
 /**
- * Deadlines of calls. A timer wheel with one coarse timer, because a timer for each call would cost more than the call.
- * A deadline never fires early, and at most two ticks late.
+ * Call deadlines, kept in a timer wheel with one coarse timer, because a timer per call would cost more than the call
+ * itself. A deadline never fires early and fires at most two ticks late.
  */
 
 export const DEADLINE_TICK_MS = 20;
-/** Deadlines further away than one turn of the wheel (10.24 s) stay in their slot for several turns. */
+/** Deadlines beyond one rotation of the wheel (10.24 s) stay in their slot for several rotations. */
 const SLOTS = 512;
 /** The timer stops after this many ticks without a deadline, so that it is not restarted for every call. */
 const IDLE_TICKS_MAX = 50;
 
-/** Something with a deadline. The fields belong to the wheel. */
+/** An object with a deadline. The timer wheel owns these fields. */
 export abstract class Timed {
   dueTick = -1;
   next: Timed | undefined;
   previous: Timed | undefined;
 
-  /** The time until the deadline; infinite without one. */
+  /** Time until the deadline, or Infinity if there is none. */
   get remainingMs(): number {
     return this.dueTick < 0 ? Number.POSITIVE_INFINITY : this.dueTick * DEADLINE_TICK_MS - performance.now();
   }
@@ -75,7 +75,7 @@ export class Deadlines {
     }
     this.#lastTick = tick;
     for (const timed of due) {
-      if (timed.dueTick < 0) continue; // cleared when an earlier one expired
+      if (timed.dueTick < 0) continue; // cleared while an earlier deadline expired
       this.clear(timed);
       timed.expire();
     }
@@ -89,7 +89,7 @@ export class Deadlines {
 
 const UNIT_MS: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 };
 
-/** Parses `grpc-timeout`: milliseconds, or grpc-go's error text if it is malformed. */
+/** Parses `grpc-timeout`. Returns milliseconds, or grpc-go's error message if the value is malformed. */
 export function parseTimeout(text: string): number | string {
   const quoted = JSON.stringify(text);
   if (text.length < 2) return `transport: timeout string is too short: ${quoted}`;

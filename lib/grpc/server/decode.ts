@@ -2,7 +2,7 @@ import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
 import { decode } from '../../../core/wire/binary.ts';
 import type { MessageType } from '../../../core/wire/schema.ts';
 
-/** Decodes the request in `bytes[start..end]`. Throws a RosterError with grpc-go's text if it is malformed. */
+/** Decodes the request in `bytes[start..end]`. Throws a RosterError with grpc-go's message if it is malformed. */
 export function decodeRequest<T extends object>(
   type: MessageType<T>,
   bytes: Uint8Array,

@@ -1,4 +1,4 @@
-/** Decompresses requests. Kept apart from the framing so that clients do not load zlib. */
+/** Decompresses requests. Separate from the framing code so that clients do not load zlib. */
 import { gunzipSync } from 'node:zlib';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import type { Decompress } from '../framing/message-reader.ts';

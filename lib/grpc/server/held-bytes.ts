@@ -1,6 +1,6 @@
 /**
- * Request bytes of a stream whose method has paused. Their flow control credit has not been returned, so the stream's
- * receive window limits them. Small frames share a block, which avoids overhead for each of them.
+ * Buffers the request bytes of a stream whose method has paused. Their flow control credit has not been returned, so
+ * the stream's receive window bounds the buffer. Small frames share a block to avoid per-frame overhead.
  */
 
 const BLOCK_BYTES = 16 * 1024;

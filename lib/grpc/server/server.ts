@@ -1,6 +1,6 @@
 /**
- * The gRPC handler for HTTP/2 streams: finds the method of a call and rejects invalid requests with grpc-go's texts.
- * call.ts handles the call itself.
+ * The gRPC handler for HTTP/2 streams: routes each call to its method and rejects invalid requests with grpc-go's error
+ * messages. call.ts handles the call itself.
  */
 
 import { GrpcStatus, type RosterError } from '../../../core/errors.ts';
@@ -17,7 +17,7 @@ import { trailersOnly } from './status.ts';
 import { StreamCall } from './stream-call.ts';
 import { UnaryCall } from './unary-call.ts';
 
-/** Memory for the incomplete request messages of all connections together. */
+/** Total memory for incomplete request messages across all connections. */
 export const ASSEMBLY_BYTES_MAX = 256 * 1024 * 1024;
 
 export interface GrpcOptions {
@@ -25,32 +25,34 @@ export interface GrpcOptions {
   readonly maxRequestBytes: number;
   /** See {@link ASSEMBLY_BYTES_MAX}. */
   readonly assemblyBytesMax?: number;
-  /** Without it, every request is handled as it arrives. */
+  /** If absent, every request is handled as it arrives. */
   readonly queue?: RequestQueue;
   /**
-   * A method has thrown something other than a RosterError, which is a bug. The call has been answered with INTERNAL,
-   * except after an AssertionError: then `onBug` must stop the process.
+   * Called when a method throws anything other than a RosterError, which is a bug. The client has received INTERNAL,
+   * except after an AssertionError, in which case `onBug` must stop the process.
    */
   readonly onBug: (error: unknown) => void;
 }
 
 export interface GrpcHandler {
-  /** Serves one stream; to be used as `Http2Options.onStream`. */
+  /** Serves one stream. Pass it as `Http2Options.onStream`. */
   (stream: Http2Stream): void;
-  /** Totals since the start. */
+  /** Totals since startup. */
   readonly traffic: Readonly<Traffic>;
-  /** Ends all current and future streaming calls with `error`. For a shutdown, because they do not end by themselves. */
+  /**
+   * Ends all current and future streaming calls with `error`. Used at shutdown, because they never end on their own.
+   */
   endStreams(error: RosterError): void;
 }
 
-/** True if the content-type says that the request is for gRPC and not for the HTTP handlers. */
+/** True if the content type marks the request as gRPC rather than plain HTTP. */
 export function isGrpc(headers: RequestHeaders): boolean {
   const type = headers.get('content-type');
   if (type === undefined || !type.startsWith('application/grpc')) return false;
   return type.length === 16 || type[16] === '+' || type[16] === ';';
 }
 
-/** The handler for streams that call one of `methods`. */
+/** Creates the handler for streams that call one of `methods`. */
 export function grpcHandler(methods: readonly Method[], options: GrpcOptions): GrpcHandler {
   const router = new Router(methods);
   const streaming = new Set<StreamCall>();
@@ -96,7 +98,7 @@ export function grpcHandler(methods: readonly Method[], options: GrpcOptions): G
   return Object.assign(serve, { endStreams, traffic: environment.traffic });
 }
 
-/** The response that rejects an invalid request, or undefined. `afterMs` is its parsed timeout. */
+/** Returns the error response for an invalid request, or undefined if it is valid. `afterMs` is its parsed timeout. */
 function rejectInvalid(headers: RequestHeaders, afterMs: number | string | undefined): Uint8Array | undefined {
   const type = headers.get('content-type');
   // As in grpc-go, an unknown format after the plus sign means protobuf.
@@ -144,7 +146,7 @@ class Router {
     return this.#methods.get(path);
   }
 
-  /** grpc-go's text for a path that has no method. */
+  /** Returns grpc-go's error message for a path that matches no method. */
   explain(path: string): string {
     const text = byteStringToUtf8(path);
     const slash = text.lastIndexOf('/');

@@ -12,12 +12,12 @@ export const RESPONSE_HEADERS: Uint8Array = encodeHeaderBlock([[':status', '200'
 /** The trailer section of every successful response. */
 export const OK_TRAILERS: Uint8Array = encodeHeaderBlock([['grpc-status', '0']]);
 
-/** The trailer section after messages. */
+/** Encodes the trailer section that follows the messages. */
 export function trailers(status: GrpcStatus, message: string): Uint8Array {
   return status === GrpcStatus.OK ? OK_TRAILERS : encodeHeaderBlock(statusFields(status, message));
 }
 
-/** A response without messages: header section and trailer section in one (Trailers-Only). */
+/** Encodes a response without messages, with headers and trailers in one block (Trailers-Only). */
 export function trailersOnly(
   status: GrpcStatus,
   message: string,

@@ -1,6 +1,6 @@
 /**
- * A call with a stream of messages in either direction. Applies backpressure: no further request is read while the
- * client does not read the responses, or while the method is busy. See call.ts for the rest.
+ * A call that streams messages in either direction. Applies backpressure: no more requests are read while the client is
+ * not reading responses or the method is busy. See call.ts for the shared logic.
  */
 import type { RosterError } from '../../../core/errors.ts';
 import { GrpcStatus } from '../../../core/errors.ts';
@@ -18,7 +18,7 @@ import { decodeRequest } from './decode.ts';
 import { HeldBytes } from './held-bytes.ts';
 import { RESPONSE_HEADERS } from './status.ts';
 
-/** Requests of one stream that are handled per turn of the event loop. */
+/** Limit on requests handled per stream in one event loop iteration. */
 export const REQUESTS_PER_TURN_MAX = 500;
 
 /** The method's view of the responses. */
@@ -54,7 +54,7 @@ export class StreamCall extends Call {
   #messages = 0;
   #messagesOfTurn = 0;
   #reading = false;
-  /** The client has finished sending, but requests before that are still held. */
+  /** The client has half-closed, but earlier requests are still buffered. */
   #endHeld = false;
 
   /** `open` is the set of calls in progress. */
@@ -103,7 +103,7 @@ export class StreamCall extends Call {
   }
 
   #readHeld(): void {
-    // Called while a request is being handled: the loop that has delivered it continues.
+    // If called while a request is being handled, the loop that delivered that request continues reading.
     if (this.#reading) return;
     while (!this.over && this.requests.open && !this.#held.empty) {
       this.#held.read((bytes, start, end) => this.#readMessages(bytes, start, end));
@@ -131,7 +131,7 @@ export class StreamCall extends Call {
     return !this.over && this.requests.open;
   }
 
-  /** Continues in the next turn, so that a burst from one client does not block the event loop. */
+  /** Yields until the next event loop iteration, so that a burst from one client does not block the loop. */
   #endTurn(): void {
     this.#turnOver.set(true);
     setImmediate(() => {
@@ -172,7 +172,7 @@ export class StreamCall extends Call {
     handler?.cancel();
   }
 
-  // ---- for the responder
+  // ---- called by the responder
 
   send(response: object): boolean {
     if (this.over) return true;
@@ -183,7 +183,7 @@ export class StreamCall extends Call {
     return this.#sent(this.stream.sendLent(bytes));
   }
 
-  /** Stops reading requests when there is no `room` for more responses. */
+  /** Stops reading requests when there is no room for more responses. */
   #sent(room: boolean): boolean {
     if (!room) this.#unreadResponses.set(true);
     return room;

@@ -1,4 +1,4 @@
-/** A call with one request and one response. See call.ts for the rest. */
+/** A call with one request and one response. See call.ts for the shared logic. */
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
 import { assert } from '../../../core/util/assert.ts';
 import { encode } from '../../../core/wire/binary.ts';

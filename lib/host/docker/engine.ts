@@ -8,12 +8,12 @@ import { type Pem, pemOptions } from '../pem.ts';
 
 /** The newest API version that this client supports. Older engines are used with their own version. */
 const API_NEWEST = '1.51';
-/** Limit on one call other than the event stream, in milliseconds. */
+/** Timeout for any call other than the event stream, in milliseconds. */
 const CALL_TIMEOUT_MS = 10_000;
 /** Limits on the body of a response and on a line of the event stream. */
 export const BODY_BYTES_MAX = 16 * 1024 * 1024;
 export const EVENT_CHARS_MAX = 1024 * 1024;
-/** Limit on the images whose exposed ports are kept. */
+/** Maximum number of images whose exposed ports are cached. */
 const IMAGES_MAX = 1_000;
 /** Limit on concurrent inspections. */
 export const INSPECTIONS_MAX = 16;
@@ -23,7 +23,7 @@ export type EngineAddress =
   | {
       readonly host: string;
       readonly port: number;
-      /** In front of the paths of the API, if a proxy needs it. */
+      /** Prefix for API paths, if a proxy requires one. */
       readonly basePath?: string;
       readonly tls?: Pem;
     };
@@ -40,7 +40,7 @@ export class EngineError extends Error {
   }
 }
 
-/** The fields of `GET /containers/json` that the registrator uses. */
+/** The fields of `GET /containers/json` that the agent uses. */
 export interface ContainerSummary {
   Id: string;
   Names?: string[];
@@ -55,24 +55,24 @@ export interface PortBinding {
   HostPort?: string;
 }
 
-/** The fields of `GET /containers/{id}/json` that the registrator uses. */
+/** The fields of `GET /containers/{id}/json` that the agent uses. */
 export interface ContainerInspect {
   Id: string;
   Name: string;
   /** The command, including the entrypoint. */
   Path?: string;
   Args?: string[] | null;
-  /** Id of the image; `Config.Image` is the reference that the container was created from. */
+  /** The image ID. `Config.Image` is the reference that the container was created from. */
   Image?: string;
   State: {
-    /** While a container stops, Podman says `stopping`, or `running` with `Running: false`. */
+    /** While a container is stopping, Podman reports `stopping`, or `running` with `Running: false`. */
     Status?: string;
     Running?: boolean;
     Paused?: boolean;
     Restarting?: boolean;
     ExitCode?: number;
     StartedAt?: string;
-    /** `Log` has the last results of the HEALTHCHECK, the newest at the end. */
+    /** `Log` holds the most recent HEALTHCHECK results, newest last. */
     Health?: { Status?: string; Log?: { End?: string; Output?: string }[] | null } | null;
   };
   Config: {
@@ -98,7 +98,7 @@ export interface EngineEvent {
   timeNano?: number;
 }
 
-/** The fields of `GET /services` that the registrator uses. */
+/** The fields of `GET /services` that the agent uses. */
 export interface SwarmService {
   ID: string;
   Spec: {
@@ -112,7 +112,7 @@ export interface SwarmService {
   };
 }
 
-/** The fields of `GET /tasks` that the registrator uses. */
+/** The fields of `GET /tasks` that the agent uses. */
 export interface SwarmTask {
   ServiceID: string;
   Status?: { State?: string };
@@ -132,9 +132,9 @@ export interface EventStream {
 }
 
 /**
- * Parses an address in the form of DOCKER_HOST: `unix:///path`, `/path`, `tcp://host:port/path` or `http://host:port`.
- * `tls` applies to TCP.
- * @throws EngineError if the text has another form
+ * Parses a DOCKER_HOST-style address: `unix:///path`, `/path`, `tcp://host:port/path` or `http://host:port`. `tls`
+ * applies to TCP.
+ * @throws EngineError if the address has any other format
  */
 export function engineAddress(text: string, tls?: Pem): EngineAddress {
   if (text.startsWith('/')) return { socketPath: text };
@@ -150,7 +150,7 @@ export function engineAddress(text: string, tls?: Pem): EngineAddress {
   return { host, port, ...(basePath ? { basePath } : {}), ...(tls === undefined ? {} : { tls }) };
 }
 
-/** Returns the newest API version that both sides support, or undefined if the engine names none. */
+/** Returns the newest API version that both sides support, or undefined if the engine reports no version. */
 export function negotiate(offered: string | undefined): string | undefined {
   if (offered === undefined || !/^\d+\.\d+$/.test(offered)) return undefined;
   return minor(offered) < minor(API_NEWEST) ? offered : API_NEWEST;
@@ -166,7 +166,10 @@ export class DockerEngine {
   readonly #callTimeoutMs: number;
   readonly #tls: Pem | undefined;
   readonly #agent: Agent;
-  /** Begins the paths of the API. Without a version the engine uses its own, also if a proxy hides which one that is. */
+  /**
+   * Version prefix for API paths. Without one, the engine uses its own version, even if a proxy hides which version
+   * that is.
+   */
   #root = '';
   #isPodman = false;
   /** Exposed ports by image id. */
@@ -193,7 +196,7 @@ export class DockerEngine {
     return Number.isNaN(seconds) ? undefined : seconds;
   }
 
-  /** Whether the engine is Podman, whose API leaves out some of what Docker reports. Known after a ping. */
+  /** Whether the engine is Podman, whose API omits some fields that Docker reports. Known after a ping. */
   get isPodman(): boolean {
     return this.#isPodman;
   }
@@ -203,12 +206,12 @@ export class DockerEngine {
     return this.#list('containers/json', signal);
   }
 
-  /** Lists the services of the swarm. Rejects if the engine is not a manager. */
+  /** Lists swarm services. Rejects if the engine is not a manager. */
   swarmServices(signal: AbortSignal): Promise<SwarmService[]> {
     return this.#list('services', signal);
   }
 
-  /** Lists the tasks of the swarm that should run. */
+  /** Lists swarm tasks whose desired state is running. */
   swarmTasks(signal: AbortSignal): Promise<SwarmTask[]> {
     const filters = JSON.stringify({ 'desired-state': ['running'] });
     return this.#list(`tasks?${new URLSearchParams({ filters })}`, signal);
@@ -290,7 +293,7 @@ export class DockerEngine {
     return ports;
   }
 
-  /** Prepares a command in a container. Resolves with the id for {@link startExec} and {@link execStatus}. */
+  /** Creates an exec instance in a container. Resolves with the ID for {@link startExec} and {@link execStatus}. */
   async createExec(
     id: string,
     command: readonly string[],
@@ -304,7 +307,10 @@ export class DockerEngine {
     throw new EngineError(`unexpected response: no exec ID for the command in container ${id}`);
   }
 
-  /** Runs a prepared command. Resolves when it has closed its output, which `onOutput` receives in the engine's frames. */
+  /**
+   * Starts an exec instance. Resolves when the command closes its output, which `onOutput` receives in the engine's
+   * framing.
+   */
   async startExec(execId: string, onOutput: (chunk: Buffer) => void, signal: AbortSignal): Promise<void> {
     const path = `${this.#root}/exec/${encodeURIComponent(execId)}/start`;
     const { response } = await this.#open(path, signal, false, { Detach: false, Tty: false });
@@ -364,7 +370,7 @@ export class DockerEngine {
     }
   }
 
-  /** Sends a request. Resolves when the headers of the response have arrived. */
+  /** Sends a request. Resolves when the response headers arrive. */
   #open(
     path: string,
     signal: AbortSignal,
@@ -408,7 +414,7 @@ export class DockerEngine {
   }
 }
 
-/** Says why a call failed, and how to get permission for a socket. */
+/** Describes why a call failed, with a remedy if access to the socket was denied. */
 function callFault(path: string, error: NodeJS.ErrnoException, address: EngineAddress): string {
   if (error.code !== 'EACCES' || !('socketPath' in address)) return `${path}: ${error.message}`;
   const { socketPath } = address;

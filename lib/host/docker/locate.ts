@@ -1,4 +1,6 @@
-/** Finds the container engine to use, like Docker's own client, and else by the sockets of Docker and Podman. */
+/**
+ * Locates the container engine the way the Docker CLI does, falling back to the well-known Docker and Podman sockets.
+ */
 
 import { createHash } from 'node:crypto';
 import { accessSync, readFileSync } from 'node:fs';
@@ -11,7 +13,7 @@ import { EngineError, engineAddress } from './engine.ts';
 const SOCKETS = ['/var/run/docker.sock', '/tmp/docker.sock', '/run/podman/podman.sock'];
 
 export interface LocatedEngine {
-  /** An address for `engineAddress`. */
+  /** An address for `parseEngineAddress`. */
   readonly docker: string;
   readonly tls?: Pem;
 }
@@ -19,8 +21,9 @@ export interface LocatedEngine {
 type Environment = Readonly<Record<string, string | undefined>>;
 
 /**
- * Returns the engine in `given`, DOCKER_HOST or DOCKER_CONTEXT, or else the first socket that exists: the system's, then
- * those of engines that run as this user. Docker's current context is used if there is no socket.
+ * Returns the engine named by `explicit`, DOCKER_HOST or DOCKER_CONTEXT. Otherwise returns the first socket that
+ * exists, trying system sockets before those of engines that run as this user. Falls back to Docker's current context
+ * if there is no socket.
  * @throws EngineError if the address is invalid, or a context or certificate cannot be read
  */
 export function locateEngine(env: Environment, given?: string, find = firstSocket): LocatedEngine {
@@ -39,7 +42,7 @@ export function locateEngine(env: Environment, given?: string, find = firstSocke
   return current === undefined ? { docker: SOCKETS[0]! } : readContext(folder, current);
 }
 
-/** A socket in a folder that this user may not enter counts if there is no other, so that the log names the right one. */
+/** Falls back to a socket in a directory that this user cannot access, so that the log names the right socket. */
 function firstSocket(paths: readonly string[]): string | undefined {
   let hidden: string | undefined;
   for (const path of paths) {

@@ -1,6 +1,6 @@
 /**
- * The desired state: the services that all sources want registered, by group (one container, one file, one wrapped
- * command). Resolves conflicts between services with equal names and ids, and applies what operators have decided.
+ * The desired state: the services reported by all sources, organized into groups (one per container, file or wrapped
+ * command). Resolves conflicts between services with the same name and ID, and applies operator overrides.
  */
 
 import type { Logger } from '../../../lib/host/log.ts';
@@ -12,10 +12,10 @@ import type { WithdrawalGuard } from '../../health/withdrawal-guard.ts';
 import { fullName, type Service } from '../../service/service.ts';
 import { OverrideIndex } from './override-index.ts';
 
-/** Limit on the services in maintenance, which outlasts its service. The oldest entry is dropped first. */
+/** Maximum number of maintenance entries, which can outlive their services. The oldest entry is evicted first. */
 export const MAINTAINED_MAX = 10_000;
 
-/** A Consul service stays in maintenance mode when it is registered again with another name or port. */
+/** A Consul service stays in maintenance mode when it is re-registered with a different name or port. */
 const maintenanceKey = (service: Service): string => (service.consul ? `/${service.consul.id}` : fullName(service));
 
 export class DesiredState {
@@ -25,13 +25,13 @@ export class DesiredState {
   readonly #damper: FlapDamper | undefined;
   readonly #groups = new Map<string, readonly Service[]>();
   readonly #incomplete = new Set<string>();
-  /** The reasons by service. */
+  /** Maintenance reasons, keyed by service. */
   #maintained = new Map<string, string>();
   #host = new HostState([]);
   #overrides = new OverrideIndex(new Map(), () => false);
   #conflicts: ReadonlySet<string> = new Set();
   #draining = false;
-  /** The services before the damper and the guard, until the next update. */
+  /** The merged services, before the damper and the guard are applied. Cached until the next update. */
   #merged: ReadonlyMap<string, Service> | undefined;
   /** Called just before a drain or maintenance ends for the selected services. */
   onResume: (isResumed: (service: Service) => boolean) => void = () => {};
@@ -47,7 +47,7 @@ export class DesiredState {
     };
   }
 
-  /** Whether all groups could be read completely. */
+  /** Whether every group was read in full. */
   get complete(): boolean {
     return this.#incomplete.size === 0;
   }
@@ -68,13 +68,13 @@ export class DesiredState {
     this.#onChange();
   }
 
-  /** Starts or ends the maintenance of a service. Returns false if the service does not exist. */
+  /** Enables or disables maintenance mode for a service. Returns false if the service does not exist. */
   maintain(service: string, on: boolean, reason = ''): boolean {
     const found = this.services().get(service);
     if (found === undefined) return false;
     const key = maintenanceKey(found);
     if (!on && this.#maintained.has(key)) this.onResume((each) => fullName(each) === service);
-    // The first reason stays, as in Consul.
+    // Keep the original reason, as Consul does.
     if (on) this.#maintained.set(key, this.#maintained.get(key) ?? reason);
     else this.#maintained.delete(key);
     const [oldest] = this.#maintained.keys();
@@ -83,12 +83,12 @@ export class DesiredState {
     return true;
   }
 
-  /** The reasons of the services in maintenance, by {@link maintenanceKey}. */
+  /** Maintenance reasons, keyed by {@link toMaintenanceKey}. */
   get maintenance(): ReadonlyMap<string, string> {
     return this.#maintained;
   }
 
-  /** Sets the maintenance of the previous agent process, before any service is reported. */
+  /** Restores the previous agent process's maintenance entries. Call before any service is reported. */
   restoreMaintenance(reasons: Iterable<readonly [string, string]>): void {
     this.#maintained = new Map(reasons);
   }
@@ -97,7 +97,7 @@ export class DesiredState {
     return this.#host.checks;
   }
 
-  /** Sets the checks of the host, which count for all services, also for those that come later. */
+  /** Sets the host-level checks, which apply to all current and future services. */
   checkHost(checks: readonly HostCheck[]): void {
     const host = new HostState(checks);
     if (this.#host.isInMaintenance && !host.isInMaintenance) this.onResume(() => true);
@@ -105,7 +105,7 @@ export class DesiredState {
     this.#onChange();
   }
 
-  /** Sets the overrides by {@link fullName}. */
+  /** Replaces the overrides, keyed by `<name>/<id>`. */
   override(overrides: ReadonlyMap<string, Override>): void {
     const index = new OverrideIndex(overrides, (name) =>
       [...this.#listReported()].some((each) => fullName(each) === name),
@@ -118,8 +118,7 @@ export class DesiredState {
   }
 
   /**
-   * Returns the services by {@link fullName}. If two groups define one service, the group that was added first has
-   * priority.
+   * Returns the services, keyed by `<name>/<id>`. If two groups define the same service, the group added first wins.
    */
   services(): ReadonlyMap<string, Service> {
     this.#merged ??= this.#merge();
@@ -164,7 +163,10 @@ export class DesiredState {
   }
 }
 
-/** Looks into a service only if it is another object: a group can have thousands, and each check reports them all. */
+/**
+ * Compares by identity before comparing contents, because a group can have thousands of services and every check result
+ * reports them all.
+ */
 function isSame(before: readonly Service[], now: readonly Service[]): boolean {
   return (
     before.length === now.length &&

@@ -1,4 +1,4 @@
-/** Finds the override of a service, also under its former IDs. */
+/** Looks up a service's override by its current and former IDs. */
 import { groupBy } from '../../../model/grouping.ts';
 import { isFormerId, stripPort } from '../../../model/services/former-id.ts';
 import type { Override } from '../../../model/services/override.ts';
@@ -9,7 +9,10 @@ export class OverrideIndex {
   readonly #isDefined: (path: string) => boolean;
   #withoutPort: ReadonlyMap<string, readonly string[]> | undefined;
 
-  /** Both take `<name>/<id>`. The override of a service that `isDefined` applies to no other. */
+  /**
+   * Both arguments use `<name>/<id>` paths. If `isDefined` returns true for a path, its override applies only to that
+   * service.
+   */
   constructor(overrides: ReadonlyMap<string, Override>, isDefined: (path: string) => boolean) {
     this.#overrides = new Map(overrides);
     this.#isDefined = isDefined;

@@ -1,4 +1,7 @@
-/** Carries check state and maintenance from one agent process to the next: decides what still applies and when to save. */
+/**
+ * Persists check state and maintenance mode across agent restarts. Decides when to save and which saved state is still
+ * valid.
+ */
 
 import type { CheckState } from '../../../health-checks/check.ts';
 import { monotonicMs } from '../../../lib/host/boot.ts';
@@ -8,9 +11,9 @@ import type { WithdrawalGuard } from '../../health/withdrawal-guard.ts';
 import type { DesiredState } from '../desired/desired.ts';
 import { type AgentState, EMPTY_STATE, type StateFile } from './state-file.ts';
 
-/** Changes within this time share one write. */
+/** Changes within this window are batched into one write. */
 const CHANGE_DELAY_MS = 50;
-/** Limits the writes that heartbeats cause. A crash loses only the heartbeats of this period. */
+/** Throttles writes caused by heartbeats. A crash loses only the heartbeats in this window. */
 const HEARTBEAT_DELAY_MS = 1_000;
 const RETRY_DELAY_MS = 10_000;
 
@@ -27,11 +30,11 @@ export class AgentMemory implements CheckMemory {
   readonly #tracked: States[] = [];
   /** Saved checks that no source has reported yet. */
   readonly #unclaimed: Map<string, CheckState>;
-  /** After this time, the registrations of the previous process may have expired, and its services may be long dead. */
+  /** After this time, the previous process's registrations may have expired, and its services may be long dead. */
   readonly #trustedUntilMs: number;
   readonly #saves = new ScheduledTask(() => this.#save());
 
-  /** Loads the file and restores the state of `parts`. `ttlMs` is the TTL of the agent's registrations. */
+  /** Loads the file and restores the state of `components`. `ttlMs` is the agent's registration TTL. */
   constructor(file: Pick<StateFile, 'load' | 'save'>, ttlMs: number, parts: Remembered) {
     const { maintenance, checks, guard, savedAtMs } = file.load();
     this.#file = file;
@@ -70,13 +73,13 @@ export class AgentMemory implements CheckMemory {
     this.#saves.runIn(HEARTBEAT_DELAY_MS);
   }
 
-  /** Saves for the last time. Only the maintenance is saved unless the services stay registered. */
+  /** Performs the final save. Unless the services stay registered, saves only the maintenance entries. */
   async close(staysRegistered: boolean): Promise<void> {
     if (this.#saves.isClosed) return;
     const state = this.#collect();
     const last = staysRegistered ? state : { ...EMPTY_STATE, maintenance: state.maintenance };
     await this.#saves.close();
-    // The time of this write tells the next process that the checks are current.
+    // The next process uses this write's timestamp to determine whether the check state is current.
     await this.#file.save(last, Object.keys(last.checks).length > 0);
   }
 

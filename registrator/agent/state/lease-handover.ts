@@ -1,12 +1,12 @@
 /**
- * Passes the leases of a stopped agent to the next process, which then has nothing to rewrite. The file is written only
- * after the last request and is read once, so two processes never share a lease. Any failure merely costs a rewrite.
+ * Hands a stopped agent's leases to the next process, so that it has nothing to rewrite. The file is written only after
+ * the last request and is read only once, so two processes never share a lease. A failed handover only costs a rewrite.
  */
 import { readFile, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { replaceStateFile } from '../../../lib/host/replace-file.ts';
 
-/** Has one hexadecimal lease ID per line. */
+/** Contains one hexadecimal lease ID per line. */
 export const HANDOVER_FILE = 'agent-leases';
 
 export async function handOverLeases(directory: string, leases: readonly bigint[]): Promise<void> {

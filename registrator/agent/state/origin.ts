@@ -1,4 +1,4 @@
-/** Records which machine a state directory belongs to, so that a cloned disk does not pass on the node's identity. */
+/** Records which machine owns a state directory, so that a cloned disk does not inherit the node's identity. */
 import { createHmac } from 'node:crypto';
 import { join } from 'node:path';
 import { readFileOrEmpty } from '../../../lib/host/read-file.ts';
@@ -12,12 +12,12 @@ export interface Machine {
   readonly machineId: string | undefined;
 }
 
-/** machine-id(5) asks applications to store only a keyed hash. */
+/** machine-id(5) recommends that applications store only a keyed hash of the ID. */
 const hash = (machineId: string): string => createHmac('sha256', machineId).update('roster').digest('hex');
 
 /**
- * `copied` requires both another machine ID and another host name: hosts are renamed, and some get a new machine ID at
- * every boot. With only another machine ID, the answer is `unsure`, because a clone may get its name later.
+ * Returns `copied` only if both the machine ID and the hostname differ, because hosts get renamed and some get a new
+ * machine ID on every boot. Returns `unsure` if only the machine ID differs, because a clone may be renamed later.
  */
 export function compareOrigin(stateDir: string, { host, machineId }: Machine): 'own' | 'unsure' | 'copied' {
   const origin = objectOf(readFileOrEmpty(join(stateDir, FILE)));

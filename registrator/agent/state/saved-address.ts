@@ -1,4 +1,7 @@
-/** Carries the host's address to the next agent process, so that a restart does not follow a moved default route. */
+/**
+ * Persists the host's address across agent restarts, so that a restart does not switch addresses after the default
+ * route has moved.
+ */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { readFileOrEmpty } from '../../../lib/host/read-file.ts';
@@ -9,7 +12,10 @@ import { type AddressRule, ruleText } from '../../address/rules.ts';
 
 export const ADDRESS_FILE = 'host-address';
 
-/** Resumes the address that was saved with the same rules. Returns a function that saves the address after a change. */
+/**
+ * Restores the saved address if the address rules are unchanged. Returns a function that saves the address after a
+ * change.
+ */
 export function keepAddress(stateDir: string, addressRules: readonly AddressRule[], network: HostNetwork): () => void {
   const path = join(stateDir, ADDRESS_FILE);
   const rules = addressRules.map(ruleText).join(',');
@@ -25,7 +31,7 @@ export function keepAddress(stateDir: string, addressRules: readonly AddressRule
       replaceFileSync(path, text);
       stored = text;
     } catch {
-      // The state file warns of a full or read-only disk. The next process then follows the default route.
+      // StateFile already warns about a full or read-only disk. The next process falls back to the default route.
     }
   };
   save();

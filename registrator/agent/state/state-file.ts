@@ -1,4 +1,4 @@
-/** Reads and writes the agent's state file. A failure causes one warning and never stops the agent. */
+/** Reads and writes the agent's state file. Failures log a single warning and never stop the agent. */
 import { existsSync, readFileSync, renameSync } from 'node:fs';
 import { uptime } from 'node:os';
 import { join } from 'node:path';
@@ -9,27 +9,27 @@ import { type Logger, messageOf } from '../../../lib/host/log.ts';
 import { replaceStateFile } from '../../../lib/host/replace-file.ts';
 import type { GuardState } from '../../health/withdrawal-guard.ts';
 
-/** Has no `.json` suffix, because agents read every such file in the directory as a registration. */
+/** Has no `.json` suffix, because agents load every JSON file in this directory as a registration. */
 export const STATE_FILE = 'agent-state';
 const FORMAT = 1;
 const CORRUPT = 'the file is corrupt or has an unknown format';
 const LOST = 'maintenance mode was lost; enable it again where needed';
 
 export interface AgentState {
-  /** Reasons by `<name>/<id>`. */
+  /** Maintenance reasons, keyed by `<name>/<id>`. */
   readonly maintenance: Readonly<Record<string, string>>;
   readonly checks: Readonly<Record<string, CheckState>>;
   readonly guard: GuardState;
 }
 
 export interface LoadedState extends AgentState {
-  /** On the clock of {@link monotonicMs}. The agent that saved the state may have kept running for much longer. */
+  /** Measured with {@link monotonicMs}. The agent that saved the state may have kept running long afterward. */
   readonly savedAtMs: number;
 }
 
 export const EMPTY_STATE: AgentState = { maintenance: {}, checks: {}, guard: {} };
 
-/** The largest time that a `Date` can hold. */
+/** The largest timestamp that a `Date` can represent. */
 const DATE_MS_MAX = 8.64e15;
 
 const checkSchema = z.object({
@@ -55,7 +55,7 @@ export class StateFile {
   /** The state that is on disk, as JSON; undefined if unknown. */
   #stored: string | undefined;
   #hasWarned = false;
-  /** Why the file could be neither loaded nor set aside. */
+  /** Set if the file could be neither loaded nor moved aside. */
   #loadError: string | undefined;
 
   constructor(directory: string, log: Logger) {
@@ -63,7 +63,10 @@ export class StateFile {
     this.#log = log;
   }
 
-  /** A corrupt file is reported until an operator deletes it, because only they know what was in maintenance. */
+  /**
+   * A corrupt file is reported until an operator deletes it, because only the operator knows which services were in
+   * maintenance.
+   */
   get problems(): { subject: string; reason: string }[] {
     if (this.#loadError !== undefined)
       return [{ subject: this.#path, reason: `${this.#loadError}; ${LOST}, then fix the file and restart` }];
@@ -75,7 +78,7 @@ export class StateFile {
     return `${this.#path}.corrupt`;
   }
 
-  /** Returns only the maintenance if the host has rebooted since the state was saved. */
+  /** Returns only the maintenance entries if the host has rebooted since the state was saved. */
   load(): LoadedState {
     const empty = { ...EMPTY_STATE, savedAtMs: Number.NEGATIVE_INFINITY };
     try {
@@ -100,7 +103,7 @@ export class StateFile {
     }
   }
 
-  /** Skips the write if the state is unchanged, unless `force` is set. Resolves with false if the write failed. */
+  /** Skips the write if the state is unchanged, unless `force` is set. Resolves to false if the write failed. */
   async save(state: AgentState, force = false): Promise<boolean> {
     const text = JSON.stringify(state);
     if (text === this.#stored && !force) return true;
@@ -135,7 +138,10 @@ export class StateFile {
   }
 }
 
-/** Falls back to the minute of the boot. If a clock adjustment changes that minute, the checks merely start over. */
+/**
+ * Falls back to the boot time, rounded to the minute. If a clock adjustment changes that value, the checks simply start
+ * over.
+ */
 function identifyBoot(): string {
   return readBootId() || String(Math.round((Date.now() / 1_000 - uptime()) / 60));
 }

@@ -1,4 +1,4 @@
-/** Flags for the API over which programs register services, and for the ways to find services: DNS and xDS. */
+/** Flags for the registration API and for service discovery over DNS and xDS. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { each } from '../../../lib/cli/values.ts';
 import { parseDuration } from '../../../lib/flags/duration.ts';
@@ -87,12 +87,12 @@ export function addApiFlags(command: Command): Command {
     );
 }
 
-/** Undefined without `--api`. */
+/** Returns undefined unless `--api` is set. */
 export function sourcesOfApi({ api, apiCommands = false, stateDir }: ApiFlags): ApiSources | undefined {
   return api === undefined ? undefined : apiSources(stateDir, apiCommands);
 }
 
-/** Consul also converts the name to lowercase. */
+/** Lowercases the name, as Consul does. */
 function datacenterName(text: string): string {
   if (!/^[\w-]{1,63}$/.test(text)) throw new InvalidArgumentError('Expected 1 to 63 letters, digits, "_" or "-".');
   return text.toLowerCase();

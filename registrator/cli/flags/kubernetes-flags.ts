@@ -1,4 +1,4 @@
-/** Flags for Kubernetes as a source. */
+/** Flags for the Kubernetes source. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { UsageError } from '../../../core/util/usage-error.ts';
 import type { Environment } from '../../../lib/flags/environment.ts';
@@ -8,7 +8,10 @@ import { ADDRESS_MODES, type AddressMode } from '../../sources/kubernetes/addres
 import type { KubernetesCluster } from '../kubernetes/cluster.ts';
 
 const DEFAULT_CLUSTER = 'kubernetes';
-/** Replicas must agree on every instance, which rules out local sources and decisions that only one remembers. */
+/**
+ * Flags that conflict with `--kubernetes`. Replicas must agree on every instance, which rules out local sources and
+ * per-replica state.
+ */
 const HOST_FLAGS = ['files', 'api', 'swarm', 'hostname', 'once', 'onStop', 'maxWithdrawn'];
 const CONTAINER_FLAGS = ['include', 'exclude', 'explicit', 'internal', 'allAddresses', 'taggedAddress'];
 
@@ -48,8 +51,8 @@ function parseClusterName(text: string): string {
 }
 
 /**
- * Returns undefined without `--kubernetes`.
- * @throws UsageError
+ * Returns the cluster name, or undefined unless `--kubernetes` is set.
+ * @throws UsageError if the flags are inconsistent
  */
 export function findClusterName(flags: KubernetesFlags & { docker: string | boolean }): string | undefined {
   if (flags.kubernetes) {

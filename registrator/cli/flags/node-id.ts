@@ -1,7 +1,7 @@
 /**
- * The node id is the first part of every default service id. It is the host name at first; a state directory keeps it
- * when the host gets another name, for example when the agent's container is created again. A copy of the directory on
- * another machine starts over with that machine's name.
+ * The node ID is the first segment of every default service ID. It defaults to the hostname. A state directory
+ * preserves it when the hostname changes, for example when the agent's container is recreated. If the directory is
+ * copied to another machine, the ID resets to that machine's hostname.
  */
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { hostname } from 'node:os';
@@ -18,8 +18,9 @@ import { hostPart } from './values.ts';
 const FILE = 'node-id';
 
 /**
- * Returns `chosen`, or else the stored id, or else the host name, and stores it if there is a state directory.
- * @throws UsageError if the directory cannot be used or the stored id is invalid
+ * Returns `explicitId`, the stored ID or the hostname, in that order of precedence. Saves the result if there is a
+ * state directory.
+ * @throws UsageError if the directory is unusable or the stored ID is invalid
  */
 export function nodeId(
   chosen: string | undefined,
@@ -38,7 +39,7 @@ export function nodeId(
   if (id !== stored) {
     try {
       mkdirSync(stateDir, { recursive: true });
-      // The leases and the address are those of the previous node, whose agent may still use them.
+      // The leases and address belong to the original node, whose agent may still be using them.
       for (const file of origin === 'copied' ? [HANDOVER_FILE, ADDRESS_FILE] : [])
         rmSync(join(stateDir, file), { force: true });
       replaceFileSync(path, `${id}\n`);

@@ -1,6 +1,6 @@
 /**
- * Accepts command lines of gliderlabs/registrator: options with one dash, and the registry as a URI behind them, such as
- * `-ip 10.0.0.7 etcd://10.0.0.5:2379/services`.
+ * Accepts gliderlabs/registrator command lines: single-dash options followed by a registry URI, such as `-ip 10.0.0.7
+ * etcd://10.0.0.5:2379/services`.
  */
 import { UsageError } from '../../../core/util/usage-error.ts';
 
@@ -10,7 +10,7 @@ export interface RegistryUri {
   readonly layout?: string[];
 }
 
-/** Registrator's options by name: the flag of this agent, and whether a value follows. */
+/** Maps each gliderlabs/registrator option to this agent's flag, and records whether it takes a value. */
 const OPTIONS: Readonly<Record<string, { readonly flag?: string; readonly value: boolean; readonly before?: string }>> =
   {
     ip: { flag: '--ip', value: true },
@@ -22,13 +22,13 @@ const OPTIONS: Readonly<Record<string, { readonly flag?: string; readonly value:
     resync: { flag: '--resync', value: true },
     deregister: { flag: '--deregister', value: true },
     cleanup: { flag: '--cleanup', value: false },
-    // These are not needed here: the agent always renews its keys and retries.
+    // Ignored, because the agent always renews its keys and retries.
     'ttl-refresh': { value: true },
     'retry-attempts': { value: true },
     'retry-interval': { value: true },
   };
 
-/** Replaces registrator's options with the flags of this agent, up to a wrapped command. */
+/** Translates gliderlabs/registrator options to this agent's flags. Leaves a wrapped command's arguments unchanged. */
 export function withOwnFlags(argv: readonly string[]): string[] {
   const words: string[] = [];
   for (let at = 0; at < argv.length; at++) {
@@ -36,21 +36,21 @@ export function withOwnFlags(argv: readonly string[]): string[] {
     if (word === '--' || word === 'exec') return [...words, ...argv.slice(at)];
     const [, name = '', given] = /^--?([a-zA-Z-]+)(?:=(.*))?$/s.exec(word) ?? [];
     const option = Object.hasOwn(OPTIONS, name) ? OPTIONS[name] : undefined;
-    // A flag that both agents have needs no change.
+    // Flags common to both agents need no translation.
     if (option === undefined || (option.value && word.startsWith(`--${option.flag?.slice(2)}`))) {
-      // Programs in Go accept one dash for every flag.
+      // Go programs accept a single dash for any flag.
       words.push(/^-[a-zA-Z]{2}/.test(word) ? `-${word}` : word);
       continue;
     }
     const value = option.value ? (given ?? argv[++at]) : undefined;
-    // For registrator, 0 switches a period off; here, its default applies.
+    // In gliderlabs/registrator, 0 disables an interval. Here, it selects the default.
     if (option.flag === undefined || value === '0' || given === 'false') continue;
     words.push(option.flag, ...(value === undefined ? [] : [`${option.before ?? ''}${value}`]));
   }
   return words;
 }
 
-/** @throws UsageError that lists the supported registries */
+/** @throws UsageError if the registry is unsupported */
 export function parseRegistryUri(text: string): RegistryUri {
   const scheme = /^([a-z0-9-]+):\/\//.exec(text)?.[1];
   const url = URL.canParse(text) ? new URL(text) : undefined;

@@ -1,4 +1,4 @@
-/** The certificates of the API and of the xDS server. */
+/** TLS flags for the API and xDS servers. */
 
 import { UsageError } from '../../../core/util/usage-error.ts';
 import { messageOf } from '../../../lib/host/log.ts';
@@ -14,8 +14,8 @@ export interface TlsFlags {
 }
 
 /**
- * Returns the files of a server, or undefined if it has no TLS.
- * @throws UsageError if the files cannot be used
+ * Returns a server's TLS files, or undefined if TLS is not configured.
+ * @throws UsageError if the files are unusable
  */
 export function tlsOf(server: 'api' | 'xds', flags: TlsFlags): TlsFiles | undefined {
   const cert = flags[`${server}CertFile`];

@@ -1,4 +1,4 @@
-/** Flags for the names, addresses and keys of services, which the agent and `exec` share. */
+/** Flags for service names, addresses and keys, shared by the agent and `exec`. */
 
 import type { Command } from 'commander';
 import { UsageError } from '../../../core/util/usage-error.ts';
@@ -75,7 +75,7 @@ function checkedLayout(text: string): string {
   return text;
 }
 
-/** @throws UsageError if two layouts would write below the same prefix */
+/** @throws UsageError if two layouts would write under the same prefix */
 export function serviceOptions(flags: ServiceFlags, internal = false, log?: Logger) {
   const options = {
     hostname: nodeId(flags.hostname, flags.stateDir, undefined, { log }),
@@ -88,7 +88,7 @@ export function serviceOptions(flags: ServiceFlags, internal = false, log?: Logg
   return options;
 }
 
-/** `--ip` and `--internal` are short for address rules. Rules in `--address` have priority. */
+/** `--ip` and `--internal` are shorthand for address rules. Rules in `--address` take precedence. */
 function addressRules({ address = [], ip }: ServiceFlags, internal: boolean): AddressRule[] {
   const host: AddressRule = ip === undefined ? { kind: 'host' } : { kind: 'ip', ip };
   if (address.length > 0 && ip === undefined && !internal) return address;

@@ -1,4 +1,4 @@
-/** Parsers for the values of flags. Their errors say what was expected. */
+/** Flag value parsers. Their error messages describe the expected format. */
 
 import { InvalidArgumentError } from 'commander';
 import { parseDuration } from '../../../lib/flags/duration.ts';
@@ -8,7 +8,7 @@ import { isInstanceAddress } from '../../../model/services/ip-address.ts';
 import { normalizePrefix } from '../../../model/services/layout.ts';
 import type { StopPolicy } from '../../agent/agent.ts';
 
-/** Parses `release`, `keep`, or `drain:` with a time in seconds or like `5s`. */
+/** Parses `release`, `keep` or `drain:DURATION`, where the duration is a number of seconds or a value such as `5s`. */
 export function stopPolicy(text: string): StopPolicy {
   if (text === 'release' || text === 'keep') return { kind: text };
   const time = /^drain:(.+)$/.exec(text)?.[1] ?? '';
@@ -27,20 +27,20 @@ export function ipAddress(text: string): string {
   return text;
 }
 
-/** Parses the address of a listener, `host:port` or only a port; the default host is 127.0.0.1. */
+/** Parses `host:port` or a bare port. The host defaults to 127.0.0.1. */
 export function listenAddress(text: string): TcpAddress {
   const address = parseTcpAddress(text);
   if (address === undefined) throw new InvalidArgumentError('Expected host:port or a port.');
   return address;
 }
 
-/** Parses the name of a host, or a domain with a leading dot. */
+/** Parses a hostname, or a domain with a leading dot. */
 export function hostOrDomain(text: string): string {
   domainName(text.replace(/^\./, ''));
   return text;
 }
 
-/** Parses the prefix of keys that belong to users. */
+/** Parses a prefix for user keys. Rejects the root and system prefixes. */
 export function keyPrefix(text: string): string {
   const prefix = normalizePrefix(text);
   if (prefix !== '' && !`${prefix}/`.startsWith(SYSTEM_PREFIX)) return prefix;

@@ -1,4 +1,4 @@
-/** The entry point of this directory, which is loaded only with `--kubernetes`. */
+/** Entry point for Kubernetes support. Loaded only when `--kubernetes` is set. */
 import type { Freshness } from '../../../client/mirror/freshness.ts';
 import type { Logger } from '../../../lib/host/log.ts';
 import { type Evidence, explainService } from '../../explain/kubernetes.ts';
@@ -36,7 +36,7 @@ export class KubernetesCluster implements KubernetesStatus {
     return this.#replica?.isLeader ?? false;
   }
 
-  /** The agent closes the replica and the source. */
+  /** Joins the leader election. The agent is responsible for closing the replica and the source. */
   join(parts: Pick<ReplicaParts, 'client' | 'createReconciler' | 'reporter'>): Replica {
     this.#replica = new Replica({ ...this.#options, ...parts, source: this.source, log: this.#log });
     return this.#replica;

@@ -1,4 +1,4 @@
-/** Opens the registry that `--endpoints` names: an etcd v3 store, or a Redis server given as `redis://host:port`. */
+/** Opens the registry specified by `--endpoints`: an etcd v3 store, or a Redis server given as `redis://host:port`. */
 import { isIP } from 'node:net';
 import type { RedisOptions } from 'ioredis';
 import type { Client } from '../../../client/etcd/client.ts';
@@ -11,19 +11,19 @@ import { RedisRegistry } from '../../write/registries/redis-registry.ts';
 import type { Registry } from '../../write/registries/registry.ts';
 
 const RETRY_MS_MAX = 2_000;
-/** Limit on the wait for a server that does not close its side. */
+/** How long to wait for the server to close its end of the connection. */
 const DISCONNECT_MS = 500;
 
 export interface OpenedRegistry {
   readonly registry: Registry;
-  /** For parts of the agent that follow keys of other hosts; undefined for Redis. */
+  /** Used by agent components that watch other hosts' keys. Undefined for Redis. */
   readonly client: Client | undefined;
   /** Connects to the same store with a caller's credentials. */
   readonly connect: (credentials: Credentials) => Client;
   close(): void;
 }
 
-/** Rejects with a UsageError if a flag or variable cannot be used. */
+/** Rejects with a UsageError if a flag or environment variable is invalid. */
 export async function openRegistry(settings: StoreSettings): Promise<OpenedRegistry> {
   const [url, ...others] = settings.endpoints;
   const connect = storeForOthers(settings);
@@ -42,8 +42,8 @@ export async function openRegistry(settings: StoreSettings): Promise<OpenedRegis
 }
 
 /**
- * Reads `redis://[user:password@]host[:port][/database]`; `rediss` means TLS.
- * @throws UsageError
+ * Parses `redis://[user:password@]host[:port][/database]`. The `rediss` scheme enables TLS.
+ * @throws UsageError if the URL is invalid
  */
 export function redisOptions(
   text: string,
@@ -51,7 +51,7 @@ export function redisOptions(
 ): RedisOptions {
   const url = URL.canParse(text) ? new URL(text) : undefined;
   if (url === undefined || url.hostname === '' || !/^(?:\/\d*)?$/.test(url.pathname)) {
-    // The text may contain a password.
+    // Do not echo the URL, which may contain a password.
     throw new UsageError(
       '--endpoints: expected redis://host:port or redis://host:port/DATABASE, where DATABASE is a number',
     );
@@ -66,16 +66,16 @@ export function redisOptions(
     ...(username === undefined ? {} : { username }),
     ...(secret === undefined ? {} : { password: secret }),
     ...(url.protocol === 'rediss:' && {
-      // TLS has no server names that are addresses. Node then compares the address with the certificate.
+      // SNI does not allow IP addresses. Without `servername`, Node.js verifies the certificate against the address.
       tls: {
         ...pemOptions(tls),
         rejectUnauthorized: !tls?.insecureSkipVerify,
         ...(isIP(host) === 0 && { servername: host }),
       },
     }),
-    // Commands fail with the connection, and the agent repeats them.
+    // Fail commands when the connection drops. The agent retries them.
     maxRetriesPerRequest: 0,
-    // After a failover, the address may lead to the new primary, while this connection stays with the old one.
+    // After a failover, this connection may still point to the old primary while the address resolves to the new one.
     reconnectOnError: ({ message }) => message.includes('READONLY'),
     disconnectTimeout: DISCONNECT_MS,
     retryStrategy: (attempts) => Math.min(50 * 2 ** Math.min(attempts, 10), RETRY_MS_MAX),

@@ -1,4 +1,4 @@
-/** Opens the agent's servers: endpoints for operators, the API, and DNS. */
+/** Starts the agent's servers: the operator endpoints, the API, DNS and xDS. */
 
 import { join } from 'node:path';
 import { Hono } from 'hono';
@@ -62,11 +62,11 @@ export interface ServerFlags extends TlsFlags {
 
 export interface ServerParts {
   agent: RunningAgent;
-  /** Undefined without `--api`. */
+  /** Undefined unless `--api` is set. */
   api: ApiSources | undefined;
   /** Undefined if the registry is Redis. */
   store: Client | undefined;
-  /** Connects to the store as somebody else. */
+  /** Connects to the store with a caller's credentials. */
   connect: (credentials: Credentials) => Client;
   overrides?: OverrideWatch | undefined;
   kubernetes?: KubernetesStatus | undefined;
@@ -80,7 +80,7 @@ interface OpenServer {
   close(): Promise<void>;
 }
 
-/** Resolves with a function that closes all servers. Rejects with a UsageError if an address cannot be used. */
+/** Resolves to a function that closes all servers. Rejects with a UsageError if an address is unusable. */
 export async function openServers(
   flags: ServerFlags,
   options: AgentOptions,
@@ -126,7 +126,7 @@ export async function openServers(
     kubernetes: kubernetes?.freshness,
     ...kv?.readers(),
   });
-  // Each catalog holds only the instances that it has seen.
+  // Each catalog can hold only the instances that it has seen, so merge their holds.
   const holds = () => mergeHolds([catalog, onDemand].flatMap((each) => each?.holds ?? []));
   parts.reporter?.addSources({ readers, holds });
   if (parts.reporter !== undefined) agent.node.reportTo(parts.reporter);
@@ -194,7 +194,7 @@ export async function openServers(
   return close;
 }
 
-/** @throws UsageError */
+/** @throws UsageError if the flags are inconsistent */
 function checkFlags(
   { api, listen, apiRequireToken, consulKv, consulKvWrites }: ServerFlags,
   { store }: ServerParts,

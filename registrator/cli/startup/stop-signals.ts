@@ -1,4 +1,4 @@
-/** Handles the signals that stop a process, for the agent and for commands that end by themselves. */
+/** Handles stop signals for the agent and for one-shot commands. */
 
 import {
   exitCodeOf,
@@ -10,26 +10,26 @@ import {
 
 export type { Signals };
 
-/** Stops the agent and leaves its registrations to the next agent process. */
+/** Stops the agent and hands its registrations over to the next agent process. */
 export const RESTART_SIGNAL: NodeJS.Signals = 'SIGUSR2';
 
 /**
- * The first request stops the agent, the second ends a drain early. Then the handlers are removed, so that a third one
- * ends the process.
+ * The first signal stops the agent, and the second ends a drain early. The handlers are then removed, so that a third
+ * signal kills the process.
  */
 export class StopSignals {
   #forget = (): void => {};
   readonly #second = new AbortController();
   readonly first: Promise<NodeJS.Signals>;
 
-  /** `more` lists signals that count in addition to the usual ones. */
+  /** `extraSignals` lists signals to handle in addition to the standard stop signals. */
   constructor(signals: Signals, more: readonly NodeJS.Signals[] = []) {
     this.first = new Promise((resolve) => {
       const stop = (count: number, name: NodeJS.Signals) => {
         resolve(name);
         if (count === 1) return;
         this.#second.abort();
-        // The signal may be repeated, which is no third request.
+        // A duplicate delivery of this signal must not count as a third request.
         setTimeout(() => this.forget(), SAME_REQUEST_MS).unref();
       };
       this.#forget = onStopRequest(stop, { signals, names: [...stopSignals(), ...more] });
@@ -46,8 +46,8 @@ export class StopSignals {
 }
 
 /**
- * Runs a command that ends by itself. A signal aborts it and gives the exit status that shells expect, also while an
- * engine or a store does not answer.
+ * Runs a one-shot command. A signal aborts it with the exit code that shells expect, even if the engine or the store is
+ * unresponsive.
  */
 export async function untilSignal(signals: Signals, run: (signal: AbortSignal) => Promise<number>): Promise<number> {
   const stop = new StopSignals(signals);

@@ -8,19 +8,22 @@ import type { RegisteredCheck } from '../native/registration.ts';
 import type { ConsulCheck } from './schema.ts';
 
 const INTERVAL_DEFAULT_MS = 10_000;
-/** Consul raises shorter values to these. */
+/** Consul clamps shorter durations to these minimums. */
 const CONSUL_INTERVAL_MIN_MS = 1_000;
 const DEREGISTER_AFTER_MIN_MS = 60_000;
-/** With jitter, still within the range of a timer. */
+/** Keeps delays within the timer range, even with jitter. */
 const TIMER_DAYS_MAX = 21;
 
-/** `own` is the service's address as registered. @throws Refusal */
+/**
+ * `serviceAddress` is the service's registered address.
+ * @throws RequestError if the check is invalid
+ */
 export function toRegisteredCheck(given: ConsulCheck, own: { address: string; port: number }): RegisteredCheck {
   const { id, status, header } = given;
   const { place, ...probe } = readProbe(given, own);
   const intervalMs = readDuration(given, 'interval', TIMER_DAYS_MAX) ?? INTERVAL_DEFAULT_MS;
   const deregisterAfterMs = readDuration(given, 'deregistercriticalserviceafter');
-  // Consul applies no thresholds to heartbeats.
+  // Consul does not apply thresholds to TTL checks.
   const thresholds: Partial<ConsulCheck> = probe.ttl === undefined ? given : {};
   return {
     id,
@@ -70,7 +73,7 @@ function readProbe(
   }
   if (!http) return { ttl, command };
   if (http.startsWith('/') && port > 0) return { http };
-  // gliderlabs/registrator writes an IPv6 address without brackets, and Go reads an empty host as the local one.
+  // gliderlabs/registrator omits the brackets around IPv6 addresses, and Go treats an empty host as localhost.
   const bracketed = isIPv6(address) ? http.replace(`//${address}:${port}`, `//[${address}]:${port}`) : http;
   const url = bracketed.replace(/^(https?:\/\/):/i, '$1localhost:');
   if (!/^https?:\/\//i.test(url) || !URL.canParse(url)) throw invalid(given, 'http: expected an http(s) URL');

@@ -1,4 +1,4 @@
-/** Finds the services and checks in Consul configuration files. */
+/** Extracts services and checks from Consul configuration files. */
 import { isObject, isString } from '../../../model/json.ts';
 import { Refusal } from '../../request-error.ts';
 import { CHECKS_MAX } from '../native/registration.ts';
@@ -16,9 +16,9 @@ import {
 
 export interface ConsulFile {
   readonly services: readonly ConsulService[];
-  /** Those at the top level. */
+  /** Top-level checks. */
   readonly checks: readonly ConsulCheck[];
-  /** The IDs of services with an invalid top-level check. They must not appear healthy without it. */
+  /** IDs of services with an invalid top-level check. These services must not appear healthy without that check. */
   readonly unchecked: readonly string[];
   /** The other top-level fields, which configure the Consul agent. */
   readonly settings: Readonly<Record<string, unknown>>;
@@ -29,20 +29,20 @@ export interface FileProblem {
   readonly reason: string;
 }
 
-/** The definitions of a whole directory, by ID. */
+/** All definitions in a directory, keyed by ID. */
 export interface MergedFiles {
   readonly services: ReadonlyMap<string, Defined & { readonly file: string }>;
   readonly nodeChecks: ReadonlyMap<string, { readonly check: ConsulCheck; readonly file: string }>;
-  /** The services that are left out of `services`. Their earlier registrations stay. */
+  /** IDs of services omitted from `services`. Their existing registrations are kept. */
   readonly rejected: ReadonlySet<string>;
   readonly errors: readonly FileProblem[];
   readonly warnings: readonly FileProblem[];
 }
 
-/** A definition is valid or not on any host. */
+/** Placeholder context for validation, which does not depend on the host. */
 export const ANY_HOST = { hostname: 'host', tags: [], ownAddress: () => '127.0.0.1' };
 
-/** Accepts what `consul agent` reads, and also the body of an API request or a list of those. */
+/** Accepts a `consul agent` configuration file, an API request body, or a list of request bodies. */
 export function splitDocument(data: unknown): {
   services: unknown[];
   checks: unknown[];
@@ -138,7 +138,7 @@ export function mergeFiles(files: ReadonlyMap<string, ConsulFile>): MergedFiles 
   return { services, nodeChecks, rejected, errors, warnings };
 }
 
-/** In a registration, `serviceid` marks the checks that were added through the API. */
+/** Clears `serviceid`, which in a registration marks checks that were added through the API. */
 const asNested = (check: ConsulCheck): ConsulCheck => ({ ...check, serviceid: undefined });
 
 function findConflict({ checks }: ConsulService, checkIds: ReadonlySet<string>): string | undefined {

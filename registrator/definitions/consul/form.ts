@@ -19,7 +19,7 @@ import { readRegistratorId, toStoreId } from './store-id.ts';
 
 export const FILE_FORM = 'consul-file';
 
-/** A definition, and its file unless it came through the API. */
+/** A service definition and its source file. `file` is undefined for API registrations. */
 export interface Defined {
   readonly definition: ConsulService;
   readonly file?: string | undefined;
@@ -29,7 +29,10 @@ export function toRequest({ definition, file }: Defined): RegistrationRequest {
   return file === undefined ? { form: 'consul', body: definition } : { form: FILE_FORM, body: { definition, file } };
 }
 
-/** The inverse of {@link toRequest}. @throws Refusal */
+/**
+ * The inverse of {@link toRequest}.
+ * @throws RequestError if the definition is invalid
+ */
 export function fromRequest({ form, body }: RegistrationRequest): Defined {
   if (form !== FILE_FORM) return { definition: readConsulService(body) };
   const { definition, file } = Object(body) as Record<string, unknown>;
@@ -42,7 +45,7 @@ export const consulForm: RegistrationForm = (body, context, canKeep) =>
 export const consulFileForm: RegistrationForm = (body, context, canKeep) =>
   toRegistration(fromRequest({ form: FILE_FORM, body }), context, canKeep);
 
-/** @throws Refusal */
+/** @throws RequestError if the definition is invalid */
 export function toRegistration({ definition, file }: Defined, context: FormContext, canKeep: boolean): Registration {
   const { id: alias, name, weights } = definition;
   const own = { address: (definition.address ?? '').replace(/^\[(.*)\]$/, '$1'), port: definition.port ?? 0 };
@@ -53,12 +56,12 @@ export function toRegistration({ definition, file }: Defined, context: FormConte
   const fields = {
     name,
     id,
-    // A host name gets its address when it is resolved.
+    // For a hostname, this is a placeholder until the name is resolved.
     ip: hostname === undefined ? own.address : (context.ownAddress() ?? '127.0.0.1'),
     port: own.port || NO_PORT,
     protocol,
     tags: (definition.tags ?? []).filter((tag) => protocol === 'tcp' || tag !== protocol),
-    // The attribute `weight` decides about traffic, which metadata never does in Consul.
+    // Drop `weight`: the attribute affects traffic, whereas Consul metadata never does.
     attrs: Object.fromEntries(Object.entries(meta).filter(([key]) => key.toLowerCase() !== 'weight')),
     weight: weights?.passing || undefined,
     addresses: formatTaggedAddresses(definition),
@@ -78,12 +81,12 @@ export function toRegistration({ definition, file }: Defined, context: FormConte
     ...toRegisteredCheck(check, own),
     isFromFile: file !== undefined && !check.serviceid,
   }));
-  // Like Consul, keep whatever came through the API.
+  // Persist anything registered through the API, as Consul does.
   const keep = canKeep && (file === undefined || checks.some(({ isFromFile }) => !isFromFile));
   return { service: { ...service, consul }, checks, keep, omissions: listOmissions(definition) };
 }
 
-/** Returns undefined for an IP address or none. */
+/** Returns undefined if the address is empty or an IP address. */
 function readHostname(address: string): string | undefined {
   if (address === '' || (isInstanceAddress(address) && !isWildcard(address))) return undefined;
   if (isHostname(address)) return address;

@@ -1,6 +1,6 @@
 /**
- * The one parser for Consul's service and check definitions, from files and from the API. Like Consul, it accepts field
- * names in any case, with and without underscores. Its output is valid input, and is what the state directory holds.
+ * Parses Consul service and check definitions, from both files and the API. Like Consul, it ignores case and
+ * underscores in field names. Its output is also valid input, and is the format saved in the state directory.
  */
 import { z } from 'zod';
 import { isObject } from '../../../model/json.ts';
@@ -16,7 +16,7 @@ export function isEmpty(value: unknown): boolean {
   return typeof value === 'object' && value !== null ? Object.values(value).every(isEmpty) : !value;
 }
 
-/** Returns the object with field names in lowercase and without underscores. */
+/** Lowercases an object's field names and strips their underscores. */
 export function plainFields(data: unknown): unknown {
   if (!isObject(data)) return data;
   return Object.fromEntries(
@@ -24,7 +24,7 @@ export function plainFields(data: unknown): unknown {
   );
 }
 
-/** A repeated HCL block is a list of objects. */
+/** Merges repeated HCL blocks, which are parsed as a list of objects. */
 const mergeBlocks = (value: unknown): unknown =>
   Array.isArray(value) && value.every(isObject) ? Object.fromEntries(value.flatMap(Object.entries)) : value;
 
@@ -45,7 +45,7 @@ const integer = (max: number) =>
         .max(max),
     )
     .nullish();
-/** A number is in nanoseconds, as Go encodes a duration. */
+/** Numbers are in nanoseconds, which is how Go encodes durations. */
 const duration = z
   .union([z.string(), z.number().transform((ns) => `${ns}ns`)], { error: 'expected a duration such as "10s"' })
   .nullish();
@@ -56,7 +56,7 @@ const unsupported = (reason: string) =>
     .transform(() => undefined)
     .optional();
 const tenancy = z.enum(['', 'default'], { error: 'is not supported: only "default" exists' }).nullish();
-/** Has an effect only together with a field that is not supported. */
+/** Schema for fields that only matter in combination with an unsupported field. */
 const inert = z.unknown().optional();
 
 const check = fields({
@@ -132,16 +132,19 @@ const service = fields({
   locality: inert,
 });
 
-/** `serviceid` is set only if the check was defined apart from its service. */
+/** `serviceid` is set only if the check was defined separately from its service. */
 export type ConsulCheck = Omit<z.output<typeof check>, 'id'> & { readonly id: string };
 
 export type ConsulService = Omit<z.output<typeof service>, 'id' | 'check' | 'checks'> & {
-  /** Unique on this agent only. */
+  /** Unique only within this agent. */
   readonly id: string;
   readonly checks: readonly ConsulCheck[];
 };
 
-/** Fills in the IDs as Consul does. @throws Refusal */
+/**
+ * Fills in default IDs as Consul does.
+ * @throws RequestError if the definition is invalid
+ */
 export function readConsulService(data: unknown): ConsulService {
   const { check: first, checks: others, ...rest } = read(service, data);
   const id = rest.id || rest.name;
@@ -153,7 +156,10 @@ export function readConsulService(data: unknown): ConsulService {
   return withChecks({ ...rest, id, checks: [] }, checks);
 }
 
-/** Reads a check that is defined apart from a service. @throws Refusal */
+/**
+ * Parses a standalone check definition.
+ * @throws RequestError if the definition is invalid
+ */
 export function readConsulCheck(data: unknown): ConsulCheck {
   const given = read(check, data);
   const id = given.checkid || given.id || given.name;
@@ -161,13 +167,13 @@ export function readConsulCheck(data: unknown): ConsulCheck {
   return { ...given, id };
 }
 
-/** Adds checks, which replace earlier ones with the same ID. */
+/** Adds checks, replacing existing checks with the same ID. */
 export function withChecks(definition: ConsulService, added: readonly ConsulCheck[]): ConsulService {
   const byId = new Map([...definition.checks, ...added].map((each) => [each.id, each]));
   return { ...definition, checks: [...byId.values()] };
 }
 
-/** The parts of a definition that are rejected while the service itself is registered. */
+/** Lists the unsupported parts of a definition. The service is still registered without them. */
 export function listOmissions({ connect, token, checks, enabletagoverride }: ConsulService): string[] {
   const { sidecarservice, native } = Object(plainFields(mergeBlocks(connect))) as Record<string, unknown>;
   return [

@@ -1,4 +1,6 @@
-/** What replaces the settings of a Consul agent. The agent reads only services and checks from files. */
+/**
+ * Maps Consul agent settings to their Roster equivalents. The agent reads only services and checks from Consul files.
+ */
 
 const FLAGS: Readonly<Record<string, string>> = {
   datacenter: '--datacenter',
@@ -48,7 +50,7 @@ const UNNEEDED = new Set([
 
 export const isKnownSetting = (name: string): boolean => Object.hasOwn(FLAGS, name) || UNNEEDED.has(name);
 
-/** Returns one line for each setting that is lost in a migration. Values may be secrets, and are not shown. */
+/** Returns one line for each setting that a migration would lose. Values are omitted because they may be secrets. */
 export function describeSettings(settings: Readonly<Record<string, unknown>>): string[] {
   return Object.entries(settings)
     .filter(([name, value]) => value !== false && !UNNEEDED.has(name))

@@ -1,6 +1,6 @@
 /**
- * Reads the SERVICE_CHECK_* settings of a container. Registrator passes them to Consul; here the agent runs the checks
- * itself. They connect only to the registered address, and scripts run only in the container.
+ * Parses a container's SERVICE_CHECK_* settings. gliderlabs/registrator passes these to Consul, whereas this agent runs
+ * the checks itself. Checks connect only to the registered address, and scripts run only inside the container.
  */
 
 import type { Check, Probe } from '../../../health-checks/check.ts';
@@ -16,7 +16,7 @@ import { parseDuration } from '../../../lib/flags/duration.ts';
 import { SettingError } from './naming.ts';
 import { isOn, type Settings } from './settings.ts';
 
-/** The defaults of Consul. */
+/** Consul's defaults. */
 const DEFAULTS = { interval: 10_000, timeout: 5_000, fall: 1 } as const;
 const INTERVAL_MIN_MS = 100;
 
@@ -25,7 +25,7 @@ export type ScriptProbe = (script: string, variables: Readonly<Record<string, st
 
 /**
  * Returns all checks that the settings define.
- * @throws SettingError that names the invalid setting
+ * @throws SettingError if a setting is invalid
  */
 export function settingChecks(
   settings: Settings,

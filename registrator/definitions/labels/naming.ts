@@ -1,4 +1,4 @@
-/** Derives the name, id, tags and attributes of a port from its settings. Invalid settings are errors. */
+/** Derives a port's name, ID, tags and attributes from its settings. Throws on invalid settings. */
 
 import { dataTemplate } from '../../../lib/go-template/data-template.ts';
 import { GoTemplateError } from '../../../lib/go-template/errors.ts';
@@ -6,42 +6,42 @@ import { formatDefaultId, type Protocol } from '../../../model/services/instance
 import { nameFault, trimmed } from '../../../model/services/name-rules.ts';
 import { isOn, type Settings, splitList } from './settings.ts';
 
-/** An invalid setting. Only the port that it applies to is left out. */
+/** Thrown for an invalid setting. Only the affected port is skipped. */
 export class SettingError extends Error {
   override name = 'SettingError';
 }
 
-/** When `-<port>` is appended to names that are not set for the port itself. */
+/** Controls when `-<port>` is appended to names that are not port-specific. */
 export const SUFFIX_POLICIES = ['auto', 'always', 'never'] as const;
 export type SuffixPolicy = (typeof SUFFIX_POLICIES)[number];
 
 export interface NamingContext {
   hostname: string;
-  /** The name of the container, which is the middle part of the default id. */
+  /** The container name, used as the middle segment of the default ID. */
   unit: string;
-  /** The name of services without a name in the settings. */
+  /** The service name to use if the settings do not specify one. */
   defaultName: string;
   suffix: SuffixPolicy;
-  /** Whether more than one port of the container is registered. */
+  /** Whether the container has more than one registered port. */
   severalPorts: boolean;
-  /** Tags that are added to every service of this agent. */
+  /** Tags added to every service on this agent. */
   extraTags: readonly string[];
-  /** The engine's description of the container, which templates can use. */
+  /** The container's inspect data, available to templates. */
   data: object;
 }
 
 export interface Naming {
-  /** Several if the setting is a comma-separated list. */
+  /** Has multiple entries if the setting is a comma-separated list. */
   names: string[];
   id: string;
   tags: string[];
   attrs: Record<string, string>;
 }
 
-/** Settings with a meaning of their own. All others, except for checks, become attributes. */
+/** Reserved settings. All other settings, except checks, become attributes. */
 const OWN_KEYS = new Set(['id', 'name', 'tags', 'ignore', 'address', 'addresses']);
 
-/** Returns why the settings exclude a port, or undefined if they do not. */
+/** Returns the reason that the settings exclude a port, or undefined if they do not. */
 export function unwantedReason(settings: Settings, explicit: boolean): string | undefined {
   const ignore = settings.get('ignore');
   if (isOn(ignore?.value)) return `${ignore!.source} is set`;
@@ -49,7 +49,7 @@ export function unwantedReason(settings: Settings, explicit: boolean): string | 
   return undefined;
 }
 
-/** @throws SettingError that names the invalid setting */
+/** @throws SettingError if a setting is invalid */
 export function nameService(settings: Settings, port: number, protocol: Protocol, context: NamingContext): Naming {
   const text = (key: string): string => render(settings.get(key)?.value ?? '', sourceOf(settings, key), context.data);
   const chosen = splitList(text('name'));
@@ -76,7 +76,8 @@ function refuse(text: string, source: string): void {
 }
 
 /**
- * Renders a text with `{{` as a Go template over the engine's description of the container, like registrator's -tags.
+ * Renders a string containing `{{` as a Go template against the container's inspect data, like gliderlabs/registrator's
+ * -tags.
  */
 function render(text: string, source: string, data: object): string {
   if (!text.includes('{{')) return text;

@@ -1,6 +1,6 @@
 /**
- * Reads the settings of a container for one of its ports: gliderlabs/registrator's SERVICE_* variables and labels, and
- * Roster's own `roster.*` labels.
+ * Reads a container's settings for one port from gliderlabs/registrator's SERVICE_* environment variables and labels,
+ * and from Roster's `roster.*` labels.
  */
 import { parseBoolean } from '../../../lib/flags/boolean.ts';
 import { PROTOCOLS, type Protocol } from '../../../model/services/instance.ts';
@@ -8,13 +8,13 @@ import { trimmed } from '../../../model/services/name-rules.ts';
 
 export interface Setting {
   readonly value: string;
-  /** The variable or label that contains the setting, for messages. */
+  /** The environment variable or label that defined the setting, for use in messages. */
   readonly source: string;
-  /** Whether the setting names this port, alone or in a range. */
+  /** Whether the setting targets this port specifically, either directly or through a range. */
   readonly ofPort: boolean;
 }
 
-/** Settings by key: lower case, without prefix and port (`name`, `tags`, `check_http`). */
+/** Settings keyed by lowercase name, without the prefix or port (`name`, `tags`, `check_http`). */
 export type Settings = ReadonlyMap<string, Setting>;
 
 interface ParsedName {
@@ -29,9 +29,9 @@ export const LABEL_PREFIX = 'roster.';
 const PORTS_KEY = new RegExp(`^(\\d+)(?:-(\\d+))?_(?:(${PROTOCOLS.join('|')})_)?(.+)$`);
 
 /**
- * Returns the settings for `port`/`protocol`. The more specific one has priority: first those with a protocol, then
- * those for a single port, then those for a range, then those for all ports. At the same level a label overrides a
- * variable, and `roster.*` overrides `SERVICE_*`.
+ * Returns the settings for `port`/`protocol`. More specific settings take precedence, in this order: with a protocol,
+ * for a single port, for a range, for all ports. At equal specificity, a label overrides an environment variable, and
+ * `roster.*` overrides `SERVICE_*`.
  */
 export function portSettings(
   env: readonly string[],
@@ -60,7 +60,7 @@ export function portSettings(
   return settings;
 }
 
-/** Returns the ports that settings name, such as `443/tcp` for `SERVICE_443_NAME`. */
+/** Returns the ports that the settings refer to, such as `443/tcp` for `SERVICE_443_NAME`. */
 export function namedPorts(env: readonly string[], labels: Readonly<Record<string, string>>): string[] {
   const names = [...env.map((pair) => pair.split('=', 1)[0]!), ...Object.keys(labels)];
   return names.flatMap((name) => {
@@ -70,9 +70,7 @@ export function namedPorts(env: readonly string[], labels: Readonly<Record<strin
   });
 }
 
-/**
- * Parses `SERVICE_[<port>[-<port>]_[<protocol>_]]<KEY>` in any case, and labels that start with `roster.` and use dots.
- */
+/** Parses `SERVICE_[<port>[-<port>]_[<protocol>_]]<KEY>` (case-insensitive) and dot-separated `roster.` labels. */
 function parseName(name: string): ParsedName | undefined {
   let text: string;
   if (name.startsWith(LABEL_PREFIX)) {
@@ -89,14 +87,15 @@ function parseName(name: string): ParsedName | undefined {
 }
 
 /**
- * Returns whether a switch is on. An empty text, `false`, `0`, `no`, `off`, `f` and `n` in any case are off; everything
- * else is on. Registrator differs: any text in SERVICE_IGNORE, even `false`, ignores the port.
+ * Parses a boolean setting. The empty string, `false`, `0`, `no`, `off`, `f` and `n` (case-insensitive) are false, and
+ * everything else is true. In contrast, gliderlabs/registrator ignores a port if SERVICE_IGNORE has any value, even
+ * `false`.
  */
 export function isOn(text: string | undefined): boolean {
   return text !== undefined && text.trim() !== '' && parseBoolean(text) !== false;
 }
 
-/** Splits a comma-separated list; `\,` is a comma inside an item. Items are trimmed, and empty ones dropped. */
+/** Splits a comma-separated list, treating `\,` as a literal comma. Trims items and drops empty ones. */
 export function splitList(text: string): string[] {
   return text
     .split(/(?<!\\),/)

@@ -4,8 +4,8 @@ import type { SourceContext } from '../source-context.ts';
 import { DefinitionError, type ServiceDefinition } from './definition.ts';
 
 /**
- * Returns the service that a definition describes, without its checks. `place` is the name of the definition in errors,
- * such as `service[0]`.
+ * Builds a service from a definition, excluding its checks. `path` identifies the definition in error messages, such as
+ * `service[0]`.
  */
 export function serviceOf(
   definition: ServiceDefinition,

@@ -1,6 +1,6 @@
 /**
- * Validates one service of a native definition. Field names of Consul's service definitions are accepted, too. Every
- * error names the field; unknown fields are errors, because a misspelled `check` must not go unnoticed.
+ * Validates a single service in a native definition. Also accepts Consul's field names. Every error names the offending
+ * field. Unknown fields are errors, so that a misspelled `check` does not go unnoticed.
  */
 
 import { isIP } from 'node:net';
@@ -16,7 +16,7 @@ import { READS_MAX, readKeyFault } from '../../../model/services/reads.ts';
 import { withPort } from '../../address/tagged.ts';
 import { splitList } from '../labels/settings.ts';
 
-/** Consul's field names, with Roster's names for them. */
+/** Maps Consul field names to their Roster equivalents. */
 const FIELD_ALIASES: Readonly<Record<string, string>> = {
   address: 'ip',
   meta: 'attrs',
@@ -30,9 +30,9 @@ const FIELD_ALIASES: Readonly<Record<string, string>> = {
   grpc_use_tls: 'tls',
   tcp_use_tls: 'tls',
 };
-/** Consul's fields that only describe something. */
+/** Purely descriptive Consul fields. */
 const FIELDS_IGNORED = new Set(['check_id', 'notes', 'service_id']);
-/** Consul's fields that native definitions accept for compatibility, with a warning. */
+/** Consul fields that are accepted for compatibility but have no effect, and so produce a warning. */
 const FIELDS_INEFFECTIVE = new Set([
   'enable_tag_override',
   'kind',
@@ -42,7 +42,10 @@ const FIELDS_INEFFECTIVE = new Set([
   'deregister_critical_service_after',
 ]);
 
-/** Numbers and switches from YAML are read as text, because YAML's own conversion would change `1.10` and `no`. */
+/**
+ * Converts strings to numbers and booleans. YAML scalars are read as strings, because YAML's implicit typing would
+ * mangle `1.10` and `no`.
+ */
 const fromText = (value: unknown): unknown => {
   if (typeof value !== 'string') return value;
   if (/^\d+$/.test(value)) return Number(value);
@@ -50,7 +53,7 @@ const fromText = (value: unknown): unknown => {
 };
 
 const HOUR_MS = 3_600_000;
-/** Limit on the time between two heartbeats: jobs that run once a month can send one each time. */
+/** Maximum time between heartbeats. Long enough for a monthly job to send one heartbeat per run. */
 const TTL_MAX_DAYS = 35;
 
 const duration = (minMs: number, maxMs = HOUR_MS, max = 'one hour') =>
@@ -76,7 +79,7 @@ const address = z
   .refine(isInstanceAddress, {
     error: 'expected an address without a zone (%), because other hosts cannot use zoned addresses',
   });
-/** The port of a service that has none, so that a missing one is still a mistake. */
+/** Explicit `port` value for a service with no port, so that omitting the field is still an error. */
 export const NO_PORT = 'none';
 const PORT_EXPECTED = 'expected a single port from 1 to 65535 (the port that clients connect to)';
 const WEIGHT_EXPECTED = `expected an integer from 0 to ${OVERRIDE_WEIGHT_MAX}`;
@@ -103,25 +106,25 @@ const PROBES = ['http', 'tcp', 'grpc', 'command', 'ttl'] as const;
 
 const check = z
   .strictObject({
-    /** A path on the registered address, or a whole URL (http or https). */
+    /** A path on the registered address, or a full HTTP or HTTPS URL. */
     http: z.string().regex(/^(?:\/|https?:\/\/)/, { error: 'expected a path ("/health") or an http(s) URL' }),
     /** `true` for the registered address, or another `host:port`. */
     tcp: z.preprocess(fromText, z.union([z.literal(true), place], { error: 'expected true or "host:port"' })),
-    /** The gRPC health protocol: `true` for the whole server, or the name of a service. */
+    /** gRPC health checking protocol: `true` for the whole server, or a service name. */
     grpc: z.preprocess(fromText, z.union([z.literal(true), z.string()])),
-    /** A command on this host, with its arguments. */
+    /** A command to run on this host, with its arguments. */
     command,
-    /** Limit on the time between two heartbeats of the service. */
+    /** Maximum time between heartbeats. */
     ttl: duration(1_000, TTL_MAX_DAYS * 24 * HOUR_MS, `${TTL_MAX_DAYS} days`),
     tls: flag,
     tls_skip_verify: flag,
     tls_server_name: text,
-    /** Statuses with which an HTTP check passes, like "200-299,404". */
+    /** HTTP status codes that count as passing, such as "200-299,404". */
     accept_status: z
       .union([z.number(), z.string()])
       .transform((value) => parseStatuses(String(value)))
       .refine((ranges) => ranges !== undefined, { error: 'expected HTTP status codes, such as "200-299,404"' }),
-    /** Consul's rules: warnings pass, and redirects are followed. */
+    /** Use Consul's semantics: warnings count as passing, and redirects are followed. */
     consul: z.boolean(),
     disable_redirects: flag,
     method: z.string(),
@@ -132,10 +135,10 @@ const check = z
     fall: times,
     grace: duration(0),
     initial: z.enum(['up', 'starting', 'passing', 'critical', 'warning']).transform((word) => {
-      // A service stays in use while a check only warns.
+      // A warning does not take a service out of rotation.
       return word === 'starting' || word === 'critical' ? ('starting' as const) : ('up' as const);
     }),
-    /** Fields of Consul's checks that have no effect here. */
+    /** Consul check fields that are accepted and ignored. */
     id: z.string(),
     name: z.string(),
   })
@@ -165,11 +168,11 @@ const fields = z.strictObject({
     .optional(),
   tags: z.union([z.string().transform(splitList), z.array(text)], { error: 'expected a list of strings' }).optional(),
   attrs: z.record(z.string(), attribute).optional(),
-  /** Replaces the attribute `weight`. */
+  /** Overrides the `weight` attribute. */
   weight: z.preprocess(fromText, z.int({ error: WEIGHT_EXPECTED }).min(0).max(OVERRIDE_WEIGHT_MAX)).optional(),
-  /** The keys that the service reads; with a slash at the end, all keys below. */
+  /** The keys that the service reads. A trailing slash denotes every key under that prefix. */
   reads: readKeys.optional(),
-  /** Further addresses by tag: `ip`, `ip:port`, or Consul's object with `address` and `port`. */
+  /** Additional addresses, keyed by tag: `ip`, `ip:port`, or a Consul-style object with `address` and `port`. */
   addresses: z.record(z.string(), z.union([z.string().min(1), taggedAddress])).optional(),
   check: z.union([check.transform((one) => [one]), z.array(check)]).optional(),
 });
@@ -188,7 +191,7 @@ function needsPort({ http, tcp }: z.output<typeof check>): boolean {
   return http?.startsWith('/') === true || tcp === true;
 }
 
-/** Returns `ip:port` by tag. An address has the port of the service by default. */
+/** Returns `ip:port` for each tag. The port defaults to the service's port. */
 function completeAddresses(
   addresses: NonNullable<z.output<typeof fields>['addresses']>,
   port: number,
@@ -200,17 +203,17 @@ function completeAddresses(
   return Object.fromEntries(complete);
 }
 
-/** A valid service of a definition file. Durations are in milliseconds. */
+/** A validated service from a definition file. Durations are in milliseconds. */
 export type ServiceDefinition = z.output<typeof service>;
 
-/** An invalid definition. The message has one line for each mistake, which names the field. */
+/** Thrown for an invalid definition. The message has one line per error, each naming the field. */
 export class DefinitionError extends Error {
   override name = 'DefinitionError';
 }
 
 /**
- * Validates one service. Errors refer to it as `path`.
- * @throws DefinitionError
+ * Validates one service. Error messages refer to it as `path`.
+ * @throws DefinitionError if the service is invalid
  */
 export function readService(data: unknown, path: string, warnings: string[] = []): ServiceDefinition {
   const result = service.safeParse(withOwnNames(data, path, warnings));
@@ -218,7 +221,7 @@ export function readService(data: unknown, path: string, warnings: string[] = []
   throw new DefinitionError(result.error.issues.flatMap((issue) => issueLines(issue, path)).join('\n'));
 }
 
-/** Returns the object with Roster's field names. Accepts any case and Consul's names, also in checks. */
+/** Converts field names to Roster's, including inside checks. Accepts any case and Consul's names. */
 function withOwnNames(data: unknown, path: string, warnings: string[]): unknown {
   if (Array.isArray(data)) return data.map((item, at) => withOwnNames(item, `${path}[${at}]`, warnings));
   if (typeof data !== 'object' || data === null) return data;
@@ -231,7 +234,7 @@ function withOwnNames(data: unknown, path: string, warnings: string[]): unknown 
       warnings.push(`${path}.${written}: has no effect in a native definition`);
     if (FIELDS_IGNORED.has(snake) || FIELDS_INEFFECTIVE.has(snake)) continue;
     const name = FIELD_ALIASES[snake] ?? snake;
-    // Roster's own checks have `command`, and a path.
+    // Native checks use `command` and HTTP paths, so `args` or a full URL indicates a Consul check.
     consul ||= snake === 'args' || (snake === 'http' && /^https?:/.test(String(value)));
     if (name in fields)
       throw new DefinitionError(`${path}: "${written}" and another field both set "${name}"; remove one of them`);
@@ -245,7 +248,7 @@ function issueLines(issue: z.core.$ZodIssue, path: string): string[] {
     (before, part) => (typeof part === 'number' ? `${before}[${part}]` : `${before}.${String(part)}`),
     path,
   );
-  // A union reports the errors of every alternative. The ones with the longest path belong to the best match.
+  // A union reports errors for every alternative. The alternative with the deepest error path is the best match.
   if (issue.code === 'invalid_union' && issue.errors.length > 0) {
     const deepest = issue.errors.toSorted((a, b) => depth(b) - depth(a))[0]!;
     if (depth(deepest) > 0 || issue.message === 'Invalid input') {

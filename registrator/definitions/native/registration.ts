@@ -1,4 +1,4 @@
-/** What callers of the API register: one service, with the fields and rules of the service files. */
+/** API registrations. Each describes one service, with the same fields and rules as a service file. */
 
 import { z } from 'zod';
 import type { CheckDefinition } from '../../../health-checks/definition.ts';
@@ -11,47 +11,47 @@ import type { SourceContext } from '../source-context.ts';
 import { serviceOf } from './defined-service.ts';
 import { DefinitionError, readService } from './definition.ts';
 
-/** Limit on the checks of one service. */
+/** Maximum number of checks per service. */
 export const CHECKS_MAX = 20;
 
 export interface RegisteredCheck {
-  /** Unique on this agent. */
+  /** Unique within this agent. */
   readonly id: string;
   readonly name?: string | undefined;
   readonly notes?: string | undefined;
   readonly definition: CheckDefinition;
-  /** The address to check, if it is not the address of the service. */
+  /** The address to check, if different from the service's address. */
   readonly place?: Pick<Service, 'ip' | 'port'> | undefined;
-  /** The status until the first result; default: what `initial` says. */
+  /** The status before the first result. By default, derived from `initial`. */
   readonly status?: CheckStatus | undefined;
-  /** The service is deregistered when this check has been critical for so long. */
+  /** Deregister the service once this check has been critical for this long. */
   readonly deregisterAfterMs?: number | undefined;
-  /** The check warns after this many consecutive failures. */
+  /** Report a warning after this many consecutive failures. */
   readonly warnAfter?: number | undefined;
   readonly outputCharsMax?: number | undefined;
-  /** A file may define commands without `--api-commands`. */
+  /** Checks from files may run commands without `--api-commands`. */
   readonly isFromFile?: boolean;
 }
 
 export interface Registration {
   readonly service: Service;
   readonly checks: readonly RegisteredCheck[];
-  /** Register the service again when the agent restarts. */
+  /** Re-register the service when the agent restarts. */
   readonly keep: boolean;
-  /** The parts of the request that are not applied, with the reasons. */
+  /** Describes each part of the request that was ignored, and why. */
   readonly omissions?: readonly string[];
 }
 
 export interface RegistrationRequest {
-  /** The name of the {@link RegistrationForm} that reads `body`. */
+  /** Name of the {@link RegistrationForm} that parses `body`. */
   readonly form: string;
   readonly body: unknown;
 }
 
-/** Reads the body of a request. Throws a {@link Refusal} that names what is wrong with it. */
+/** Parses a request body. Throws a {@link RequestError} if it is invalid. */
 export type RegistrationForm = (body: unknown, context: FormContext, canKeep: boolean) => Registration;
 
-/** What a service gets if its registration leaves it out. */
+/** Defaults for fields that a registration omits. */
 export type FormContext = Pick<SourceContext, 'hostname' | 'tags' | 'ownAddress'>;
 
 const options = z.object({
@@ -65,7 +65,7 @@ const options = z.object({
     .optional(),
 });
 
-/** Reads a service as in a service file, which may also have the fields `keep` and `deregister_after`. */
+/** Parses the service file format, plus the optional `keep` and `deregister_after` fields. */
 export const ownForm: RegistrationForm = (body, context, canKeep) => {
   const data = unwrapped(body);
   const read = options.safeParse(data);
@@ -85,7 +85,7 @@ export const ownForm: RegistrationForm = (body, context, canKeep) => {
   return { service, checks: checks.map((check) => ({ ...check, deregisterAfterMs })), keep };
 };
 
-/** Validates a service like one of a service file, and fills in what it leaves out. */
+/** Validates a service using the service file rules, and applies defaults. */
 export function definedService(
   fields: unknown,
   origin: string,
@@ -104,7 +104,7 @@ export function definedService(
   }
 }
 
-/** Accepts `{"service": {...}}` as well, which is the content of a service file. */
+/** Also accepts `{"service": {...}}`, the format of a service file. */
 function unwrapped(body: unknown): Record<string, unknown> {
   const inner = isObject(body) && Object.keys(body).length === 1 && isObject(body.service) ? body.service : body;
   if (isObject(inner)) return inner;

@@ -1,6 +1,6 @@
 /**
- * Routes for programs that register themselves: register, deregister, report a status. They extend the routes for
- * services of operate/http.ts, which also work for the services of this API.
+ * Routes that let applications register, deregister and report their status. They extend the service routes in
+ * operate/http.ts, which also apply to services registered through this API.
  */
 
 import { type Context, Hono } from 'hono';
@@ -12,16 +12,16 @@ import { fullName, type Service } from '../../service/service.ts';
 import { REGISTRATIONS_MAX, type Registered, type Registrations } from '../../sources/api/registrations.ts';
 import { readJson } from '../http/body.ts';
 
-/** Limit on the text of a reported status, in characters. */
+/** Maximum length of reported check output, in characters. */
 export const OUTPUT_CHARS_MAX = 4_096;
 
 const STATUS = { pass: 'passing', warn: 'warning', fail: 'critical' } as const;
 
 export function serviceRoutes(agent: RunningAgent, registrations: Registrations): Hono {
   const app = new Hono();
-  /** 202 means that the store does not have the change yet. The agent keeps trying. */
+  /** Returns 202 if the change has not reached the store yet. The agent keeps retrying. */
   const settled = async (name: string): Promise<200 | 202> => ((await agent.flush(STORE_WAIT_MS, name)) ? 200 : 202);
-  /** The deregistrations that no caller has seen confirmed, oldest first. */
+  /** Deregistrations that have not yet been confirmed to a caller, oldest first. */
   const unconfirmed = new Set<string>();
 
   app.on(['POST', 'PUT'], '/services', async (context) => {
@@ -55,7 +55,7 @@ export function serviceRoutes(agent: RunningAgent, registrations: Registrations)
   });
   app.put('/services/:name/:id/:word{pass|warn|fail}', async (context, next) => {
     const { name, id, word } = context.req.param();
-    // Other services have no check whose status is shown, so the common route handles them.
+    // Services from other sources expose no check status, so the generic route handles them.
     const registered = registrations.get(`${name}/${id}`);
     if (registered === undefined) return next();
     if (!registered.checks.some((check) => check.hasTtl)) {
@@ -68,18 +68,18 @@ export function serviceRoutes(agent: RunningAgent, registrations: Registrations)
   return app;
 }
 
-/** @throws Refusal if the store denies the service */
+/** @throws RequestError if the agent lacks permission to write the service */
 export function refuseDenied(agent: RunningAgent, name: string): void {
   const reason = agent.writes.denials.get(name);
   if (reason !== undefined) throw new Refusal(403, `${reason}; the agent retries until you deregister the service`);
 }
 
-/** Refuses a service whose name and id belong to a service of another source. */
+/** Returns a validator that rejects a service whose name and ID are already used by another source. */
 export function refuseTaken(agent: RunningAgent, registrations: Registrations): (registration: Registration) => void {
   return ({ service }) => {
     const name = fullName(service);
     const registered = registrations.get(name)?.service;
-    // Only Consul's API may replace the definition in a file.
+    // Only the Consul API may replace a definition from a file.
     if (registered !== undefined && (service.consul !== undefined || !isFromFile(registered))) return;
     const holder = agent.services().get(name);
     if (holder === undefined) return;
@@ -87,7 +87,7 @@ export function refuseTaken(agent: RunningAgent, registrations: Registrations): 
   };
 }
 
-/** Rejects with a {@link Refusal} if the service does not exist, or belongs to another source. */
+/** Rejects with a {@link RequestError} if the service does not exist or belongs to another source. */
 export async function deregister(service: string, agent: RunningAgent, registrations: Registrations): Promise<void> {
   if (registrations.get(service) === undefined) {
     const other = agent.services().get(service);
@@ -104,13 +104,13 @@ function notRemovable(service: Service): Refusal {
   return new Refusal(409, `${fullName(service)} is defined by ${service.origin} and cannot be removed through the API`);
 }
 
-/** The line end is for people at a terminal. */
+/** Appends a newline for readability in a terminal. */
 function json(context: Context, value: object, status: 200 | 202 = 200): Response {
   return context.body(`${JSON.stringify(value)}\n`, status, { 'content-type': 'application/json' });
 }
 
 function shown(agent: RunningAgent, { service, checks }: Registered): object {
-  // The checks below say why it fails.
+  // Omit `failures`, because the checks below already include the reasons.
   const { checks: _checks, failures: _failures, ...fields } = agent.services().get(fullName(service)) ?? service;
   return {
     ...fields,

@@ -1,6 +1,6 @@
 /**
- * The permissions that each route of the agent needs, in Consul's API and the native one. The first matching rule
- * decides, and a route without a rule needs a valid token.
+ * Defines the permissions required by each agent route, in both the Consul and native APIs. The first matching rule
+ * wins. A route with no rule requires only a valid token.
  */
 import { type Context, Hono } from 'hono';
 import type { RunningAgent } from '../../agent/agent.ts';
@@ -18,16 +18,16 @@ import { answerError } from './kv/parts.ts';
 /** Checking a write permission costs a Raft entry, so heartbeats reuse a grant for Consul's default token TTL. */
 const HEARTBEAT_GRANT_MS = 30_000;
 
-/** Probes and metrics. Consul serves `/v1/status/` without a token, too. */
+/** Probes and metrics. Consul also serves `/v1/status/` without a token. */
 const OPEN = ['/health', '/ready', '/metrics', '/v1/status/*'];
-/** These routes check the keys that they access. */
+/** These routes authorize the keys that they access themselves. */
 const SELF_CHECKED = ['/v1/kv/*', '/v1/session/*', '/v1/txn'];
-/** These routes, and their rules, look up the agent's own services and checks. */
+/** These routes and their rules look up the agent's own services and checks. */
 const LOCAL = ['/services/*', '/v1/agent/*'];
 
 export interface GuardParts {
   readonly agent: RunningAgent;
-  /** Undefined without `--api`. */
+  /** Undefined unless `--api` is set. */
   readonly sources: ApiSources | undefined;
   readonly callers: Callers;
   readonly layouts: readonly Layout[];
@@ -42,7 +42,8 @@ type Rule = readonly [methods: string[], paths: string[], needs: Needs, maxAgeMs
 export function guardRoutes(parts: GuardParts): Hono {
   const app = new Hono();
   for (const path of LOCAL) {
-    // Clients take 404 as final, and a service that is not loaded yet would need no permission.
+    // Wait for services to load: clients treat a 404 as final, and a service that is not loaded yet would bypass
+    // authorization.
     app.use(path, async (_context, next) => {
       await parts.agent.loaded;
       await next();
@@ -117,7 +118,7 @@ function apiRules({ agent, sources, layouts }: GuardParts): Rule[] {
       true,
     );
   const byId = ({ req }: Context): Service => services.find(req.param('id')!).service;
-  // Host checks and node maintenance affect every service of the host.
+  // Host checks and node maintenance affect every service on the host.
   const wholeHost = () => layoutAccesses(layouts, true);
   const byCheck: Needs = ({ req }) => {
     const id = req.param('id')!;

@@ -1,6 +1,6 @@
 /**
  * The part of Consul's agent API that registers services and reports their health. gliderlabs/registrator and other
- * programs that register with a local Consul agent work with it unchanged. Discovery is not part of it.
+ * tools that register with a local Consul agent work unchanged. Discovery endpoints are served elsewhere.
  */
 import { Hono } from 'hono';
 import type { RunningAgent } from '../../agent/agent.ts';
@@ -12,7 +12,7 @@ import type { AgentParts } from './agent/parts.ts';
 import { selfRoutes } from './agent/self-routes.ts';
 import { serviceRoutes } from './agent/service-routes.ts';
 
-/** The endpoints that change something. Like Consul, they accept only PUT. */
+/** Mutating endpoints. As in Consul, they accept only PUT. */
 const CHANGES = [
   '/agent/service/register',
   '/agent/service/:word{deregister|maintenance}/*',

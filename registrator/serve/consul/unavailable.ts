@@ -1,16 +1,16 @@
 /**
- * Answers the requests of Consul's API that this agent does not serve. The status is not 404, because that means "no such
- * key" or "no such service" to Consul's clients.
+ * Handles Consul API requests that this agent does not support. The status is not 404, which Consul clients interpret
+ * as "no such key" or "no such service".
  */
 import { Hono } from 'hono';
 
 const NEEDS_CATALOG = /^\/v1\/(?:catalog|health)\//;
 const NEEDS_KV = /^\/v1\/(?:kv|session|txn)(?:\/|$)/;
 
-/** For the end of the list of routes. `hasCatalog`: whether the agent knows the services of other hosts. */
+/** Catch-all routes, to be mounted last. `hasCatalog` is true if the agent tracks services on other hosts. */
 export function unavailableRoutes(hasCatalog: boolean): Hono {
   const app = new Hono().basePath('/v1');
-  // Consul's answer where nobody has defined a prepared query.
+  // Consul's response when no prepared queries are defined.
   app.get('/query', (context) => context.json([]));
   app.all('/acl/*', (context) => context.text('ACL support disabled', 401));
   app.all('/*', (context) => {

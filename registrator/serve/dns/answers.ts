@@ -5,9 +5,9 @@ import { type Endpoint, encodeRecord } from './records.ts';
 /** Encoded records. */
 export interface Records {
   readonly answers: readonly Buffer[];
-  /** Records that save the client a further query. They may be left out. */
+  /** Optional records that save the client a follow-up query. */
   readonly additionals?: readonly Buffer[];
-  /** Returns the answers in the order in which they get a place in a truncated response. */
+  /** Returns the answers in order of priority for inclusion in a truncated response. */
   readonly rankFor?: (client: string) => readonly Buffer[];
 }
 
@@ -15,8 +15,8 @@ export interface Records {
 export type ZoneResolver = (hostname: string, type?: string) => Buffer[] | undefined;
 
 /**
- * A CNAME cannot stand next to other records, so as in Consul, it is used only if no endpoint has an IP address. Its
- * target's address follows, because stub resolvers do not ask again.
+ * A CNAME cannot coexist with other records, so, as in Consul, it is used only if no endpoint has an IP address. The
+ * target's address is appended because stub resolvers do not follow CNAMEs themselves.
  */
 export function answerService(all: readonly Endpoint[], type: string, resolve: ZoneResolver): Records {
   const endpoints = type === 'A' || type === 'AAAA' ? preferWeighted(all, type) : all;
@@ -36,8 +36,9 @@ export function answerService(all: readonly Endpoint[], type: string, resolve: Z
 }
 
 /**
- * Address records carry no weight, so a client that uses all of them would send each the same traffic. A client may have
- * only one IP family, so the other does not count.
+ * Drops zero-weight endpoints if others can answer the query. Address records carry no weight, so a client that uses
+ * all of them would spread traffic evenly. Each IP family is considered separately because a client may support only
+ * one.
  */
 function preferWeighted(endpoints: readonly Endpoint[], type: string): readonly Endpoint[] {
   const weighted = endpoints.filter(({ isWeightless }) => !isWeightless);

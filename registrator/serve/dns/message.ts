@@ -1,14 +1,14 @@
-/** Reads DNS queries, and writes responses within the size that the client accepts. */
+/** Parses DNS queries and encodes responses that fit the client's size limit. */
 import { decode, type OptAnswer, type Packet, type Question } from 'dns-packet';
 import { PUBLIC_BYTES_MAX } from './udp-size.ts';
 import type { Rcode, Reply } from './zone.ts';
 
-/** Limit for clients that do not state how much they accept (RFC 1035). */
+/** Size limit for clients that do not advertise one (RFC 1035). */
 const UDP_BYTES_DEFAULT = 512;
 export const TCP_BYTES_MAX = 65_535;
 const HEADER_BYTES = 12;
 const OPT_BYTES = 11;
-/** Larger values are references to other names. */
+/** Larger length bytes are compression pointers. */
 const LABEL_BYTES_MAX = 63;
 /** Type and class, which follow the name in the question. */
 const QUESTION_TAIL_BYTES = 4;
@@ -31,18 +31,20 @@ const RCODES: Readonly<Record<Rcode | 'FORMERR' | 'NOTIMP', number>> = {
 const BADVERS_UPPER = 1;
 
 export interface Query {
-  /** Header and question as received. Responses repeat them, including the case of the name. */
+  /** The header and question as received. Responses echo them, preserving the case of the name. */
   readonly head: Buffer;
   readonly question: Question;
-  /** Whether the client uses EDNS, so that the response must, too. */
+  /** Whether the query uses EDNS, in which case the response must too. */
   readonly edns: boolean;
   /** The largest response that the client accepts over UDP. */
   readonly udpBytes: number;
 }
 
-/** Returns the query, or the response that refuses it, or undefined if it gets none. */
+/**
+ * Returns the parsed query, an error response if the query is rejected, or undefined if the packet should be dropped.
+ */
 export function readQuery(bytes: Buffer): Query | Buffer | undefined {
-  // Never answer responses, so that two servers cannot answer each other for ever.
+  // Never reply to a response, or two servers could loop forever.
   if (bytes.length < HEADER_BYTES || (bytes[2]! & RESPONSE) !== 0) return undefined;
   if ((bytes[2]! & OPCODE) !== 0) return refusal(bytes, 'NOTIMP');
   let packet: Packet;
@@ -60,7 +62,7 @@ export function readQuery(bytes: Buffer): Query | Buffer | undefined {
   return opt !== undefined && opt.ednsVersion > 0 ? write(query, 0, 0, [[], [], []], BADVERS_UPPER) : query;
 }
 
-/** Leaves out what does not fit. If answers are missing, the client is told to ask again over TCP. */
+/** Omits records that do not fit. If any answers are omitted, sets the TC flag so that the client retries over TCP. */
 export function writeReply(query: Query, reply: Reply, bytesMax: number, client: string): Buffer {
   const { rcode, answers, authorities = [], additionals = [] } = reply;
   const flags = rcode === 'REFUSED' ? 0 : AUTHORITATIVE;
@@ -74,7 +76,9 @@ export function writeReply(query: Query, reply: Reply, bytesMax: number, client:
 
 const sizeOf = (records: readonly Buffer[]): number => records.reduce((sum, { length }) => sum + length, 0);
 
-/** A client that does not retry takes missing records for removed instances, so it must get the same ones each time. */
+/**
+ * A client that does not retry treats missing records as removed instances, so it must get the same subset every time.
+ */
 function truncate({ answers, rankFor }: Reply, bytesMax: number, client: string): Buffer[] {
   const kept = new Set<string>();
   let room = bytesMax;
@@ -86,7 +90,7 @@ function truncate({ answers, rankFor }: Reply, bytesMax: number, client: string)
   return answers.filter((record) => kept.delete(record.toString('latin1')));
 }
 
-/** A response without records that sends the client to TCP. It is no larger than the query. */
+/** Encodes an empty, truncated response that makes the client retry over TCP. It is no larger than the query. */
 export function writeTruncated(query: Query): Buffer {
   return write(query, TRUNCATED, 0, [[], [], []]);
 }
@@ -108,12 +112,14 @@ function write(
   return response;
 }
 
-/** Root name, type 41, the size of queries that this server accepts, extended code, version 0, no flags and options. */
+/** Layout: root name, type 41, this server's UDP payload size, extended RCODE, version 0, no flags, no options. */
 function optRecord(extendedRcode: number): Buffer {
   return Buffer.from([0, 0, 41, PUBLIC_BYTES_MAX >> 8, PUBLIC_BYTES_MAX & 0xff, extendedRcode, 0, 0, 0, 0, 0]);
 }
 
-/** Returns where the question ends, or undefined if its name refers to another one, as no client writes it. */
+/**
+ * Returns the end offset of the question, or undefined if its name uses a compression pointer, which no client sends.
+ */
 function questionEnd(bytes: Buffer): number | undefined {
   let at = HEADER_BYTES;
   for (let length = bytes[at]; length !== 0; length = bytes[at]) {

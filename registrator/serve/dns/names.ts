@@ -1,9 +1,9 @@
 /**
- * Parses names within the domain. They are Consul's, and each may be followed by the datacenter, or by the labels
- * `default.ns`, `default.ap` and `DATACENTER.dc`:
+ * Parses names within the domain, using Consul's naming scheme. Each name may be followed by the datacenter, or by the
+ * labels `default.ns`, `default.ap` and `DATACENTER.dc`:
  *
  * - `NAME.service` and `TAG.NAME.service`;
- * - `_NAME._tcp.service` (or `_udp`, or a tag), also without `service`;
+ * - `_NAME._tcp.service` (or `_udp`, or a tag), with or without `service`;
  * - `NODE.node`;
  * - `HEX.addr`, the target of SRV records.
  */
@@ -19,7 +19,7 @@ export interface ServiceName {
 export type ZoneName =
   | ServiceName
   | { readonly kind: 'node' | 'addr'; readonly name: string }
-  /** `parent` is an empty non-terminal. Resolvers that ask label by label would stop at NXDOMAIN (RFC 8020). */
+  /** `parent` is an empty non-terminal. Resolvers that query label by label would stop at NXDOMAIN (RFC 8020). */
   | { readonly kind: 'apex' | 'ns' | 'parent' | 'unknown' };
 
 const KINDS = ['service', 'node', 'addr'] as const;
@@ -35,7 +35,10 @@ export function parseName(written: string, domain: string, datacenter: string): 
   return parsed.kind === 'unknown' ? parseLabels(withoutLocality(labels, datacenter)) : parsed;
 }
 
-/** Removes the trailing labels that select this datacenter. A keyword alone is the parent of such names. */
+/**
+ * Removes the trailing labels that select this datacenter. A bare keyword such as `dc` is also removed, because it is
+ * the parent of such names.
+ */
 function withoutLocality(labels: readonly string[], datacenter: string): readonly string[] {
   if (labels.at(-1) === datacenter) return labels.slice(0, -1);
   let rest = labels;

@@ -1,4 +1,4 @@
-/** The nodes in the forms that DNS queries need, computed once per change. */
+/** Node indexes for DNS queries, rebuilt lazily after each change. */
 import { isIP } from 'node:net';
 import { isUsable } from '../../../model/services/catalog.ts';
 import type { Instance } from '../../../model/services/instance.ts';
@@ -27,7 +27,7 @@ export class NodeIndex {
     return this.#byAddress.get(hex);
   }
 
-  /** The healthy instances of the service `consul`. */
+  /** The healthy instances of the `consul` service. */
   get servers(): readonly Instance[] {
     this.#servers ??= this.#withIp()
       .filter(({ isAlive, isHeld }) => isAlive || isHeld)

@@ -2,14 +2,14 @@
 import { crc32 } from '../../../core/util/crc32.ts';
 import type { Endpoint } from './records.ts';
 
-/** Most clients use the first record. */
+/** Weighted shuffle. The order matters because most clients use the first record. */
 export function inRandomOrder(endpoints: readonly Endpoint[]): Endpoint[] {
   return sortByDraw(endpoints, () => Math.random());
 }
 
 /**
- * The order in which endpoints get a place in a truncated answer. Rendezvous hashing keeps a client's subset while other
- * instances come and go, and spreads different clients over all instances.
+ * Ranks endpoints for inclusion in a truncated response. Rendezvous hashing keeps a client's subset stable as other
+ * instances are added and removed, and spreads different clients across all instances.
  */
 export function inStableOrder(endpoints: readonly Endpoint[], client: string): Endpoint[] {
   const seed = crc32(Buffer.from(client));

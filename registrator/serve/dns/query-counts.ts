@@ -1,13 +1,10 @@
-/** Counts the DNS queries for the metrics. */
+/** DNS query counters, exported as metrics. */
 
 export type Transport = 'udp' | 'tcp';
-/**
- * The response code of the answer, or `LIMITED` if the client has sent too many queries, or `INVALID` if the query could
- * not be read.
- */
+/** The response code, `LIMITED` if the client was rate-limited, or `INVALID` if the query could not be parsed. */
 export type Outcome = 'NOERROR' | 'NXDOMAIN' | 'REFUSED' | 'SERVFAIL' | 'LIMITED' | 'INVALID';
 
-/** Other types are counted together, because clients can ask for thousands of them. */
+/** All other types share one counter, because clients can query thousands of different types. */
 const TYPES: ReadonlySet<string> = new Set(['A', 'AAAA', 'SRV', 'TXT', 'PTR', 'SOA', 'NS', 'ANY']);
 
 export interface QueryCount {
@@ -20,7 +17,7 @@ export interface QueryCount {
 export class QueryCounts {
   readonly #counts = new Map<string, QueryCount>();
 
-  /** `asked`: the type of the query, if it could be read. */
+  /** `queryType` is undefined if the query could not be parsed. */
   add(transport: Transport, asked: string | undefined, outcome: Outcome): void {
     const type = asked !== undefined && TYPES.has(asked) ? asked : 'other';
     const key = `${transport} ${type} ${outcome}`;

@@ -1,14 +1,13 @@
 /**
- * Limits the responses to each client. The sender of a UDP packet can be forged, so a name server could be made to send
- * its responses to somebody else. Clients on this host are not limited, because their addresses cannot be forged from
- * outside.
+ * Rate-limits responses per client. UDP source addresses can be spoofed, so a name server can be abused for reflection
+ * attacks. Loopback clients are exempt because their addresses cannot be spoofed from another host.
  */
 import { isLoopback } from '../../address/host.ts';
 import { PUBLIC_BYTES_MAX } from './udp-size.ts';
 
-/** Responses a second to one client, and how many it may get at once. */
+/** Responses per second per client. Also the burst size. */
 export const CLIENT_RATE = 1_000;
-/** Limit on the clients that are remembered. The one that was added first is forgotten first. */
+/** Maximum number of tracked clients. The oldest entry is evicted first. */
 export const CLIENTS_MAX = 10_000;
 
 interface Budget {
@@ -24,7 +23,7 @@ export class RateLimit {
     this.#nowMs = nowMs;
   }
 
-  /** Counts one response. Returns false if the client has had too many. */
+  /** Consumes one token. Returns false if the client is over its limit. */
   allows(address: string): boolean {
     if (isLoopback(address)) return true;
     const atMs = this.#nowMs();
@@ -42,7 +41,9 @@ export class RateLimit {
     return true;
   }
 
-  /** Counts an allowed response once per packet, so that large responses do not raise the bandwidth of an attack. */
+  /**
+   * Charges an allowed response one token per packet, so that large responses do not increase an attack's bandwidth.
+   */
   charge(address: string, bytes: number): void {
     const budget = this.#clients.get(address);
     if (budget !== undefined) budget.left -= Math.ceil(bytes / PUBLIC_BYTES_MAX) - 1;

@@ -1,6 +1,5 @@
 /**
- * Encodes DNS records. Those of a service are encoded once and kept as long as the service is unchanged, because encoding
- * takes most of the time of an answer.
+ * Encodes DNS records. Encoding dominates response time, so a service's records are cached until the service changes.
  */
 import { isIPv4 } from 'node:net';
 import { type Answer, encode } from 'dns-packet';
@@ -10,17 +9,17 @@ import { type Instance, readWeightAttribute } from '../../../model/services/inst
 import { addressHex } from '../../catalog/address-hex.ts';
 import { PRIORITY_DEFAULT, priorityOf, uint16 } from '../../catalog/priority.ts';
 
-/** How long resolvers may cache an answer, also a negative one. */
+/** How long resolvers may cache an answer, including a negative answer. */
 export const TTL_SECONDS = 1;
 const HEADER_BYTES = 12;
-/** Refers to the name in the question, which follows the header. */
+/** Compression pointer to the question name, which follows the header. */
 const QUESTION_NAME = Buffer.from([0xc0, HEADER_BYTES]);
-/** Limit on one text of a TXT record, in bytes. */
+/** Maximum size of one string in a TXT record. */
 const TEXT_BYTES_MAX = 255;
-/** Limit on all texts of a TXT record, in bytes: half of the largest DNS message. */
+/** Maximum total size of the strings in a TXT record: half of the largest DNS message. */
 const TXT_BYTES_MAX = 32 * 1024;
 
-/** The type of a record and its content. */
+/** A record's type and data. */
 export type RecordData = {
   [Kind in Answer['type']]: Extract<Answer, { type: Kind }> extends { data: infer Data }
     ? { type: Kind; data: Data }
@@ -31,7 +30,7 @@ export type RecordData = {
 export function encodeRecord(data: RecordData, owner?: string): Buffer {
   const record = { name: owner ?? '.', ttl: TTL_SECONDS, class: 'IN', ...data } as Answer;
   const bytes = encode({ answers: [record] }).subarray(HEADER_BYTES);
-  // The root name is a single byte, which is replaced.
+  // Replace the one-byte root name with a pointer to the question name.
   return owner === undefined ? Buffer.concat([QUESTION_NAME, bytes.subarray(1)]) : bytes;
 }
 
@@ -39,7 +38,7 @@ export const addressType = (ip: string): 'A' | 'AAAA' => (isIPv4(ip) ? 'A' : 'AA
 export const encodeAddress = (ip: string, owner?: string): Buffer =>
   encodeRecord({ type: addressType(ip), data: ip }, owner);
 
-/** One TXT record per entry. As in Consul, a key that starts with `rfc1035-` is left out. */
+/** Encodes one TXT record per entry. As in Consul, if the key starts with `rfc1035-`, only the value is included. */
 export function encodeNodeMeta(meta: Readonly<Record<string, string>>): Buffer[] {
   return Object.entries(meta).map(([key, value]) => {
     const text = Buffer.from(/^rfc1035-/i.test(key) ? value : `${key}=${value}`);
@@ -61,9 +60,9 @@ export interface Endpoint {
   readonly txt: Buffer;
   readonly priority: number;
   readonly weight: number;
-  /** Its weight is 0 even without a warning. */
+  /** True if the instance's passing weight is 0, regardless of any warning status. */
   readonly isWeightless: boolean;
-  /** Identifies the endpoint on every agent. */
+  /** Stable hash of the endpoint, identical on every agent. */
   readonly hash: number;
 }
 
@@ -116,11 +115,11 @@ const passingWeightOf = ({ consul, attrs, weight }: Instance): number =>
 function weightOf(instance: Instance): number {
   const { consul } = instance;
   const passing = passingWeightOf(instance);
-  // A warning must not send traffic to an instance whose weight an operator has set to 0.
+  // A warning status must not route traffic to an instance whose weight an operator has set to 0.
   return consul && passing > 0 && consulStatusOf(instance) === 'warning' ? consul.warningWeight : passing;
 }
 
-/** The id, tags and attributes as `name=value`, as in DNS-based service discovery (RFC 6763). */
+/** Formats the ID, tags and attributes as `name=value` strings, as in DNS-based service discovery (RFC 6763). */
 function texts({ id, tags, attrs }: Instance): string[] {
   const pairs = [
     `id=${id}`,
@@ -136,6 +135,6 @@ function texts({ id, tags, attrs }: Instance): string[] {
     if (room < 0) break;
     fitting.push(text);
   }
-  // A TXT record has at least one text (RFC 1035, 3.3.14).
+  // A TXT record must contain at least one string (RFC 1035, 3.3.14).
   return fitting.length === 0 ? [''] : fitting;
 }

@@ -1,4 +1,4 @@
-/** Selects the instances that a service's DNS name stands for. */
+/** Selects the instances that a service's DNS name resolves to. */
 import { isUsable } from '../../../model/services/catalog.ts';
 import { consulStatusOf } from '../../../model/services/consul-view.ts';
 import type { Instance } from '../../../model/services/instance.ts';
@@ -7,8 +7,9 @@ import { dnsLabel } from '../../layouts/layouts.ts';
 import type { ServiceName } from './names.ts';
 
 /**
- * A name or tag also matches its normalized spelling (`order-db` for `order_db`), unless something is registered with
- * exactly that spelling. Unhealthy instances count for this, so that a failure never redirects to another service.
+ * A name or tag also matches its normalized spelling (`order-db` for `order_db`), unless an instance is registered with
+ * exactly that spelling. Unhealthy instances count as exact matches, so that an outage never redirects clients to
+ * another service.
  */
 export function selectInstances(catalog: ServiceLookup, { name, tag, protocol }: ServiceName): Instance[] {
   const similar = catalog.named(name);
@@ -24,20 +25,20 @@ export function selectInstances(catalog: ServiceLookup, { name, tag, protocol }:
   });
 }
 
-/** Returns whether names below this one can exist: `_tcp` and `_TAG`, and `b.NAME` for the tag `a.b`. */
+/** Returns whether names can exist under this name: `_tcp`, `_TAG`, and `b.NAME` for the tag `a.b`. */
 export function isParentName(catalog: ServiceLookup, { name, tag }: ServiceName): boolean {
   if (!tag) return name.startsWith('_');
   return catalog.named(name, isHealthy).some(({ tags }) => tags.some((each) => each.toLowerCase().endsWith(`.${tag}`)));
 }
 
-/** Returns the label that resolves to this service, and not to one with a similar name. */
+/** Returns the label that resolves to this service rather than to a similarly named service. */
 export function serviceLabel(catalog: ServiceLookup, name: string): string {
   const label = dnsLabel(name);
   const isTaken = catalog.named(label).some((instance) => instance.name.toLowerCase() === label);
   return isTaken && /^[\w-]{1,63}$/.test(name) ? name.toLowerCase() : label;
 }
 
-/** An instance whose host name its agent cannot resolve is never `up`, but the client may be able to resolve it. */
+/** An instance is never `up` if its agent cannot resolve its host name, but the client may still be able to. */
 function isHealthy(instance: Instance): boolean {
   return instance.consul?.isUnresolved ? consulStatusOf(instance) !== 'critical' : isUsable(instance);
 }

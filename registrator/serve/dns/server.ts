@@ -1,4 +1,4 @@
-/** The DNS server: receives queries over UDP and TCP, and has them answered by the zone. */
+/** The DNS server. Receives queries over UDP and TCP and passes them to the zone. */
 import { createServer, type Socket } from 'node:net';
 import { hostname } from 'node:os';
 import { startListening } from '../../../lib/host/listen.ts';
@@ -10,17 +10,17 @@ import { udpBytesFor } from './udp-size.ts';
 import { listenUdp, type UdpSockets } from './udp-sockets.ts';
 import type { Zone } from './zone.ts';
 
-/** Limit on TCP connections. Further ones are closed at once. */
+/** Maximum number of TCP connections. Additional connections are closed immediately. */
 export const TCP_CONNECTIONS_MAX = 200;
-/** Limit on a query over TCP. A question with options is much shorter. */
+/** Maximum size of a TCP query. A real query, even with options, is much smaller. */
 export const QUERY_BYTES_MAX = 4_096;
 /** An idle TCP connection is closed after this time. */
 const TCP_IDLE_MS = 10_000;
-/** Limit on the responses that a TCP client has not read. */
+/** Maximum response data buffered for a TCP client that is not reading. */
 const UNREAD_BYTES_MAX = 1024 * 1024;
-/** Attempts to find a port that is free for both protocols, if the port is not given. */
+/** Number of attempts to find a port that is free for both UDP and TCP when no port is specified. */
 const PORT_ATTEMPTS = 20;
-/** Identifies loopback clients, so that not all hosts get the same subset of a large service. */
+/** Client identity for loopback queries, so that different hosts get different subsets of a large service. */
 const LOCAL_CLIENT = hostname();
 
 export interface DnsServer {
@@ -28,7 +28,7 @@ export interface DnsServer {
   close(): Promise<void>;
 }
 
-/** Rejects if the server cannot listen on the address. With port 0, it chooses one. */
+/** Rejects if the server cannot listen on the address. Port 0 selects a free port. */
 export async function serveDns(
   zone: Zone,
   { host, port }: { host: string; port: number },
@@ -66,7 +66,7 @@ export async function serveDns(
   }
 }
 
-/** The catalog limits the number of waiting queries. */
+/** Calls `respond` once the zone is ready to answer. The catalog bounds the number of waiting queries. */
 function whenPrepared(query: Query | Buffer, zone: Zone, respond: () => void): void {
   const pending = Buffer.isBuffer(query) ? undefined : zone.prepare(query.question.name);
   if (pending === undefined) respond();
@@ -86,11 +86,11 @@ function answerDatagram(
     return response;
   }
   counts.add('udp', Buffer.isBuffer(query) ? undefined : query.question.type, 'LIMITED');
-  // A client whose address is not forged can go on over TCP.
+  // A legitimate client can retry over TCP.
   return Buffer.isBuffer(query) ? undefined : writeTruncated(query);
 }
 
-/** `query` is either a query or the response that refuses it. */
+/** `query` is either a parsed query or the error response for a rejected query. */
 function answer(query: Query | Buffer, zone: Zone, transport: Transport, client: string, counts: QueryCounts): Buffer {
   if (Buffer.isBuffer(query)) {
     counts.add(transport, undefined, 'INVALID');
@@ -105,7 +105,7 @@ function answer(query: Query | Buffer, zone: Zone, transport: Transport, client:
 /** A dual-stack socket reports IPv4 clients as IPv6 addresses. */
 const unmapped = (address = ''): string => address.replace(/^::ffff:/, '');
 
-/** Over TCP, each message follows its length in two bytes. */
+/** Over TCP, each message has a two-byte length prefix. */
 function follow(socket: Socket, zone: Zone, connections: Set<Socket>, counts: QueryCounts): void {
   let received = Buffer.alloc(0);
   connections.add(socket);

@@ -1,4 +1,4 @@
-/** Limits UDP responses by the client's network. Some clients, such as HAProxy, never retry over TCP. */
+/** Limits UDP response size based on the client's network. Some clients, such as HAProxy, never retry over TCP. */
 import { BlockList, isIPv6 } from 'node:net';
 import { isLoopback } from '../../address/host.ts';
 

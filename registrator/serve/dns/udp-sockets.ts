@@ -1,18 +1,18 @@
 /**
- * Listens for datagrams so that each reply comes from the address that was asked, as clients require (RFC 2181, 4.1). A
- * wildcard socket replies from the address of the outgoing route, and Node.js cannot choose another. So each of the host's
- * addresses gets its own socket, and the wildcard socket covers the rest.
+ * Listens for datagrams so that each reply is sent from the address that was queried, as clients require (RFC 2181,
+ * 4.1). A wildcard socket replies from the address of the outgoing route, and Node.js cannot override that. Each host
+ * address therefore gets its own socket, and the wildcard socket covers the rest.
  */
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram';
 import { once } from 'node:events';
 import { isIPv6 } from 'node:net';
 import { networkInterfaces } from 'node:os';
 
-/** Interval at which the host's addresses are listed again. */
+/** How often the host's addresses are rescanned. */
 const RESCAN_MS = 2_000;
 /** nginx resolves all targets of an SRV response in one burst. Linux caps this at net.core.rmem_max. */
 const RECEIVE_BUFFER_BYTES = 2 * 1024 * 1024;
-/** Limit on the addresses with their own socket. */
+/** Maximum number of addresses that get a dedicated socket. */
 export const ADDRESSES_MAX = 256;
 
 export type DatagramHandler = (bytes: Buffer, client: RemoteInfo, reply: (response: Buffer) => void) => void;
@@ -21,7 +21,7 @@ export interface UdpSockets {
   close(): void;
 }
 
-/** Link-local addresses are left to the wildcard socket, whose route is their interface. */
+/** Skips link-local addresses. The wildcard socket handles them, because replies are routed through their interface. */
 function listHostAddresses(): string[] {
   const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
   return all.filter(({ scopeid }) => !scopeid).map(({ address }) => address);
@@ -46,7 +46,7 @@ export async function listenUdp(
       recvBufferSize: RECEIVE_BUFFER_BYTES,
     });
     sockets.set(address, socket);
-    // A later error, such as an unreachable client, concerns one response only.
+    // Errors after binding, such as an unreachable client, affect only one response.
     socket.on('error', () => {});
     socket.on('message', (bytes, client) =>
       onDatagram(bytes, client, (response) => {
@@ -64,7 +64,7 @@ export async function listenUdp(
     for (const address of sockets.keys()) if (!wanted.has(address)) close(address);
     await Promise.all([...wanted].filter((address) => !sockets.has(address)).map(bind));
   };
-  // An address can be unusable for a moment, such as a new IPv6 address. The next scan tries again.
+  // An address, such as a new IPv6 address, can be temporarily unusable. The next scan retries it.
   const tryRescan = (): Promise<void> => rescan().catch(() => {});
   await bind(host);
   if (isWildcard) await tryRescan();

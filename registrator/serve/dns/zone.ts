@@ -1,4 +1,4 @@
-/** Answers DNS questions from the catalog. `names.ts` lists the names. */
+/** Answers DNS questions from the catalog. See `names.ts` for the supported names. */
 import { isIP } from 'node:net';
 import type { Question } from 'dns-packet';
 import { isHostname } from '../../../model/services/consul-details.ts';
@@ -21,11 +21,11 @@ export interface Reply extends Records {
   readonly authorities?: readonly Buffer[];
 }
 
-/** Returns the records of a name with this type. */
+/** Returns a name's records of the given type. */
 type Lookup = (type: string) => Records;
 
 export interface ZoneOptions {
-  /** With or without a final dot. */
+  /** The trailing dot is optional. */
   readonly domain: string;
   readonly catalog: ServiceLookup;
   readonly nodes?: NodeDirectory | undefined;
@@ -38,7 +38,7 @@ const REFUSED: Reply = { rcode: 'REFUSED', answers: [] };
 const SERVFAIL: Reply = { rcode: 'SERVFAIL', answers: [] };
 const NO_RECORDS = { answers: [] };
 const nothing: Lookup = () => NO_RECORDS;
-/** A short answer to questions for all records (RFC 8482), which are a means to make servers send much data. */
+/** Minimal answer to ANY queries (RFC 8482), which can be abused for amplification. */
 const MINIMAL = { answers: [encodeRecord({ type: 'HINFO', data: { cpu: 'RFC8482', os: '' } })] };
 
 export class Zone {
@@ -66,7 +66,7 @@ export class Zone {
     return parsed?.kind === 'service' ? this.#catalog.demand(parsed.name) : undefined;
   }
 
-  /** Refuses every name outside of the domain, except for the addresses of services and nodes. */
+  /** Responds with REFUSED to names outside the domain, except for reverse lookups of service and node addresses. */
   answer({ name, type, class: kind = 'IN' }: Pick<Question, 'name' | 'class'> & { type: string }): Reply {
     if (kind !== 'IN' || type === 'AXFR' || type === 'IXFR') return REFUSED;
     const parsed = this.#parse(name);
@@ -113,7 +113,7 @@ export class Zone {
     return namesServers(name) ? [...registered, ...this.#nodeIndex.servers] : registered;
   }
 
-  /** As in Consul, a node resolves whatever its health. */
+  /** As in Consul, a node resolves regardless of its health. */
   #node(name: string): Lookup | undefined {
     const node = this.#nodes?.get(name);
     if (node !== undefined) return (type) => ({ answers: this.#nodeRecords(node, type) });
@@ -155,7 +155,7 @@ export class Zone {
     }
   }
 
-  /** An unknown address belongs to somebody else's zone. */
+  /** Unknown addresses get REFUSED because they belong to another zone. */
   #reverse(name: string, type: string): Reply {
     const hex = reverseHex(name);
     if (hex === undefined) return REFUSED;
@@ -166,7 +166,7 @@ export class Zone {
     return { rcode: 'NOERROR', answers: names.map((data) => encodeRecord({ type, data })) };
   }
 
-  /** The services at an address, or else its node. */
+  /** Returns the names of the services at an address, falling back to the node name. */
   #namesAt(hex: string): string[] {
     const services = new Set([...this.#catalog.at(hex)].filter(hasIp).map(({ name }) => name));
     const labels = new Set([...services].map((name) => serviceLabel(this.#catalog, name)));

@@ -1,11 +1,10 @@
-/** Reads JSON bodies of a limited size. */
+/** Reads JSON request bodies and enforces a size limit. */
 import type { Context, MiddlewareHandler } from 'hono';
 import { bodyLimit } from 'hono/body-limit';
 import { parseJson } from '../../../lib/formats/json.ts';
 import { messageOf } from '../../../lib/host/log.ts';
 import { Refusal } from '../../request-error.ts';
 
-/** Limit on the body of a request. */
 export const BODY_BYTES_MAX = 64 * 1024;
 
 export const limitBodies: MiddlewareHandler = bodyLimit({
@@ -13,18 +12,19 @@ export const limitBodies: MiddlewareHandler = bodyLimit({
   onError: (context) => context.text(`the request body exceeds the limit of ${BODY_BYTES_MAX} bytes\n`, 413),
 });
 
-/** The routes with larger bodies, which have a limit of their own. */
+/** Routes that accept larger bodies and enforce their own limit. */
 const VALUES = /^\/v1\/(?:kv\/|txn$)/;
 
 export const limitMostBodies: MiddlewareHandler = (context, next) => {
-  // `bodyLimit` opens the body as a web stream, which costs more than most answers. Node.js enforces Content-Length.
+  // Skip `bodyLimit` where possible: it opens the body as a web stream, which costs more than serving most requests.
+  // Node.js enforces Content-Length.
   const { req } = context;
   const isFree =
     req.method === 'GET' || Number(req.header('content-length')) <= BODY_BYTES_MAX || VALUES.test(req.path);
   return isFree ? next() : limitBodies(context, next);
 };
 
-/** Reads the body as JSON, whatever the content type, because curl sends another one by default. */
+/** Parses the body as JSON regardless of content type, because curl does not send a JSON content type by default. */
 export async function readJson({ req }: Context): Promise<unknown> {
   const text = await req.text();
   if (text.trim() === '') throw new Refusal(400, 'the request has no body; expected JSON');

@@ -4,7 +4,7 @@ import type { Hono } from 'hono';
 import type { ListenAddress } from '../../../lib/http/address.ts';
 import { type Listener, type ListenerOptions, listenHttp } from '../../../lib/http/listener.ts';
 
-/** The agent's owner and group may use its socket. */
+/** Grants the agent's user and group access to the socket. */
 const SOCKET_MODE = 0o660;
 
 export function serveApp(app: Hono, address: ListenAddress, options: ListenerOptions = {}): Promise<Listener> {

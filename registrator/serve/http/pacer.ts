@@ -1,24 +1,24 @@
-/** Spreads the work of API requests over turns of the event loop, so that no load delays lease renewal. */
+/** Spreads API request handling across event loop iterations so that heavy load cannot delay lease renewal. */
 import { Refusal } from '../../request-error.ts';
 
 const SLICE_MS = 5;
-/** More than the API has connections, so only pipelined requests reach it. */
+/** Exceeds the API's connection limit, so only pipelined requests can reach it. */
 export const QUEUED_MAX = 10_000;
 
 const overloaded = () => new Refusal(429, `this agent has reached the limit of ${QUEUED_MAX} queued requests`);
 
 export class Pacer {
   readonly #queue: (() => void)[] = [];
-  /** Undefined until the first caller in this turn of the event loop. */
+  /** Undefined until the first caller is admitted in this event loop iteration. */
   #sliceEndMs: number | undefined;
   #isAdmitting = false;
 
-  /** Whether a long job should wait for another {@link turn}. */
+  /** Whether the time slice is used up, so that a long job should call {@link waitForTurn} again. */
   get isSpent(): boolean {
     return performance.now() >= (this.#sliceEndMs ?? 0);
   }
 
-  /** Admits callers one at a time. All that a caller does until it waits for I/O counts toward the slice. */
+  /** Admits callers one at a time. A caller's work counts toward the time slice until it waits for I/O. */
   turn(): Promise<void> {
     if (this.#queue.length >= QUEUED_MAX) return Promise.reject(overloaded());
     return new Promise((resolve) => {
@@ -36,7 +36,7 @@ export class Pacer {
     } else if (this.isSpent) return;
     this.#isAdmitting = true;
     this.#queue.shift()!();
-    // A tick that a microtask schedules runs after all other microtasks, and so after the caller's work.
+    // A tick scheduled from a microtask runs after all other microtasks, and therefore after the caller's work.
     void Promise.resolve().then(() => process.nextTick(this.#admit));
   };
 

@@ -5,11 +5,11 @@ import type { KubernetesStatus } from '../../replication/status.ts';
 import type { QueryCounts } from '../dns/query-counts.ts';
 import type { Usage } from '../xds/usage.ts';
 
-/** What the servers count that are open. */
+/** Counters from whichever optional components are enabled. */
 export interface ServerCounts {
-  /** Of the DNS server. */
+  /** DNS server counters. */
   readonly queries?: QueryCounts | undefined;
-  /** Of the xDS server. */
+  /** xDS server counters. */
   readonly xds?: Usage | undefined;
   readonly kubernetes?: KubernetesStatus | undefined;
 }

@@ -1,6 +1,6 @@
 /**
- * The agent's HTTP endpoints: health, readiness, metrics, services, heartbeats and maintenance. They need no token by
- * default, so the default address is loopback.
+ * The agent's HTTP endpoints: health, readiness, metrics, services, heartbeats and maintenance. They require no token
+ * by default, so they listen on loopback by default.
  */
 
 import { Hono } from 'hono';
@@ -18,7 +18,7 @@ import type { RunningAgent } from '../../agent/agent.ts';
 import { waitForStore } from '../../agent/store-wait.ts';
 import { agentMetrics, type ServerCounts } from './metrics.ts';
 
-/** Limit on the reason in a heartbeat, in characters. */
+/** Maximum length of the reason in a heartbeat. */
 const REASON_CHARS_MAX = 1_000;
 
 export interface Observed extends ServerCounts {
@@ -27,7 +27,7 @@ export interface Observed extends ServerCounts {
   readonly holds?: (() => readonly HoldStatus[]) | undefined;
 }
 
-/** The descriptions of the other readers blame the store. */
+/** Kubernetes needs its own message, because the message for other stale readers refers to the store. */
 function describeKubernetes(freshness: Freshness | undefined): string | undefined {
   return freshness?.state === 'stale' ? `kubernetes is stale: ${freshness.reason}` : undefined;
 }
@@ -56,7 +56,8 @@ export function endpoints(
   });
   app.get('/ready', (context) => {
     const denials = [...agent.writes.denials.values()];
-    // Anyone can annotate a Service, and an unready replica would block the eviction of the other.
+    // With Kubernetes, denials are only warnings: anyone can annotate a Service, and an unready replica would block
+    // eviction of the other replica.
     const tolerated = counts.kubernetes === undefined ? [] : denials.splice(0);
     const trouble = agent.writes.trouble || denials.join('\n');
     const { length: errors } = agent.definitionErrors();
@@ -74,7 +75,7 @@ export function endpoints(
     return context.json([...agent.services().values()].map(({ checks: _checks, ...service }) => service));
   });
   if (counts.kubernetes !== undefined) {
-    // Only this replica would know about it.
+    // A change made here would affect only this replica.
     return app.on(['PUT', 'DELETE'], '/services/*', (context) =>
       context.text('not supported with --kubernetes; use rosterctl service drain\n', 409),
     );

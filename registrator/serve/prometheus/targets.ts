@@ -1,22 +1,19 @@
-/**
- * `GET /sd/prometheus`: the registered services of all hosts as targets, in the form of Prometheus' HTTP service
- * discovery.
- */
+/** `GET /sd/prometheus`: lists the services of all hosts as targets in the Prometheus HTTP service discovery format. */
 import { Hono } from 'hono';
 import { formatEndpoint, type Instance } from '../../../model/services/instance.ts';
 import { type Catalog, DETAILS_DENIED } from '../../catalog/catalog.ts';
 
-/** Limit on the wait for the first list of services, in milliseconds. */
+/** How long to wait for the initial service list. */
 const LIST_WAIT_MS = 5_000;
 const PREFIX = '__meta_roster_';
 
-/** `?service=NAME` and `?tag=TAG` select services. The catalog follows the store from the first request on. */
+/** `?service=NAME` and `?tag=TAG` filter the targets. The catalog starts watching the store on the first request. */
 export function prometheusTargets(catalog: Catalog): Hono {
   const app = new Hono();
   app.get('/sd/prometheus', async (context) => {
     catalog.start();
     await catalog.after(0, LIST_WAIT_MS);
-    // Prometheus keeps its targets when the answer is not 200.
+    // Prometheus keeps its current targets on a non-200 response.
     if (catalog.revision === 0) return context.text('the cluster is unreachable\n', 503);
     const { service, tag } = context.req.query();
     await catalog.demand(service);
@@ -45,7 +42,7 @@ function labelsOf({ name, id, state, tags, attrs, addresses }: Instance): Record
     [`${PREFIX}service`]: name,
     [`${PREFIX}id`]: id,
     [`${PREFIX}state`]: state,
-    // Commas around every tag let a relabelling rule match `,TAG,`.
+    // Surrounding every tag with commas lets a relabeling rule match `,TAG,`.
     [`${PREFIX}tags`]: tags.length === 0 ? '' : `,${tags.join(',')},`,
     ...Object.fromEntries([...ofAttributes, ...ofAddresses]),
   };

@@ -1,6 +1,6 @@
 /**
- * The endpoints of the services that clients ask for, encoded. They follow the catalog, and stay as they were while the
- * store is unreachable.
+ * Encoded endpoints of the services that clients subscribe to. They track the catalog and keep their last known value
+ * while the cluster is unreachable.
  */
 
 import type { Instance } from '../../../model/services/instance.ts';
@@ -9,7 +9,7 @@ import { localities } from './localities.ts';
 import type { Any } from './messages.ts';
 import { endpoints } from './resources.ts';
 
-/** Called when the endpoints of a service are known for the first time, and after each change. */
+/** Called when a service's endpoints first become known, and after each change. */
 export type AssignmentListener = (name: string) => void;
 
 interface Assignment {
@@ -17,7 +17,7 @@ interface Assignment {
   readonly unsubscribe: () => void;
   usable: readonly Instance[];
   zones: ReadonlySet<string>;
-  /** By the zone of the client. Clients in a zone without instances share the one of the zone ''. */
+  /** Keyed by client zone. Clients in a zone without instances share the entry for ''. */
   readonly encoded: Map<string, Any>;
 }
 
@@ -30,7 +30,7 @@ export class Assignments {
     this.#catalog = catalog;
   }
 
-  /** Where the store has the services. */
+  /** The key prefix under which services are stored. */
   get prefix(): string {
     return this.#catalog.root;
   }
@@ -55,8 +55,8 @@ export class Assignments {
   }
 
   /**
-   * Returns the endpoints of a subscribed service for a client in `zone`, or undefined if the store has not answered since
-   * the start.
+   * Returns the endpoints of a subscribed service for a client in `zone`, or undefined if they have not been loaded
+   * from the store yet.
    */
   of(name: string, zone: string): Any | undefined {
     const assignment = this.#byName.get(name);
@@ -68,7 +68,7 @@ export class Assignments {
     return known;
   }
 
-  /** Whether the store has no usable instance of a subscribed service. */
+  /** Whether a subscribed service is known to have no usable instances. */
   isEmpty(name: string): boolean {
     const assignment = this.#byName.get(name);
     return assignment !== undefined && assignment.encoded.size > 0 && assignment.usable.length === 0;
@@ -79,7 +79,7 @@ export class Assignments {
     this.#byName.clear();
   }
 
-  /** Changes that arrive together are handled together. */
+  /** Batches changes that arrive in the same event loop iteration. */
   #note(name: string): void {
     if (this.#changed.size === 0) setImmediate(() => this.#updateChanged());
     this.#changed.add(name);
@@ -96,11 +96,11 @@ export class Assignments {
     }
   }
 
-  /** Returns whether anything has changed for clients. */
+  /** Returns whether the endpoints that clients see have changed. */
   #update(name: string, assignment: Assignment): boolean {
     if (!this.#catalog.knows(name)) return false;
     const { encoded } = assignment;
-    // gRPC clients connect before they send a request, so the answer does not wait for the probes.
+    // gRPC clients connect before sending a request, so the response need not wait for the probes.
     void this.#catalog.demand(name);
     const usable = this.#catalog
       .guarded(name, ({ protocol, port }) => protocol === 'tcp' && port !== 0)

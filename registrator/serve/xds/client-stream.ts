@@ -1,6 +1,7 @@
 /**
- * The stream of one gRPC client. It asks for listeners, clusters and endpoints by name, and acknowledges each answer of a
- * type before it gets the next one. So a slow client gets the newest endpoints later, and nothing is queued for it.
+ * One gRPC client's xDS stream. The client subscribes to listeners, clusters and endpoints by name, and must
+ * acknowledge each response before it gets the next response of that type. A slow client therefore gets the latest
+ * endpoints late, but nothing is queued for it.
  */
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import type { Responder, StreamHandler } from '../../../lib/grpc/call/service.ts';
@@ -17,30 +18,33 @@ import {
 import { cluster, listener, typeUrl } from './resources.ts';
 import type { Usage } from './usage.ts';
 
-/** Limit on the services of one client. */
+/** Maximum number of services per client. */
 export const NAMES_MAX = 1_000;
-/** Limit on the endpoints in one answer, unless a single service has more. gRPC's clients refuse answers above 4 MiB. */
+/**
+ * Maximum size of the endpoints in one response, unless a single service exceeds it. gRPC clients reject responses over
+ * 4 MiB.
+ */
 const ANSWER_BYTES_MAX = 1024 * 1024;
-/** Limit on the reason of a refusal in the log, in characters. */
+/** Maximum length of a logged NACK reason. */
 const REASON_CHARS_MAX = 1_000;
 
-/** What the client wants of one type. */
+/** The client's subscription to one resource type. */
 interface Subscription {
   readonly type: string;
   readonly names: Set<string>;
-  /** The names as in the last request, which most acknowledgements repeat. */
+  /** The names from the last request. Most ACKs repeat them unchanged. */
   requested: readonly string[];
-  /** Names whose resources the client does not have yet, or not the newest ones. */
+  /** Names whose latest resources have not been sent to the client yet. */
   readonly due: Set<string>;
   nonce: string;
-  /** The client has not acknowledged the last answer. */
+  /** Whether the last response is still unacknowledged. */
   unanswered: boolean;
-  /** Why the client has refused the last answer. */
+  /** The reason that the client gave for rejecting the last response. */
   refusal: string;
 }
 
 const ENDPOINTS = typeUrl(ClusterLoadAssignment);
-/** Resources that depend on the name only. */
+/** Builders for the resources that depend only on the name. */
 const FIXED: ReadonlyMap<string, (name: string) => Any> = new Map([
   [typeUrl(Listener), listener],
   [typeUrl(Cluster), cluster],
@@ -76,7 +80,7 @@ export class ClientStream implements StreamHandler<DiscoveryRequest> {
     response_nonce: nonce,
     error_detail,
   }: DiscoveryRequest): void {
-    // Only the first request has it.
+    // Only the first request includes the node.
     if (node !== undefined) {
       this.#node = node.id;
       this.#zone = node.locality?.zone ?? '';
@@ -84,7 +88,8 @@ export class ClientStream implements StreamHandler<DiscoveryRequest> {
     }
     if (type !== ENDPOINTS && !FIXED.has(type)) return;
     if (names.length === 0 && !this.#subscriptions.has(type)) {
-      // Envoy asks for everything in this way. grpc-java sends this for types that it gets from another server.
+      // To Envoy, an empty list is a wildcard subscription. grpc-java sends one for types that it gets from another
+      // server.
       if (this.#isEnvoy) {
         this.#refuse(
           GrpcStatus.UNIMPLEMENTED,
@@ -94,14 +99,15 @@ export class ClientStream implements StreamHandler<DiscoveryRequest> {
       return;
     }
     const subscription = this.#subscriptionTo(type);
-    // The client has sent this before it received the last answer, and will repeat the names when it acknowledges that.
+    // Stale nonce: the client sent this request before it received the last response, and will repeat the names in its
+    // ACK.
     if (nonce !== subscription.nonce) return;
     subscription.unanswered = false;
     this.#noteRefusal(subscription, error_detail?.message);
     if (this.#want(subscription, names)) this.#answer(subscription);
   }
 
-  /** Returns false if the names are too many, and the stream has ended. */
+  /** Returns false if a subscription limit was exceeded, in which case the stream has been closed. */
   #want(subscription: Subscription, names: readonly string[]): boolean {
     const { requested } = subscription;
     if (names.length === requested.length && names.every((name, i) => name === requested[i])) return true;
@@ -124,7 +130,7 @@ export class ClientStream implements StreamHandler<DiscoveryRequest> {
     return true;
   }
 
-  /** Clients keep the stream open in both directions. */
+  /** Clients keep both directions open for as long as they use the stream, so a half-close ends it. */
   halfClose(): void {
     this.#release();
     this.#responder.end();
@@ -157,7 +163,7 @@ export class ClientStream implements StreamHandler<DiscoveryRequest> {
     if (type !== ENDPOINTS) return;
     const { assignments, log, remote } = this.#options;
     assignments.subscribe(name, this.#onChange);
-    // The client only says that it has nothing to connect to.
+    // Log the details here, because the client only reports that it has no endpoints.
     if (assignments.isEmpty(name)) {
       const fields = { service: name, prefix: assignments.prefix, client: this.#node, remote };
       log.info(fields, 'a gRPC client requested a service that has no available instances');
@@ -177,7 +183,7 @@ export class ClientStream implements StreamHandler<DiscoveryRequest> {
     this.#answer(subscription);
   };
 
-  /** Sends what is due, if anything. */
+  /** Sends any pending resources. */
   #answer(subscription: Subscription): void {
     const { type, names, due } = subscription;
     if (subscription.unanswered || due.size === 0) return;
@@ -188,12 +194,12 @@ export class ClientStream implements StreamHandler<DiscoveryRequest> {
     subscription.nonce = String(++this.#answers);
     subscription.unanswered = true;
     this.#options.usage.answers++;
-    // A client takes listeners and clusters that are missing for deleted, so they are always sent together.
+    // Clients treat omitted listeners and clusters as deleted, so the full set is always sent.
     const version_info = make === undefined ? this.#options.version() : '1';
     this.#responder.send({ version_info, resources, type_url: type, nonce: subscription.nonce });
   }
 
-  /** Returns resources up to the limit, and removes their names from `due`. */
+  /** Returns pending resources up to the size limit and removes their names from `due`. */
   #endpointsDue(due: Set<string>): Any[] {
     const resources: Any[] = [];
     let bytes = 0;

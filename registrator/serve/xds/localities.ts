@@ -1,10 +1,10 @@
-/** Arranges the instances of a service as gRPC's load balancing wants them: by priority, zone and weight. */
+/** Groups a service's instances by priority, zone and weight for gRPC load balancing. */
 import { isIPv6, SocketAddress } from 'node:net';
 import { formatEndpoint, type Instance } from '../../../model/services/instance.ts';
 import { priorityOf } from '../../catalog/priority.ts';
 import type { LocalityLbEndpoints } from './messages.ts';
 
-/** Limit on the sum of the weights of one priority. Clients refuse larger ones. */
+/** Maximum total weight within one priority. Clients reject larger totals. */
 const WEIGHTS_MAX = 2 ** 32 - 1;
 
 interface Group {
@@ -15,17 +15,17 @@ interface Group {
 }
 
 /**
- * The instances with the lowest `priority` come first, and of those the ones in the client's zone. Clients use the others
- * when none of the first can be reached.
+ * Instances with the lowest `priority` rank first, and among them the instances in the client's zone. Clients fail over
+ * to the next rank when no instance of the first is reachable.
  *
- * gRPC balances by the weights of localities, and ignores those of endpoints. So the instances of a zone with equal
- * weights are one locality, which has the sum of them.
+ * gRPC balances by locality weight and ignores endpoint weights. Instances with the same zone and weight therefore form
+ * one locality, whose weight is the sum of theirs.
  */
 export function localities(instances: readonly Instance[], clientZone: string): LocalityLbEndpoints[] {
   const ranks = new Map<number, Map<string, Group>>();
   for (const instance of distinct(instances)) {
     const { weight, attrs } = instance;
-    // As it is sent: lone surrogates would give two localities the same name, which clients reject.
+    // Normalize to the wire encoding: lone surrogates could give two localities the same name, which clients reject.
     const zone = Buffer.from(attrs.zone ?? '').toString();
     const isNear = zone !== '' && zone === clientZone;
     const rank = 2 * priorityOf(instance) + (isNear ? 0 : 1);
@@ -33,7 +33,7 @@ export function localities(instances: readonly Instance[], clientZone: string): 
     getOrAdd(groups, `${weight} ${zone}`, () => ({ zone, weight, instances: [] })).instances.push(instance);
   }
   const inOrder = [...ranks].sort(([a], [b]) => a - b);
-  // Clients refuse priorities that are not 0, 1, 2 and so on.
+  // Clients require priorities to be consecutive, starting at 0.
   return inOrder.flatMap(([, groups], priority) => withPriority([...groups.values()], priority));
 }
 
@@ -42,7 +42,7 @@ function withPriority(groups: readonly Group[], priority: number): LocalityLbEnd
   const total = groups.reduce((sum, group) => sum + sumOf(group), 0);
   const scale = Math.min(1, (WEIGHTS_MAX - groups.length) / total);
   return groups.map((group) => ({
-    // An instance keeps its connections while its locality has the same name.
+    // Clients keep their connections to an instance as long as its locality name is unchanged.
     locality: { region: '', zone: group.zone, sub_zone: group.weight === 1 ? '' : `weight ${group.weight}` },
     lb_endpoints: group.instances.map(({ ip: address, port: port_value }) => ({
       endpoint: { address: { socket_address: { address, port_value } } },
@@ -53,8 +53,8 @@ function withPriority(groups: readonly Group[], priority: number): LocalityLbEnd
 }
 
 /**
- * In one order, so that equal instances have equal bytes. Each address is there once, because clients refuse a service that
- * has one twice, as when it is registered again with another id.
+ * Sorts the instances so that the encoding is deterministic, and removes duplicate addresses, which clients reject. A
+ * duplicate can occur when an instance re-registers under a different ID.
  */
 function distinct(instances: readonly Instance[]): Instance[] {
   const inOrder = instances
@@ -63,7 +63,7 @@ function distinct(instances: readonly Instance[]): Instance[] {
   return [...new Map(inOrder.map((instance) => [formatEndpoint(instance), instance])).values()];
 }
 
-/** Clients compare parsed addresses, so all spellings of one must become the same string. */
+/** Clients compare parsed addresses, so every spelling of an address must map to the same string. */
 function canonicalize(ip: string): string {
   if (!isIPv6(ip)) return ip;
   const { address } = new SocketAddress({ address: ip.split('%')[0]!, family: 'ipv6' });

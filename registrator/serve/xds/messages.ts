@@ -1,6 +1,6 @@
 /**
- * The messages of xDS (API version 3) that gRPC clients need, with the fields that the agent reads or writes. Names and
- * numbers are those of Envoy's API; a client applies its default to a field that is not set, which is not always "off".
+ * The xDS v3 messages that gRPC clients need, limited to the fields that the agent reads or writes. Names and field
+ * numbers match Envoy's API. Clients apply a default to each unset field, and that default is not always "off".
  */
 import {
   bytes,
@@ -16,7 +16,7 @@ import {
   uint32,
 } from '../../../core/wire/schema.ts';
 
-/** A message of any type, as its encoding. */
+/** An encoded message of any type. */
 export const Any = message('google.protobuf.Any', { type_url: string(1), value: bytes(2) });
 export type Any = Decoded<typeof Any>;
 
@@ -109,7 +109,7 @@ const EdsClusterConfig = message('envoy.config.cluster.v3.Cluster.EdsClusterConf
   eds_config: sub(1, () => ConfigSource),
 });
 
-/** Without a priority, which is then DEFAULT, the only one that gRPC reads. */
+/** Omits the priority, which defaults to DEFAULT, the only priority that gRPC reads. */
 const Thresholds = message('envoy.config.cluster.v3.CircuitBreakers.Thresholds', {
   max_requests: sub(4, () => UInt32Value),
 });
@@ -118,7 +118,7 @@ const CircuitBreakers = message('envoy.config.cluster.v3.CircuitBreakers', {
   thresholds: repeated(sub(1, () => Thresholds)),
 });
 
-/** Without a policy for load balancing, which is then round robin. */
+/** Omits the load balancing policy, which defaults to round robin. */
 export const Cluster = message('envoy.config.cluster.v3.Cluster', {
   name: string(1),
   type: enumeration(2, DiscoveryType),

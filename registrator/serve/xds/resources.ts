@@ -1,6 +1,6 @@
 /**
- * The resources of a service: a listener that routes all calls to a cluster, the cluster, and its endpoints. All three
- * have the name of the service.
+ * The xDS resources for a service: a listener that routes all calls to a cluster, the cluster, and its endpoints. All
+ * three are named after the service.
  */
 import { encode } from '../../../core/wire/binary.ts';
 import type { MessageType } from '../../../core/wire/schema.ts';
@@ -16,8 +16,8 @@ import {
 } from './messages.ts';
 
 /**
- * Without a circuit breaker, clients drop calls above 1,024 concurrent ones (gRFC A32). It cannot be disabled; this
- * limit also fits a signed 32-bit integer.
+ * By default, clients drop calls beyond 1,024 concurrent calls (gRFC A32). The circuit breaker cannot be disabled, so
+ * use the largest limit that fits a signed 32-bit integer.
  */
 const CONCURRENT_CALLS_MAX = 2 ** 31 - 1;
 

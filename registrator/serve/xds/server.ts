@@ -1,6 +1,6 @@
 /**
- * Serves the instances of services to gRPC clients, which have them in every language by the target `xds:///NAME`. It has
- * the listeners, clusters and endpoints that these clients ask for by name (xDS, version 3).
+ * xDS v3 server. Lets gRPC clients in any language discover service instances through the target `xds:///NAME`. Serves
+ * the listeners, clusters and endpoints that clients request by name.
  */
 import { createServer, type Server, type Socket } from 'node:net';
 import { createServer as createSecureServer } from 'node:tls';
@@ -21,14 +21,14 @@ import { ClientStream } from './client-stream.ts';
 import { DiscoveryRequest, DiscoveryResponse } from './messages.ts';
 import { Usage } from './usage.ts';
 
-/** Limit on a request. It has the names of up to 1,000 services. */
+/** Maximum request size. A request names up to 1,000 services. */
 export const REQUEST_BYTES_MAX = 256 * 1024;
-/** Limit on the streams of all clients. */
+/** Maximum number of streams across all clients. */
 export const STREAMS_MAX = 10_000;
-/** grpc-go opens a connection with one stream for each service that it calls. */
+/** grpc-go opens a separate connection, with a single stream, for each service that it calls. */
 const CONNECTIONS_MAX = STREAMS_MAX;
 const HANDSHAKE_MS = 10_000;
-/** Finds clients whose host has gone, so that they do not count as connections for hours. */
+/** Detects clients whose host has disappeared, so that their connections do not linger for hours. */
 const KEEPALIVE_MS = 60_000;
 
 const RPC = rpc(
@@ -79,7 +79,7 @@ export async function serveXds(
   const server = tls === undefined ? createServer({ noDelay: true }, accept) : secured(accept, tls, log);
   server.maxConnections = CONNECTIONS_MAX;
   shareConnectionBudget(server);
-  // With TLS, they exist before the handshake ends.
+  // Track raw sockets so that `close` also destroys those that are still in the TLS handshake.
   const sockets = new Set<Socket>();
   server.on('connection', (socket: Socket) => {
     sockets.add(socket);

@@ -1,18 +1,20 @@
-/** Counts what the clients of the xDS server use together, for its limits and for the metrics. */
+/** Tracks total usage across xDS clients, for limits and metrics. */
 
-/** Limit on the names that all clients ask for. A name takes a few hundred bytes, and each service has three of them. */
+/**
+ * Maximum number of subscribed names across all clients. Each takes a few hundred bytes, and each service needs three.
+ */
 export const ALL_NAMES_MAX = 500_000;
 
 export class Usage {
   /** Open streams. */
   clients = 0;
-  /** Since the start. */
+  /** Responses sent since startup. */
   answers = 0;
-  /** Answers that clients have refused since the start. */
+  /** Responses that clients have rejected since startup. */
   refusals = 0;
   #names = 0;
 
-  /** Returns false if there are too many. */
+  /** Returns false if the limit has been reached. */
   addName(): boolean {
     if (this.#names >= ALL_NAMES_MAX) return false;
     this.#names++;

@@ -1,6 +1,6 @@
 /**
- * Registers the services and checks of Consul's definition files like those of the API. As in Consul, the API may change
- * or remove them; a reload, a restart or an edit restores the definition.
+ * Registers the services and checks from Consul definition files as if they came from the API. As in Consul, the API
+ * may modify or remove them; a reload, restart or edit restores the definition.
  */
 
 import {
@@ -32,12 +32,12 @@ export class FileDefinitions {
     this.#hostChecks = hostChecks;
   }
 
-  /** Makes the next {@link apply} register unchanged definitions, too. */
+  /** Makes the next {@link apply} re-register unchanged definitions too. */
   invalidate(): void {
     this.#applied = new Set();
   }
 
-  /** `files` is the whole directory, by path. Calls must not overlap. */
+  /** `files` is the entire directory, keyed by path. Calls must not overlap. */
   async apply(files: ReadonlyMap<string, ConsulFile>): Promise<Pick<MergedFiles, 'errors' | 'warnings'>> {
     const merged = mergeFiles(files);
     const errors: FileProblem[] = [...merged.errors];
@@ -71,7 +71,7 @@ export class FileDefinitions {
     return { errors, warnings: merged.warnings };
   }
 
-  /** Resolves when the node checks have a result. */
+  /** Resolves when every node check has a result. */
   decided(): Promise<void> {
     return this.#hostChecks.decided();
   }

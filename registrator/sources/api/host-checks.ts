@@ -1,4 +1,4 @@
-/** The checks of the node itself, which belong to no service. A critical one makes all its instances unhealthy. */
+/** Node-level checks, which belong to no service. A critical node check makes all of the node's instances unhealthy. */
 import { createHash } from 'node:crypto';
 import { Heartbeats } from '../../../health-checks/heartbeats.ts';
 import type { CheckResult } from '../../../model/services/check-result.ts';
@@ -13,16 +13,18 @@ import type { Source } from '../source.ts';
 import { Registrations, type RegistrationsOptions } from './registrations.ts';
 import type { TrackedCheck } from './tracked-check.ts';
 
-/** Limit on the checks of a node. Each of its instances is written with their results. */
+/** Maximum number of checks per node. Their results are stored with each of the node's instances. */
 export const HOST_CHECKS_MAX = 20;
 /** The check that is critical while the node is in maintenance mode. */
 const MAINTENANCE_ID = '_node_maintenance';
-/** The form, service name and node name of the registrations in the state directory. */
+/** Used as the format, service name and node name of these registrations in the state directory. */
 const HOST = 'host';
 
 export class HostChecks implements Source {
   readonly name = 'host';
-  /** Each check is registered like a service with one check, so that it is run, saved and restored like those. */
+  /**
+   * Each check is registered as a single-check service, so that it is run, saved and restored like any service check.
+   */
   readonly registrations: Registrations;
   #monitor: HealthMonitor | undefined;
   #reported = '[]';
@@ -36,7 +38,7 @@ export class HostChecks implements Source {
     this.#monitor = monitor;
     const own: Sink = {
       set: (group, services, complete) => {
-        // Nothing needs to be run for maintenance mode, which is critical until an operator ends it.
+        // The maintenance check has nothing to run. It stays critical until an operator disables maintenance mode.
         if (!group.endsWith(serviceId(MAINTENANCE_ID))) monitor.set(group, services, complete);
         const checks = this.all();
         const text = JSON.stringify(checks);
@@ -50,7 +52,7 @@ export class HostChecks implements Source {
     this.registrations.start(own, {
       ...context,
       hostname: HOST,
-      // Checks name their target. The address is there because each service has one.
+      // Placeholder: every service needs an address, but these checks specify their own target.
       ownAddress: () => '127.0.0.1',
       checks: { ...context.checks, heartbeats: new Heartbeats() },
     });
@@ -66,7 +68,7 @@ export class HostChecks implements Source {
     this.#monitor?.close();
   }
 
-  /** Sorted by ID. With `result`, the checks have their latest output. */
+  /** Returns the checks sorted by ID. The `result` view includes their latest output. */
   all(view: 'published' | 'result' = 'published'): CheckResult[] {
     return this.registrations
       .all()

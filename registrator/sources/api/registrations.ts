@@ -1,6 +1,6 @@
 /**
- * The source of services that are registered over HTTP or in Consul's definition files. Registrations with `keep` are
- * saved in the state directory and restored when the agent restarts.
+ * The source for services registered over HTTP or in Consul definition files. Registrations with `keep` are saved in
+ * the state directory and restored when the agent restarts.
  */
 import { existsSync } from 'node:fs';
 import { type Logger, messageOf } from '../../../lib/host/log.ts';
@@ -22,10 +22,10 @@ import type { Source } from '../source.ts';
 import type { SavedFile, StateFolder } from './state-directory.ts';
 import { TrackedCheck } from './tracked-check.ts';
 
-/** Limit on the services that are registered over the API at the same time. */
+/** Maximum number of services registered through the API at any one time. */
 export const REGISTRATIONS_MAX = 5_000;
 
-/** A registered service with its checks, as callers see it. */
+/** The caller's view of a registered service and its checks. */
 export interface Registered {
   readonly service: Service;
   readonly checks: readonly TrackedCheck[];
@@ -35,14 +35,14 @@ export interface Registered {
 
 interface Entry extends Registered {
   readonly keep: boolean;
-  /** The {@link passingTtls} when the registration was last saved. */
+  /** The result of {@link formatPassingTtls} when the registration was last saved. */
   saved?: string;
   /** Stops listening for heartbeats. */
   forget?: () => void;
 }
 
 export interface RegistrationsOptions {
-  /** How to read the body of a request, by the name of its form. */
+  /** Request body parsers, keyed by format name. */
   readonly forms: Readonly<Record<string, RegistrationForm>>;
   /** Where registrations with `keep` are saved. */
   readonly state?: StateFolder | undefined;
@@ -53,17 +53,17 @@ export interface RegistrationsOptions {
 export class Registrations implements Source {
   readonly name = 'api';
   readonly #options: RegistrationsOptions;
-  /** By {@link fullName}. */
+  /** Keyed by {@link fullName}. */
   readonly #entries = new Map<string, Entry>();
   readonly #byAlias = new Map<string, Entry>();
   readonly #byCheck = new Map<string, Entry>();
   readonly #listeners: (() => void)[] = [];
-  /** Why saved registrations could not be restored, by path. */
+  /** Errors from restoring saved registrations, keyed by path. */
   readonly #unrestored = new Map<string, string>();
   #hostnames: Hostnames | undefined;
   #sink: Sink | undefined;
   #context: SourceContext | undefined;
-  /** The last change. Changes run one after another, so that memory and disk agree. */
+  /** Tail of the change queue. Changes run serially so that memory and disk stay consistent. */
   #last: Promise<unknown> = Promise.resolve();
 
   constructor(options: RegistrationsOptions) {
@@ -86,7 +86,7 @@ export class Registrations implements Source {
     this.#hostnames?.close();
   }
 
-  /** Moves the services that were registered without an address. */
+  /** Updates the services that were registered without an address to use the host's current address. */
   readdress(): void {
     void this.#inTurn(async () => {
       const ip = this.address;
@@ -108,12 +108,12 @@ export class Registrations implements Source {
     await this.#last;
   }
 
-  /** Resolves when each of the current checks has a result, or has been removed. */
+  /** Resolves when every current check has a result or has been removed. */
   async decided(): Promise<void> {
     await Promise.all(this.all().flatMap(({ checks }) => checks.map((check) => check.decided)));
   }
 
-  /** Calls `listener` after a check has changed its status, or was added or removed. */
+  /** Calls `listener` after a check is added, is removed or changes status. */
   onChange(listener: () => void): void {
     this.#listeners.push(listener);
   }
@@ -127,7 +127,7 @@ export class Registrations implements Source {
     return this.#context?.hostname ?? '';
   }
 
-  /** The address that services without one get; undefined if this host has none that others can reach. */
+  /** The default address for services, or undefined if this host has no externally reachable address. */
   get address(): string | undefined {
     return this.#context?.ownAddress();
   }
@@ -141,7 +141,7 @@ export class Registrations implements Source {
     return this.#byAlias.get(alias);
   }
 
-  /** Returns the service that has the check with this id. */
+  /** Returns the service that owns the check with this ID. */
   byCheck(check: string): Registered | undefined {
     return this.#byCheck.get(check);
   }
@@ -154,21 +154,21 @@ export class Registrations implements Source {
     return [...this.#entries.values()];
   }
 
-  /** Returns what {@link register} would register. @throws Refusal */
+  /** Parses a request without registering it. @throws Refusal */
   parse(form: string, body: unknown): Registration {
     const { forms, state } = this.#options;
     return forms[form]!(body, this.#context!, state !== undefined);
   }
 
   /**
-   * Registers a service, or replaces the registration with the same name and id. Rejects with a {@link Refusal}.
-   * `vet` can refuse the service before anything changes.
+   * Registers a service, or replaces the registration with the same name and ID. Rejects with a {@link Refusal}.
+   * `validate` can throw to reject the service before anything changes.
    */
   register(form: string, body: unknown, vet?: (registration: Registration) => void): Promise<Registered> {
     return this.update(() => ({ form, body }), vet);
   }
 
-  /** Like {@link register}, for a request that depends on the current registration. No other change comes in between. */
+  /** Like {@link register}, for a request that depends on the current registration. No other change can interleave. */
   async update(change: () => RegistrationRequest, vet?: (registration: Registration) => void): Promise<Registered> {
     const registered = await this.#inTurn(async () => {
       const request = change();
@@ -189,7 +189,10 @@ export class Registrations implements Source {
     return registered;
   }
 
-  /** Resolves with false if the service is not registered over the API. With `only`, later registrations stay. */
+  /**
+   * Resolves to false if the service is not registered through the API. With `only`, removes that registration but not
+   * a later one.
+   */
   deregister(service: string, only?: Registered): Promise<boolean> {
     return this.#inTurn(async () => {
       const entry = this.#entries.get(service);
@@ -205,7 +208,7 @@ export class Registrations implements Source {
     for (const check of this.#entries.get(service)?.checks ?? []) check.report(status, output);
   }
 
-  /** Replaces entries with one whose checks take over their results. */
+  /** Replaces entries with a new entry whose checks inherit their results. */
   #succeed(replaced: readonly Entry[], entry: Entry, registration: Registration): void {
     for (const [at, check] of entry.checks.entries()) {
       const before = this.findCheck(check.id);
@@ -260,7 +263,7 @@ export class Registrations implements Source {
     const name = fullName(service);
     const onResult = (check: TrackedCheck, hasChanged: boolean): void => this.#noteResult(name, check, hasChanged);
     const tracked = new TrackedCheck(registered, { service, context: this.#context!.checks, isRestored, onResult });
-    // The health monitor keeps running an unchanged check.
+    // Reuse an unchanged check, because the health monitor keeps running it.
     return this.#entries.get(name)?.checks.find(({ key }) => key === tracked.key) ?? tracked;
   }
 
@@ -309,7 +312,7 @@ export class Registrations implements Source {
     }
   }
 
-  /** Synchronous, so that nobody sees a replaced service or check as missing. */
+  /** Synchronous, so that a replaced service or check never appears to be missing. */
   #replace(replaced: readonly Entry[], entry?: Entry): void {
     if (entry !== undefined) this.#hostnames!.add(entry.service);
     for (const before of replaced) this.#drop(before, entry);

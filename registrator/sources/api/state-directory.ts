@@ -1,28 +1,28 @@
-/** Keeps registrations across restarts of the agent: one file for each, replaced as a whole. */
+/** Persists registrations across agent restarts. Each registration has its own file, which is replaced atomically. */
 import { createHash } from 'node:crypto';
 import { mkdir, readdir, readFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { replaceStateFile } from '../../../lib/host/replace-file.ts';
 
-/** Shares the directory with the registrations. */
+/** Stored in the same directory as the registrations. */
 export const CATALOG_FILE = 'catalog.json';
 
 const saved = z.object({
-  /** The form of the request: Roster's own, or Consul's. */
+  /** The request format: Roster's or Consul's. */
   form: z.string(),
   body: z.unknown(),
-  /** Ids of the checks with a TTL that were passing. */
+  /** IDs of the TTL checks that were passing. */
   passing: z.array(z.string()),
   /**
-   * The heartbeat deadlines are in the agent's state file, and `passing` is only for a downgrade. Version 0.2.0 drops
-   * this field when it saves the registration.
+   * True if the heartbeat deadlines are in the agent's state file, in which case `passing` is used only after a
+   * downgrade. Version 0.2.0 drops this field when it saves the registration.
    */
   hasDeadlines: z.boolean().optional(),
 });
 export type SavedRegistration = z.infer<typeof saved>;
 
-/** A file, and what it contains; undefined if it cannot be read. */
+/** A file and its contents. `saved` is undefined if the file is unreadable. */
 export interface SavedFile {
   readonly file: string;
   readonly saved: SavedRegistration | undefined;
@@ -35,7 +35,7 @@ export class StateFolder {
     this.path = folder;
   }
 
-  /** Creates the folder if it is missing. Rejects if it cannot be used. */
+  /** Creates the directory if it is missing. Rejects if the directory is unusable. */
   async load(): Promise<SavedFile[]> {
     await mkdir(this.path, { recursive: true, mode: 0o700 });
     const names = (await readdir(this.path)).filter((name) => name.endsWith('.json') && name !== CATALOG_FILE).sort();
@@ -52,7 +52,7 @@ export class StateFolder {
     return files;
   }
 
-  /** Resolves when the registration of the service is on disk. */
+  /** Resolves once the registration is on disk. */
   async save(service: string, registration: SavedRegistration): Promise<void> {
     await replaceStateFile(this.pathOf(service), JSON.stringify(registration));
   }
@@ -66,7 +66,7 @@ export class StateFolder {
     await rm(this.pathOf(service), { force: true });
   }
 
-  /** Names of services can contain characters that file names cannot. */
+  /** Hashes the service name, which can contain characters that are invalid in file names. */
   pathOf(service: string): string {
     return join(this.path, `${createHash('sha256').update(service).digest('hex').slice(0, 32)}.json`);
   }

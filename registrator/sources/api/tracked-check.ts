@@ -1,4 +1,4 @@
-/** A check of a registered service together with its last result, which callers of the API can read. */
+/** A registered service's check and its latest result, which API clients can read. */
 
 import { type Check, type CheckState, CheckWarning, type Probe, Verdict } from '../../../health-checks/check.ts';
 import { type CheckContext, type CheckDefinition, makeCheck } from '../../../health-checks/definition.ts';
@@ -16,7 +16,10 @@ const TTL_INTERVAL_MS = 100;
 export interface TrackedOptions {
   readonly service: Service;
   readonly context: CheckContext;
-  /** The registration is from an earlier agent process, so its initial status earns no new TTL. */
+  /**
+   * True if the registration was restored from a previous agent process, in which case its initial status does not
+   * start a new TTL.
+   */
   readonly isRestored: boolean;
   /** Called after every result. `hasChanged` refers to {@link TrackedCheck.published}. */
   readonly onResult: (tracked: TrackedCheck, hasChanged: boolean) => void;
@@ -25,14 +28,14 @@ export interface TrackedOptions {
 export class TrackedCheck {
   /** Unique on this agent. */
   readonly id: string;
-  /** Equal for two checks that do the same. */
+  /** Identical for checks that behave the same. */
   readonly key: string;
-  /** The check to run; it records its results here. */
+  /** The check to run. It records its results in this object. */
   readonly check: Check;
-  /** May be replaced by one with the same {@link key}. */
+  /** May be replaced by a definition with the same {@link key}. */
   registered: RegisteredCheck;
   readonly #options: TrackedOptions;
-  /** Its own, so that no heartbeat outlives the check. */
+  /** Private to this check, so that no heartbeat outlives it. */
   readonly #heartbeats = new Heartbeats();
   readonly #verdict: Verdict;
   #results = 0;
@@ -72,7 +75,7 @@ export class TrackedCheck {
       : 'passing';
   }
 
-  /** Why the last probe failed, or the text of the last report; empty if it passed. */
+  /** The last probe's error (empty if it passed), or the output of the last report. */
   get output(): string {
     return this.#output;
   }
@@ -82,12 +85,12 @@ export class TrackedCheck {
     return { id, name, status: this.status, notes, output: this.#output, type: typeOf(definition) };
   }
 
-  /** Has the first output of the current status, so that changing output causes no write. */
+  /** The result with the first output seen in the current status, so that output changes alone cause no writes. */
   get published(): CheckResult {
     return { ...this.result, output: this.#publishedOutput };
   }
 
-  /** Whether callers report the status of this check. */
+  /** Whether this is a TTL check, whose status is reported by API clients. */
   get hasTtl(): boolean {
     return this.registered.definition.ttl !== undefined;
   }
@@ -98,7 +101,7 @@ export class TrackedCheck {
     return this.status === 'critical' && performance.now() - this.#criticalSinceMs >= deregisterAfterMs;
   }
 
-  /** Records a status that the service has reported itself. Has no effect on checks without a TTL. */
+  /** Records a status reported by the service itself. Has no effect on non-TTL checks. */
   report(status: CheckStatus, output: string): void {
     if (!this.hasTtl) return;
     this.#heartbeats.beat(fullName(this.#options.service), status === 'critical' ? output || REPORTED_FAILURE : '');
@@ -121,17 +124,17 @@ export class TrackedCheck {
   #observe(probe: Probe): Probe {
     return {
       ...probe,
-      // Two equal checks of a service are told apart by the ID, so that both get results.
+      // Include the ID to distinguish identical checks on one service, so that both get results.
       details: [this.id, probe.details],
       run: (timeoutMs, signal) => this.#run(probe, timeoutMs, signal),
       inheritedHealth: () => (this.#isInherited ? this.#verdict.health : undefined),
       save: () => ({ ...probe.save?.(), result: { warning: this.#warned, output: this.#output } }),
       restore: (state) => {
         probe.restore?.(state);
-        // A status that was reported to this process is newer.
+        // A status reported to this process is newer than the saved status.
         if (this.#results > 0) return;
         this.#adopt(state.health, state.result?.warning ?? false, state.result?.output ?? '');
-        // The health monitor is still starting this check.
+        // Deferred because the health monitor is still starting this check.
         queueMicrotask(() => this.#options.onResult(this, true));
       },
     };
@@ -139,7 +142,7 @@ export class TrackedCheck {
 
   async #run(probe: Probe, timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
     const results = this.#results;
-    // A canceled probe says nothing about the service, and a heartbeat that arrived meanwhile is newer.
+    // Ignore the result if the probe was canceled, or if a newer heartbeat arrived while it ran.
     const isCurrent = (): boolean => !signal?.aborted && results === this.#results;
     try {
       await probe.run(timeoutMs, signal);
@@ -169,7 +172,7 @@ export class TrackedCheck {
     this.#failures = hasFailed ? this.#failures + 1 : 0;
     this.#results++;
     this.#decide();
-    // Consul's clients expect only the text that they have sent.
+    // Consul clients expect to read back only the output that they sent.
     const isPlaceholder =
       this.#options.service.consul !== undefined && [NO_HEARTBEAT, REPORTED_FAILURE].includes(output);
     this.#output = isPlaceholder ? '' : output.slice(0, this.registered.outputCharsMax);
@@ -179,7 +182,7 @@ export class TrackedCheck {
   }
 }
 
-/** Consul's name for what a check does. */
+/** Returns Consul's name for the check type. */
 function typeOf(definition: CheckDefinition): string {
   return (['ttl', 'http', 'tcp', 'grpc'] as const).find((type) => definition[type] !== undefined) ?? 'script';
 }

@@ -1,4 +1,4 @@
-/** Recognizes an agent that runs in a container of the engine that it watches. */
+/** Detects whether the agent runs in a container on the engine that it watches. */
 import type { ContainerInspect, ContainerSummary } from '../../../lib/host/docker/engine.ts';
 import type { HostAddress } from '../../address/host.ts';
 
@@ -7,8 +7,8 @@ export const ISOLATED_AGENT =
   'set --ip HOST_ADDRESS or --internal, or run the agent on the host network';
 
 /**
- * Returns whether the agent is the container's only program. The container ID in /proc would not do: with
- * `--network container:NAME`, it is the other container's.
+ * Returns whether the agent is the container's only process. The container ID in /proc is not reliable for this: with
+ * `--network container:NAME`, it identifies the other container.
  */
 export function runsOnlyAgent({ Path = '', Args }: ContainerInspect): boolean {
   const command = [Path, ...(Args ?? [])].join(' ');

@@ -1,6 +1,6 @@
 /**
- * Follows one container. Inspections run one after another, so the order of events does not matter. Remembers stop
- * signals and crashes, which decide how long the services stay registered.
+ * Tracks one container. Inspections run serially, so event order does not matter. Records stop signals and crashes,
+ * which determine how long the services stay registered.
  */
 
 import { type ContainerInspect, EngineError } from '../../../lib/host/docker/engine.ts';
@@ -11,9 +11,9 @@ import type { Service } from '../../service/service.ts';
 import { networkPeer } from './reach.ts';
 import { containerName, containerState } from './services.ts';
 
-/** Milliseconds after which a container that ignores its stop signal no longer counts as draining. */
+/** How long a container that ignores its stop signal is considered draining. */
 export const STOP_SIGNAL_HOLDS_MS = 120_000;
-/** Linux's signals in their order, from 1. Those of this machine may differ, if the engine runs on another one. */
+/** Linux signals in numeric order, starting at 1. The local host's numbers may differ if the engine is remote. */
 const SIGNALS = [
   'HUP',
   'INT',
@@ -56,13 +56,13 @@ export interface ContainerParts {
   publish: (services: readonly Service[]) => void;
   log: Logger;
   signal: AbortSignal;
-  /** Milliseconds that the services of a crashed container stay registered; 0: they are removed at once. */
+  /** How long a crashed container's services stay registered. 0 removes them immediately. */
   crashHoldsMs: number;
-  /** Milliseconds that a container counts as draining after its stop signal. */
+  /** How long a container is considered draining after its stop signal. */
   stopHoldsMs: number;
 }
 
-/** Returns the number of a signal given as `15`, `SIGTERM`, `TERM` or `SIGRTMIN+3`; 0 for any other text. */
+/** Parses a signal such as `15`, `SIGTERM`, `TERM` or `SIGRTMIN+3`. Returns 0 for any other string. */
 export function signalNumber(text: string): number {
   const number = Number(text);
   if (Number.isInteger(number)) return number;
@@ -71,7 +71,10 @@ export function signalNumber(text: string): number {
   return end === undefined ? SIGNALS.indexOf(name) + 1 : (end === 'MIN' ? RTMIN : RTMAX) + Number(offset);
 }
 
-/** Converts an RFC 3339 time with up to nine decimals to nanoseconds since 1970; returns 0 if there is none. */
+/**
+ * Converts an RFC 3339 timestamp with up to nine decimal places to Unix nanoseconds. Returns 0 if it is missing or
+ * invalid.
+ */
 export function nanoseconds(time: string | undefined): bigint {
   const match = /^(.*:\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d:\d\d)$/.exec(time ?? '');
   if (match === null) return 0n;
@@ -80,7 +83,9 @@ export function nanoseconds(time: string | undefined): bigint {
   return BigInt(seconds) * 1_000_000n + BigInt((match[2] ?? '').padEnd(9, '0'));
 }
 
-/** Returns whether the container ended by itself with an error. An exit status with bit 128 set means a signal. */
+/**
+ * Returns whether the container exited on its own with an error. An exit code with the 128 bit set indicates a signal.
+ */
 function crashed(container: ContainerInspect): boolean {
   const code = container.State.ExitCode ?? 0;
   return !container.State.Running && code !== 0 && (code & 128) === 0;
@@ -96,9 +101,9 @@ export class FollowedContainer {
   #heldUntilMs = 0;
   #timer: NodeJS.Timeout | undefined;
   #state: ServiceState | 'gone' = 'gone';
-  /** The container has a HEALTHCHECK. */
+  /** Whether the container has a HEALTHCHECK. */
   hasHealth = false;
-  /** The engine no longer has the container, so it need not be followed any more. */
+  /** True once the engine has removed the container, so it no longer needs tracking. */
   gone = false;
   /** The container whose network this one shares. */
   peerId: string | undefined;
@@ -113,14 +118,14 @@ export class FollowedContainer {
     clearTimeout(this.#timer);
   }
 
-  /** Whether a stop signal or a crash is remembered. The state can then change without an event. */
+  /** Whether a stop signal or crash is on record, in which case the state can change without an event. */
   get unsettled(): boolean {
     return this.#stop !== undefined || this.#heldUntilMs !== 0;
   }
 
   /**
-   * Records a signal that was sent to the container at `atNano` by the engine's clock. The next inspection shows
-   * whether it is the container's stop signal.
+   * Records a signal sent to the container at `atNano` on the engine's clock. The next inspection determines whether it
+   * is the container's stop signal.
    */
   signalled(signal: number, atNano: bigint): void {
     if (this.#stop === undefined || atNano >= this.#stop.atNano) {
@@ -185,14 +190,13 @@ export class FollowedContainer {
     }
   }
 
-  /** Logs a change of state. */
   #tell(name: string, state: ServiceState | 'gone'): void {
     if (state !== this.#state) this.#parts.log.debug({ container: name, state }, 'container state changed');
     this.#state = state;
   }
 
   /**
-   * Returns whether the container was sent its stop signal. A signal counts only for the run that it was sent to, and
+   * Returns whether the container was sent its stop signal. A signal applies only to the run that received it, and only
    * for a limited time.
    */
   #isStopping(container: ContainerInspect): boolean {
@@ -210,7 +214,7 @@ export class FollowedContainer {
   }
 
   /**
-   * Returns whether a crashed container stays registered. With `--deregister on-success` it does for one TTL, so that
+   * Returns whether a crashed container stays registered. With `--deregister on-success`, it stays for one TTL so that
    * monitoring can see it.
    */
   #holdCrashed(container: ContainerInspect): boolean {

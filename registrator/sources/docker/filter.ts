@@ -1,4 +1,4 @@
-/** Filters for containers by label, name, image or network. */
+/** Filters containers by label, name, image or network. */
 import type { ContainerInspect } from '../../../lib/host/docker/engine.ts';
 
 export interface ContainerFilter {
@@ -9,8 +9,8 @@ export interface ContainerFilter {
 }
 
 /**
- * Parses `name:web-*`, `label:tier=front`, `label:public`, `image:acme/*` or `network:edge`; `*` matches any text.
- * @throws Error that says what was expected
+ * Parses `name:web-*`, `label:tier=front`, `label:public`, `image:acme/*` or `network:edge`. `*` matches any string.
+ * @throws Error describing the expected syntax
  */
 export function parseFilter(text: string): ContainerFilter {
   const [, kind, glob] = /^(label|name|image|network):(.+)$/.exec(text) ?? [];

@@ -1,15 +1,20 @@
-/** Logs once, until it changes, why ports of containers and Swarm services are left out by mistake or by address rules. */
+/**
+ * Logs why container and Swarm service ports were skipped, whether due to a configuration error or to address rules.
+ * Logs again only when the reasons change.
+ */
 
 import type { ContainerInspect } from '../../../lib/host/docker/engine.ts';
 import type { Logger } from '../../../lib/host/log.ts';
 import { containerName, type PortAccount } from './services.ts';
 
-/** The message for a port without an address. It can be meant so: the rules may be for other containers. */
+/**
+ * Logged for a port with no matching address. This can be intentional, because the rules may target other containers.
+ */
 export const UNPLACED = 'port not registered because no address rule applies';
 
 export class Mistakes {
   readonly #log: Logger;
-  /** The last logged mistakes, by id. */
+  /** The last logged reasons, keyed by container ID. */
   readonly #told = new Map<string, string>();
 
   constructor(log: Logger) {

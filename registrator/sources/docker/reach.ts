@@ -1,6 +1,4 @@
-/**
- * Finds the addresses at which the ports of a container can be reached, on the host and in the container's networks.
- */
+/** Finds the addresses at which a container's ports are reachable, both on the host and in the container's networks. */
 import { isIPv6 } from 'node:net';
 import type { ContainerInspect } from '../../../lib/host/docker/engine.ts';
 import { PROTOCOLS, type Protocol } from '../../../model/services/instance.ts';
@@ -8,7 +6,7 @@ import type { Place, Reach } from '../../address/rules.ts';
 import { namedPorts } from '../../definitions/labels/settings.ts';
 
 export interface ContainerPort {
-  /** The port inside the container, which names, ids and settings refer to. */
+  /** The port inside the container. Service names, IDs and settings refer to this port. */
   readonly port: number;
   readonly protocol: Protocol;
   readonly reach: Reach;
@@ -21,9 +19,9 @@ export function networkPeer(container: ContainerInspect): string | undefined {
 }
 
 /**
- * Returns the ports that a container exposes or publishes, sorted by number and protocol. A container that uses the
- * network of the host or of `peer` can also name its ports in settings. With the network of `peer`, addresses and
- * published ports are those of `peer`.
+ * Returns the ports that a container exposes or publishes, sorted by number and protocol. A container on the host's or
+ * `peer`'s network can also declare ports in its settings. On `peer`'s network, the addresses and published ports come
+ * from `peer`.
  */
 export function containerPorts(container: ContainerInspect, peer: ContainerInspect | undefined): ContainerPort[] {
   const shared = networkPeer(container) !== undefined;
@@ -31,7 +29,7 @@ export function containerPorts(container: ContainerInspect, peer: ContainerInspe
   const atHost = owner?.HostConfig?.NetworkMode === 'host';
   const published = owner?.NetworkSettings?.Ports ?? {};
   const named = shared || atHost ? namedPorts(container.Config.Env ?? [], container.Config.Labels ?? {}) : [];
-  // A port that the peer publishes belongs to this container only if this container exposes or names it.
+  // A port published by the peer belongs to this container only if this container exposes or declares it.
   const names = new Set([
     ...Object.keys(container.Config.ExposedPorts ?? {}),
     ...named,
@@ -53,9 +51,9 @@ export function containerPorts(container: ContainerInspect, peer: ContainerInspe
 }
 
 /**
- * Returns the container's own addresses: IPv4 before IPv6, and in each group the network that the container was created
- * on before the others by name. The order is stable, so that a restart does not change the choice. Swarm's network
- * `ingress` only connects the published ports of the nodes.
+ * Returns the container's own addresses, IPv4 before IPv6. Within each family, the network that the container was
+ * created on comes first, then the rest by name. The order is stable so that a restart does not change the selected
+ * address. Skips Swarm's `ingress` network, which only connects the nodes' published ports.
  */
 function ownAddresses(container: ContainerInspect): { network: string; ip: string }[] {
   const mode = container.HostConfig?.NetworkMode ?? '';

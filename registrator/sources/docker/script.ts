@@ -1,31 +1,33 @@
-/** Runs the shell scripts of health checks inside containers. */
+/** Runs health check scripts inside containers. */
 
 import { type DockerEngine, EngineError } from '../../../lib/host/docker/engine.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 import type { ScriptProbe } from '../../definitions/labels/checks.ts';
 
-/** Prints the shell's process id, which the script keeps. The engine only knows the id outside of the container. */
+/**
+ * Prints the shell's PID, which the script inherits through `exec`. The engine knows only the PID outside the
+ * container.
+ */
 const RUN = 'echo "$$"; exec /bin/sh -c "$0"';
-/** Engines start each command in a process group of its own, so this reaches the children of the script as well. */
+/** Engines start each command in its own process group, so this also kills the script's children. */
 const KILL = 'kill -9 "-$0" || kill -9 "$0"';
-/** Length of the header in front of each piece of output. */
+/** Size of the header that precedes each output frame. */
 const FRAME_HEADER_BYTES = 8;
 const PID_BYTES_MAX = FRAME_HEADER_BYTES + 12;
-/** Limit on ending a script, in milliseconds. */
 const KILL_TIMEOUT_MS = 10_000;
-/** Pause before the engine is asked again whether a script has ended, in milliseconds. */
+/** How often to poll the engine for a script's exit status. */
 const STATUS_PAUSE_MS = 50;
 
 type Commands = Pick<DockerEngine, 'createExec' | 'startExec' | 'execStatus'>;
 
 /**
- * Returns probes that run a shell script in the container. A script that exceeds the time limit is killed, because
- * engines let it run when nobody waits for it any more. As long as it runs, no second one is started.
+ * Returns a factory for probes that run a shell script in the container. A script that times out is killed, because
+ * engines leave it running after the client disconnects. No new run starts while the previous run is still active.
  */
 export function containerScript(engine: Commands, id: string): ScriptProbe {
   return (script, variables) => {
     const env = Object.entries(variables).map(([name, value]) => `${name}=${value}`);
-    /** The last script, if its end has not been seen. */
+    /** Exec ID of the last run, until it is known to have exited. */
     let last: string | undefined;
     return {
       text: `script in ${id.slice(0, 12)}: ${script}`,
@@ -49,7 +51,7 @@ export function containerScript(engine: Commands, id: string): ScriptProbe {
         } catch (error) {
           if (!signal.aborted) throw error;
           const pid = /^\d+(?=\n)/.exec(output.toString('latin1', FRAME_HEADER_BYTES))?.[0];
-          // `kill -9 -1` would end every process.
+          // `kill -9 -1` would kill every process.
           if (pid !== undefined && Number(pid) > 1) void kill(engine, id, pid);
           throw new Error(`the script timed out after ${timeoutMs} ms`);
         }
@@ -62,13 +64,13 @@ async function isRunning(engine: Commands, execId: string, signal: AbortSignal):
   try {
     return (await engine.execStatus(execId, signal)) === undefined;
   } catch (error) {
-    // Engines forget commands some time after their end.
+    // Engines discard exec records some time after the command exits.
     if (error instanceof EngineError && error.status === 404) return false;
     throw error;
   }
 }
 
-/** The output may be closed before the engine has noticed the end. */
+/** Polls because the output stream may close before the engine registers the exit. */
 async function exitStatus(engine: Commands, execId: string, signal: AbortSignal): Promise<number> {
   for (;;) {
     const status = await engine.execStatus(execId, signal);

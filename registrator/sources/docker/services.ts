@@ -1,6 +1,6 @@
 /**
- * Derives the services of one container from its inspection, port by port, with a reason for each port that is left
- * out. The agent registers the result, and `explain` prints it.
+ * Derives a container's services from its inspection data, port by port, with a reason for each skipped port. The agent
+ * registers the result, and `explain` prints it.
  */
 
 import type { CheckContext } from '../../../health-checks/definition.ts';
@@ -29,13 +29,13 @@ import { type ContainerPort, containerPorts } from './reach.ts';
 
 export interface ContainerOptions {
   hostname: string;
-  /** Rules for the registered address; a container's own setting has priority. */
+  /** Rules that select the registered address. A container's own setting takes precedence. */
   address: readonly AddressRule[];
   hostAddresses: () => readonly HostAddress[];
   allowLoopback: boolean;
-  /** Register every address of a port, not only the best one. */
+  /** Register every address of a port instead of only the best match. */
   allAddresses: boolean;
-  /** Rules for further addresses; a container can override and add some. */
+  /** Rules for additional addresses. A container can override or extend them. */
   taggedAddresses: TaggedRules;
   explicit: boolean;
   suffix: SuffixPolicy;
@@ -50,7 +50,9 @@ export interface ContainerFacts {
   readonly state: ServiceState;
   /** The container whose network this one shares. */
   readonly peer: ContainerInspect | undefined;
-  /** The agent runs in a container network, so `hostAddresses` are not the host's. */
+  /**
+   * True if the agent runs in a container network, in which case `hostAddresses` does not return the host's addresses.
+   */
   readonly isAgentIsolated?: boolean;
   readonly checks: CheckContext;
   readonly script: ScriptProbe;
@@ -66,14 +68,14 @@ export interface PortAccount {
   readonly rule?: string;
   /** Why the port has no services. */
   readonly reason?: string;
-  /** Whether the reason is a mistake that should be corrected. The agent logs it as an error. */
+  /** Whether the reason is a configuration error. The agent logs it at error level. */
   readonly mistake?: boolean;
-  /** Whether the address rules name a network, interface, range or label that it does not have. Logged, too. */
+  /** Whether the address rules refer to a network, interface, range or label that the container lacks. Also logged. */
   readonly unplaced?: boolean;
 }
 
 export interface ContainerAccount {
-  /** Why the whole container is left out. */
+  /** Why the entire container is skipped. */
   readonly reason?: string;
   readonly ports: readonly PortAccount[];
 }
@@ -99,19 +101,19 @@ export function containerState(container: ContainerInspect): ServiceState | unde
   return health === '' || health === 'none' || health === 'healthy' ? 'up' : 'failing';
 }
 
-/** Returns what the container's HEALTHCHECK said last, if it fails. */
+/** Returns the latest HEALTHCHECK output if the container is unhealthy. */
 function healthFailures(container: ContainerInspect, state: ServiceState): Pick<Service, 'failures'> {
   if (state !== 'failing') return {};
   const { End = '', Output: output = '' } = container.State.Health?.Log?.at(-1) ?? {};
   return { failures: [{ check: 'HEALTHCHECK', sinceMs: Date.parse(End) || Date.now(), output }] };
 }
 
-/** Returns the container's name without the slash that the engine puts before it. */
+/** Returns the container's name without the leading slash that the engine adds. */
 export function containerName(container: Pick<ContainerInspect, 'Name'>): string {
   return container.Name.replace(/^\//, '');
 }
 
-/** Returns whether the container only holds the network of a pod of Podman or Kubernetes. */
+/** Returns whether this is the infra container that holds the network namespace of a Podman or Kubernetes pod. */
 function isInfra({ Name, Config: { Image = '', Labels } }: ContainerInspect): boolean {
   const ofPodman = /^\/?[0-9a-f]{12}-infra$/.test(Name) || /(?:^|\/)podman-pause(?::|$)/.test(Image);
   return ofPodman || Labels?.['io.kubernetes.docker.type'] === 'podsandbox';
@@ -124,7 +126,7 @@ export function describeContainer(facts: ContainerFacts, options: ContainerOptio
     : filteredReason(container, options);
   if (reason !== undefined) return { reason, ports: [] };
   const ports = containerPorts(container, peer).map((port) => judgePort(port, facts, options));
-  // Ports that are left out must not cause a suffix on the names of the others.
+  // Skipped ports must not cause a port suffix to be added to the remaining service names.
   const severalPorts = ports.filter((port) => 'places' in port).length > 1;
   return {
     ports: ports.map((port) => {
@@ -134,7 +136,7 @@ export function describeContainer(facts: ContainerFacts, options: ContainerOptio
   };
 }
 
-/** Decides whether a port is wanted, and chooses its addresses. */
+/** Decides whether to register a port and selects its addresses. */
 function judgePort(
   port: ContainerPort,
   { container, isAgentIsolated }: ContainerFacts,
@@ -156,7 +158,7 @@ function judgePort(
       const addresses = taggedPlaces(port.reach, taggedRules(settings, options), context);
       return { ...port, settings, places, addresses, rule: ruleText(chosen.rule) };
     }
-    // A published port that other hosts cannot reach is probably a mistake, so it is logged as an error.
+    // A published port that other hosts cannot reach is probably misconfigured, so it is logged as an error.
     const mistake = port.reach.published.length > 0;
     const unplaced = !mistake && namedRules(rules).length > 0;
     const lacksHost = choosePlaces(port.reach, rules, { ...context, hosts: visible }) !== undefined;
@@ -167,13 +169,13 @@ function judgePort(
   }
 }
 
-/** The image exposes the store's ports, on which an agent does not listen. */
+/** Skips Roster agent containers. The image exposes the server's ports, which an agent does not listen on. */
 function agentReason(container: ContainerInspect, settings: Settings): string | undefined {
   if (settings.get('name')?.value || !runsOnlyAgent(container)) return undefined;
   return 'it belongs to a Roster agent and does not set SERVICE_NAME';
 }
 
-/** True for a container that shares the agent's network and publishes a port under the same number. */
+/** Returns whether the container shares the agent's network and publishes the port under the same number. */
 function listensAt({ own, published, port }: Reach, ip: string): boolean {
   return own.some((address) => address.ip === ip) && published.every((place) => place.port === port);
 }
@@ -215,7 +217,10 @@ function portName({ port, protocol }: ContainerPort): string {
   return `${port}/${protocol}`;
 }
 
-/** The setting `reads` is an attribute, too, as in release 0.1.0. There it could have any value. */
+/**
+ * The `reads` setting is also kept as an attribute, as in version 0.1.0. That version allowed any value, so invalid
+ * keys are ignored.
+ */
 function readsOf({ reads = '' }: Service['attrs']): Pick<Service, 'reads'> {
   const keys = splitList(reads).filter((key) => readKeyFault(key) === undefined);
   return keys.length === 0 ? {} : { reads: keys.slice(0, READS_MAX) };

@@ -1,7 +1,7 @@
 /**
- * Reports the containers of a Docker engine. Subscribes to events, lists the containers, and then follows changes;
- * starts over when the event stream ends. Events only trigger inspections, from which the services are derived. Known
- * services are kept while the engine is unavailable.
+ * Discovers the containers of a Docker engine. Subscribes to events, lists the containers and then tracks changes,
+ * starting over when the event stream ends. Events only trigger inspections; services are derived from the inspection
+ * results. Known services are kept while the engine is unreachable.
  */
 import { setMaxListeners } from 'node:events';
 import type { CheckContext } from '../../../health-checks/definition.ts';
@@ -26,7 +26,7 @@ import { Mistakes } from './mistakes.ts';
 import { containerScript } from './script.ts';
 import { type ContainerOptions, describeContainer } from './services.ts';
 
-/** `destroy` is Docker's word for a removed container, and `remove` Podman's. */
+/** Docker reports container removal as `destroy`, Podman as `remove`. */
 const CONTAINER_EVENTS = [
   'start',
   'restart',
@@ -45,13 +45,13 @@ const EVENT_FILTERS = {
   event: [...CONTAINER_EVENTS, 'health_status', 'connect', 'disconnect'],
 };
 
-/** The fingerprint of a container that the engine's list leaves out. */
+/** Fingerprint of a container that is missing from the engine's list. */
 const UNLISTED = '';
 
 /**
- * Podman sends no event when a container begins to stop, but leaves it out of its list. Listing costs Podman about a
- * millisecond for each container, so the list is requested every second, or less often if it takes longer than a 50th
- * of the time. One slow answer must not hide the next stop for long.
+ * Podman sends no event when a container starts stopping, but omits it from the container list. Listing costs Podman
+ * about 1 ms per container, so poll every second, or less often to keep listing under 2% of the time. The interval is
+ * capped so that one slow response cannot hide the next stop for long.
  */
 export function podmanPauseMs(listMs: number): number {
   return Math.min(Math.max(1_000, 50 * listMs), 10_000);
@@ -60,19 +60,19 @@ export function podmanPauseMs(listMs: number): number {
 export interface DockerSourceOptions extends ContainerOptions {
   engine: EngineAddress;
   checks: CheckContext;
-  /** Milliseconds between two comparisons with the engine's list, which find changes whose events were lost. */
+  /** Interval between resyncs with the engine's container list, which catch changes whose events were lost. */
   resyncMs: number;
-  /** Milliseconds that the services of a crashed container stay registered; 0 with `--deregister always`. */
+  /** How long a crashed container's services stay registered. 0 with `--deregister always`. */
   crashHoldsMs: number;
   /** Default: {@link STOP_SIGNAL_HOLDS_MS}. */
   stopHoldsMs?: number;
-  /** Limit on one call to the engine, in milliseconds. */
+  /** Timeout for a single engine call. */
   callTimeoutMs?: number;
 }
 
 /**
- * Returns the fields of a listed container that can change its services, as one text. The container is inspected when
- * the text has changed.
+ * Serializes the fields of a container summary that can affect its services. The container is re-inspected when this
+ * string changes.
  */
 export function fingerprint(summary: ContainerSummary): string {
   const ports = (summary.Ports ?? [])
@@ -86,8 +86,8 @@ export function fingerprint(summary: ContainerSummary): string {
 }
 
 /**
- * Returns when the event happened, in nanoseconds by the engine's clock. JSON numbers are precise to about 200 ns,
- * which is enough.
+ * Returns the event's timestamp in nanoseconds on the engine's clock. JSON numbers are accurate to about 200 ns, which
+ * is sufficient.
  */
 function eventTime({ timeNano }: EngineEvent): bigint {
   return typeof timeNano === 'number' && Number.isInteger(timeNano) ? BigInt(timeNano) : 0n;
@@ -148,7 +148,7 @@ export class DockerSource implements Source {
     }
   }
 
-  /** Runs one connection, from the ping to the end of the event stream. Resolves with the reason for the end. */
+  /** Runs one connection, from the initial ping until the event stream ends. Resolves to the reason that it ended. */
   async #session(backoff: Backoff): Promise<string> {
     const session = new AbortController();
     const signal = AbortSignal.any([session.signal, this.#stopping.signal]);
@@ -171,7 +171,7 @@ export class DockerSource implements Source {
     }
   }
 
-  /** Compares with the engine's list at intervals until the session ends. */
+  /** Periodically resyncs with the engine's container list until the session ends. */
   async #compare(signal: AbortSignal): Promise<void> {
     const { resyncMs } = this.#options;
     let restMs = resyncMs;
@@ -190,8 +190,8 @@ export class DockerSource implements Source {
   }
 
   /**
-   * Compares the engine's list with the known containers and inspects those that have `changed`; with `unlisted` also
-   * those that can change without a change of the list.
+   * Compares the engine's list with the known containers. `changed` inspects the containers whose fingerprint differs;
+   * `unlisted` also inspects containers that can change without the list showing it.
    */
   async #resync(signal: AbortSignal, which: 'all' | 'unlisted' | 'changed'): Promise<void> {
     const summaries = await this.#engine.list(signal);
@@ -201,7 +201,7 @@ export class DockerSource implements Source {
     const listed = new Map(summaries.map((summary) => [summary.Id, fingerprint(summary)]));
     const looks: Promise<void>[] = [];
     for (const id of new Set([...listed.keys(), ...this.#containers.keys()])) {
-      // A container that an event has announced may stop before any list shows it: that is a change, too.
+      // A container known only from an event may stop before it appears in any list, which also counts as a change.
       const print = listed.get(id) ?? UNLISTED;
       const changed = this.#fingerprints.get(id) !== print || (print !== UNLISTED && !this.#containers.has(id));
       this.#fingerprints.set(id, print);
@@ -213,7 +213,7 @@ export class DockerSource implements Source {
     if (!this.#ready) void this.#announceReady(looks);
   }
 
-  /** Returns true the first time that the agent turns out to run in a container network. */
+  /** Returns true the first time that the agent is found to be running in a container network. */
   #detectIsolation(containers: readonly ContainerSummary[]): boolean {
     if (this.#isAgentIsolated) return false;
     const { address, allowLoopback, hostAddresses } = this.#options;
@@ -230,15 +230,15 @@ export class DockerSource implements Source {
     return true;
   }
 
-  /** Podman's list does not show the health of containers, and its health events can be turned off. */
+  /** Podman's list omits container health, and its health events can be disabled. */
   #changesUnlisted(id: string): boolean {
     const container = this.#containers.get(id);
     return container?.unsettled === true || (this.#engine.isPodman && container?.hasHealth === true);
   }
 
   /**
-   * Reports that the source is ready when every container of one list has been inspected. Inspections continue after a
-   * lost connection.
+   * Reports the source as ready once every container from one listing has been inspected. Inspections continue if the
+   * connection drops.
    */
   async #announceReady(looks: readonly Promise<void>[]): Promise<void> {
     await Promise.all(looks);
@@ -256,11 +256,11 @@ export class DockerSource implements Source {
     if (id === undefined || id === '') return;
     if (type === 'container') {
       if (!CONTAINER_EVENTS.includes(action) && !action.startsWith('health_status')) return;
-      // Podman does not tell the signal.
+      // Podman does not report the signal.
       const signal = action === 'kill' ? signalNumber(attributes.signal ?? '') : 0;
       if (signal !== 0) this.#follow(id).signalled(signal, eventTime(event));
     } else if (type !== 'network') return;
-    // Addresses depend on the first list, which then inspects every followed container.
+    // Address selection depends on the first listing, which inspects every tracked container anyway.
     if (this.#hasListed) void this.#look(id);
     else this.#follow(id);
     for (const container of this.#containers.values()) if (container.peerId === id) void container.refresh();

@@ -1,7 +1,7 @@
 /**
- * Reports the Swarm services of a manager. A published port is answered by every node of the swarm, so it is registered
- * at this host; with an address rule for a network, it is the virtual IP and the service's own port. The tasks on this
- * node are containers, which the Docker source reports.
+ * Discovers Swarm services through a manager node. Every node in the swarm serves a published port, so the port is
+ * registered at this host's address. With an address rule for a network, the virtual IP and the service's own port are
+ * registered instead. Tasks on this node are containers, which the Docker source handles.
  */
 import { setMaxListeners } from 'node:events';
 import type { CheckContext } from '../../../health-checks/definition.ts';
@@ -21,7 +21,7 @@ import { isInContainerNetwork } from './agent-container.ts';
 import { Mistakes } from './mistakes.ts';
 import { type ContainerOptions, describeContainer } from './services.ts';
 
-/** The engine sends no events for the tasks of other nodes. */
+/** Polling is needed because the engine sends no events for tasks on other nodes. */
 const POLL_MS = 5_000;
 
 export interface SwarmSourceOptions extends ContainerOptions {
@@ -75,7 +75,7 @@ export class SwarmSource implements Source {
         if (!(error instanceof EngineError)) throw error;
         if (signal.aborted) return;
         const reason = messageOf(error);
-        // A node that is not a manager knows no services, so there is nothing to wait for at the start.
+        // A non-manager node cannot list services, so startup need not wait for it.
         answered = /not a swarm manager/i.test(reason);
         if (!answered) waitMs = backoff.next();
         if (reason !== trouble) {
@@ -101,7 +101,7 @@ export class SwarmSource implements Source {
     ]);
     if (signal.aborted) return;
     const running = new Set(tasks.filter(({ Status }) => Status?.State === 'running').map((task) => task.ServiceID));
-    // No container reaches the addresses of the network that connects the published ports of the nodes.
+    // Containers cannot reach addresses on the ingress network, which only connects the nodes' published ports.
     const names = new Map(networks.map(({ Id, Name, Ingress }) => [Id, Ingress ? '' : Name]));
     const { checks } = this.#options;
     const isAgentIsolated = isInContainerNetwork(this.#options.hostAddresses(), containers);
@@ -129,8 +129,8 @@ export class SwarmSource implements Source {
 }
 
 /**
- * Describes a service like a container, so that the same settings, filters and address rules apply. Its image is left
- * out, because the service has a name of its own.
+ * Presents a Swarm service as a container so that the same settings, filters and address rules apply. The image is
+ * omitted because the service has its own name.
  */
 function asContainer(service: SwarmService, networks: ReadonlyMap<string, string>): ContainerInspect {
   const { Name, Labels, TaskTemplate } = service.Spec;

@@ -1,6 +1,7 @@
 /**
- * Keeps unquoted numbers in attributes as they are written, because `version = 1.10` is not version 1.1. The parsers
- * report no source text, so a second parse with a unique number in place of each literal tells which one went where.
+ * Preserves unquoted numbers in attributes as written, because `version = 1.10` is not version 1.1. The parsers do not
+ * expose source text, so the file is parsed a second time with a unique marker in place of each literal to find out
+ * where each literal ended up.
  */
 import { FormatError } from '../../../lib/formats/format-error.ts';
 
@@ -25,7 +26,7 @@ export function parseKeepingNumbers(text: string, parse: (text: string) => unkno
   try {
     if (literals.length > 0) restore(data, parse(marked), false);
   } catch (error) {
-    // A marker can break a TOML date, which no field of a service accepts anyway.
+    // A marker can corrupt a TOML date, but no service field accepts dates anyway.
     if (!(error instanceof FormatError)) throw error;
   }
   return data;

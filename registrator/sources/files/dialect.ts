@@ -1,4 +1,7 @@
-/** Tells Consul's JSON definitions from native ones. The choice decides the store IDs, so it must never change. */
+/**
+ * Distinguishes Consul JSON definitions from native definitions. The dialect determines the IDs in the store, so
+ * detection must never change.
+ */
 import { basename, resolve } from 'node:path';
 import { isObject, isString } from '../../../model/json.ts';
 import { splitDocument } from '../../definitions/consul/config-file.ts';
@@ -19,12 +22,12 @@ const CONSUL_FIELDS = new Set([
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** The dialect of files that are valid in both. */
+/** Returns the dialect to assume for files that are valid in both dialects. */
 export function defaultDialect(directory: string): Dialect {
   return basename(resolve(directory)) === 'consul.d' ? 'consul' : 'native';
 }
 
-/** Returns undefined if the document uses only what both dialects have. */
+/** Returns undefined if the document uses only fields common to both dialects. */
 export function detectDialect(data: unknown): Dialect | undefined {
   const document = splitDocument(data);
   const services = document.services.map(plainFields).filter(isObject);

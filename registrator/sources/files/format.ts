@@ -1,4 +1,4 @@
-/** Parses definition files in TOML, YAML, JSON and HCL, and finds the services in them. */
+/** Parses TOML, YAML, JSON and HCL definition files and extracts their services. */
 
 import { checkHoldAttribute } from '../../../client/registration/hold-attribute.ts';
 import { similarNames } from '../../../core/util/similar-names.ts';
@@ -14,37 +14,37 @@ import { DefinitionError, readService, type ServiceDefinition } from '../../defi
 import { parseKeepingNumbers } from './attribute-numbers.ts';
 import { type Dialect, detectDialect } from './dialect.ts';
 
-/** Limit on the services in one file. */
+/** Maximum number of services per file. */
 export const FILE_SERVICES_MAX = 1_000;
 export const DEFINITION_SUFFIXES = [...SUFFIXES, '.hcl'];
 
 const isHcl = (name: string): boolean => /\.hcl$/i.test(name);
 export const isDefinitionFile = (name: string): boolean => isHcl(name) || formatOf(name) !== undefined;
 
-/** A write to a full disk leaves such a file, so it does not mean that its services are gone. */
+/** Writing to a full disk leaves an empty file, so an empty file does not mean that its services were removed. */
 export const isEmpty = (text: string): boolean => text.trim() === '';
 export const EMPTY_FILE = 'the file is empty; restore it, or delete it to deregister its services';
 export const NO_DEFINITIONS =
   'the file defines no services; restore it, or to deregister its services, delete it or write an empty list';
 
 export interface Definitions {
-  /** Set for a file in Consul's format, which has no native `services`. */
+  /** Set for a file in Consul's format, in which case `services` is empty. */
   readonly consul?: ConsulFile;
-  /** The file could be in either format. */
+  /** Whether the file is valid in both dialects. */
   readonly isAmbiguous?: boolean;
-  /** The file has only comments, or an empty list of definitions. */
+  /** Whether the file contains only comments or an empty list of definitions. */
   readonly isCleared?: boolean;
-  /** The fields that have no effect. */
+  /** Warnings about fields that have no effect. */
   readonly warnings: readonly string[];
   readonly services: readonly ServiceDefinition[];
-  /** Each of `services` as it is written in the file. */
+  /** The raw definition of each entry in `services`. */
   readonly written: readonly unknown[];
-  /** The mistakes in services that are left out, one text for each service. */
+  /** One error message for each invalid service that was skipped. */
   readonly faults: readonly string[];
 }
 
 /**
- * Parses `text` in the format that the suffix of `fileName` names. An invalid service does not affect the others.
+ * Parses `text` in the format indicated by the extension of `fileName`. An invalid service does not affect the others.
  * @throws DefinitionError if the file as a whole is invalid
  */
 export function parseDefinitions(fileName: string, text: string, fallback: Dialect = 'native'): Definitions {
@@ -69,7 +69,7 @@ export function parseDefinitions(fileName: string, text: string, fallback: Diale
 
 const DEFINITION_FIELDS = ['service', 'services', 'check', 'checks'];
 
-/** For a text that has been parsed, so that only the comments of its format can occur. */
+/** `text` must have parsed successfully, so that it contains only comment styles that are valid in its format. */
 function hasOnlyComments(text: string): boolean {
   return !isEmpty(text) && isEmpty(text.replace(/(?:#|\/\/).*|\/\*[\s\S]*?(?:\*\/|$)/g, ''));
 }
@@ -81,7 +81,9 @@ function hasEmptyList(data: unknown): boolean {
   );
 }
 
-/** Any other field of a Consul file is a setting, so a misspelled block would lose its definition unnoticed. */
+/**
+ * Unknown fields in a Consul file are treated as settings, so a misspelled block would otherwise be silently ignored.
+ */
 function findMisspelledBlocks(settings: ConsulFile['settings']): string[] {
   return Object.entries(settings).flatMap(([name, value]) => {
     const [guess] = isObject(value) ? similarNames(name, DEFINITION_FIELDS) : [];
@@ -128,7 +130,7 @@ function parseText(fileName: string, text: string): unknown[] {
     const format = formatOf(fileName);
     if (format === 'toml') return [parseKeepingNumbers(text, parseToml)];
     if (format === 'json') return [parseKeepingNumbers(text, parseJson)];
-    // Read every scalar as text, because YAML would convert the version 1.10 to the number 1.1.
+    // Read every scalar as a string, because YAML would convert version 1.10 to the number 1.1.
     return [...parseYaml(text, { schema: 'failsafe', merge: true })]
       .map(({ data }) => data)
       .filter((data) => data !== null && data !== '');
@@ -138,7 +140,7 @@ function parseText(fileName: string, text: string): unknown[] {
   }
 }
 
-/** Returns the services of a document: those under `service` or `services`, a plain list, or a single service. */
+/** Extracts a document's services, which may be under `service` or `services`, a plain list, or a single service. */
 function rawServices(data: unknown): unknown[] {
   if (Array.isArray(data)) return data;
   if (!isObject(data)) throw new DefinitionError('(file): expected services under "service"');

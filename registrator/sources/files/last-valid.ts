@@ -1,6 +1,6 @@
 /**
- * Keeps the last valid definitions of each file, for an agent that restarts while the file is broken. Its services
- * would otherwise expire, and a Consul service whose check is in that file would become healthy.
+ * Persists each file's last valid definitions in case the agent restarts while the file is broken. Otherwise its
+ * services would expire, and a Consul service whose check is in that file would become healthy.
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -22,7 +22,7 @@ export class LastValid {
     this.#log = log;
   }
 
-  /** Returns a document in the dialect, which the caller must validate. */
+  /** Returns the saved document in this dialect. The caller must validate it. */
   async get(file: string): Promise<unknown> {
     const saved = objectOf(await this.#load());
     return Object.hasOwn(saved, file) ? saved[file] : undefined;
@@ -32,7 +32,7 @@ export class LastValid {
     return Object.keys(objectOf(await this.#load()));
   }
 
-  /** Replaces all documents. Resolves with false if the write failed. Calls must not overlap. */
+  /** Replaces all documents. Resolves to false if the write fails. Calls must not overlap. */
   async save(documents: Iterable<readonly [file: string, document: unknown]>): Promise<boolean> {
     if (this.#path === undefined) return true;
     try {
@@ -57,13 +57,16 @@ export class LastValid {
   }
 }
 
-/** Stands for a file that has never been valid, so that the services it names are not registered without their checks. */
+/**
+ * Builds a placeholder for a file that has never been valid, so that the services it mentions are not registered
+ * without their checks.
+ */
 export function salvage(text: string): ConsulFile | undefined {
   const unchecked = Array.from(text.matchAll(/service_?id"?\s*[=:]\s*"([^"\n]+)/gi), ([, id]) => id!);
   return unchecked.length === 0 ? undefined : { services: [], checks: [], unchecked, settings: {} };
 }
 
-/** Adds the previous definitions that a file with errors no longer has. */
+/** Carries over the previous definitions that are missing from a file with errors. */
 export function keepPrevious(before: ConsulFile | undefined, now: ConsulFile | undefined): ConsulFile | undefined {
   if (before === undefined || now === undefined) return now ?? before;
   const merge = <T extends { id: string }>(...all: T[]): T[] => [

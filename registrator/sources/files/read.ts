@@ -1,4 +1,4 @@
-/** The steps that the agent and `validate` share. */
+/** Reads and resolves definition files. Shared by the agent and `validate`. */
 import { readFile, readlink, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { decodeText } from '../../../core/util/decode-text.ts';
@@ -7,9 +7,8 @@ import { DefinitionError, type ServiceDefinition } from '../../definitions/nativ
 import type { FormContext } from '../../definitions/native/registration.ts';
 import { fullName, type Service } from '../../service/service.ts';
 
-/** Limit on the size of a definition file. */
 export const FILE_BYTES_MAX = 1024 * 1024;
-/** Limit on the definition files in the directory. The first ones in name order are read. */
+/** Maximum number of definition files in the directory. Files beyond the limit, in name order, are ignored. */
 export const FILES_MAX = 1_000;
 
 export async function readDefinitionText(path: string): Promise<string> {
@@ -19,12 +18,12 @@ export async function readDefinitionText(path: string): Promise<string> {
   return decodeText(await readFile(path));
 }
 
-/** The link to the current version of a Kubernetes ConfigMap or Secret volume. */
+/** The symlink to the current version of a Kubernetes ConfigMap or Secret volume. */
 const KUBERNETES_DATA = '..data';
 
 /**
- * For a path that leads to no file: returns the target of the link at that path, or undefined if the file was removed.
- * Kubernetes removes a file from its volume first, and the link to the file later.
+ * Given a path that does not resolve to a file, returns the target of the dangling symlink, or undefined if the file
+ * was removed. Kubernetes removes a file from its volume before it removes the symlink.
  */
 export async function findBrokenLink(path: string): Promise<string | undefined> {
   const target = await readlink(path).catch(() => undefined);

@@ -1,6 +1,6 @@
 /**
- * Reports the services defined in one directory of definition files, and reads the files again when they
- * change. An empty or invalid file never removes a registered service.
+ * Discovers the services defined in a directory of definition files, and reloads files when they change. An empty or
+ * invalid file never deregisters a service.
  */
 
 import type { Stats } from 'node:fs';
@@ -33,15 +33,15 @@ import { keepPrevious, LastValid, salvage } from './last-valid.ts';
 import { FILES_MAX, findBrokenLink, readDefinitionText, resolveDefinitions } from './read.ts';
 
 /**
- * Editors write in steps, so a file is read only when it is this old, and its services are removed only when it has
- * been missing for this long.
+ * Editors save in several steps, so a file is read only after it has been unchanged for this long, and its services are
+ * removed only after it has been missing for this long.
  */
 const SETTLE_MS = 60;
-/** A file that looks incomplete is read again until it is this old, because its writer may not have finished. */
+/** A file that looks incomplete is reread until it is this old, because it may still be being written. */
 const UNFINISHED_MS = 1_000;
-/** Interval of scans that find changes without the watcher (network mounts, a directory that is created later). */
+/** Rescan interval for changes that the watcher misses, such as on network mounts or in a directory created later. */
 const RESCAN_MS = 10_000;
-/** Interval of scans without a watcher, if the user's limit on inotify instances or watches is reached. */
+/** Rescan interval when there is no watcher because the user's inotify instance or watch limit has been reached. */
 const RESCAN_ALONE_MS = 1_000;
 const EXHAUSTED = new Set<unknown>(['EMFILE', 'ENFILE', 'ENOSPC']);
 const NOT_A_FILE = 'not a regular file; restore the file, or delete this path to deregister its services';
@@ -51,14 +51,14 @@ const MAY_BE_TRUNCATED =
 export interface FileSourceOptions {
   folder: string;
   hostname: string;
-  /** Returns the address of services that define none; undefined if this host has no address that others can reach. */
+  /** Returns the default address for services, or undefined if this host has no externally reachable address. */
   ip: () => string | undefined;
   tags: readonly string[];
   checks: CheckContext;
-  /** The format of JSON files that could be in either. */
+  /** The dialect to assume for ambiguous JSON files. */
   dialect?: Dialect | undefined;
   stateDir?: string | undefined;
-  /** Registers the files in Consul's format. */
+  /** Registers the definitions from Consul-format files. */
   consul: Pick<FileDefinitions, 'apply' | 'decided' | 'invalidate'>;
 }
 
@@ -66,11 +66,11 @@ interface KnownFile {
   /** mtime, size and inode of the last version that was read, valid or not, and the host's address at that time. */
   stamp: string;
   services: readonly Service[];
-  /** The definition of each of `services`, as it was written. */
+  /** The raw definition of each entry in `services`. */
   written: readonly unknown[];
   consul?: ConsulFile | undefined;
   faults: readonly string[];
-  /** Set if the file looks truncated, and its earlier services are unknown. */
+  /** A warning, set if the file looks truncated and its previous services are unknown. */
   suspicion?: string | undefined;
   goneSinceMs: number | undefined;
 }
@@ -87,11 +87,11 @@ export class FileSource implements Source {
   readonly #scans = new ScheduledTask(() => this.#scanFolder());
   #ready = false;
   #trouble = '';
-  /** The Consul files have changed since they were last applied. */
+  /** Whether the Consul files have changed since they were last applied. */
   #isDirty = true;
   #isSaved = false;
   #mergeErrors: readonly FileProblem[] = [];
-  /** The reloads that wait for the next scan. */
+  /** Resolvers for the reloads that are waiting for the next scan. */
   readonly #reloads: (() => void)[] = [];
   #rescanMs = RESCAN_MS;
 
@@ -116,7 +116,10 @@ export class FileSource implements Source {
     return this.#listProblems(({ faults }) => faults).map(({ subject, reason }) => `${subject}: ${reason}`);
   }
 
-  /** Without a state directory, includes the files that were empty at startup, because an earlier agent process may have registered some. */
+  /**
+   * Without a state directory, also includes files that were empty at startup, because a previous agent process may
+   * have registered services from them.
+   */
   get problems(): ReportedProblem[] {
     return this.#listProblems((file) => (file.suspicion === undefined ? file.faults : [file.suspicion]));
   }
@@ -173,7 +176,7 @@ export class FileSource implements Source {
 
   async #scanFolder(): Promise<void> {
     const reloads = this.#reloads.splice(0);
-    // A reload says that the files are complete.
+    // An explicit reload implies that the files are fully written.
     const isForced = reloads.length > 0;
     const names = await this.#list();
     if (names !== undefined) await this.#read(names, isForced);
@@ -200,7 +203,7 @@ export class FileSource implements Source {
     void this.#options.consul.decided().then(() => this.#sink?.ready());
   }
 
-  /** Registers the last valid definitions of a directory that this process has never been able to read. */
+  /** Registers the last valid definitions when this process has never been able to read the directory. */
   async #restoreFolder(): Promise<void> {
     const saved = await Promise.all(Object.values(this.#lastValid).map((each) => each.listFiles()));
     for (const path of saved.flat()) {
@@ -275,7 +278,7 @@ export class FileSource implements Source {
     this.#leftAlone = new Set(names);
   }
 
-  /** Logs a problem with the directory once, until it changes. */
+  /** Logs a directory error unless it is the same as the previous error. */
   #say(trouble: string, message: string): void {
     if (trouble === this.#trouble) return;
     this.#trouble = trouble;
@@ -325,7 +328,7 @@ export class FileSource implements Source {
       const reason = isEmpty(text) ? EMPTY_FILE : NO_DEFINITIONS;
       if (isBlank && (await this.#hadDefinitions(path, file))) throw new DefinitionError(reason);
       if (!this.#scans.isClosed) this.#adopt(name, file, found);
-      // Consul's files may hold only settings.
+      // A Consul file may legitimately contain only settings.
       const looksTruncated = isEmpty(text) || (isBlank && found.consul === undefined);
       if (looksTruncated) this.#log.warn({ file: path }, 'service file is empty');
       const hasUnknownPast = this.#options.stateDir === undefined && (!this.#ready || file.suspicion !== undefined);
@@ -339,7 +342,7 @@ export class FileSource implements Source {
     return true;
   }
 
-  /** Keeps the previous services of a file that cannot be used at all, and has the next scan read it again. */
+  /** Keeps the previous services of an unusable file, and makes the next scan reread it. */
   async #keep(name: string, file: KnownFile, reason: string, text = ''): Promise<void> {
     const path = join(this.#options.folder, name);
     const isRepeated = file.stamp === this.#unreadStamp && file.faults[0] === reason;
@@ -364,7 +367,7 @@ export class FileSource implements Source {
     return countDefinitions(file) + file.written.length > 0;
   }
 
-  /** Gives a file its last valid definitions, which may be from an earlier agent process. */
+  /** Restores a file's last valid definitions, which may come from a previous agent process. */
   async #restore(path: string, file: KnownFile): Promise<void> {
     if (file.consul === undefined && file.written.length === 0) {
       const [native, consul] = await Promise.all([this.#lastValid.native.get(path), this.#lastValid.consul.get(path)]);
@@ -376,7 +379,7 @@ export class FileSource implements Source {
       file.services = this.#resolve(found, path);
       file.written = found.written;
     } catch (error) {
-      // The definitions stay, because the host may only lack an address so far.
+      // Keep the definitions, because the host may simply not have an address yet.
       if (!(error instanceof DefinitionError)) throw error;
     }
   }
@@ -405,7 +408,7 @@ export class FileSource implements Source {
     });
   }
 
-  /** Replaces the services of a file. If the file has mistakes, services that it defined before are kept. */
+  /** Replaces a file's services. If the file has errors, its previously defined services are kept. */
   #adopt(name: string, file: KnownFile, found: Definitions): void {
     const path = join(this.#options.folder, name);
     const { consul, faults, warnings } = found;
@@ -438,14 +441,14 @@ export class FileSource implements Source {
 
 const createKnownFile = (): KnownFile => ({ stamp: '', services: [], written: [], faults: [], goneSinceMs: undefined });
 
-/** Such an error, for example EMFILE or EACCES, can end without a change to the file. */
+/** System errors such as EMFILE or EACCES can clear up without the file changing. */
 const isSystemError = (error: unknown): boolean => error instanceof Error && 'syscall' in error;
 
 function countDefinitions({ services, consul }: KnownFile | Definitions): number {
   return services.length + (consul === undefined ? 0 : consul.services.length + consul.checks.length);
 }
 
-/** TOML and YAML have no end mark, so a file whose last line has no line end may be incomplete. */
+/** TOML and YAML have no terminator, so a file without a trailing newline may be incomplete. */
 function looksCutOff(name: string, text: string): boolean {
   return text !== '' && !text.endsWith('\n') && ['toml', 'yaml'].includes(formatOf(name) ?? '');
 }

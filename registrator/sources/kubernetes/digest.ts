@@ -1,9 +1,10 @@
-/** A hash of all instances that is independent of the order of their changes, so that replicas can compare their copies. */
+/** An order-independent hash of all instances, which lets replicas check that they have the same state. */
 import { createHash } from 'node:crypto';
 import type { Service } from '../../service/service.ts';
 
 export class InstanceDigest {
   readonly #hashes = new Map<string, bigint>();
+  /** XOR of the per-group hashes, so that one group can be replaced without rehashing the rest. */
   #combined = 0n;
 
   get value(): string {
@@ -14,7 +15,7 @@ export class InstanceDigest {
     this.#combined ^= this.#hashes.get(group) ?? 0n;
     this.#hashes.delete(group);
     if (instances.length === 0) return;
-    // The time of a failure is each replica's own.
+    // Exclude failures, because each replica records its own failure timestamps.
     const text = JSON.stringify(instances.map((instance) => ({ ...instance, failures: undefined })));
     const hash = createHash('sha256').update(text).digest().readBigUInt64BE();
     this.#hashes.set(group, hash);

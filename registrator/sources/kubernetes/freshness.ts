@@ -1,4 +1,4 @@
-/** Whether the copy of Kubernetes is current, by the same rules as for the readers of the store. */
+/** Tracks whether the Kubernetes cache is current, using the same rules as the store's readers. */
 import { type Freshness, FreshnessTracker } from '../../../client/mirror/freshness.ts';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import { type Logger, messageOf } from '../../../lib/host/log.ts';
@@ -20,6 +20,7 @@ export class ApiFreshness {
   read(): Freshness {
     const { freshness } = this.#tracker;
     if (freshness.state === 'current' || freshness.cause !== 'lagging') return freshness;
+    // The tracker's `lagging` cause describes a store member. Here it means that the API server has stopped responding.
     return { ...freshness, cause: 'unreachable', reason: 'the API server is not responding' };
   }
 

@@ -1,4 +1,7 @@
-/** Turns a Service into instances. They depend only on Kubernetes objects and flags, so all replicas agree on them. */
+/**
+ * Converts a Service into instances. The result depends only on Kubernetes objects and flags, so all replicas agree on
+ * it.
+ */
 import { parseBoolean } from '../../../lib/flags/boolean.ts';
 import { isOneOf } from '../../../model/json.ts';
 import { formatDefaultId, readWeightAttribute } from '../../../model/services/instance.ts';
@@ -10,7 +13,7 @@ import type { KubePort, KubeService } from './api/resources.ts';
 import { findTargets, type ServiceObjects } from './targets.ts';
 
 export const REGISTER = 'roster.register';
-/** Limits on one port's names, tags and attributes, which every endpoint repeats. */
+/** Limits on a port's names, tags and attributes, which are duplicated for every endpoint. */
 const NAMES_MAX = 16;
 const METADATA_BYTES_MAX = 4_096;
 
@@ -26,12 +29,12 @@ export interface InstanceOptions {
 /** Why a Service or port has no instances. */
 export interface Omission {
   readonly reason: string;
-  /** The owner has asked for something that cannot work. */
+  /** True if the Service is misconfigured, as opposed to opted out or temporarily without endpoints. */
   readonly isError?: boolean;
 }
 
 export interface PortOutcome {
-  /** Such as `80/tcp`. */
+  /** For example, `80/tcp`. */
   readonly port: string;
   readonly settings: Settings;
   readonly instances: readonly Service[];
@@ -41,7 +44,7 @@ export interface PortOutcome {
 export interface ServiceOutcome {
   readonly ports: readonly PortOutcome[];
   readonly omission?: Omission;
-  /** Annotations that have no effect. */
+  /** Warnings about annotations that have no effect. */
   readonly warnings: readonly string[];
 }
 
@@ -54,6 +57,7 @@ export function describeService(objects: ServiceObjects, options: InstanceOption
     const settings = portSettings([], annotations, port.port, port.protocol, 'annotation');
     return { port, settings, ignored: unwantedReason(settings, false) };
   });
+  // Ignored ports must not cause a port suffix to be added to the remaining service names.
   const severalPorts = all.filter(({ ignored }) => ignored === undefined).length > 1;
   const ports = all.map(({ port, settings, ignored }): PortOutcome => {
     const outcome = { port: `${port.port}/${port.protocol}`, settings, instances: [] };
@@ -68,7 +72,7 @@ export function describeService(objects: ServiceObjects, options: InstanceOption
   return { ports, warnings: listWarnings(service, ports) };
 }
 
-/** Whether a mistake costs the Service instances, or resets their weight. */
+/** Whether a configuration error drops any of the Service's instances or resets their weight. */
 export function isInvalid({ omission, ports }: ServiceOutcome): boolean {
   return omission?.isError ?? ports.some((port) => port.omission?.isError ?? hasInvalidWeight(port));
 }
@@ -92,7 +96,7 @@ function findOmission({ annotations, labels, type, ports }: KubeService): Omissi
   return ports.length === 0 ? invalid('it has no ports') : undefined;
 }
 
-/** Returns the reason if there are none. */
+/** Returns the port's instances, or the reason that it has none. */
 function listInstances(
   objects: ServiceObjects,
   servicePort: KubePort,

@@ -1,4 +1,7 @@
-/** Joins Services, EndpointSlices and Nodes, and reports one group per Service. Reports nothing until all are listed. */
+/**
+ * Joins Services, EndpointSlices and Nodes, and reports one group of instances per Service. Reports nothing until all
+ * three have been listed, because a partial view would deregister live instances.
+ */
 
 import { isDeepStrictEqual } from 'node:util';
 import type { Freshness } from '../../../client/mirror/freshness.ts';
@@ -35,14 +38,16 @@ export class KubernetesSource implements Source {
   readonly #services: Reflector<KubeService>;
   readonly #slices: Reflector<KubeSlice>;
   readonly #nodes: Reflector<KubeNode>;
-  /** By `<namespace>/<name>` of the Service, as are the collections below. */
+  /** This and the following collections are keyed by the Service's `<namespace>/<name>`. */
   readonly #namedPorts = new Map<string, NamedPorts>();
   readonly #slicesByService = new SetIndex<KubeSlice>();
+  /** The last annotations that were valid, used as a fallback. Kept only in memory, so a restarted replica has none. */
   readonly #lastValid = new Map<string, KubeService['annotations']>();
   readonly #reported = new Map<string, readonly Service[]>();
   readonly #problems = new Map<string, readonly string[]>();
-  /** The Services whose mistakes cost them instances or their weight. */
+  /** Services with configuration errors that drop instances or reset their weight. */
   readonly #invalid = new Set<string>();
+  /** Services to recompute in the next flush. */
   readonly #changed = new Set<string>();
   readonly #digest = new InstanceDigest();
   #flushing: NodeJS.Immediate | undefined;
@@ -51,7 +56,7 @@ export class KubernetesSource implements Source {
   #isReady = false;
   #uid: string | undefined;
   #running: Promise<void> | undefined;
-  /** Replicas report under one node, so only the leader reports problems. */
+  /** All replicas report under the same node name, so only the leader reports problems. */
   isLeader: () => boolean = () => true;
 
   constructor(api: KubernetesApi, options: InstanceOptions, log: Logger) {
@@ -66,6 +71,7 @@ export class KubernetesSource implements Source {
       for (const slice of [before, after]) if (slice) this.#changed.add(slice.service);
     });
     this.#nodes = this.#reflect(NODES, (name) => {
+      // Before the first flush, every Service is already marked as changed.
       if (!this.#isReady) return;
       for (const { service, endpoints } of this.#slices.objects.values()) {
         if (endpoints.some(({ node }) => node === name)) this.#changed.add(service);
@@ -73,12 +79,12 @@ export class KubernetesSource implements Source {
     });
   }
 
-  /** Identifies the cluster, once its API server has responded. */
+  /** The cluster's UID, or undefined until the API server has responded. */
   get uid(): string | undefined {
     return this.#uid;
   }
 
-  /** Equal on replicas that have reported the same instances. */
+  /** Identical on replicas that have reported the same instances. */
   get digest(): string | undefined {
     return this.#isReady ? this.#digest.value : undefined;
   }
@@ -89,7 +95,7 @@ export class KubernetesSource implements Source {
     return { state: 'stale', cause: 'starting', reason: 'the first lists are incomplete', confirmedAt: undefined };
   }
 
-  /** Whether a {@link resync} is making progress. In a large cluster, the copy becomes stale meanwhile. */
+  /** Whether a {@link resync} is making progress. In a large cluster, the cache can go stale before it finishes. */
   get isResyncing(): boolean {
     return this.#reflectors.some(({ isListing }) => isListing);
   }
@@ -102,7 +108,7 @@ export class KubernetesSource implements Source {
     return (this.isLeader() ? [...this.#invalid].sort() : []).map((key) => ({
       subject: `Kubernetes Service ${key}`,
       reason: this.#problems.get(key)!.join('; '),
-      // Without instances, only its default name is known.
+      // A Service without instances is reported under its default name.
       services: [...new Set(this.#reported.get(key)?.map(({ name }) => name) ?? [key.slice(key.indexOf('/') + 1)])],
     }));
   }
@@ -112,7 +118,10 @@ export class KubernetesSource implements Source {
     this.#running = this.#run(this.#stopping.signal);
   }
 
-  /** Resolves when the sink has a state that is newer than this call. Stays pending if it is called again first. */
+  /**
+   * Relists everything and resolves once the sink has state newer than this call. Never resolves if superseded by
+   * another call.
+   */
   resync(): Promise<void> {
     for (const reflector of this.#reflectors) reflector.relist();
     return new Promise((resolve) => {
@@ -137,7 +146,7 @@ export class KubernetesSource implements Source {
       try {
         this.#uid = await readClusterUid(this.#api, signal);
       } catch (error) {
-        // The first list of Services clears this.
+        // The first successful Service list clears this failure.
         this.#freshness.fail(SERVICES.path, error);
         await sleep(backoff.next(), signal);
       }
@@ -146,6 +155,7 @@ export class KubernetesSource implements Source {
   }
 
   #reflect<T>(resource: Resource<T>, onChange: ReflectorEvents<T>['onChange']): Reflector<T> {
+    // Deferring the flush lets a burst of events recompute each Service only once.
     const scheduleFlush = (): void => {
       this.#flushing ??= setImmediate(() => this.#flush());
     };
@@ -167,6 +177,7 @@ export class KubernetesSource implements Source {
 
   #flush(): void {
     this.#flushing = undefined;
+    // Changes accumulate until every list is complete, so the sink never sees a partial view.
     if (!this.#reflectors.every(({ isListed }) => isListed)) return;
     for (const key of this.#changed) this.#report(key);
     this.#changed.clear();
@@ -210,7 +221,10 @@ export class KubernetesSource implements Source {
     );
   }
 
-  /** As with definition files, a typo must neither empty a service nor put its pods with weight 0 into use. */
+  /**
+   * Falls back to the last valid annotations if the current annotations are invalid. As with definition files, a typo
+   * must not empty a service or send traffic to pods with weight 0.
+   */
   #describe(key: string, objects: ServiceObjects): ServiceOutcome {
     const outcome = describeService(objects, this.#options);
     if (isInvalid(outcome)) this.#invalid.add(key);
@@ -241,7 +255,10 @@ function listProblems({ omission, ports, warnings }: ServiceOutcome, effect: str
   return [...errors, ...warnings];
 }
 
-/** Keeps the time of a failure, and the identity of an unchanged instance, by which later steps cache their work. */
+/**
+ * Preserves the start time of an ongoing failure. Returns the previous object if nothing changed, because later stages
+ * cache by object identity.
+ */
 function continueInstance(before: Service | undefined, instance: Service): Service {
   const failures = before?.failures ?? [{ check: 'Kubernetes readiness', sinceMs: Date.now(), output: 'not ready' }];
   const after = instance.state === 'failing' ? { ...instance, failures } : instance;

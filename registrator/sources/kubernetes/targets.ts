@@ -1,4 +1,7 @@
-/** Selects the addresses of one port of a Service. The result does not depend on the order of slices or endpoints. */
+/**
+ * Selects the addresses for one Service port. The result is independent of slice and endpoint order, so all replicas
+ * agree on it.
+ */
 import { isIP } from 'node:net';
 import { isInstanceAddress } from '../../../model/services/ip-address.ts';
 import { SettingError } from '../../definitions/labels/naming.ts';
@@ -13,8 +16,8 @@ export interface ServiceObjects {
 }
 
 /**
- * The numbers that each target port last had, which can differ between pods. They are listed under the name of the
- * `targetPort` and under the Service port, such as `80/tcp`, because one edit can change either.
+ * The last known numbers of each target port, which can differ between pods. They are indexed both by `targetPort` name
+ * and by Service port, such as `80/tcp`, because a single edit can change either key.
  */
 export type NamedPorts = ReadonlyMap<string, readonly number[]>;
 
@@ -26,6 +29,7 @@ export function resolveNamedPorts(
   const resolved = new Map<string, readonly number[]>();
   for (const port of service.ports) {
     const numbers = slices.flatMap(({ ports }) => ports.get(port.name) ?? []);
+    // Some slices lack this port name, as happens during a rename, so keep the previously known numbers.
     if (numbers.length < slices.length) {
       numbers.push(
         ...(listAliases(port)
@@ -43,19 +47,19 @@ function listAliases({ port, protocol, targetPort }: KubePort): string[] {
 }
 
 export interface Target extends KubeEndpoint {
-  /** The pod, node or address, as a part of the instance ID. */
+  /** The pod, node or address. Forms part of the instance ID. */
   readonly unit: string;
   readonly port: number;
 }
 
-/** A node or load balancer has the best state of the endpoints behind it. */
+/** Lower is healthier. A node or load balancer takes the best state of the endpoints behind it. */
 const STATE_RANKS = { up: 0, draining: 1, failing: 2 } as const;
-/** The API server does not validate the pod reference of an endpoint. */
+/** The API server does not validate an endpoint's pod reference, so the name is checked before it is used in an ID. */
 const POD_NAME = /^[a-z\d.-]{1,253}$/;
 
 /**
- * Returns the reason if there is no target at the moment.
- * @throws SettingError if the Service cannot have such addresses
+ * Returns the targets, or the reason that there are currently none.
+ * @throws SettingError if the Service does not support this address mode
  */
 export function findTargets(objects: ServiceObjects, port: KubePort, mode: AddressMode): Target[] | string {
   const pods = findPods(objects, port);
@@ -67,7 +71,9 @@ export function findTargets(objects: ServiceObjects, port: KubePort, mode: Addre
     : 'none of its endpoints is on a node with an IP address';
 }
 
-/** A dual-stack pod is in one slice per IP family, and must not get twice the traffic. */
+/**
+ * Prefers the primary IP family: a dual-stack pod appears in one slice per family and must not get twice the traffic.
+ */
 function findPods(objects: ServiceObjects, servicePort: KubePort): Target[] {
   const { service, slices } = objects;
   const primary = slices.filter(({ family }) => family === service.family);
@@ -85,7 +91,10 @@ function findPods(objects: ServiceObjects, servicePort: KubePort): Target[] {
   return pickBest(targets);
 }
 
-/** When a port is renamed, the Service and its slices change one after the other, which must not empty the list. */
+/**
+ * When a port is renamed, the Service is updated before its slices. To keep its instances registered in the meantime,
+ * falls back to a slice port that has the same number and that no other Service port claims.
+ */
 function findTargetPort(
   { service, namedPorts }: ServiceObjects,
   { name, targetPort }: KubePort,
@@ -97,7 +106,7 @@ function findTargetPort(
   return [...ports].find(([other, port]) => numbers?.some((each) => each === port) && isUnclaimed(other))?.[1];
 }
 
-/** Only nodes with an endpoint are used, which works with either `externalTrafficPolicy`. */
+/** Uses only nodes that host an endpoint, which works with either `externalTrafficPolicy`. */
 function findNodePorts({ service, nodes }: ServiceObjects, { nodePort }: KubePort, pods: readonly Target[]): Target[] {
   if (!nodePort) throw new SettingError('it has no node port; change the Service type to NodePort');
   const isOfFamily = (ip: string): boolean => isInstanceAddress(ip) && `IPv${isIP(ip)}` === service.family;
@@ -120,16 +129,21 @@ function findLoadBalancers({ type, ingress }: KubeService, { port }: KubePort, p
   return pickBest(ips.map((ip) => ({ unit: toUnit(ip), ip, port, state })));
 }
 
-/** Returns one target per unit, sorted. An endpoint can be in two slices while it moves. */
+/**
+ * Returns the healthiest target for each unit, sorted by unit. An endpoint can appear in two slices while it moves
+ * between them.
+ */
 function pickBest(targets: readonly Target[]): Target[] {
   return targets
     .toSorted((a, b) => compareStrings(a.unit, b.unit) || compareTargets(a, b))
     .filter(({ unit }, index, sorted) => unit !== sorted[index - 1]?.unit);
 }
 
+/** The JSON comparison breaks ties deterministically. */
 const compareTargets = (a: Target, b: Target): number =>
   STATE_RANKS[a.state] - STATE_RANKS[b.state] || compareStrings(JSON.stringify(a), JSON.stringify(b));
 
 const compareStrings = (a: string, b: string): number => Number(a > b) - Number(a < b);
 
+/** Colons separate the parts of an instance ID, so they are replaced in IPv6 addresses. */
 const toUnit = (ip: string): string => ip.replaceAll(':', '-');

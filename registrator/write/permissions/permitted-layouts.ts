@@ -1,4 +1,7 @@
-/** Leaves out the implicit layout while the store denies it: a role made for an earlier version covers only `/services/`. */
+/**
+ * Skips the implicit layout while the agent lacks permission to write it. Roles created for earlier versions cover only
+ * `/services/`.
+ */
 import type { CallOptions } from '../../../client/kv/api.ts';
 import { isDenial } from '../../../client/kv/denial.ts';
 import type { Logger } from '../../../lib/host/log.ts';
@@ -12,7 +15,7 @@ export class PermittedLayouts {
   readonly #registry: Registry;
   readonly #log: Logger;
   #isDenied = false;
-  /** The user may have permission for single services only. */
+  /** Permissions are probed under a real service name, because the user may have access to specific services only. */
   #probedService = '';
 
   constructor(layouts: readonly Layout[], registry: Registry, log: Logger) {
@@ -27,7 +30,7 @@ export class PermittedLayouts {
     return this.#isDenied ? this.#explicit : this.#all;
   }
 
-  /** Returns the implicit layout if it is the cause of `error`, and leaves it out from now on. */
+  /** If the implicit layout caused `error`, excludes that layout from now on and returns it. */
   async blame(error: unknown, service: string, options: CallOptions): Promise<Layout | undefined> {
     const [implicit, [first]] = [this.#implicit, this.#all];
     if (implicit === undefined || first === undefined || this.#isDenied || !isDenial(error)) return undefined;
@@ -41,7 +44,7 @@ export class PermittedLayouts {
     return implicit;
   }
 
-  /** Resolves with true if the permission has been granted since. */
+  /** Resolves to true if the missing permission has since been granted. */
   async recheck(options: CallOptions): Promise<boolean> {
     if (!this.#isDenied || !(await this.#isWritable(this.#implicit!, options))) return false;
     this.#isDenied = false;
@@ -57,7 +60,7 @@ export function withoutImplicit(layouts: readonly Layout[]): Layout[] {
   return layouts.filter(({ isImplicit }) => !isImplicit);
 }
 
-/** For a single operation: repeats it without the implicit layout if the store denies it. */
+/** Runs a one-off operation, and retries it without the implicit layout if permission is denied. */
 export function withPermittedLayouts<T>(
   layouts: readonly Layout[],
   work: (layouts: readonly Layout[]) => Promise<T>,

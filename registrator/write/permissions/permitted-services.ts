@@ -1,4 +1,7 @@
-/** Leaves out the services that the store denies. Reads and writes are batched, so one of them would block all others. */
+/**
+ * Excludes services that the agent lacks permission to write. Reads and writes are batched, so one denied service would
+ * block all the others.
+ */
 import type { CallOptions } from '../../../client/kv/api.ts';
 import type { Logger } from '../../../lib/host/log.ts';
 import { type Entry, entriesOf } from '../../layouts/entries.ts';
@@ -12,7 +15,7 @@ export class PermittedServices {
   readonly #registry: Registry;
   readonly #layouts: { readonly current: readonly Layout[] };
   readonly #log: Logger;
-  /** One instance of each denied service, by name. */
+  /** One instance of each denied service, keyed by service name. */
   readonly #denied = new Map<string, Service>();
   #checkedMs = 0;
 
@@ -22,7 +25,7 @@ export class PermittedServices {
     this.#log = log;
   }
 
-  /** The reasons, by service name. */
+  /** Denial messages, keyed by service name. */
   get denials(): ReadonlyMap<string, string> {
     return new Map(
       Array.from(this.#denied, ([name, service]) => [name, explainDenial(service, this.#layouts.current)]),
@@ -38,8 +41,8 @@ export class PermittedServices {
   }
 
   /**
-   * Leaves out the services that are denied in one of `layouts`, and returns their instances. Blames none if the user can
-   * write no other service and fails `verifyUser`, because then the fault is not in a definition.
+   * Excludes the services that are denied in any of `layouts`, and returns their instances. Excludes nothing if every
+   * service is denied and `verifyUser` fails, because the problem is then the user rather than a definition.
    */
   async blame(
     entries: Entries,
@@ -64,7 +67,7 @@ export class PermittedServices {
     return Array.from(entries.values(), ({ service }) => service).filter(({ name }) => this.#denied.has(name));
   }
 
-  /** Admits the services whose permissions have been granted since, at most once in `intervalMs`. */
+  /** Readmits services whose permissions have since been granted. Runs at most once per `intervalMs`. */
   async recheck(intervalMs: number, options: CallOptions): Promise<void> {
     if (performance.now() - this.#checkedMs < intervalMs) return;
     this.#checkedMs = performance.now();
@@ -83,7 +86,7 @@ export function explainDenial(service: Service, layouts: readonly Layout[]): str
   return `permission denied for service ${service.name}: the user needs readwrite permission on ${prefixes.join(' and ')}`;
 }
 
-/** Includes the keys of the layouts that leave out an instance while it is unusable or has no port. */
+/** Lists every key that the instance could have, including in layouts that omit unusable or portless instances. */
 export function listKeys(service: Service, layouts: readonly Layout[]): string[] {
   return [...entriesOf([{ ...service, state: 'up', port: service.port || 1 }], layouts).keys()];
 }

@@ -12,7 +12,10 @@ import type { Registry, StoredKey, WatchEnd, Write } from './registry.ts';
 export type StoreClient = Pick<EtcdClient, 'getPrefix' | 'range' | 'txn' | 'watch' | 'keepLease'> &
   Pick<Client, 'leaseTimeToLive' | 'resumeLease'>;
 
-/** Ends a watch at each reconnect, because reading all keys in one batch is cheaper than verifying each watch's history. */
+/**
+ * Terminates a watch on every reconnect, because rereading all keys in one batch is cheaper than verifying each watch's
+ * history.
+ */
 const ALWAYS_RESET: WatchHistory = { record() {}, findReset: async () => 0 };
 
 export class EtcdRegistry implements Registry {

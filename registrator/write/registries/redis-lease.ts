@@ -1,15 +1,15 @@
-/** A lease in Redis: renews itself every third of its TTL, and reports when its keys may have expired. */
+/** An emulated Redis lease. Renews itself every third of its TTL and reports when its keys may have expired. */
 import type { CallOptions, KeepLeaseOptions, KeptLease } from '../../../client/kv/api.ts';
 import { checkedSignal } from '../../../client/kv/checked-signal.ts';
 import { RosterError, rosterError } from '../../../core/errors.ts';
 import { SleepAwareClock } from '../../../lib/host/sleep-aware-clock.ts';
 
 const RENEWALS_PER_TTL = 3;
-/** Longest pause before a failed renewal is repeated. */
+/** Maximum delay before retrying a failed renewal. */
 const RETRY_MS = 1_000;
 
 export interface RedisLeaseParts {
-  /** Resolves with false if the server has ended the lease. */
+  /** Resolves to false if the lease has expired on the server. */
   renew: (timeoutMs: number) => Promise<boolean>;
   revoke: (options?: CallOptions) => Promise<void>;
   onUnreachable: KeepLeaseOptions['onUnreachable'];
@@ -21,12 +21,12 @@ export class RedisLease implements KeptLease {
   readonly #parts: RedisLeaseParts;
   readonly #clock = new SleepAwareClock();
   readonly #lost = new AbortController();
-  /** The server cannot have ended the lease before this time, because it counts from when the renewal arrived. */
+  /** The earliest time that the lease can expire, because the server's TTL starts only when the renewal arrives. */
   #lostAt: number;
   #timer: NodeJS.Timeout | undefined;
   #closed = false;
 
-  /** Created before the lease is granted, so that its time starts before the server's. */
+  /** Must be constructed before the lease is granted, so that the local TTL starts before the server's. */
   constructor(id: bigint, ttlSeconds: number, parts: RedisLeaseParts) {
     this.id = id;
     this.ttlSeconds = ttlSeconds;
@@ -43,7 +43,6 @@ export class RedisLease implements KeptLease {
     return this.ttlSeconds * 1_000;
   }
 
-  /** Starts the renewals. */
   start(): void {
     this.#renewIn(this.#ttlMs / RENEWALS_PER_TTL);
   }

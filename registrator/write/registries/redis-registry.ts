@@ -1,8 +1,8 @@
 /**
- * Registers services in Redis: each as a string with a TTL, which confd and other readers of plain keys understand.
- * Redis has no leases, so this module keeps them in keys of its own: `roster:lease:<id>` is the set of the keys on a
- * lease, and `roster:owner:<key>` names the lease of a key. All of them expire together. Scripts make each change
- * atomic; they use more keys than they declare, so a Redis Cluster is not supported.
+ * Registers services in Redis as strings with a TTL, which confd and other plain-key readers understand. Redis has no
+ * leases, so this module emulates them with extra keys: `roster:lease:<id>` is the set of keys attached to a lease, and
+ * `roster:owner:<key>` holds a key's lease ID. They all expire together. Lua scripts make each change atomic. The
+ * scripts access undeclared keys, so Redis Cluster is not supported.
  */
 import { randomBytes } from 'node:crypto';
 import type { Redis } from 'ioredis';
@@ -20,7 +20,7 @@ const SCAN_COUNT = 1_000;
 /** Keys per MGET while listing. */
 const LIST_KEYS = 500;
 
-/** Returns the lease of a key, or '0'. A key that somebody deleted has none, even if its owner is still recorded. */
+/** Returns a key's lease, or '0'. A deleted key has no lease, even if its owner is still recorded. */
 const HOLDER = `
 local function holder(key)
   if redis.call('EXISTS', key) == 0 then return '0' end
@@ -28,7 +28,7 @@ local function holder(key)
 end
 `;
 
-/** ARGV has four texts for each key: kind, lease, holder and value. */
+/** ARGV has four strings per key: kind, lease, holder and value. */
 const WRITE = `${HOLDER}
 for i, key in ipairs(KEYS) do
   local at = i * 4 - 3
@@ -71,7 +71,7 @@ end
 redis.call('DEL', KEYS[1])
 return 1`;
 
-/** Advice for errors that only the operator can correct. */
+/** Hints for errors that only the operator can fix. */
 const REFUSALS: readonly (readonly [RegExp, string])[] = [
   [/^NOAUTH/, 'the Redis server requires authentication; use redis://USER:PASSWORD@HOST or set --user NAME:PASSWORD'],
   [/^WRONGPASS|invalid password/, 'Redis authentication failed; check the username and password'],
@@ -80,7 +80,7 @@ const REFUSALS: readonly (readonly [RegExp, string])[] = [
 
 export class RedisRegistry implements Registry {
   readonly #redis: Redis;
-  /** Why the last connection failed; the errors of single commands do not say it. */
+  /** The last connection error, which individual command errors do not include. */
   #trouble = '';
 
   /** The caller closes the client. */
@@ -173,7 +173,7 @@ export class RedisRegistry implements Registry {
     return this.#call(this.#redis.eval(script, keys.length, ...keys, ...values), options);
   }
 
-  /** Resolves with the answer of a command. Rejects at its time limit, although the server may still run it. */
+  /** Resolves to a command's reply. Rejects on timeout, although the server may still run the command. */
   async #call<T>(answer: Promise<T>, { signal, timeoutMs = CALL_TIMEOUT_MS }: CallOptions): Promise<T> {
     let timer: NodeJS.Timeout | undefined;
     let forget = (): void => {};
@@ -197,7 +197,7 @@ export class RedisRegistry implements Registry {
   #explained(error: unknown): RosterError {
     if (error instanceof Error && error.name === 'RosterError') return error as RosterError;
     const name = error instanceof Error ? error.name : '';
-    // ioredis names its own settings when a connection is lost while a command waits for the answer.
+    // When the connection drops during a command, the ioredis message refers to its own settings, so replace it.
     const lost = name === 'MaxRetriesPerRequestError' ? 'the connection was lost' : messageOf(error);
     const reason = name === 'ReplyError' ? messageOf(error) : this.#trouble || lost;
     const advice = REFUSALS.find(([pattern]) => pattern.test(reason))?.[1];

@@ -1,31 +1,31 @@
 /**
- * The contract of a registry: a store of keys on leases, in which an agent registers its services. Every
- * implementation passes test/conformance/registry.ts.
+ * The registry interface: a store of leased keys in which an agent registers its services. Every implementation must
+ * pass test/conformance/registry.ts.
  */
 
 import type { CallOptions, KeepLeaseOptions, KeptLease } from '../../../client/kv/api.ts';
 import { ignoreDenial } from '../../../client/kv/denial.ts';
 
 /**
- * Limit on the keys of one read or write. It is below etcd's --max-txn-ops (128), because etcd allows nested
- * transactions only the remaining operations.
+ * Maximum number of keys per read or write. This is below etcd's --max-txn-ops (128), because nested transactions get
+ * only what remains of that limit.
  */
 export const BATCH_KEYS_MAX = 100;
 
-/** A key as the registry holds it. */
+/** A key as stored in the registry. */
 export interface StoredKey {
   readonly key: string;
   readonly value: string;
-  /** The lease that the key is on, which identifies its owner; 0 if it has none. */
+  /** The key's lease, which identifies its owner, or 0 if it has none. */
   readonly lease: bigint;
-  /** Changes with every write of the key; always 0 in a registry without revisions. */
+  /** Changes on every write to the key. Always 0 in a registry without revisions. */
   readonly revision: number;
 }
 
 export type Write =
   /**
-   * `lease` is the live lease that the key gets. `holder` is the lease that the key was on when it was read, 0 for a
-   * missing key: if it is on another one by now, nothing is written.
+   * `lease` is the live lease to attach the key to. `holder` is the key's lease when it was read, or 0 if the key was
+   * missing. If the holder has changed since, nothing is written.
    */
   | {
       readonly kind: 'put';
@@ -43,31 +43,38 @@ export type WatchEnd = 'interrupted' | 'rejected';
 
 /** All promises reject with a RosterError. */
 export interface Registry {
-  /** Returns the keys that begin with `prefix`, in order. May stop after `limit` keys. */
+  /** Returns the keys under `prefix`, in order. May stop after `limit` keys. */
   list(prefix: string, options: CallOptions, limit?: number): Promise<StoredKey[]>;
-  /** Reads at most {@link BATCH_KEYS_MAX} keys, in order; `undefined` for a missing one. */
+  /** Reads up to {@link BATCH_KEYS_MAX} keys and returns them in order, with `undefined` for missing keys. */
   read(keys: readonly string[], options: CallOptions): Promise<(StoredKey | undefined)[]>;
   /**
-   * Applies at most {@link BATCH_KEYS_MAX} writes at once. Resolves with false and writes nothing if a key to put has
-   * got another holder. Rejects with `LeaseNotFound` if the lease of a put has ended.
+   * Applies up to {@link BATCH_KEYS_MAX} writes atomically. Resolves to false and writes nothing if the holder of any
+   * put has changed. Rejects with `LeaseNotFound` if a put's lease has expired.
    */
   write(writes: readonly Write[], options: CallOptions): Promise<boolean>;
   /**
-   * Calls `listener` with each later state of a key, until `signal` fires or the watch ends: `interrupted` if changes may
-   * have been missed, `rejected` if the registry does not allow it. Never rejects. Absent if the registry has no watches.
+   * Calls `listener` on each subsequent change to a key, until `signal` aborts or the watch ends. Resolves to
+   * `interrupted` if changes may have been missed, or `rejected` if the registry does not allow the watch. Never
+   * rejects. Undefined if the registry does not support watches.
    */
   watch?(key: string, signal: AbortSignal, listener: (found: StoredKey | undefined) => void): Promise<WatchEnd>;
-  /** Grants a lease and renews it. When it ends, the registry removes its keys. */
+  /** Grants a lease and keeps it alive. When it expires, the registry removes its keys. */
   keepLease(ttlSeconds: number, options: KeepLeaseOptions): Promise<KeptLease>;
-  /** Renews an existing lease from now on; `undefined` if it has ended. Absent if leases cannot be handed over. */
+  /**
+   * Takes over renewal of an existing lease. Resolves to `undefined` if the lease has expired. Not implemented if
+   * leases cannot be handed over.
+   */
   resumeLease?(id: bigint, options: KeepLeaseOptions): Promise<KeptLease | undefined>;
-  /** Returns the keys on a lease, and possibly some that have left it; none if it has ended. */
+  /**
+   * Returns the keys attached to a lease, possibly including keys that have since been detached. Empty if the lease has
+   * expired.
+   */
   leaseKeys(id: bigint, options: CallOptions): Promise<string[]>;
-  /** Returns the milliseconds until the lease ends unless it is renewed; `undefined` if it has ended. */
+  /** Returns the lease's remaining TTL in milliseconds, or `undefined` if it has expired. */
   leaseRestMs(id: bigint, options: CallOptions): Promise<number | undefined>;
 }
 
-/** Skips a lease that holds a key which the user may not read. */
+/** Lists the keys attached to `leases`, skipping any lease that holds a key the user cannot read. */
 export async function listLeasedKeys(
   registry: Registry,
   leases: readonly bigint[],
@@ -77,7 +84,10 @@ export async function listLeasedKeys(
   return lists.flatMap((keys = []) => keys);
 }
 
-/** Changes nothing. The store checks the permissions for a conditional write even if its condition fails. */
+/**
+ * Probes write permission without modifying anything. The store checks permissions for a conditional write even if its
+ * condition fails.
+ */
 export async function isWritable(registry: Registry, keys: readonly string[], options: CallOptions): Promise<boolean> {
   const probes = keys.map((key): Write => ({ kind: 'sweep', key, seen: { key, value: '', lease: 0n, revision: 0 } }));
   return (await registry.write(probes, options).catch(ignoreDenial)) !== undefined;

@@ -1,7 +1,7 @@
 /**
- * The JSON gateway: etcd's `/v3/...` paths, served by the same handlers as gRPC, in the format of grpc-gateway
- * (core/wire/json.ts). Converts requests, responses and errors. A WebSocket arrives here as a request whose body does
- * not end (web-socket.ts).
+ * The JSON gateway. Serves etcd's `/v3/...` paths with the same handlers as gRPC, converting requests, responses and
+ * errors to and from grpc-gateway's format (core/wire/json.ts). A WebSocket arrives here as a request with an unbounded
+ * body (web-socket.ts).
  */
 import { isUtf8 } from 'node:buffer';
 import type { Context, Hono } from 'hono';
@@ -27,12 +27,12 @@ import { piecedJson } from './pieced-answer.ts';
 /** A JSON body is larger than the message it encodes, because of base64 and field names. */
 const JSON_OVERHEAD = 2;
 
-/** Limit on the JSON text of one request. */
+/** Returns the maximum size of one JSON request. */
 export function jsonBytesMax(maxRequestBytes: number): number {
   return (maxRequestBytes + GRPC_OVERHEAD_BYTES) * JSON_OVERHEAD;
 }
 
-/** Open streams end when `stopping` is aborted. */
+/** Open streams are closed when `stopping` is aborted. */
 export function mountGateway(
   app: Hono,
   methods: readonly Method[],
@@ -68,7 +68,7 @@ function expected(error: unknown): RosterError {
   throw error;
 }
 
-/** Parses a request. etcd's gateway forwards it over gRPC, so the limit on gRPC messages applies here as well. */
+/** Parses a request. etcd's gateway forwards requests over gRPC, so the gRPC message size limit also applies here. */
 function parseRequest(type: MessageType<object>, text: string, messageBytesMax: number): object {
   const request = fromJson(type, text.trim() === '' ? '{}' : text);
   if (text.length > messageBytesMax) {
@@ -78,7 +78,7 @@ function parseRequest(type: MessageType<object>, text: string, messageBytesMax: 
   return request;
 }
 
-/** Reads the only request of a call. */
+/** Reads the request of a single-request call. */
 async function readRequest(c: Context, type: MessageType<object>, messageBytesMax: number): Promise<object> {
   const bytesMax = messageBytesMax * JSON_OVERHEAD;
   const body = await readBody(c, bytesMax);
@@ -180,21 +180,21 @@ function answered(
     answer.onCancel = () => handler.cancel();
     feed(handler, call).catch((error: unknown) => {
       if (error instanceof AssertionError) throw error;
-      // Any other error is one of the connection: the body is incomplete.
+      // Any other error is a connection error that cut the body short.
       if (error instanceof RosterError) answer.refuse(undecodable(error));
       else answer.leave();
     });
   });
 }
 
-/** Resolves when the method accepts further requests, or the call has ended. */
+/** Resolves when the method is ready for more requests, or the call has ended. */
 function opened(requests: RequestGate): Promise<void> {
   return new Promise((resolve) => {
     requests.onOpen = resolve;
   });
 }
 
-/** Adds grpc-gateway's prefix for calls with several requests. */
+/** Adds the error prefix that grpc-gateway uses for client-streaming calls. */
 function undecodable(error: RosterError): RosterError {
   if (error.status !== GrpcStatus.INVALID_ARGUMENT) return error;
   return otherError(error.status, `Failed to decode request: ${error.message}`, { cause: error });

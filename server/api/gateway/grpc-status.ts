@@ -1,13 +1,13 @@
 /**
- * Converts a gRPC status to an HTTP status and body, as grpc-gateway v2 does (etcd since 3.6), or as v1 did for clients
- * that use a path of its time.
+ * Converts a gRPC status to an HTTP status and body. Matches grpc-gateway v2 (etcd 3.6 and later), or v1 for clients
+ * that use a legacy path.
  */
 import { STATUS_CODES } from 'node:http';
 import { GrpcStatus, type RosterError } from '../../../core/errors.ts';
 
 const httpStatus = [200, 499, 500, 400, 504, 404, 409, 403, 429, 400, 409, 400, 501, 500, 503, 500, 401] as const;
 
-/** `old`: as in v1 (runtime.HTTPStatusFromCode in both versions). */
+/** Mirrors runtime.HTTPStatusFromCode. `isLegacy` selects the v1 mapping. */
 export function httpStatusOf(error: RosterError, old = false): number {
   if (old && error.status === GrpcStatus.CANCELLED) return 408;
   if (old && error.status === GrpcStatus.FAILED_PRECONDITION) return 412;
@@ -20,7 +20,7 @@ export function errorBody(error: RosterError, old = false): object {
   return old ? { error: message, message, code } : { code, message };
 }
 
-/** The last line of a failed stream. It has the fields of both versions, because Patroni reads only those of v1. */
+/** The last line of a failed stream. Includes both the v1 and v2 fields, because Patroni reads only the v1 fields. */
 export function streamErrorBody(error: RosterError): object {
   const { status: code, message } = error;
   const http_code = httpStatusOf(error);

@@ -1,6 +1,6 @@
 /**
- * Splits a stream of bytes into JSON objects, with or without white space between them. Only finds where each object
- * ends; the parser validates it.
+ * Splits a byte stream into JSON objects, which may be separated by whitespace. Only finds object boundaries;
+ * validation is left to the parser.
  */
 import { isUtf8 } from 'node:buffer';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
@@ -21,14 +21,14 @@ export class JsonSequence {
   #inString = false;
   #escaped = false;
 
-  /** `bytesMax`: limit on a single object. */
+  /** `bytesMax` limits the size of each object. */
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
 
   /**
-   * Yields the text of each object that ends in this chunk. Throws a RosterError if an object exceeds the limit or the
-   * text is not an object, after yielding the objects before it.
+   * Yields the text of each object that ends in this chunk. Throws a RosterError, after yielding any preceding objects,
+   * if an object exceeds the limit or the input is not an object.
    */
   *push(chunk: Uint8Array): Generator<string, void> {
     let start = 0;
@@ -52,7 +52,7 @@ export class JsonSequence {
     if (this.#depth > 0) throw invalid('unexpected EOF');
   }
 
-  /** Advances by one byte inside an object. Returns true if it closes the outermost one. */
+  /** Advances one byte within an object. Returns true if the byte closes the top-level object. */
   #step(byte: number): boolean {
     if (this.#inString) {
       if (this.#escaped) this.#escaped = false;
@@ -90,7 +90,7 @@ function invalid(what: string) {
   return otherError(GrpcStatus.INVALID_ARGUMENT, what);
 }
 
-/** Uses the text of Go's decoders, like the other errors about requests. */
+/** Matches the message from Go's decoders, like the other request errors. */
 function noObject(bytes: Uint8Array) {
   const text = Buffer.from(bytes).toString('utf8');
   const token = text.startsWith('[') ? '[' : text.slice(0, endOfScalar(text, 0));

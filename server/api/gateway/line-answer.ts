@@ -1,7 +1,7 @@
 /**
- * The response of a streaming call of the JSON gateway: one JSON object per line, under the client's flow control. The
- * HTTP status is sent with the first line, or is that of the error if the call fails before it. Closes the request gate
- * while the client does not read.
+ * Writes the response of a streaming JSON gateway call as one JSON object per line, with backpressure. The HTTP status
+ * is sent with the first line; if the call fails before then, the error determines the status. Closes the request gate
+ * while the client is not reading.
  */
 import type { RosterError } from '../../../core/errors.ts';
 import { toJson } from '../../../core/wire/json.ts';
@@ -22,7 +22,7 @@ const encodedEvents = new PerDelivery<Buffer>();
 
 export class LineAnswer implements Responder<object> {
   onDrain: (() => void) | undefined;
-  /** Tells the handler to release everything; called at most once, and not after `end`. */
+  /** Notifies the handler to release its resources. Called at most once, and never after `end`. */
   onCancel: () => void = () => {};
   /** Called when the call has ended, for any reason. */
   onOver: () => void = () => {};

@@ -1,7 +1,7 @@
 /**
- * A long response as one JSON object that is written while it is read, under the client's flow control. Its text is the
- * same as if the whole message had been converted at once. An error after the first byte breaks the connection off,
- * because a partial response must not be mistaken for a complete one.
+ * Streams a large response as a single JSON object, with backpressure. The output is identical to converting the whole
+ * message at once. An error after the first byte aborts the connection, so that a partial response cannot be mistaken
+ * for a complete response.
  */
 import type { RosterError } from '../../../core/errors.ts';
 import { decode } from '../../../core/wire/binary.ts';
@@ -19,13 +19,13 @@ export function piecedJson(type: MessageType<object>, reply: PiecedReply): Reada
   return body.stream;
 }
 
-/** The beginning of a list, which is the only field of its piece. */
+/** Matches the start of a list field, which is always the only field in its chunk. */
 const LIST = /^"\w+":\[/;
 
 class PiecedAnswer implements PieceSink {
   readonly #type: MessageType<object>;
   readonly #body: TextBody;
-  /** The beginning of the open list, which the next piece may continue. */
+  /** The opening text of the current list, which the next chunk may continue. */
   #list: string | undefined;
   #first = true;
 

@@ -1,14 +1,11 @@
-/**
- * Decides which browsers may call, by request headers: etcd's --cors and --host-whitelist. Permissions are checked by
- * the call itself.
- */
+/** Header-based browser access control: etcd's --cors and --host-whitelist. Each call checks permissions separately. */
 import type { Duplex } from 'node:stream';
 import { TLSSocket } from 'node:tls';
 import type { Context, MiddlewareHandler } from 'hono';
 import { originOf } from '../../../lib/flags/values.ts';
 import { commonNameOf } from '../../../lib/grpc/http2/common-name.ts';
 
-/** Where a request came from: an HTTP/1.1 message, or what the listener knows of an HTTP/2 connection. */
+/** A request's connection details: the HTTP/1.1 message, or the listener's information about an HTTP/2 connection. */
 export interface HttpEnvironment {
   readonly incoming?: { readonly socket: Duplex };
   readonly commonName?: string | undefined;
@@ -21,19 +18,19 @@ export function commonNameAt(environment: HttpEnvironment | undefined): string |
 }
 
 export interface AccessControl {
-  /** Origins as returned by originOf, or only `*`. */
+  /** Normalized origins, or just `*`. */
   readonly cors: readonly string[];
-  /** Accepted names in the Host header, or only `*`. Not checked over TLS, where the certificate names the server. */
+  /** Allowed Host header values, or just `*`. Not checked over TLS, where the certificate identifies the server. */
   readonly hostWhitelist: readonly string[];
-  /** Called when a request is refused. */
+  /** Called when a request is rejected because of its Host header. */
   readonly onRefused?: (host: string) => void;
-  /** Whether to refuse requests that pages of other sites make, instead of {@link cors}. */
+  /** Whether to reject cross-site requests. Takes precedence over {@link cors}. */
   readonly refusesOtherSites?: () => boolean;
   readonly onOtherSite?: (origin: string) => void;
 }
 
 const MISDIRECTED_REQUEST = 421;
-/** Further headers that pages may send to `/kv/`, and read from its responses. */
+/** Additional headers that pages may send to `/kv/` and read from its responses. */
 const PLAIN_HEADERS = ', if-match, if-none-match, last-event-id, x-roster-author, x-roster-reason';
 const PLAIN_EXPOSED =
   'etag, x-roster-revision, x-roster-create-revision, x-roster-version, x-roster-lease, x-roster-count';
@@ -41,7 +38,7 @@ const PLAIN_EXPOSED =
 const COMMON_NAME_IGNORED =
   'CommonName of client sending a request against gateway will be ignored and not used as expected';
 
-/** Refuses unknown hosts, answers OPTIONS, and adds the CORS headers (etcd: embed.accessController). */
+/** Rejects unknown hosts, responds to OPTIONS and adds the CORS headers (etcd: embed.accessController). */
 export function accessControl(control: AccessControl): MiddlewareHandler {
   const { cors, hostWhitelist, onRefused, refusesOtherSites, onOtherSite } = control;
   const originFor = (sent: string | undefined) => {
@@ -72,8 +69,8 @@ export function accessControl(control: AccessControl): MiddlewareHandler {
 }
 
 /**
- * Refuses calls over connections with a common name in the client's certificate while auth is enabled. The gateway
- * ignores certificates, and a client that relies on one must be told (CVE-2018-16886).
+ * Rejects calls whose client certificate has a common name while auth is enabled. The gateway ignores certificates, so
+ * a client that relies on one must get an error (CVE-2018-16886).
  */
 export function refuseCommonNames(authEnabled: () => boolean): MiddlewareHandler {
   return async (c, next) => {
@@ -99,8 +96,8 @@ function corsHeaders(origin: string, anyone: boolean, path: string): Record<stri
 const LOOPBACK_NAME = /^(?:(?:.+\.)?localhost|127(?:\.\d+){3}|::1)$/;
 
 /**
- * Whether a page that neither this server nor this machine serves has made the request. Behind a proxy, the Host header
- * may have another name than the page, but browsers then say that the origin is the same.
+ * Whether the request comes from a page served by neither this server nor localhost. Behind a proxy, the Host header
+ * may differ from the page's host, but browsers still report the request as same-origin.
  */
 function isFromOtherSite(c: Context): boolean {
   const site = c.req.header('sec-fetch-site');
@@ -110,7 +107,7 @@ function isFromOtherSite(c: Context): boolean {
     const host = URL.canParse(origin) ? new URL(origin).host : '';
     return host !== c.req.header('host') && !LOOPBACK_NAME.test(hostName(host));
   }
-  // Links of other sites may lead here, but nothing else: such requests have no origin if they only read.
+  // Read-only requests can lack an Origin header. Allow them cross-site only for navigation, such as following a link.
   return site === 'cross-site' && c.req.header('sec-fetch-mode') !== 'navigate';
 }
 
@@ -128,12 +125,12 @@ export function isSecure(environment: HttpEnvironment | undefined): boolean {
   return socket === undefined ? environment !== undefined && 'commonName' in environment : socket instanceof TLSSocket;
 }
 
-/** Removes port and brackets. */
+/** Strips the port and any IPv6 brackets. */
 export function hostName(host: string): string {
   return host.replace(/:\d*$/, '').replace(/^\[|\]$/g, '');
 }
 
-/** etcd's text (embed.errCVE20185702). */
+/** Matches etcd's message (embed.errCVE20185702). */
 function unrecognized(host: string): string {
   return `
 etcd received your request, but the Host header was unrecognized.

@@ -1,16 +1,16 @@
-/** An HTTP app made of features. Each feature adds its own routes; the app knows none of them. */
+/** An HTTP app composed of features. Each feature adds its own routes, and the app has no knowledge of them. */
 import { Hono } from 'hono';
 import { getPath } from 'hono/utils/url';
 
-/** Adds the routes of one feature. The first feature that answers a request wins. */
+/** Adds one feature's routes. The first feature that responds to a request wins. */
 export type Feature = (app: Hono) => void;
 
-/** Returns the path by which a request is routed, if it differs from that of its URL. */
+/** Returns the path to route a request by, if it differs from the URL's path. */
 export type PathReader = (request: Request, environment: unknown) => string | undefined;
 
 export interface AppOptions {
   readonly features: readonly Feature[];
-  /** The first that returns a path decides. */
+  /** The first reader that returns a path wins. */
   readonly paths?: readonly PathReader[];
   /** Called when a request fails unexpectedly, which is a bug. */
   readonly onBug: (error: Error) => void;

@@ -1,10 +1,10 @@
 /**
- * The body of a response that is in memory as a whole. Tells when its memory is free again: when the client has read
- * everything, has left, or has read nothing for too long.
+ * Streams a fully buffered response body. Reports when its memory can be released: when the client has read everything,
+ * disconnected or stalled for too long.
  */
 
 const PIECE_BYTES = 64 * 1024;
-/** How long a client may read nothing, as for watches and gRPC streams. Other reads wait for its memory meanwhile. */
+/** How long a client may stall, matching watches and gRPC streams. Other reads may be waiting for this memory. */
 export const STALL_MS_MAX = 60_000;
 
 export function heldBody(bytes: Uint8Array, free: () => void): ReadableStream<Uint8Array> {

@@ -8,14 +8,14 @@ import { RequestGate } from '../../../lib/grpc/call/request-gate.ts';
 import type { Admission, CallContext } from '../../../lib/grpc/call/service.ts';
 import { parseTimeout } from '../../../lib/grpc/server/deadlines.ts';
 
-/** Longest time that setTimeout accepts. */
+/** The maximum delay that setTimeout accepts. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
 export class HttpCall implements CallContext {
   cancelled = false;
   cancelStatus: GrpcStatus = GrpcStatus.CANCELLED;
   admission: Admission | undefined = undefined;
-  /** Set by callers that can send a long response in pieces. */
+  /** Set by callers that can send a large response in chunks. */
   takesPieces = false;
   /** Set by callers that know when a response has been sent. */
   whenSent: CallContext['whenSent'];
@@ -50,7 +50,7 @@ export class HttpCall implements CallContext {
   }
 
   /**
-   * Starts the deadline given in the header `Grpc-Timeout`. When it expires, passes the error to `expired` and cancels
+   * Starts the deadline from the `Grpc-Timeout` header. When it expires, passes the error to `onExpired` and cancels
    * the call. Throws if the header is invalid.
    */
   limit(expired: (error: RosterError) => void): void {
@@ -71,7 +71,7 @@ export class HttpCall implements CallContext {
     this.onCancel(() => this.over());
   }
 
-  /** Called when the call has been answered. */
+  /** Called when the call has completed. */
   over(): void {
     clearTimeout(this.#timer);
     this.#listeners = [];

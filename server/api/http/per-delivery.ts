@@ -1,15 +1,15 @@
-/** Lets the watchers of the same events share their encoding, so that a change costs one encoding and one buffer. */
+/** Lets watchers of the same events share one encoding, so that each change is encoded and buffered only once. */
 
 interface Entry<T> {
   readonly events: readonly object[];
   readonly result: T;
 }
 
-/** Keeps results only until the current delivery, which is synchronous, has ended. */
+/** Caches results only until the current delivery, which is synchronous, completes. */
 export class PerDelivery<T> {
   readonly #byFirstEvent = new Map<object, Map<string, Entry<T>>>();
 
-  /** `events` is not empty. `variant` names everything else that the result depends on. */
+  /** `events` must not be empty. `variant` identifies everything else that the result depends on. */
   get(events: readonly object[], variant: string, compute: () => T): T {
     if (this.#byFirstEvent.size === 0) queueMicrotask(() => this.#byFirstEvent.clear());
     const variants = this.#byFirstEvent.get(events[0]!) ?? new Map<string, Entry<T>>();

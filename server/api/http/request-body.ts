@@ -1,9 +1,9 @@
-/** Reads the body of a request to Hono, up to a limit. */
+/** Reads a Hono request body, up to a size limit. */
 import type { Context } from 'hono';
 
 /**
- * Bytes of a body over the limit that are read and discarded before it is refused. A client that sends its whole
- * request before it reads the response would otherwise see a broken connection instead of the reason.
+ * How many bytes beyond the limit are read and discarded before the request is rejected. A client that sends its entire
+ * request before reading the response would otherwise see a broken connection instead of the error.
  */
 export const DISCARDED_BYTES_MAX = 16 * 1024 * 1024;
 
@@ -23,7 +23,7 @@ export async function readBody(c: Context, bytesMax: number): Promise<Buffer | B
   const { webSocket } = (c.env ?? {}) as { webSocket?: true };
   let parts: Uint8Array[] = [];
   let bytes = 0;
-  // Cancelling the body would close the connection before the response is sent.
+  // Canceling the body would close the connection before the response is sent.
   for await (const part of stream.values({ preventCancel: true })) {
     bytes += part.length;
     if (bytes <= bytesMax) parts.push(part);

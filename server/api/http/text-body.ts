@@ -1,20 +1,20 @@
-/** The body of a response that is written in pieces, under the client's flow control. */
+/** A streaming response body with backpressure. */
 
-/** Sent with every response that is written in pieces; otherwise nginx buffers them. */
+/** Sent with every streaming response to stop nginx from buffering it. */
 export const UNBUFFERED: Readonly<Record<string, string>> = { 'X-Accel-Buffering': 'no' };
 
-/** Limit on buffered pieces, after which the writer has to wait for the client. */
+/** Maximum number of buffered chunks before the writer must wait for the client. */
 export const BODY_PIECES_MAX = 64;
-/** Limit on buffered bytes, with the same effect. */
+/** Maximum number of buffered bytes before the writer must wait for the client. */
 export const BODY_BYTES_MAX = 1024 * 1024;
-/** The same for responses that are read from the store while they are sent: many can be open at the same time. */
+/** A smaller buffer for responses streamed from the store, because many can be open at once. */
 export const LONG_READ_BUFFER_BYTES = 128 * 1024;
 
 export class TextBody {
   readonly stream: ReadableStream<Uint8Array>;
-  /** Called when there is room again after {@link write} returned false. */
+  /** Called when the buffer has drained after {@link write} returned false. */
   onDrain: () => void = () => {};
-  /** Called when the client has disconnected. No other callback follows. */
+  /** Called when the client disconnects. No callbacks fire afterward. */
   onLeave: () => void = () => {};
   #controller!: ReadableStreamDefaultController<Uint8Array>;
   #full = false;
@@ -37,7 +37,7 @@ export class TextBody {
           this.onLeave();
         },
       },
-      // A short piece counts as BODY_BYTES_MAX / BODY_PIECES_MAX bytes, which limits both bytes and pieces.
+      // A small chunk counts as BODY_BYTES_MAX / BODY_CHUNKS_MAX bytes, so one high-water mark enforces both limits.
       { highWaterMark: bytesMax, size: (piece) => Math.max(piece!.length, BODY_BYTES_MAX / BODY_PIECES_MAX) },
     );
   }
@@ -47,7 +47,10 @@ export class TextBody {
     return this.#full;
   }
 
-  /** Accepts the text in any case. Returns false if the buffer is then full: wait for {@link onDrain}. */
+  /**
+   * Always buffers the data. Returns false if the buffer is now full, in which case the caller should wait for {@link
+   * onDrain}.
+   */
   write(text: string | Uint8Array): boolean {
     if (this.#over || text.length === 0) return true;
     this.#controller.enqueue(typeof text === 'string' ? Buffer.from(text, 'utf8') : text);
@@ -61,7 +64,7 @@ export class TextBody {
     this.#controller.close();
   }
 
-  /** Breaks the connection off, so that the client sees that the body is incomplete. */
+  /** Aborts the connection so that the client can tell that the body is incomplete. */
   breakOff(error: Error): void {
     if (this.#over) return;
     this.#over = true;

@@ -1,6 +1,6 @@
 /**
- * Plain HTTP for people and scripts: `/kv/KEY`. Handles methods, credentials and error responses. The store is accessed
- * only through the RPCs, so all of their checks apply.
+ * The plain HTTP API at `/kv/KEY`, for interactive use and scripts. Handles methods, credentials and error responses.
+ * It accesses the store only through the RPCs, so all of their checks apply.
  */
 
 import { type Context, Hono } from 'hono';
@@ -27,19 +27,19 @@ import { WATCH_TIMES, type WatchTimes } from './watch-answer.ts';
 
 export interface KvAppOptions extends OpenApiOptions {
   readonly context: RpcContext;
-  /** All RPCs, guards included. */
+  /** All RPCs, with their guards applied. */
   readonly methods: readonly Method[];
-  /** Limit on the size of a value. */
+  /** Maximum value size. */
   readonly maxRequestBytes: number;
   readonly watchTimes?: WatchTimes;
 }
 
 const METHODS = 'GET, HEAD, PUT, DELETE';
 
-/** What a listener adds to the environment of a request. */
+/** Fields that a listener adds to a request's environment. */
 interface Connection extends HttpEnvironment {
   readonly webSocket?: true;
-  /** Ends an HTTP/2 stream. */
+  /** Resets an HTTP/2 stream. */
   readonly cut?: () => void;
 }
 
@@ -166,7 +166,7 @@ class KvHandler {
     });
   }
 
-  /** The caller has read the pair or event, and so may know its author. */
+  /** The caller has already read the key or event, so it is allowed to see the author. */
   readonly #authors: AuthorField = (revision) => ({
     author: authorJson(this.#options.context.machine.store.authors.of(revision)),
   });

@@ -1,4 +1,4 @@
-/** `?history` and `?authors`: who changed keys, when and why, as readable JSON. */
+/** `?history` and `?authors`: the author, time and reason of key changes, as JSON. */
 import { rpcs } from '../../../core/rpc/table.ts';
 import { type Author, AuthorKind } from '../../../core/wire/history.ts';
 import { EventType } from '../../../core/wire/messages.ts';
@@ -14,7 +14,7 @@ const KINDS: Readonly<Record<number, string>> = Object.fromEntries(
   Object.entries(AuthorKind.values).map(([name, value]) => [value, name.toLowerCase()]),
 );
 
-/** null: nothing is known of the change. */
+/** Returns null if no author was recorded for the change. */
 export function authorJson(author: Author | undefined): object | null {
   if (author === undefined || author.time_ms === 0) return null;
   const { time_ms, name, kind, reason } = author;
@@ -26,7 +26,7 @@ export function authorJson(author: Author | undefined): object | null {
   };
 }
 
-/** The changes of a key, or of all keys with a prefix, newest first. */
+/** Lists the changes to a key, or to all keys under a prefix, newest first. */
 export async function listChanges(own: OwnRpcs, { call, key, parameters }: ListRequest): Promise<Response> {
   const { header, changes, next } = await own.call(rpcs.changes, call, {
     ...(parameters.flag('prefix') ? prefixRange(key) : { key }),
@@ -46,7 +46,7 @@ export async function listChanges(own: OwnRpcs, { call, key, parameters }: ListR
   });
 }
 
-/** The revision that the store had at `time`: milliseconds since 1970, or a date in the form of ISO 8601. */
+/** Returns the store revision at `time`, given as Unix milliseconds or an ISO 8601 date. */
 export async function revisionAt(own: OwnRpcs, call: KvCall, time: string): Promise<number> {
   const time_ms = /^\d{1,15}$/.test(time) ? Number(time) : Date.parse(time);
   if (!/^\d{4}-\d\d-\d\d|^\d+$/.test(time) || !(time_ms >= 0)) {

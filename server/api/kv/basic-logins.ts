@@ -1,11 +1,11 @@
 /**
- * `Authorization: Basic`: exchanges a password for a token once and reuses the token, so that requests do not cost a
- * bcrypt comparison each. Stores neither names nor passwords, only a keyed hash of both. A token ends when its user's
- * password changes.
+ * `Authorization: Basic`: exchanges a password for a token once and caches the token, so that each request does not
+ * cost a bcrypt comparison. Stores only a keyed hash of the username and password. A token becomes invalid when its
+ * user's password changes.
  */
 import { createHmac, randomBytes } from 'node:crypto';
 
-/** Limit on remembered credentials; the least recently used are dropped first. */
+/** Maximum number of cached credentials. The least recently used entry is evicted first. */
 export const LOGINS_MAX = 1000;
 
 /** Exchanges a password for a token; rejects with a RosterError. */
@@ -25,7 +25,7 @@ export class BasicLogins {
     return this.#tokens.size;
   }
 
-  /** Returns the token for these credentials. Concurrent requests share one login. Failed logins are not remembered. */
+  /** Returns the token for these credentials. Concurrent requests share one login. Failed logins are not cached. */
   async token(name: string, password: string, login: Login): Promise<string> {
     const id = this.#idOf(name, password);
     const known = this.#tokens.get(id);

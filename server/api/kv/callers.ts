@@ -1,4 +1,4 @@
-/** Runs plain HTTP requests with the rights of their callers: a token, a password or a client certificate. */
+/** Runs plain HTTP requests as the caller, who is identified by a token, password or client certificate. */
 import type { Context } from 'hono';
 import { type ErrorCode, RosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
@@ -6,7 +6,7 @@ import type { OwnRpcs } from '../../../lib/grpc/call/own-rpcs.ts';
 import { BasicLogins } from './basic-logins.ts';
 import { type Credentials, credentialsOf, KvCall } from './kv-call.ts';
 
-/** Errors that may mean that a token obtained for a password has expired. */
+/** Errors that can indicate that a cached token has expired. */
 const STALE: ReadonlySet<ErrorCode | 'Other'> = new Set(['InvalidAuthToken', 'AuthOldRevision', 'UserEmpty']);
 
 export class Callers {
@@ -38,7 +38,7 @@ export class Callers {
     }
   }
 
-  /** `force`: log in even if auth seems to be disabled, because this member may lag behind. */
+  /** With `force`, logs in even if auth appears to be disabled, because this member may be lagging. */
   async #tokenOf(c: Context, credentials: Credentials, force: boolean): Promise<string | undefined> {
     if (credentials.kind === 'none') return undefined;
     if (credentials.kind === 'token') return credentials.token;

@@ -1,6 +1,4 @@
-/**
- * `PUT` and `DELETE /kv/...`: takes raw bodies and answers with JSON. Conditions turn the change into a transaction.
- */
+/** `PUT` and `DELETE /kv/...`: accepts raw bodies and responds with JSON. Conditional requests run as transactions. */
 import type { Context } from 'hono';
 import { rpcs } from '../../../core/rpc/table.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
@@ -17,7 +15,7 @@ import type { Parameters } from './parameters.ts';
 import { conditionFailed } from './read-key.ts';
 import type { TtlLeases } from './ttl-leases.ts';
 
-/** A request to change one key, or all keys with a prefix. */
+/** A request to modify one key, or all keys under a prefix. */
 export interface ChangeRequest {
   readonly call: KvCall;
   readonly key: ByteString;
@@ -27,7 +25,7 @@ export interface ChangeRequest {
 
 /** Reads the value of a PUT. Throws a RosterError if it is larger than `bytesMax` (413) or incomplete (400). */
 export async function readValue(c: Context, bytesMax: number): Promise<Uint8Array> {
-  // Only the connection can fail here.
+  // Any failure here is a connection error.
   const body = await readBody(c, bytesMax).catch((cause: unknown) => {
     throw new HttpError(
       'the request body is incomplete',
@@ -129,7 +127,7 @@ interface Change<Res> {
   answer(response: m.ResponseOp): Res;
 }
 
-/** Makes the change, in a transaction if there are conditions. Rejects with 412 if they are not met. */
+/** Applies the change, in a transaction if there are conditions. Rejects with 412 if they are not met. */
 async function conditional<Res extends { header?: m.ResponseHeader | undefined }>(
   own: OwnRpcs,
   { call, key, conditions }: ChangeRequest,

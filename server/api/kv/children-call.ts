@@ -1,6 +1,6 @@
 /**
- * The call behind `?children`: needs the same permission as a range over the whole prefix, and answers in pieces, as
- * fast as the client accepts them. Not available over gRPC.
+ * The internal RPC behind `?children`. Requires the same permission as a range over the whole prefix, and streams the
+ * result in chunks with backpressure. Not exposed over gRPC.
  */
 import type { ChildrenReader } from '../../../core/apply/children-reader.ts';
 import { rangeNeeds } from '../../../core/auth/needs.ts';
@@ -13,9 +13,9 @@ import type { RpcContext } from '../rpc/context.ts';
 import { guarded } from '../rpc/guard.ts';
 import { PacedCall } from '../rpc/paced-call.ts';
 
-/** Children that are read and sent in one turn of the event loop. */
+/** Maximum number of children read and sent per event loop iteration. */
 export const CHILDREN_PIECE_MAX = 500;
-/** `key` and `range_end` span the whole prefix: the permission is checked for that range. */
+/** `key` and `range_end` span the whole prefix, because permissions are checked against that range. */
 export const ChildrenCallRequest = message('rosterpb.ChildrenRequest', {
   key: key(1),
   range_end: key(2),
@@ -32,12 +32,12 @@ export const ChildMessage = message('rosterpb.Child', {
   name: key(1),
   group: bool(2),
   mod_revision: revision(3),
-  /** -1 if they were not counted. */
+  /** The number of keys in the group, or -1 if they were not counted. */
   keys: revision(4),
 });
 export type ChildMessage = Decoded<typeof ChildMessage>;
 
-/** Only the last piece has the revision that was read. */
+/** Only the last chunk includes the revision that was read. */
 export const ChildrenPiece = message('rosterpb.ChildrenPiece', {
   children: repeated(sub(1, () => ChildMessage)),
   revision: revision(2),

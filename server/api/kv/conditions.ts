@@ -1,13 +1,13 @@
 /**
- * If-Match and If-None-Match. A key's ETag is its mod_revision, so a condition becomes a comparison in the transaction
- * that makes the change. Parses headers; does not access the store.
+ * Parses If-Match and If-None-Match. A key's ETag is its mod_revision, so each condition becomes a comparison in the
+ * write transaction. This module does not access the store.
  */
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { defaults } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
 import { badRequest } from './errors.ts';
 
-/** `*` matches every existing key; otherwise one of these revisions must match. */
+/** `*` matches any existing key. Otherwise, the key must be at one of the listed revisions. */
 export type Match = '*' | readonly number[];
 
 export interface Conditions {
@@ -15,7 +15,7 @@ export interface Conditions {
   readonly noneMatch: Match | undefined;
 }
 
-/** Limit on revisions in one header. */
+/** Maximum number of revisions per header. */
 const MATCHES_MAX = 100;
 
 export function etag(revision: number): string {
@@ -33,7 +33,7 @@ function matchOf(name: string, header: (name: string) => string | undefined): Ma
   if (value === '*') return '*';
   const tags = value.split(',');
   const revisions = tags.map((tag) => {
-    // Proxies that compress responses make ETags weak, and people type bare digits: both are accepted.
+    // Also accept weak ETags, which compressing proxies produce, and unquoted digits, which users type.
     const digits = /^\s*(?:(?:W\/)?"([0-9]{1,16})"|([0-9]{1,16}))\s*$/.exec(tag);
     return digits === null ? Number.NaN : Number(digits[1] ?? digits[2]);
   });
@@ -47,14 +47,14 @@ function matchOf(name: string, header: (name: string) => string | undefined): Ma
   return revisions;
 }
 
-/** Whether a key at `revision` matches; undefined: the key does not exist. */
+/** Whether a key at `revision` matches. `revision` is undefined if the key does not exist. */
 export function matches(match: Match, revision: number | undefined): boolean {
   return revision !== undefined && (match === '*' || match.includes(revision));
 }
 
 /**
- * Returns the comparisons that a change of `key` requires. Throws a RosterError if no single comparison can express
- * them.
+ * Converts the conditions on `key` to transaction comparisons. Throws a RosterError if they cannot be expressed that
+ * way.
  */
 export function comparesOf(key: ByteString, { match, noneMatch }: Conditions): m.Compare[] {
   const compares: m.Compare[] = [];

@@ -1,15 +1,15 @@
 /**
- * Cursors of lists. A cursor holds the first key of the next page and the revision at which all pages are read. Opaque
- * to clients.
+ * Pagination cursors. A cursor holds the first key of the next page and the revision at which all pages are read.
+ * Cursors are opaque to clients.
  */
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { badRequest } from './errors.ts';
 import type { Parameters } from './parameters.ts';
 
 export interface Place {
-  /** 0: the current revision. */
+  /** 0 means the current revision. */
   readonly revision: number;
-  /** First key of the page; '' for the first key of the list. */
+  /** First key of the page, or '' to start at the beginning. */
   readonly from: ByteString;
 }
 
@@ -18,8 +18,8 @@ export function cursorOf(revision: number, from: ByteString): string {
 }
 
 /**
- * Returns where a list below `prefix` begins, according to `cursor` or `rev`. Throws a RosterError if the cursor
- * belongs to another list.
+ * Returns where a list under `prefix` starts, based on `cursor` or `rev`. Throws a RosterError if the cursor belongs to
+ * a different list.
  */
 export function placeOf(parameters: Parameters, prefix: ByteString): Place {
   const cursor = parameters.text('cursor');

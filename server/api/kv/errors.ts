@@ -1,6 +1,6 @@
 /**
- * Errors of the plain HTTP API: a status, and a small JSON object that says what failed and what to do. Holds the table
- * of statuses and hints for the store's errors.
+ * Errors of the plain HTTP API. Each has a status and a small JSON body that describes the failure and suggests a fix.
+ * Also maps store errors to statuses and hints.
  */
 
 import { errorFromText, GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
@@ -13,7 +13,7 @@ export interface HttpErrorParts {
   readonly status: number;
   readonly code: string;
   readonly hint: string;
-  /** Further fields for programs. */
+  /** Additional machine-readable fields. */
   readonly details?: Readonly<Record<string, unknown>>;
   readonly headers?: Readonly<Record<string, string>>;
 }
@@ -35,7 +35,7 @@ export function badRequest(code: string, text: string, hint: string): HttpError 
 const LOG_IN = 'Authenticate with curl -u USER:PASSWORD, or send an Authorization: Bearer TOKEN header.';
 const TRY_AGAIN = 'Try again, or use another member.';
 
-/** Status and hint of the store's errors. Errors that are not listed have the status of grpc-gateway. */
+/** HTTP status and hint for each store error. Unlisted errors use grpc-gateway's status. */
 const TABLE: Readonly<Record<string, readonly [status: number, hint: string]>> = {
   EmptyKey: [400, 'Specify a key after /kv/, or add ?prefix to select all keys.'],
   Compacted: [410, 'Request a later revision, or omit ?rev to read the current revision.'],
@@ -67,7 +67,7 @@ export interface ErrorAnswer {
   readonly headers: Record<string, string>;
 }
 
-/** `compactRevision` is this member's; it becomes part of the error for a compacted revision. */
+/** `compactRevision` is this member's compact revision, which is included in `Compacted` errors. */
 export function errorAnswer(error: RosterError, compactRevision: number): ErrorAnswer {
   const { message } = error;
   if (error instanceof HttpError) {
@@ -81,7 +81,7 @@ export function errorAnswer(error: RosterError, compactRevision: number): ErrorA
   }
   const [status, hint] = TABLE[error.code] ?? [httpStatusOf(error), 'See the error message for details.'];
   const headers: Record<string, string> = {};
-  // Browsers then ask for a password, and programs learn that a token is accepted.
+  // Makes browsers prompt for a password, and advertises token support to other clients.
   if (status === 401) headers['WWW-Authenticate'] = 'Basic realm="roster", charset="UTF-8", Bearer';
   if (status === 503) headers['Retry-After'] = '1';
   const details = error.code === 'Compacted' ? { compactRevision } : {};
@@ -96,7 +96,7 @@ export function errorResponse(error: RosterError, compactRevision: number): Resp
   });
 }
 
-/** Converts the cancel reason of a refused watch, which is an error as Go prints it. */
+/** Parses the cancel reason of a rejected watch, which is formatted as a Go gRPC error. */
 export function refusalOf(reason: string): RosterError {
   const match = /^rpc error: code = (\w+) desc = (.*)$/s.exec(reason);
   if (match === null) return otherError(GrpcStatus.INVALID_ARGUMENT, reason);

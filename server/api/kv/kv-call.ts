@@ -1,5 +1,5 @@
 /**
- * One plain HTTP request as the context of an RPC: the caller's credentials, and cancellation. Only extracts
+ * Adapts a plain HTTP request to an RPC context, with the caller's credentials and cancellation. Only extracts
  * credentials; the RPCs verify them.
  */
 import type { Context } from 'hono';
@@ -17,8 +17,8 @@ export class KvCall extends HttpCall {
   readonly #token: string | undefined;
 
   /**
-   * `token` is the caller's, or was obtained for its password. The client certificate is ignored if a page of another
-   * site made the request.
+   * `token` was either sent by the caller or obtained with its password. The client certificate is ignored for
+   * cross-origin WebSockets.
    */
   constructor(c: Context, token: string | undefined) {
     super(c);
@@ -32,7 +32,10 @@ export class KvCall extends HttpCall {
   }
 }
 
-/** Ignores a password that the browser added by itself to a request from a page of another site. */
+/**
+ * Extracts the request's credentials. Ignores a password on a cross-origin WebSocket, because the browser may have
+ * added it automatically.
+ */
 export function credentialsOf(c: Context): Credentials {
   const header = c.req.header('authorization')?.trim();
   if (header === undefined || header === '') return { kind: 'none' };
@@ -46,8 +49,8 @@ export function credentialsOf(c: Context): Credentials {
 }
 
 /**
- * Whether a page of another site opened this WebSocket. Browsers allow that without a CORS check, and add stored
- * passwords and certificates. Only a token in the list of protocols comes from the page itself.
+ * Whether this is a WebSocket opened by a cross-origin page. Browsers allow that without a CORS check, and attach
+ * stored passwords and certificates. Only a token in the subprotocol list comes from the page itself.
  */
 function isForeign(c: Context): boolean {
   const { webSocket } = (c.env ?? {}) as { webSocket?: true };

@@ -1,7 +1,6 @@
 /**
- * The response to a list, sent while the list is read: one JSON object, or one line per entry (NDJSON). The HTTP status
- * is sent with the first data, so an error after that breaks the connection: a partial list must not be mistaken for a
- * complete one.
+ * Streams a list response while the list is being read, as one JSON object or as NDJSON. The HTTP status is sent with
+ * the first data, so a later error aborts the connection to keep a partial list from looking complete.
  */
 import type { RosterError } from '../../../core/errors.ts';
 import type { Responder } from '../../../lib/grpc/call/service.ts';
@@ -17,7 +16,6 @@ export class ListAnswer<Res extends object> implements Responder<Res> {
   onDrain: (() => void) | undefined;
   /** Called when the client has disconnected. */
   onLeave: () => void = () => {};
-  /** Whether the response has ended. */
   over = false;
   readonly #format: ListFormat;
   readonly #entries: (response: Res) => Iterable<object>;

@@ -1,5 +1,5 @@
 /**
- * `GET ?prefix`, `?count` and `?children`: lists of keys, as a whole or in pages. Each list is read at one revision.
+ * `GET ?prefix`, `?count` and `?children`: lists keys, optionally paginated. Each list is read at a single revision.
  */
 
 import { rosterError } from '../../../core/errors.ts';
@@ -20,7 +20,6 @@ import { keyField, pairJson } from './pair-json.ts';
 import type { Parameters } from './parameters.ts';
 import { pathOf } from './target.ts';
 
-/** A request for a list. */
 export interface ListRequest {
   readonly call: KvCall;
   readonly key: ByteString;
@@ -30,7 +29,7 @@ export interface ListRequest {
   readonly lines: boolean;
 }
 
-/** Returns the range of all keys that begin with `prefix`. */
+/** Returns the key range that covers `prefix`. */
 export function prefixRange(prefix: ByteString): { key: ByteString; range_end: ByteString } {
   return { key: prefix === '' ? '\0' : prefix, range_end: prefixEnd(prefix) };
 }
@@ -64,7 +63,7 @@ export function listPrefix(own: OwnRpcs, { call, key, parameters, authors, lines
     for (const kv of kvs) yield { ...pairJson(kv, !request.keys_only), ...authors(kv.mod_revision) };
     lastKey = kvs.at(-1)?.key ?? lastKey;
     if (header !== undefined) current = header.revision;
-    // The last piece has both, and some responses begin with the header.
+    // The last chunk carries `more` and `count`, but some responses start with the header.
     if (header !== undefined || all > 0) end = { more, count: all };
   };
   const summary = () => {
@@ -93,7 +92,7 @@ export function listPrefix(own: OwnRpcs, { call, key, parameters, authors, lines
   );
 }
 
-/** Lists one level below the key in the path. */
+/** Lists the direct children of the key in the path. */
 export function listChildren(
   method: StreamMethod<ChildrenCallRequest, ChildrenPiece>,
   { call, key, parameters, lines }: ListRequest,
@@ -102,7 +101,7 @@ export function listChildren(
   const prefix = key === '' || key.endsWith(delimiter) ? key : `${key}${delimiter}`;
   const { revision, from } = placeOf(parameters, prefix);
   const limit = parameters.number('limit') ?? 0;
-  // One more child shows whether there is another page, and where it begins.
+  // Request one extra child to find out whether there is another page and where it starts.
   const request = childrenRequest({
     prefix,
     delimiter,
@@ -189,7 +188,7 @@ function run<Req extends object, Res extends object>(
   handler.halfClose();
 }
 
-/** Sends each piece as a message of its own. */
+/** Sends each chunk as a separate message. */
 function sendPieces<Res extends object>(type: MessageType<Res>, reply: PiecedReply, answer: ListAnswer<Res>): void {
   answer.onDrain = () => reply.drained();
   answer.onLeave = () => reply.cancel();
@@ -200,5 +199,5 @@ function sendPieces<Res extends object>(type: MessageType<Res>, reply: PiecedRep
   });
 }
 
-/** Returns the field `author` for the change at a revision, or no field if authors are not wanted. */
+/** Returns the `author` field for the change at a revision, or an empty object if authors were not requested. */
 export type AuthorField = (revision: number) => { author?: object | null };

@@ -1,7 +1,4 @@
-/**
- * The OpenAPI 3.1 document of the client port, generated from the table of `/kv/` parameters and the paths of the JSON
- * gateway.
- */
+/** The client port's OpenAPI 3.1 document, generated from the `/kv/` parameter table and the JSON gateway paths. */
 
 import { rpcs } from '../../../core/rpc/table.ts';
 import { ROSTER_VERSION } from '../../config/version.ts';
@@ -268,7 +265,7 @@ function keyPath(): Json {
   };
 }
 
-/** Requests for all keys, which need no key in the path. */
+/** Operations on all keys, which have no key in the path. */
 function rootPath(): Json {
   return {
     get: {

@@ -1,8 +1,11 @@
-/** Converts pairs to readable JSON: text if the bytes are UTF-8, otherwise base64 and a field that says so. */
+/**
+ * Converts key-value pairs to readable JSON. Valid UTF-8 is emitted as a string, and anything else as base64 with an
+ * encoding field.
+ */
 import { type ByteString, fromByteString, toBase64, utf8ToText } from '../../../core/util/bytes.ts';
 import type { KeyValue } from '../../../core/wire/messages.ts';
 
-/** `{name: text}`, or base64 and `{nameEncoding: 'base64'}`. */
+/** Returns `{name: text}`, or `{name: base64, nameEncoding: 'base64'}`. */
 export function textField(name: string, bytes: Uint8Array): Record<string, string> {
   const text = utf8ToText(bytes);
   return text === undefined ? { [name]: toBase64(bytes), [`${name}Encoding`]: 'base64' } : { [name]: text };
@@ -24,7 +27,7 @@ export function pairJson(pair: KeyValue, withValue = true): Record<string, unkno
   };
 }
 
-/** Hexadecimal, as etcdctl prints it. */
+/** Formats a lease ID in hexadecimal, as etcdctl does. */
 export function leaseText(lease: bigint): string {
   return BigInt.asUintN(64, lease).toString(16);
 }

@@ -1,11 +1,10 @@
 /**
- * The parameters of `/kv/...`: one table of names, types and the requests that accept them, used by the parser and the
- * OpenAPI document. Unknown parameters are refused, so that a typing error in a DELETE cannot widen it.
+ * Query parameters for `/kv/...`. One table of names, types and applicable request kinds drives both the parser and the
+ * OpenAPI document. Unknown parameters are rejected, so that a typo cannot widen the scope of a DELETE.
  */
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { badRequest } from './errors.ts';
 
-/** Kinds of requests. */
 export const USES = ['read', 'list', 'children', 'history', 'watch', 'put', 'delete', 'delete-prefix'] as const;
 export type Use = (typeof USES)[number];
 
@@ -15,11 +14,11 @@ export interface Parameter {
   readonly name: string;
   readonly kind: Kind;
   readonly uses: readonly Use[];
-  /** Description for the OpenAPI document. The first sentence says what the parameter does. */
+  /** Description for the OpenAPI document. The first sentence summarizes the parameter. */
   readonly text: string;
 }
 
-/** Limit on page sizes and revisions: the largest integer that JSON numbers represent exactly. */
+/** Maximum page size and revision: the largest integer that a JSON number represents exactly. */
 const NUMBER_MAX = Number.MAX_SAFE_INTEGER;
 
 const READING: readonly Use[] = ['read', 'list', 'children'];
@@ -144,7 +143,7 @@ export class Parameters {
     return new Parameters(use, values);
   }
 
-  /** The same request at another revision, which is read at a time: see `at`. */
+  /** Returns a copy with `at` replaced by the revision that it resolved to. */
   atRevision(revision: number): Parameters {
     const values = new Map(this.#values);
     values.delete('at');

@@ -1,4 +1,4 @@
-/** `GET /kv/KEY`: returns the value unchanged, with its metadata in headers, or as JSON if the client accepts that. */
+/** `GET /kv/KEY`: returns the raw value with its metadata in headers, or JSON if the client accepts it. */
 
 import { isUtf8 } from 'node:buffer';
 import { rpcs } from '../../../core/rpc/table.ts';
@@ -58,7 +58,7 @@ export async function readKey(own: OwnRpcs, request: ReadRequest): Promise<Respo
   });
 }
 
-/** Builds the error 412 with the key's current revision; `modRevision` is undefined if the key does not exist. */
+/** Builds a 412 error with the key's current revision. `modRevision` is undefined if the key does not exist. */
 export function conditionFailed(modRevision: number | undefined, revision: number): HttpError {
   const text = modRevision === undefined ? 'the key does not exist' : `the key is at revision ${modRevision}`;
   return new HttpError(`condition not met: ${text}`, {
@@ -82,7 +82,7 @@ function headersOf(
     ...(lease === 0n ? {} : { 'X-Roster-Lease': leaseText(lease) }),
     // The value can change at any time, and a request with If-None-Match is cheap.
     'Cache-Control': 'no-cache',
-    // Keeps browsers from showing a value as a page of this server.
+    // Stops browsers from rendering a value as a page on this origin.
     'X-Content-Type-Options': 'nosniff',
     Vary: 'Accept',
   };

@@ -1,27 +1,27 @@
 /**
- * Parses the target of a request byte by byte: the key after `/kv/`, and the parameters. Uses the target as it was
- * sent, because URL parsing removes `.` and `..` and would select another key.
+ * Parses the request target byte by byte into the key after `/kv/` and the query parameters. Uses the raw target,
+ * because URL parsing resolves `.` and `..` and would select a different key.
  */
 import { type ByteString, utf8ToByteString } from '../../../core/util/bytes.ts';
 import { badRequest } from './errors.ts';
 
-/** Prefix of every path that names a key. */
+/** Prefix of every key path. */
 export const ROOT = '/kv/';
 
 export interface Target {
   /** '' for `/kv/`. */
   readonly key: ByteString;
-  /** In the order given; '' for parameters without a value. */
+  /** In request order. Parameters without a value have ''. */
   readonly query: readonly (readonly [name: string, value: ByteString])[];
 }
 
-/** Where the original target is found: in the HTTP/1.1 request, or set by the listener for an HTTP/2 stream. */
+/** Holds the raw target: on the HTTP/1.1 request, or set by the listener for an HTTP/2 stream. */
 interface Environment {
   readonly incoming?: { readonly url?: string };
   readonly target?: string;
 }
 
-/** Returns path and query if they name a key, as sent if possible; otherwise undefined. */
+/** Returns the path and query, in raw form if possible, or undefined if the request is not for a key. */
 export function keyTarget(request: Request, environment: unknown): string | undefined {
   const { incoming, target } = (environment ?? {}) as Environment;
   const sent = incoming?.url ?? target;
@@ -55,9 +55,9 @@ export function parseTarget(target: string): Target {
   return { key: decoded(path.slice(ROOT.length)), query };
 }
 
-/** Returns the path that names `key`. Only the keys `.` and `..` have none that survives URL parsing. */
+/** Returns the URL path for `key`. Only the keys `.` and `..` have no path that survives URL parsing. */
 export function pathOf(key: ByteString): string {
-  // URL parsing would remove segments that consist of dots, so dots and slashes are encoded.
+  // URL parsing would remove dot segments, so encode the dots and slashes of keys that contain any.
   const dots = /(^|\/)\.{1,2}(?=\/|$)/.test(key);
   const text = key.replace(dots ? /[^A-Za-z0-9_~-]/g : /[^A-Za-z0-9_.~/-]/g, (unit) => {
     return `%${unit.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0')}`;
@@ -75,6 +75,6 @@ function decoded(text: string): ByteString {
   if (wrong) {
     throw badRequest('BadEncoding', `invalid percent-encoding in "${text}"`, 'Encode a literal percent sign as %25.');
   }
-  // A target received over the network has one character per byte; callers within the process may pass any text.
+  // A target from the network has one character per byte, but in-process callers may pass any string.
   return /^[\0-\xff]*$/.test(bytes) ? bytes : utf8ToByteString(bytes);
 }

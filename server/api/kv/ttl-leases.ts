@@ -1,6 +1,6 @@
 /**
- * The leases behind `?ttl`: each such put gets a lease of its own. Their IDs share a prefix, by which every member
- * recognizes them, even after a restart. A lease without keys is revoked.
+ * Manages the leases behind `?ttl`. Each such put gets its own lease. The lease IDs share a prefix so that every member
+ * can recognize them, even after a restart. A lease is revoked once it has no keys.
  */
 
 import { randomBytes } from 'node:crypto';
@@ -10,17 +10,16 @@ import type { ByteString } from '../../../core/util/bytes.ts';
 import type { OwnRpcs } from '../../../lib/grpc/call/own-rpcs.ts';
 import type { KvCall } from './kv-call.ts';
 
-/** Upper 16 bits of the IDs, which keep them positive. */
+/** The upper 16 bits of each ID, chosen so that IDs are positive. */
 const MARK = 0x4b56n;
 const RANDOM_BITS = 48n;
 /**
- * Limit on attempts to find an unused ID. Random IDs do not collide this often in a row; something else is wrong then.
+ * Maximum attempts to find an unused ID. This many consecutive collisions between random IDs indicate some other
+ * problem.
  */
 const GRANT_TRIES_MAX = 8;
 
-/**
- * After these errors it is unknown whether the put took effect. The lease may hold the key, so it is left to expire.
- */
+/** Errors that leave the outcome of the put unknown. The lease may hold the key, so it is left to expire. */
 const UNDECIDED: ReadonlySet<string> = new Set([
   'Timeout',
   'TimeoutDueToLeaderFail',
@@ -30,7 +29,7 @@ const UNDECIDED: ReadonlySet<string> = new Set([
   'Canceled',
 ]);
 
-/** The leases as known to this member. */
+/** This member's local view of the leases. */
 export interface LeasesHere {
   leaseOf(key: ByteString): bigint;
   keysOf(lease: bigint): Iterable<ByteString>;
@@ -49,7 +48,7 @@ export class TtlLeases {
     this.#here = here;
   }
 
-  /** Calls `run` with a new lease, which is revoked if `run` certainly had no effect. */
+  /** Calls `run` with a new lease, and revokes the lease if `run` definitely had no effect. */
   async granted<T>(call: KvCall, ttlSeconds: number, run: (id: bigint, ttlSeconds: number) => Promise<T>): Promise<T> {
     const { ID, TTL } = await this.#grant(call, ttlSeconds);
     try {
@@ -61,8 +60,8 @@ export class TtlLeases {
   }
 
   /**
-   * Calls `change`, a put or delete of `key`, then revokes the lease that an earlier `?ttl` gave the key, unless it
-   * holds other keys.
+   * Calls `change`, a put or delete of `key`, then revokes the key's previous `?ttl` lease if that lease has no keys
+   * left.
    */
   async replacing<T>(call: KvCall, key: ByteString, change: () => Promise<T>): Promise<T> {
     const before = this.#here().leaseOf(key);
@@ -88,7 +87,7 @@ export class TtlLeases {
     }
   }
 
-  /** Errors are ignored: the lease expires by itself. */
+  /** Ignores errors, because the lease expires anyway. */
   async #revoke(call: KvCall, id: bigint): Promise<void> {
     await this.#own.call(rpcs.leaseRevoke, call, { ID: id }).catch((error: unknown) => {
       if (!(error instanceof RosterError)) throw error;

@@ -1,7 +1,6 @@
 /**
- * One watch over plain HTTP, in any of its formats: runs a Watch call under the client's flow control, sends
- * keep-alives, and reports why the watch ended. Queues no events: a client that falls behind receives the rest from
- * history.
+ * Serves one watch over plain HTTP in any format. Runs a Watch call with backpressure, sends keep-alives and reports
+ * why the watch ended. Events are never queued: a client that falls behind catches up from history.
  */
 import { GrpcStatus, otherError, type RosterError, rosterError } from '../../../core/errors.ts';
 import { assert } from '../../../core/util/assert.ts';
@@ -15,11 +14,11 @@ import type { AuthorField } from './list.ts';
 import { type Format, revisionMessages, type WatchMessage } from './watch-lines.ts';
 
 export interface WatchTimes {
-  /** Interval of messages while there are no events. */
+  /** Keep-alive interval while there are no events. */
   readonly keepAliveMs: number;
-  /** A client is disconnected if it reads nothing for this long while data is waiting. */
+  /** A client is disconnected if it reads nothing for this long while data is pending. */
   readonly stallMs: number;
-  /** Time that such a client has to read the reason. */
+  /** Grace period for a stalled client to read the error before it is disconnected. */
   readonly cutMs: number;
 }
 
@@ -34,7 +33,7 @@ export interface WatchAnswerOptions {
   readonly times: WatchTimes;
   /** Returns this member's current compact revision. */
   readonly compactRevision: () => number;
-  /** Closes the connection of a client that does not read. */
+  /** Closes the connection of a stalled client. */
   readonly cut: () => void;
   /** Settles the HTTP request, with a response or with an error. */
   readonly settle: { resolve: (response: Response) => void; reject: (error: RosterError) => void };
@@ -60,7 +59,7 @@ export class WatchAnswer implements Responder<m.WatchResponse> {
   begin(method: StreamMethod<m.WatchRequest, m.WatchResponse>): void {
     const { call, create } = this.#options;
     const handler = method.open(call, this);
-    // The method may have refused the call at once.
+    // The method may have rejected the call immediately.
     if (this.#over) return;
     this.#handler = handler;
     call.onCancel(() => this.#leave());
@@ -143,8 +142,8 @@ export class WatchAnswer implements Responder<m.WatchResponse> {
   }
 
   /**
-   * Requests progress, which is answered at once unless events are pending or the watch has not started. If nothing was
-   * sent then, sends a keep-alive.
+   * Requests a progress notification, which is sent immediately unless events are pending or the watch has not started.
+   * Falls back to a keep-alive if nothing was sent.
    */
   #tick(): void {
     if (!this.#spoken && this.#body?.full === false) {
@@ -159,7 +158,7 @@ export class WatchAnswer implements Responder<m.WatchResponse> {
     const hint =
       'Read the keys again and watch from the returned revision, ' +
       `or use ?rev=${compactRevision} to skip the compacted changes.`;
-    // With this id, a browser that reconnects by itself continues after the compacted changes.
+    // With this event ID, a browser that reconnects automatically resumes after the compacted revisions.
     this.#say({ type: 'compacted', compactRevision, error, hint }, compactRevision - 1);
     this.#finish();
     this.#body!.end();
@@ -171,7 +170,8 @@ export class WatchAnswer implements Responder<m.WatchResponse> {
     const error = otherError(GrpcStatus.RESOURCE_EXHAUSTED, `the client has not read any data for ${seconds} seconds`);
     const body = this.#body!;
     this.#lastWords(body, error);
-    // A client that reads in time learns the reason. The buffer is kept until then, or until the connection is cut.
+    // A client that resumes reading in time receives the error. The buffer is kept until then, or until the connection
+    // is closed.
     const timer = setTimeout(() => {
       cut();
       body.end();
@@ -189,7 +189,7 @@ export class WatchAnswer implements Responder<m.WatchResponse> {
     this.#options.settle.reject(error);
   }
 
-  /** Reports the error as the HTTP response, or as the last message if the watch has begun. */
+  /** Reports the error as the HTTP response, or as the final message if the watch has started. */
   #fail(error: RosterError): void {
     if (this.#over) return;
     const body = this.#body;

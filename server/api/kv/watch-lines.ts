@@ -1,15 +1,15 @@
 /**
- * Formats the messages of a watch as JSON lines or Server-Sent Events. Each revision is one message and is never split,
- * so a client that continues after the last revision it saw misses nothing and sees nothing twice.
+ * Formats watch messages as JSON lines or Server-Sent Events. Each revision is exactly one message, so a client that
+ * resumes after the last revision it saw gets no gaps or duplicates.
  */
 import { type Event, EventType } from '../../../core/wire/messages.ts';
 import type { AuthorField } from './list.ts';
 import { keyField, pairJson } from './pair-json.ts';
 
-/** `seen`: everything up to this revision has been sent, if that is known. */
+/** `seen` is the revision up to which all changes have been sent, if known. */
 export type Format = (message: WatchMessage, seen: number | undefined) => string;
 
-/** The author is the same for all changes of a revision. */
+/** All changes in a revision have the same author. */
 interface EventsMessage {
   readonly type: 'events';
   readonly revision: number;
@@ -27,11 +27,11 @@ export type WatchMessage =
 
 export const asLine: Format = (message) => `${JSON.stringify(message)}\n`;
 
-/** Time until a browser reconnects, in milliseconds. */
+/** How long a browser waits before reconnecting. */
 const RETRY_MS = 1000;
 
 /**
- * Browsers send the id as Last-Event-ID when they reconnect. Changes have no event name, so that `onmessage` receives
+ * Browsers send the ID as Last-Event-ID when they reconnect. Change events are unnamed so that `onmessage` receives
  * them.
  */
 export const asServerSentEvent: Format = (message, seen) => {
@@ -43,7 +43,7 @@ export const asServerSentEvent: Format = (message, seen) => {
   return `${retry}${name}${id}data: ${JSON.stringify(data)}\n\n`;
 };
 
-/** Groups events into one message per revision. `events` contains whole revisions, in order. */
+/** Groups events into one message per revision. `events` must contain complete revisions, in order. */
 export function* revisionMessages(events: readonly Event[], authors: AuthorField): Generator<EventsMessage> {
   for (let i = 0; i < events.length; ) {
     const revision = events[i]!.kv!.mod_revision;

@@ -1,4 +1,4 @@
-/** `GET ?watch`: chooses the format and the first revision of a watch. Ends all open watches when the server stops. */
+/** `GET ?watch`: selects a watch's format and start revision. Closes all open watches when the server stops. */
 
 import { rosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
@@ -30,7 +30,7 @@ export class Watches {
   readonly #compactRevision: () => number;
   readonly #open = new Set<WatchAnswer>();
 
-  /** All open watches end when `stopping` is aborted. */
+  /** All open watches are closed when `stopping` is aborted. */
   constructor(own: OwnRpcs, times: WatchTimes, compactRevision: () => number, stopping: AbortSignal | undefined) {
     this.#own = own;
     this.#times = times;
@@ -72,7 +72,7 @@ export class Watches {
   }
 }
 
-/** The last revision that a browser has seen takes precedence over `rev`. 0: begin with the next change. */
+/** Last-Event-ID takes precedence over `rev`. Returns 0 to start at the next change. */
 function startOf({ parameters, lastEventId }: WatchRequest): number {
   if (lastEventId === undefined || lastEventId === '') return parameters.number('rev') ?? 0;
   const seen = /^[0-9]{1,15}$/.test(lastEventId) ? Number(lastEventId) : Number.NaN;

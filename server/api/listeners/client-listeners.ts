@@ -1,6 +1,6 @@
 /**
- * Listeners for clients: one per client URL, each of which serves gRPC, the JSON gateway and plain HTTP on one port.
- * Opens and closes the sockets; the handlers are passed in.
+ * Client listeners, one per client URL. Each serves gRPC, the JSON gateway and plain HTTP on a single port. This module
+ * manages the sockets; the handlers are passed in.
  */
 
 import { createServer, type IncomingMessage, type Server, type ServerOptions, type ServerResponse } from 'node:http';
@@ -29,21 +29,19 @@ import { jsonBytesMax } from '../gateway/gateway.ts';
 import { GRPC_OVERHEAD_BYTES } from '../rpc/context.ts';
 import { WebSockets, wantsWebSocket } from './web-socket.ts';
 
-/** HTTP/1.1: limit on the time from the first byte of a request to the end of its headers. */
+/** HTTP/1.1 timeout from the first byte of a request to the end of its headers. */
 const HEADERS_TIMEOUT_MS = 10_000;
 /**
- * Time after which an idle HTTP/1.1 connection is closed; etcd never closes them. Most clients keep connections for
- * reuse longer than Node's default of five seconds. A request that is sent while the connection closes is lost, and not
- * every client repeats it.
+ * Idle timeout for HTTP/1.1 connections, which etcd never closes. Most clients pool connections for longer than Node's
+ * default of five seconds. A request sent while the connection is closing is lost, and not every client retries.
  */
 const IDLE_TIMEOUT_MS = 600_000;
 const HEADERS_CHECK_INTERVAL_MS = 2_000;
-/** Part of the heap limit that each open HTTP/2 stream may count on. */
+/** Heap budget per open HTTP/2 stream. */
 const STREAM_BYTES = 8 * 1024;
-/** Time that HTTP/1.1 requests in progress have to finish when the server stops. */
+/** Grace period for in-flight HTTP/1.1 requests on shutdown. */
 const HTTP1_GRACE_MS = 1000;
 
-/** The flags that are used here. */
 export type ListenerFlags = Pick<
   ServeFlags,
   | 'listen-client-urls'
@@ -57,7 +55,7 @@ export type ListenerFlags = Pick<
 >;
 
 export interface ClientApps {
-  /** Everything that clients use over HTTP, including the JSON gateway. */
+  /** All client HTTP routes, including the JSON gateway. */
   readonly client: Hono;
   /** Served on --listen-metrics-urls. */
   readonly monitoring: Hono;
@@ -71,10 +69,10 @@ export interface ClientListenersOptions {
   readonly log: Logger;
 }
 
-/** One URL, and what it serves. */
+/** A listen URL and the protocols that it serves. */
 interface Endpoint {
   readonly url: string;
-  /** The kind of flag that has the URL. */
+  /** Identifies the flag that the URL came from. */
   readonly serves: 'client' | 'http' | 'metrics';
   readonly grpc: boolean;
   readonly http: HttpSide | undefined;
@@ -82,7 +80,7 @@ interface Endpoint {
 
 interface HttpSide {
   readonly app: Hono;
-  /** Never listens itself; the listeners pass their sockets to it. */
+  /** Never listens itself. The listeners hand their sockets to it. */
   readonly server: Server;
   readonly onRequest: (request: IncomingMessage, response: ServerResponse) => void;
 }
@@ -118,14 +116,17 @@ export class ClientListeners {
       maxRequestBytes: flags['max-request-bytes'] + GRPC_OVERHEAD_BYTES,
       queue: this.#requests,
       onBug: (error) => {
-        // A failed assertion means that the state may be wrong, so the process must stop before it does harm.
+        // A failed assertion means that the state may be corrupt, so stop the process before it does any damage.
         if (error instanceof AssertionError) throw error;
         log.error({ error }, 'unexpected error while handling an RPC');
       },
     });
   }
 
-  /** Must be called before the URLs are opened. The apps may report the traffic of these listeners. */
+  /**
+   * Must be called before listening. Separate from the constructor because the apps may report these listeners'
+   * traffic.
+   */
   serve({ client, monitoring }: ClientApps): void {
     // Used by Node 24.9 and later, but not declared in its types yet.
     const side = httpSide(client, { shouldUpgradeCallback: wantsWebSocket });
@@ -141,12 +142,12 @@ export class ClientListeners {
     this.#webSockets = webSockets;
   }
 
-  /** The URLs for clients, with the actual ports. */
+  /** The client URLs, with the ports that were actually bound. */
   get urls(): readonly string[] {
     return this.#urls;
   }
 
-  /** Bytes on client connections, whatever their protocol. */
+  /** Bytes transferred on client connections, across all protocols. */
   get bytes(): Readonly<Traffic> {
     let [received, sent] = [0, 0];
     for (const { bytes } of this.#listeners) {
@@ -156,14 +157,14 @@ export class ClientListeners {
     return { received, sent };
   }
 
-  /** Bytes of gRPC messages, received from and sent to clients. */
+  /** Bytes of gRPC messages exchanged with clients. */
   get grpcBytes(): Readonly<Traffic> {
     return this.#grpc.traffic;
   }
 
   /**
-   * Opens the URLs of --listen-metrics-urls, which answer before the member is ready for clients. Rejects with a
-   * RosterError that names the URL that failed.
+   * Listens on --listen-metrics-urls, which are served before the member is ready for clients. Rejects with a
+   * RosterError that names the failing URL.
    */
   async listenForMonitoring(): Promise<void> {
     const http = this.#monitoring;
@@ -172,14 +173,14 @@ export class ClientListeners {
     );
   }
 
-  /** Opens the URLs for clients. Rejects like {@link listenForMonitoring}. */
+  /** Listens on the client URLs. Rejects like {@link listenForMonitoring}. */
   async listen(): Promise<void> {
     const endpoints = this.#endpoints();
     const urls = await this.#open(endpoints);
     this.#urls = urls.filter((_url, i) => endpoints[i]!.grpc);
   }
 
-  /** Returns the URLs with the actual ports. */
+  /** Returns the URLs with the ports that were actually bound. */
   #open(endpoints: readonly Endpoint[]): Promise<string[]> {
     const opening = endpoints.map((endpoint) => {
       const listener = this.#listener(endpoint);
@@ -212,7 +213,7 @@ export class ClientListeners {
     });
   }
 
-  /** As in etcd, the client URLs serve only gRPC if there are --listen-client-http-urls. */
+  /** As in etcd, the client URLs serve only gRPC if --listen-client-http-urls is set. */
   #endpoints(): Endpoint[] {
     const httpUrls = this.#flags['listen-client-http-urls'];
     const client = this.#client;
@@ -228,12 +229,12 @@ export class ClientListeners {
     ];
   }
 
-  /** Accepts no new calls, ends the streams, and lets unary calls finish. */
+  /** Stops accepting calls, closes streams and lets unary calls finish. */
   async close(): Promise<void> {
     this.#listening.close();
     const closed = Promise.all(this.#listeners.map((listener) => listener.close()));
     this.#grpc.endStreams(rosterError('Stopped'));
-    // Closes idle connections. The error passed to the callback only says that the server was not listening.
+    // Closes idle connections. The callback's error only indicates that the server was not listening.
     const servers = [this.#client, this.#monitoring].flatMap((side) => side?.server ?? []);
     for (const server of servers) server.close(() => {});
     const timer = setTimeout(() => {
@@ -243,11 +244,11 @@ export class ClientListeners {
     clearTimeout(timer);
   }
 
-  /** As in etcd, every HTTP/2 stream without TLS is gRPC. Over TLS, browsers use HTTP/2 as well. */
+  /** As in etcd, every cleartext HTTP/2 stream is gRPC. Over TLS, browsers also use HTTP/2. */
   #onStream(stream: Http2Stream, secure: boolean, { grpc, http }: Endpoint): void {
     if (grpc && (http === undefined || !secure || isGrpc(stream.headers))) this.#grpc(stream);
     else {
-      // The body of a stream may have any length; its reader limits each message.
+      // Stream bodies are unbounded here, because the reader limits each message.
       const limits = { bodyBytesMax: Number.POSITIVE_INFINITY };
       const known = { target: stream.headers.path, remote: stream.remote, cut: () => stream.reset(ErrorCode.CANCEL) };
       const environment = secure ? { ...known, commonName: stream.commonName } : known;
@@ -266,7 +267,7 @@ function httpSide(app: Hono, more: object = {}): HttpSide {
     maxHeaderSize: HTTP2_DEFAULTS.headerListBytesMax,
     keepAliveTimeout: IDLE_TIMEOUT_MS,
     connectionsCheckingInterval: HEADERS_CHECK_INTERVAL_MS,
-    // The body of a watch may stay open for any time.
+    // A watch's request body can stay open indefinitely.
     requestTimeout: 0,
   };
   const listener = getRequestListener(app.fetch, { overrideGlobalObjects: false });
@@ -275,15 +276,15 @@ function httpSide(app: Hono, more: object = {}): HttpSide {
     void listener(request, response);
   };
   const server = createServer(options, onRequest);
-  // This server never listens itself. But Node tracks connections only after this event, and needs that to time out
-  // slow headers and to find idle connections.
+  // This server never listens itself, but Node starts tracking connections only after this event. It needs that
+  // tracking to time out slow headers and find idle connections.
   server.emit('listening');
   return { app, server, onRequest };
 }
 
 /**
- * If a request is answered before its body was read, its connection cannot be reused. Tells the client so, because its
- * next request would be lost.
+ * A connection cannot be reused if the response is sent before the request body has been read. Disables keep-alive in
+ * that case, because the client's next request would be lost.
  */
 function closeAfterRefusal(request: IncomingMessage, response: ServerResponse): void {
   const { 'transfer-encoding': encoding, 'content-length': length } = request.headers;

@@ -1,8 +1,8 @@
 /**
- * WebSockets on the paths of the JSON gateway, of plain HTTP and of the console, with the conventions of etcd's grpc-websocket-proxy:
- * each text message from the client is one request, each message to it one response, and the socket closes when the
- * call ends. Limits the sockets and buffers data in both directions; the gateway handles the calls. Only the console gets
- * cookies, because browsers also send them for pages of other sites.
+ * WebSocket support for the JSON gateway, the plain HTTP API and the console, following the conventions of etcd's
+ * grpc-websocket-proxy: each text message is one request or response, and the socket closes when the call ends. This
+ * module limits the number of sockets and buffers data in both directions; the gateway handles the calls. Cookies are
+ * forwarded only to the console, because browsers also send them from cross-origin pages.
  */
 import { type IncomingMessage, type RequestListener, ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
@@ -10,17 +10,17 @@ import { type RawData, type WebSocket, WebSocketServer } from 'ws';
 import { currentPath } from '../gateway/old-prefix.ts';
 
 export interface WebSocketLimits {
-  /** Limit on open sockets; further ones are answered with 503. */
+  /** Maximum number of open sockets. Additional upgrade requests get a 503. */
   readonly socketsMax: number;
-  /** Limit on a message from a client; a larger one closes the socket with 1009. */
+  /** Maximum size of a client message. A larger message closes the socket with code 1009. */
   readonly messageBytesMax: number;
-  /** Limit on requests that wait for the gateway; then the socket is no longer read. */
+  /** Maximum request data buffered for the gateway before the socket is paused. */
   readonly requestBytesMax: number;
-  /** Limit on responses that wait for the client; then the gateway has to wait. */
+  /** Maximum response data buffered for the client before the gateway must wait. */
   readonly answerBytesMax: number;
-  /** Interval of pings. A client that has not answered one by the next is disconnected. */
+  /** Ping interval. A client that has not responded by the next ping is disconnected. */
   readonly pingIntervalMs: number;
-  /** Time that clients have to close their side when the server closes. */
+  /** Grace period for clients to complete the close handshake on shutdown. */
   readonly closeGraceMs: number;
 }
 
@@ -34,20 +34,20 @@ export const WEB_SOCKET_DEFAULTS: WebSocketLimits = Object.freeze({
 });
 
 export interface WebSocketsOptions {
-  /** The app; its environment says where the request came from. */
+  /** The app's request handler. `environment` describes the connection. */
   readonly fetch: (request: Request, environment: object) => Response | Promise<Response>;
-  /** Handles requests for other upgrades or paths as if they had not asked for an upgrade. */
+  /** Handles upgrade requests for other protocols or paths as ordinary requests. */
   readonly onRequest: RequestListener;
   readonly limits?: Partial<WebSocketLimits>;
   readonly onBug: (error: unknown) => void;
 }
 
-/** Close codes of RFC 6455 section 7.4.1. */
+/** Close codes from RFC 6455, section 7.4.1. */
 const NORMAL = 1000;
 const GOING_AWAY = 1001;
 const INTERNAL = 1011;
 
-/** Whether `request` opens a WebSocket on one of these paths. Other requests should be served without an upgrade. */
+/** Whether `request` is a WebSocket upgrade on a supported path. Other requests should be served without an upgrade. */
 export function wantsWebSocket(request: IncomingMessage): boolean {
   const path = currentPath(request.url ?? '');
   return request.headers.upgrade?.toLowerCase() === 'websocket' && /^\/(?:v3|kv|console)\//.test(path);
@@ -68,7 +68,7 @@ export class WebSockets {
       noServer: true,
       maxPayload: this.#limits.messageBytesMax,
       perMessageDeflate: false,
-      // `Bearer, TOKEN`: the second value is not a protocol but a secret, which must not be sent back.
+      // In `Bearer, TOKEN`, the second value is a secret rather than a protocol, so it must not be echoed.
       handleProtocols: (protocols) => {
         const [first] = protocols;
         return first?.toLowerCase() === 'bearer' ? 'Bearer' : false;
@@ -150,7 +150,7 @@ export class WebSockets {
   }
 }
 
-/** One socket, which is one call. */
+/** A single WebSocket connection, which carries one call. */
 class Exchange {
   readonly body: ReadableStream<Uint8Array>;
   readonly #socket: WebSocket;
@@ -178,7 +178,7 @@ class Exchange {
     socket.on('pong', () => {
       this.#answered = true;
     });
-    // The close code has the reason; the socket closes next.
+    // The socket closes after an error, and the close code carries the reason.
     socket.on('error', () => {});
     this.#closed = new Promise((resolve) => {
       socket.once('close', () => {
@@ -201,7 +201,7 @@ class Exchange {
     };
     if (this.#gone.signal.aborted) cancel();
     else this.#gone.signal.addEventListener('abort', cancel, { once: true });
-    /** The beginning of a line that has not ended yet. */
+    /** Buffered chunks of an incomplete line. */
     let begun: Uint8Array[] = [];
     for (;;) {
       const chunk = (await reader?.read())?.value;
@@ -220,7 +220,7 @@ class Exchange {
   }
 
   ping(): void {
-    // A paused socket cannot receive the answer.
+    // A paused socket cannot receive the pong.
     if (this.#socket.isPaused) return;
     if (this.#answered) this.#socket.ping();
     else this.terminate();
@@ -243,7 +243,7 @@ class Exchange {
     if ((this.#body.desiredSize ?? 0) <= 0) this.#socket.pause();
   }
 
-  /** Called when no further requests are needed. The socket must still be read for control frames. */
+  /** Called when no more requests are needed. The socket must still be read for control frames. */
   #ignoreRequests(): void {
     this.#bodyOver = true;
     this.#socket.resume();
@@ -267,7 +267,7 @@ class Exchange {
 
 const NEWLINE = 0x0a;
 
-/** Builds the request for the gateway: always a POST. */
+/** Builds the gateway request, which is always a POST. */
 function requestOf(from: IncomingMessage, exchange: Exchange): Request {
   const headers = new Headers();
   for (const name of ['host', 'origin', 'referer', 'authorization'] as const) {
@@ -283,7 +283,9 @@ function requestOf(from: IncomingMessage, exchange: Exchange): Request {
   return new Request(new URL(from.url ?? '/', 'http://gateway'), request as RequestInit);
 }
 
-/** Reads the token from the list of protocols (`Bearer, TOKEN`), the only header that pages can set for a WebSocket. */
+/**
+ * Extracts the token from the subprotocol list (`Bearer, TOKEN`), the only header that pages can set on a WebSocket.
+ */
 function bearer(protocols: string | undefined): string | undefined {
   const token = protocols?.split('Bearer,', 2)[1]?.trim();
   return token === undefined ? undefined : `Bearer ${token}`;

@@ -1,6 +1,7 @@
 /**
- * Bounds of the histograms of calls, in milliseconds. Each call is counted once, in a histogram that has the bounds of
- * all metrics derived from it. Each metric exports only etcd's bounds, so that existing queries for an `le` find them.
+ * Bucket bounds for RPC latency histograms, in milliseconds. Each call is recorded once, in a histogram that combines
+ * the bounds of every metric derived from it. Each metric exports only etcd's bounds, so that existing queries on `le`
+ * keep working.
  */
 import { DurationHistogram } from '../../member/measurements/duration-histogram.ts';
 
@@ -11,7 +12,7 @@ export const BOUNDS_MS = {
   request: doubling(1, 14),
   /** etcd_server_range_duration_seconds */
   range: doubling(0.1, 20),
-  /** The defaults of Go's Prometheus client: grpc_server_handling_seconds. */
+  /** grpc_server_handling_seconds, which uses the Go Prometheus client's defaults. */
   handling: [5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000],
   /** etcd_mvcc_hash_duration_seconds, etcd_mvcc_hash_rev_duration_seconds */
   hash: doubling(10, 15),
@@ -27,7 +28,7 @@ export function callHistogram(): DurationHistogram {
   return new DurationHistogram(CALL_BOUNDS_MS);
 }
 
-/** Merges buckets. `boundsMs` must be a subset of the histogram's bounds. */
+/** Merges adjacent buckets. `boundsMs` must be a subset of the histogram's bounds. */
 export function coarser(histogram: DurationHistogram, boundsMs: readonly number[]): DurationHistogram {
   const result = new DurationHistogram(boundsMs);
   let bucket = 0;

@@ -1,6 +1,6 @@
 /**
- * Wraps the methods to count calls, messages, statuses and durations of every RPC. The counters are plain numbers,
- * formatted only when metrics are scraped.
+ * Wraps RPC methods to record calls, messages, statuses and durations. The counters are plain numbers and are formatted
+ * only at scrape time.
  */
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
 import type { Streaming } from '../../../core/rpc/rpc.ts';
@@ -12,23 +12,23 @@ import type { DurationHistogram } from '../../member/measurements/duration-histo
 import { callHistogram } from './buckets.ts';
 import { ClientRequests } from './client-requests.ts';
 
-/** Counters of one RPC. `handled` has the gRPC status as its index. */
+/** Counters for one RPC. `handled` is indexed by gRPC status. */
 export interface CallCounts {
   readonly streaming: Streaming;
   started: number;
   readonly handled: number[];
   received: number;
   sent: number;
-  /** Errors by text, for the RPC that etcd counts in that way. */
+  /** Error counts by message. Used only for MemberPromote, as in etcd. */
   readonly refusals: Map<string, number>;
   /** Streams that ended because a request could not be received or a response was not read. */
   readonly broken: { receive: number; send: number };
-  /** Durations of calls with one request, from the request to the end of the response. */
+  /** Durations of single-request calls, from the request to the end of the response. */
   readonly succeeded: DurationHistogram;
   readonly failed: DurationHistogram;
 }
 
-/** By the path of the RPC. */
+/** Keyed by RPC path. */
 export type RpcCounts = ReadonlyMap<string, CallCounts>;
 
 /** A unary call that took longer than {@link CountOptions.slowMs}. */
@@ -42,16 +42,16 @@ export interface SlowCall {
 }
 
 export interface CountOptions {
-  /** Limit above which unary calls are reported; 0: never. */
+  /** Unary calls slower than this are reported. 0 disables reporting. */
   readonly slowMs: number;
   readonly onSlow: (call: SlowCall) => void;
 }
 
 /** Statuses of streams that ended because a request was invalid. */
 const UNREADABLE: ReadonlySet<number> = new Set([GrpcStatus.RESOURCE_EXHAUSTED, GrpcStatus.INVALID_ARGUMENT]);
-/** Limit on the length of keys in reports, in characters. */
+/** Keys in reports are truncated to this many characters. */
 const KEY_LENGTH_MAX = 128;
-/** These calls wait for other clients, so a long duration is normal. */
+/** These calls block on other clients, so long durations are normal. */
 const WAITING: readonly string[] = [rpcs.lock, rpcs.campaign].map(({ path }) => path);
 
 export interface CountedMethods {
@@ -60,7 +60,7 @@ export interface CountedMethods {
   readonly clients: ClientRequests;
 }
 
-/** Returns the methods with counters added. */
+/** Wraps the methods with counters. */
 export function counted(methods: readonly Method[], options: CountOptions): CountedMethods {
   const clients = new ClientRequests();
   const counts = new Map<string, CallCounts>();
@@ -102,7 +102,7 @@ function countUnary(
       const beganMs = performance.now();
       method.handle(call, request, (result) => {
         const tookMs = performance.now() - beganMs;
-        // The client of a cancelled call got the status of the cancellation.
+        // If the call was canceled, record the status that the client saw.
         const status = call.cancelled ? cancelStatus(call) : result instanceof RosterError ? result.status : 0;
         add(count, status);
         if (status === 0) {

@@ -4,7 +4,7 @@ import type { CallContext, Method } from '../../../lib/grpc/call/service.ts';
 import { CLIENT_API_VERSION } from '../rpc/guard.ts';
 import { plainMetrics } from './plain-metrics.ts';
 
-/** Limit on distinct versions, because clients may send anything. Further ones count as `other`. */
+/** Maximum number of distinct versions, because clients can send any value. Additional versions count as `other`. */
 export const CLIENT_VERSIONS_MAX = 100;
 /** Longer values count as `other`. */
 const VERSION_CHARS_MAX = 64;

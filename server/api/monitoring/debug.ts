@@ -1,5 +1,5 @@
 /**
- * /debug/vars in the format of Go's expvar, with the values that Node.js provides, and an explanation in place of
+ * Serves /debug/vars in Go's expvar format, using the values that Node.js provides, and an explanation in place of
  * /debug/pprof.
  */
 import type { Hono } from 'hono';

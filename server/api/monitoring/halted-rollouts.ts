@@ -1,4 +1,4 @@
-/** Counts the halted rollouts. Among the subscriber reports, it reads only the values of halts and turns. */
+/** Counts halted rollouts. Of the subscriber reports, reads only the halt and turn values. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { MvccStore } from '../../../core/mvcc/store.ts';
 import {
@@ -15,20 +15,20 @@ import { type HaltSource, withoutEndedHalts } from '../../../model/rollouts/ende
 import { summarizeRollouts } from '../../../model/rollouts/progress.ts';
 import { parseRecordKey, SECTIONS } from '../../../model/rollouts/records.ts';
 
-/** Keys that are examined before other requests get a turn. */
+/** Number of keys to scan before yielding to other requests. */
 const SLICE_KEYS = 2_000;
-/** A larger range is not compared, so its halt counts until an instance removes the record. */
+/** Larger ranges are not compared, so their halt is counted until an instance removes the record. */
 export const RANGE_KEYS_MAX = 10_000;
 const RANGE_BYTES_MAX = 8 * 1024 * 1024;
 
 type Store = Pick<MvccStore, 'keys' | 'range'>;
 
-/** `getStore` is called for each read, because a snapshot replaces the store. */
+/** `getStore` is called for each read, because a snapshot can replace the store. */
 export async function countHaltedRollouts(getStore: () => Store): Promise<number> {
   const source = createSource(getStore);
   let count = 0;
   for (const directory of await findCandidates(getStore)) {
-    // Read in one turn of the event loop, so that a turn that ends meanwhile does not look abandoned.
+    // Read these synchronously, so that a rollout turn that ends between reads does not look abandoned.
     const records = [SECTIONS.halts, SECTIONS.held, SECTIONS.alive].map((name) => read(getStore(), directory + name));
     if (records.includes(undefined)) continue;
     for (const group of summarizeRollouts(records.flatMap((entries) => entries ?? []))) {
@@ -77,7 +77,7 @@ function read(store: Store, range: ByteString, revision = 0) {
   }));
 }
 
-/** Returns undefined if the revision is lost or the range exceeds the limits. */
+/** Returns undefined if the revision is unavailable or the range exceeds the limits. */
 function readPairs(store: Store, range: ByteString, revision: number): KeyValue[] | undefined {
   const end = range.endsWith('/') ? prefixEnd(range) : '';
   if (end !== '' && store.keys(range, end, RANGE_KEYS_MAX).next !== undefined) return undefined;

@@ -19,13 +19,13 @@ export class HealthCounts {
     return this.#checks.values();
   }
 
-  /** Called when /health has answered. */
+  /** Records the result of a /health request. */
   health(well: boolean): void {
     if (well) this.successes++;
     else this.failures++;
   }
 
-  /** Called when a check of /livez or /readyz has run. */
+  /** Records the result of a /livez or /readyz check. */
   check(type: 'livez' | 'readyz', name: string, well: boolean): void {
     const key = `${type}/${name}`;
     let count = this.#checks.get(key);

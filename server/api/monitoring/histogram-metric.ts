@@ -1,4 +1,4 @@
-/** Adds Roster's own histograms to prom-client's registry. They are formatted only when metrics are scraped. */
+/** Registers Roster's histograms with prom-client. They are formatted only at scrape time. */
 import type { Metric, Registry } from 'prom-client';
 import type { DurationHistogram } from '../../member/measurements/duration-histogram.ts';
 
@@ -15,7 +15,9 @@ interface Value {
 
 const SECOND_MS = 1000;
 
-/** Values are exported in seconds, as Prometheus recommends; some older metrics of etcd have another unit. */
+/**
+ * Values are exported in seconds by default, as Prometheus recommends. Some older etcd metrics use a different unit.
+ */
 export function histogramMetric(
   registry: Registry,
   name: string,

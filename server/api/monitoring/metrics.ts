@@ -1,6 +1,6 @@
 /**
- * Prometheus metrics with etcd's names, labels and help texts (Apache-2.0), so that dashboards and alerts made for etcd
- * work. Hot paths only update plain numbers; everything else happens when metrics are scraped.
+ * Prometheus metrics with etcd's names, labels and help text (Apache-2.0), so that etcd dashboards and alerts work. Hot
+ * paths only update plain numbers; everything else happens at scrape time.
  */
 
 import { Registry } from 'prom-client';
@@ -45,14 +45,14 @@ export interface MetricsSources {
   readonly leaders: { readonly count: number };
   readonly health: HealthCounts;
   readonly measurements: Measurements;
-  /** What is wrong with this member at present. */
+  /** This member's active problems. */
   readonly problems: () => readonly Problem[];
   readonly productionSettings: () => ProductionSettings;
   readonly retention: Retention | undefined;
   readonly certificates: () => readonly CertificateLife[];
-  /** Free space on the disk of the database. */
+  /** Free space on the database disk. */
   readonly diskFreeBytes: () => number;
-  /** Bytes on client connections, whatever their protocol. */
+  /** Bytes transferred on client connections, across all protocols. */
   readonly clientBytes: () => Bytes;
   /** Bytes of gRPC messages. */
   readonly grpcBytes: () => Bytes;
@@ -166,7 +166,7 @@ function serverMetrics(registry: Registry, context: RpcContext, sources: Metrics
 }
 
 const WRITES = [rpcs.put, rpcs.deleteRange, rpcs.txn, rpcs.compact, rpcs.leaseGrant, rpcs.leaseRevoke];
-/** Timeouts and missing leaders. Such a write may still have taken effect. */
+/** Statuses for timeouts and loss of the leader. Such a write may still have been applied. */
 const FAILED = [GrpcStatus.CANCELLED, GrpcStatus.DEADLINE_EXCEEDED, GrpcStatus.UNAVAILABLE];
 
 function failedWrites(calls: RpcCounts): number {
@@ -178,7 +178,7 @@ function failedWrites(calls: RpcCounts): number {
   return failed;
 }
 
-/** `rosterctl doctor` reads these. The first one tells it that this member reports its problems. */
+/** Read by `rosterctl doctor`, which uses the first metric to detect that this member supports problem reporting. */
 function problemMetrics(
   registry: Registry,
   { problems, productionSettings, retention, certificates }: MetricsSources,
@@ -202,7 +202,7 @@ function problemMetrics(
   );
 }
 
-/** Metrics of /health, /livez and /readyz. */
+/** Metrics for /health, /livez and /readyz. */
 function checks(registry: Registry, health: HealthCounts): void {
   const { gauge, counter } = plainMetrics(registry);
   counter('etcd_server_health_success', 'The total number of successful health checks', () => health.successes);

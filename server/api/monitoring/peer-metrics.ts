@@ -1,4 +1,4 @@
-/** Metrics of the traffic between members, with etcd's names, labels and help texts (Apache-2.0). */
+/** Peer traffic metrics, with etcd's names, labels and help text (Apache-2.0). */
 import type { Registry } from 'prom-client';
 import type { SnapshotTransfers } from '../../member/measurements/snapshot-transfers.ts';
 import type { ReceivedCounters } from '../../member/peer/incoming.ts';
@@ -7,7 +7,7 @@ import type { RpcContext } from '../rpc/context.ts';
 import { histogramMetric } from './histogram-metric.ts';
 import { plainMetrics, type Series } from './plain-metrics.ts';
 
-/** Counters of the traffic with each member. */
+/** Per-peer traffic counters. */
 export interface PeerTraffic {
   sent(): ReadonlyMap<bigint, Readonly<SentCounters>>;
   received(): ReadonlyMap<bigint, Readonly<ReceivedCounters>>;
@@ -64,7 +64,7 @@ export function peerMetrics(registry: Registry, context: RpcContext, traffic: Pe
   );
 }
 
-/** As in etcd, only members that exchanged a snapshot have series. */
+/** As in etcd, a peer has series only after a snapshot has been exchanged with it. */
 export function snapshotMetrics(registry: Registry, transfers: SnapshotTransfers): void {
   const { gauge, counter } = plainMetrics(registry);
   for (const [way, label] of [

@@ -1,9 +1,9 @@
-/** Adds counters and gauges to prom-client's registry that are read only when metrics are scraped. */
+/** Registers prom-client counters and gauges whose values are read only at scrape time. */
 import type { Metric, Registry } from 'prom-client';
 
 export type Labels = Readonly<Record<string, string>>;
 
-/** One value with its labels. Return the same `labels` object in every scrape: its text is then formatted only once. */
+/** A value and its labels. Return the same `labels` object on every scrape so that it is formatted only once. */
 export interface Series {
   readonly labels: Labels;
   readonly value: number;

@@ -1,6 +1,6 @@
 /**
- * The probes /health, /livez and /readyz, with etcd's checks, texts and status codes. Each request checks the current
- * state; nothing is cached.
+ * The /health, /livez and /readyz probes, with etcd's checks, messages and status codes. Each request checks the
+ * current state; nothing is cached.
  */
 import type { Context, Hono } from 'hono';
 import { RosterError } from '../../../core/errors.ts';
@@ -10,7 +10,7 @@ import type { HealthCounts } from './health-counts.ts';
 
 export type HealthContext = Pick<RpcContext, 'node' | 'machine' | 'isLearner' | 'quota'>;
 
-/** Returns the reason of a failure, or '' if the check succeeds. */
+/** Returns the failure reason, or '' if the check passes. */
 type Check = (context: HealthContext) => string | Promise<string>;
 
 const LIVEZ_CHECKS: Readonly<Record<string, Check>> = {
@@ -20,13 +20,13 @@ const READYZ_CHECKS: Readonly<Record<string, Check>> = {
   data_corruption: ({ machine }) =>
     machine.alarms.list(AlarmType.values.CORRUPT).length > 0 ? 'alarm activated: CORRUPT' : '',
   linearizable_read: (context) => rangeError(context, false),
-  // The quota does not matter here: reads go on, and every member refuses writes.
+  // Exceeding the quota does not fail this check: reads still work, and every member rejects writes alike.
   disk_space: ({ quota }) => (quota?.isDiskFull === true ? 'the disk is full: this member is rejecting writes' : ''),
   non_learner: ({ isLearner }) => (isLearner() ? 'not supported for learner' : ''),
   serializable_read: (context) => rangeError(context, true),
 };
 
-/** Not a check of etcd, so it appears only in the answers of a member that fails it. */
+/** etcd has no such check, so it is listed only when it fails or is the only check requested. */
 const DISK_SPACE = 'disk_space';
 
 const ALARM_REASONS: ReadonlyMap<number, string> = new Map([
@@ -49,9 +49,9 @@ export function mountProbes(app: Hono, context: HealthContext, counts: HealthCou
 }
 
 /**
- * Returns why the member is unhealthy, or '' if it is healthy: no alarm is raised, there is a leader, and a read
- * succeeds (etcd's /health; docs: "Monitoring etcd"). Ignores the alarms in `excluded`. A serializable check needs no
- * leader.
+ * Returns why the member is unhealthy, or '' if there are no alarms, there is a leader and a read succeeds (etcd's
+ * /health; see "Monitoring etcd" in its docs). Ignores the alarms in `excluded`. A serializable check does not require
+ * a leader.
  */
 export async function unhealthyReason(
   context: Pick<RpcContext, 'node' | 'machine'>,
@@ -110,7 +110,7 @@ async function rangeError(context: HealthContext, serializable: boolean): Promis
   return error === '' ? '' : `range error: ${error}`;
 }
 
-/** Checks that a read succeeds, without reading any data. */
+/** Performs a read that returns no data. Resolves to the error message, or '' on success. */
 function readError({ node, machine }: Pick<RpcContext, 'node' | 'machine'>, serializable: boolean): Promise<string> {
   return new Promise((resolve) => {
     const read = (error?: RosterError) => {

@@ -1,4 +1,4 @@
-/** Metrics of the process, under the names that every Prometheus client uses. */
+/** Process metrics, with the standard Prometheus client names. */
 import { readdirSync } from 'node:fs';
 import type { Registry } from 'prom-client';
 import { descriptorLimit } from '../../../lib/host/descriptors.ts';

@@ -1,6 +1,6 @@
 /**
- * Metrics of the RPCs, with the names, labels and help texts of grpc-go and etcd (Apache-2.0). Every method has all of
- * its series from the start, because a rate needs the value before the first call.
+ * RPC metrics, with the names, labels and help text of grpc-go and etcd (Apache-2.0). Every method's series exist from
+ * startup, because computing a rate requires a sample from before the first call.
  */
 import type { Registry } from 'prom-client';
 import type { Streaming } from '../../../core/rpc/rpc.ts';
@@ -10,7 +10,7 @@ import type { CallCounts, RpcCounts } from './call-counts.ts';
 import { histogramMetric } from './histogram-metric.ts';
 import { type Labels, plainMetrics } from './plain-metrics.ts';
 
-/** `extensive` adds the durations of calls. */
+/** `extensive` adds call duration histograms. */
 export function rpcMetrics(registry: Registry, counts: RpcCounts, extensive: boolean): void {
   const methods = [...counts].map(([path, count]) => {
     const labels = labelsOf(path, count);

@@ -1,6 +1,6 @@
 /**
- * Formats the metrics for Prometheus. They have thousands of lines, so this yields to other requests every {@link
- * TURN_MS}.
+ * Formats the metrics for Prometheus. The output has thousands of lines, so formatting yields to other requests every
+ * {@link SLICE_MS}.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Registry } from 'prom-client';

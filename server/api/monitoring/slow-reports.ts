@@ -1,9 +1,9 @@
 /**
- * Limits reports of slow calls to a few per second, so that logging does not slow down an overloaded member further.
- * The next report has the number of omitted ones.
+ * Rate-limits slow-call reports so that logging does not add to the load on an overloaded member. The next report
+ * includes the number of suppressed reports.
  */
 
-/** Limit on reports per second; further slow calls are only counted. */
+/** Maximum reports per second. Additional slow calls are only counted. */
 export const SLOW_REPORTS_PER_SECOND_MAX = 10;
 
 export class SlowReports<T extends object> {
@@ -13,7 +13,7 @@ export class SlowReports<T extends object> {
   #reported = 0;
   #leftOut = 0;
 
-  /** `nowMs` is monotonic. */
+  /** `nowMs` must be monotonic. */
   constructor(report: (slow: T & { leftOut?: number }) => void, nowMs: () => number = () => performance.now()) {
     this.#report = report;
     this.#nowMs = nowMs;

@@ -1,6 +1,6 @@
 /**
- * Metrics of the store: keys, revisions, space, leases, watches and alarms. Some have etcd's names and help texts
- * (Apache-2.0), others are Roster's own.
+ * Store metrics: keys, revisions, space, leases, watches and alarms. Some use etcd's names and help text (Apache-2.0);
+ * the rest are specific to Roster.
  */
 
 import type { Registry } from 'prom-client';
@@ -19,7 +19,7 @@ import { plainMetrics } from './plain-metrics.ts';
 
 export interface StoreSources extends Pick<Measurements, 'leaseTtl'> {
   readonly compactedAtMs: () => number;
-  /** Free space on the disk of the database. */
+  /** Free space on the database disk. */
   readonly diskFreeBytes: () => number;
 }
 
@@ -109,8 +109,8 @@ export function storeMetrics(
 }
 
 /**
- * etcd's sizes report what counts against the quota (live keys and retained history), because alerts compare them with
- * the quota. The file also has free pages, which are reused; its size matters only for the disk.
+ * The etcd size metrics report usage that counts against the quota (live keys and retained history), because alerts
+ * compare them with the quota. The file also contains reusable free pages, so its size matters only for disk usage.
  */
 function spaceMetrics(registry: Registry, context: RpcContext): void {
   const { gauge } = plainMetrics(registry);
@@ -128,7 +128,7 @@ function spaceMetrics(registry: Registry, context: RpcContext): void {
     'Total size of the underlying database logically in use in bytes.',
     () => size().inUse,
   );
-  // Infinite without a quota, so that alerts on its usage never fire.
+  // Infinite when there is no quota, so that usage alerts never fire.
   gauge('etcd_server_quota_backend_bytes', 'Current backend storage quota size in bytes.', () => {
     const bytesMax = context.quota?.bytesMax ?? -1;
     return bytesMax < 0 ? Number.POSITIVE_INFINITY : bytesMax;

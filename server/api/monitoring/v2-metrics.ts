@@ -1,9 +1,9 @@
-/** Metrics of v2 operations, with the names of etcd's v2 store. */
+/** Metrics for v2 operations, with the names used by etcd's v2 store. */
 import type { Registry } from 'prom-client';
 import type { V2Counts } from '../../../core/v2/counts.ts';
 import { plainMetrics } from './plain-metrics.ts';
 
-/** etcd's names of the actions, and the counter of each. */
+/** Maps etcd's action names to their counters. */
 const WRITES = {
   set: 'sets',
   delete: 'deletes',

@@ -1,6 +1,6 @@
 /**
- * Metrics of how long the work of a member takes: disk, apply, maintenance and event loop. Some have etcd's names and
- * help texts (Apache-2.0), others are Roster's own.
+ * Latency metrics for a member's disk, apply, maintenance and event loop work. Some use etcd's names and help text
+ * (Apache-2.0); the rest are specific to Roster.
  */
 
 import type { Registry } from 'prom-client';
@@ -19,7 +19,7 @@ export function workMetrics(registry: Registry, measurements: Measurements): voi
   const one = (name: string, help: string, histogram: DurationHistogram) =>
     histogramMetric(registry, name, help, () => [{ labels: {}, histogram }]);
   one('etcd_disk_wal_fsync_duration_seconds', 'The latency distributions of fsync called by WAL.', walWrite);
-  // Writing and syncing are one call here.
+  // Roster writes and syncs in a single call, so both metrics share a histogram.
   one('etcd_disk_wal_write_duration_seconds', 'The latency distributions of write called by WAL.', walWrite);
   gauge('etcd_disk_wal_write_bytes_total', 'Total number of bytes written in WAL.', () => measurements.walWriteBytes);
   one(
@@ -57,7 +57,9 @@ export function workMetrics(registry: Registry, measurements: Measurements): voi
   ]);
 }
 
-/** Durations that etcd measures inside an operation; here they are those of the RPC that runs it. */
+/**
+ * etcd measures these durations inside each operation. Roster reports the duration of the corresponding RPC instead.
+ */
 export function maintenanceMetrics(registry: Registry, calls: RpcCounts, { stages }: Measurements): void {
   const { gauge, counter } = plainMetrics(registry);
   const ofCalls = (name: string, help: string, rpc: Rpc, boundsMs: readonly number[]) =>
@@ -125,7 +127,7 @@ const STREAMS = [
 ] as const;
 
 /**
- * Received snapshots are written directly to a database, so there is no separate file to sync, and those histograms
+ * Received snapshots are written directly to a database, so there is no separate file to sync and the fsync histograms
  * stay empty.
  */
 function receivedSnapshots(registry: Registry, { snapshots }: Measurements['stages']): void {

@@ -1,6 +1,6 @@
 /**
  * Identifies the caller of an RPC by its token or client certificate, and checks its permissions while auth is enabled.
- * This member's state may be stale, so a refusal can be confirmed with a ReadIndex. What each RPC requires is listed in
+ * This member's state may be stale, so a denial can be confirmed with a ReadIndex. Per-RPC requirements are listed in
  * core/rpc/table.ts.
  */
 import { entryRefusal } from '../../../core/auth/needs.ts';
@@ -14,12 +14,12 @@ import type { Admission, CallContext, CheckDone } from '../../../lib/grpc/call/s
 import type { KnownUser } from '../security/tokens.ts';
 import type { RpcContext } from './context.ts';
 
-/** How often a request is proposed again because the auth state changed after its caller was identified. */
+/** Maximum number of times a request is re-proposed because the auth state changed after its caller was identified. */
 export const AUTH_CHANGED_RETRIES_MAX = 8;
 
 const BEARER = 'Bearer ';
 
-/** An identified user, with its password hash at that time. */
+/** An authenticated user and the password hash in effect at authentication time. */
 interface Session {
   readonly user: string;
   readonly password: Uint8Array;
@@ -100,7 +100,7 @@ export class CallAdmission implements Admission {
     });
   }
 
-  /** `confirmed`: a ReadIndex has shown that this member is up to date. */
+  /** `confirmed` is true once a ReadIndex has shown that this member is up to date. */
   #propose<R extends ProposedRequest>(
     request: R,
     done: (result: ResultOf<R>) => void,
@@ -125,7 +125,7 @@ export class CallAdmission implements Admission {
       }
       this.decided = true;
       node.propose(stamped, (result) => {
-        // The entry had no effect. An identity without an auth revision is checked again and the request repeated.
+        // The entry had no effect. If the identity has no auth revision, check it again and retry the request.
         const passed = result instanceof RosterError && result.code === 'AuthOldRevision';
         const again = passed && !(who instanceof RosterError) && who?.revision === undefined && retries > 0;
         if (again) this.#propose(request, done, retries - 1, false);
@@ -156,7 +156,7 @@ export class CallAdmission implements Admission {
   }
 
   /**
-   * Passes the caller's current permissions to `done`, which must decide synchronously; undefined while auth is
+   * Passes the caller's current permissions to `done`, which must decide synchronously. Passes undefined while auth is
    * disabled.
    */
   #withPermit(done: (permit: Permit | RosterError | undefined) => void): void {
@@ -187,14 +187,17 @@ export class CallAdmission implements Admission {
   }
 
   /**
-   * Whether the user still exists with the same password hash. Hashes are salted, so a recreated user has another one.
+   * Whether the user still exists with the same password hash. Hashes are salted, so a recreated user has a different
+   * hash.
    */
   #isValid({ user, password }: Session): boolean {
     const known = this.#context.machine.auth.user(user);
     return known !== undefined && bytesEqual(known.password, password);
   }
 
-  /** A token takes precedence over a client certificate. An invalid token is refused even if there is a certificate. */
+  /**
+   * A token takes precedence over a client certificate. An invalid token is rejected even if a certificate is present.
+   */
   #identify(decide: (who: KnownUser | undefined | RosterError) => void): void {
     const done = (who: KnownUser | undefined | RosterError) => {
       if (!(who instanceof RosterError)) this.user = who?.user;

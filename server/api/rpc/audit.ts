@@ -1,7 +1,7 @@
 /**
- * Reports calls to the audit log (--audit-log): every change, every write with an unknown result, and every call that
- * was refused because of its caller. Never reports values or passwords. Wraps the methods that clients call over any
- * transport; without an audit log, nothing is wrapped.
+ * Records calls in the audit log (--audit-log): every change, every write with an unknown outcome, and every
+ * authentication or permission failure. Never logs values or passwords. Wraps the client-facing methods of every
+ * transport, but only if an audit log is configured.
  */
 import { type ErrorCode, GrpcStatus, RosterError } from '../../../core/errors.ts';
 import type { CallContext, Method, StreamMethod, UnaryMethod } from '../../../lib/grpc/call/service.ts';
@@ -13,7 +13,7 @@ const REFUSED: ReadonlySet<ErrorCode | 'Other'> = new Set<ErrorCode>([
   'InvalidAuthToken',
   'UserEmpty',
 ]);
-/** The entry may have been applied although its client got an error. */
+/** With these statuses, the entry may have been applied even though the client received an error. */
 const UNKNOWN: ReadonlySet<GrpcStatus> = new Set([
   GrpcStatus.CANCELLED,
   GrpcStatus.DEADLINE_EXCEEDED,
@@ -25,7 +25,7 @@ export function audited(context: RpcContext, methods: readonly Method[]): Method
   return methods.map((method) => (method.kind === 'unary' ? unary(context, method) : stream(context, method)));
 }
 
-/** Reports that a call was refused, if that is because of its caller. */
+/** Logs a rejected call if the error is an authentication or permission failure. */
 export function auditRefusal(
   { audit }: RpcContext,
   { path, request: type }: Pick<Method, 'path' | 'request'>,
@@ -60,7 +60,7 @@ function unary(context: RpcContext, method: UnaryMethod): UnaryMethod {
   };
 }
 
-/** Streams change nothing, so only refusals count. */
+/** Streams never write, so only denials are logged. */
 function stream(context: RpcContext, method: StreamMethod): StreamMethod {
   return {
     ...method,
@@ -82,7 +82,7 @@ function stream(context: RpcContext, method: StreamMethod): StreamMethod {
   };
 }
 
-/** While auth is off, the user is the name in the client's certificate, if there is one. */
+/** While auth is disabled, the user is the common name of the client certificate, if any. */
 function callerOf({ admission, commonName, remote }: CallContext): { user?: string; via?: string; remote: string } {
   const user = admission?.user ?? commonName;
   if (user === undefined || user === '') return { remote };

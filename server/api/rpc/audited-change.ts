@@ -1,4 +1,4 @@
-/** What the audit log says about a request: the keys and settings that it concerns, never values or passwords. */
+/** Extracts the audit log fields of a request: the affected keys and settings, never values or passwords. */
 import { type ByteString, fromByteString, prefixEnd, toBase64, utf8ToText } from '../../../core/util/bytes.ts';
 import { V2Refusal } from '../../../core/v2/errors.ts';
 import {
@@ -10,33 +10,33 @@ import {
 } from '../../../core/wire/messages.ts';
 import type { EnumType, MessageType } from '../../../core/wire/schema.ts';
 
-/** Limit on the keys of one line; the number of further ones is given. */
+/** Maximum number of keys per log line. Any additional keys are only counted. */
 const KEYS_MAX = 128;
-/** Limit on the length of a key, in characters. */
+/** Maximum logged key length, in characters. */
 const KEY_LENGTH_MAX = 1024;
 
 type Place = string | { prefix: string } | { from: string; to?: string };
 
 export interface Keys {
   keys?: Place[];
-  /** Number of keys that are not listed. */
+  /** Number of keys omitted from the list. */
   more?: number;
 }
 
-/** What requests and responses may have. The messages have nothing else in common. */
+/** Fields that may appear in a request or response. The message types share no base type. */
 interface AnyRequest {
   key?: ByteString;
   range_end?: ByteString;
-  /** A transaction. */
+  /** Set for transactions. */
   success?: readonly RequestOp[];
   failure?: readonly RequestOp[];
-  /** The v2 API. */
+  /** Set for v2 API requests. */
   path?: ByteString;
   create_request?: AnyRequest | undefined;
   perm?: AnyRequest | undefined;
-  /** Elections. */
+  /** Set for election requests. */
   leader?: AnyRequest | undefined;
-  /** For alarms and downgrades, 0 only reads. */
+  /** For alarms and downgrades, action 0 is read-only. */
   action?: number;
 }
 
@@ -50,7 +50,7 @@ interface AnyResponse {
   result?: { index: number } | V2Refusal;
 }
 
-/** The keys and the revision of a successful write; undefined if it has changed nothing. */
+/** Returns the keys and revision of a successful write, or undefined if it changed nothing. */
 export function changeOf(request: object, response: object): (Keys & { revision?: number }) | undefined {
   const { header, deleted, responses, result } = response as AnyResponse;
   if (deleted === 0 || (request as AnyRequest).action === 0 || result instanceof V2Refusal) return undefined;
@@ -64,7 +64,7 @@ function hasWritten({ response_put, response_delete_range, response_txn }: Respo
   return response_put !== undefined || (response_delete_range?.deleted ?? 0) > 0;
 }
 
-/** The keys of a request. `response` tells which branch of a transaction was taken, and the key of a lock. */
+/** Lists the keys of a request. `response` determines which transaction branch ran and supplies the key of a lock. */
 export function keysOf(request: object, response: object | undefined): Keys {
   const places = placesOf(request as AnyRequest, response as AnyResponse | undefined);
   if (places.length === 0) return {};
@@ -84,7 +84,7 @@ function placesOf(request: AnyRequest, response: AnyResponse | undefined): Place
   return name === undefined ? [] : [placeOf(name, range_end)];
 }
 
-/** Only writes are listed, unless the whole transaction was refused. */
+/** Lists only writes, unless the whole transaction was rejected. */
 function placesOfOp(op: RequestOp, response: ResponseOp | undefined): Place[] {
   if (op.request_txn !== undefined) return placesOf(op.request_txn, response?.response_txn);
   if (op.request_range !== undefined && response !== undefined) return [];
@@ -106,12 +106,12 @@ function textOf(key: ByteString): string {
   return text.length > KEY_LENGTH_MAX ? `${text.slice(0, KEY_LENGTH_MAX)}...` : text;
 }
 
-/** The fields that may be written down, of requests about leases, members, users and roles. */
+/** Fields of lease, member, user and role requests that are safe to log. */
 const SETTINGS: ReadonlySet<string> = new Set(
   'name user role ID TTL peerURLs isLearner targetID memberID alarm version revision physical perm'.split(' '),
 );
 
-/** Ids are hexadecimal, as in rosterctl. The store may have chosen the id of a lease. */
+/** IDs are logged in hexadecimal, as in rosterctl. A server-assigned lease ID is taken from the response. */
 export function settingsOf(
   type: MessageType<object>,
   request: object,

@@ -1,6 +1,6 @@
 /**
- * etcdserverpb.Auth. Passwords are hashed here, before anything is replicated. Changes to users and roles are checked
- * where their entry is applied (core/auth); reads follow a ReadIndex.
+ * etcdserverpb.Auth. Passwords are hashed here, before anything is replicated. User and role changes are validated when
+ * their entry is applied (core/auth). Reads wait for a ReadIndex.
  */
 
 import type { AuthStore } from '../../../core/auth/auth-store.ts';
@@ -44,7 +44,7 @@ export function authMethods(context: RpcContext): Method[] {
   ];
 }
 
-/** Open to everyone: clients call it to find out whether they need a user. */
+/** Requires no authentication, because clients call it to find out whether they need credentials. */
 function status(context: RpcContext): Method {
   const { machine, node } = context;
   return unary(rpcs.authStatus, (_call, _request, done) =>
@@ -76,7 +76,8 @@ function userChangePassword(context: RpcContext): Method {
     const change = (password_hash: Uint8Array) =>
       proposed(context, call, { auth_user_change_password: { name, password_hash, no_password: false } }, done);
     if (password !== '' || hashedPassword === '') return withHash(context, call, password, done, change);
-    // As in etcd since 3.5: the hash copies a user to another cluster without its password.
+    // As in etcd 3.5 and later, accepting a hash lets operators copy a user to another cluster without knowing the
+    // password.
     const hash = fromBase64(hashedPassword);
     if (hash === undefined || !isBcryptHash(hash)) {
       return done(

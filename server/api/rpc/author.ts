@@ -1,6 +1,6 @@
 /**
- * Who makes a write, and why, as its client says in the metadata (core/wire/history.ts). While auth is enabled, the user
- * counts and not the name that the client gives itself.
+ * Parses the author of a write and the reason for it from the call metadata (core/wire/history.ts). While auth is
+ * enabled, the authenticated user overrides the client-supplied name.
  */
 import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
 import { type ByteString, fromByteString, utf8Length, utf8ToText } from '../../../core/util/bytes.ts';
@@ -12,7 +12,10 @@ import { isAgentClient } from '../../../model/records/authors.ts';
 const ESCAPED_BYTE = /%([0-9A-Fa-f]{2})/g;
 const CONTROL = /[\p{Cc}\u2028\u2029]/u;
 
-/** Returns undefined if the client says nothing, and INVALID_ARGUMENT if it says too much. */
+/**
+ * Returns undefined if the client sent no author information, and INVALID_ARGUMENT if a header is malformed or too
+ * long.
+ */
 export function signatureOf(call: CallContext): Signature | RosterError | undefined {
   const sentName = call.metadata(AUTHOR_HEADER);
   const sentReason = call.metadata(REASON_HEADER);
@@ -31,7 +34,7 @@ export function signatureOf(call: CallContext): Signature | RosterError | undefi
   return { name: verified ? commonName : name, verified, reason, automated };
 }
 
-/** `sent` has one character for each byte. */
+/** `sent` has one character per byte. */
 function textOf(header: string, sent: ByteString | undefined, bytesMax: number): string | RosterError {
   if (sent === undefined) return '';
   const unescaped = sent.replace(ESCAPED_BYTE, (_, digits: string) => String.fromCharCode(Number.parseInt(digits, 16)));

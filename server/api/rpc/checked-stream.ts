@@ -1,13 +1,10 @@
-/**
- * A stream that checks the caller's permission for each message before its method receives it, and keeps the messages
- * in order.
- */
+/** A stream that authorizes each message before passing it to the method handler, preserving message order. */
 import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
 import type { Hold, RequestGate } from '../../../lib/grpc/call/request-gate.ts';
 import type { CheckDone, Responder } from '../../../lib/grpc/call/service.ts';
 import { StreamInterceptor } from './stream-interceptor.ts';
 
-/** Limit on messages that wait for a permission check, for transports that cannot slow down their client. */
+/** Maximum number of messages awaiting a permission check, for transports that cannot apply backpressure. */
 export const CHECKS_WAITING_MAX = 1000;
 
 const HALF_CLOSE = Symbol('the client has finished sending');

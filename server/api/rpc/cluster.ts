@@ -17,13 +17,14 @@ export function clusterMethods(context: RpcContext): Method[] {
 }
 
 /**
- * A new member has no name until it starts. Its id depends on the time, because the same URLs may be added again later.
+ * A new member has no name until it starts. Its ID includes the current time, because the same URLs may be added again
+ * later.
  */
 function add(context: RpcContext): Method {
   return unary(rpcs.memberAdd, (_call, request, done) => {
     const peerURLs = parsePeerUrls(request.peerURLs);
     if (peerURLs === undefined) return done(rosterError('MemberBadURLs'));
-    // etcd does not include the cluster token in this id either.
+    // Like etcd, omit the cluster token from this ID.
     const ID = memberId(peerURLs, '', Math.floor(Date.now() / 1000));
     const { isLearner } = request;
     changed(context, { add: { ID, name: '', peerURLs, clientURLs: [], isLearner } }, done);

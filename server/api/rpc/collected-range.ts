@@ -1,6 +1,6 @@
 /**
- * The response to a Range that must be read to its end before it can be sent: sorted, filtered or without values.
- * Reserves the memory that the result may need, reads it in slices, and sends it in pieces.
+ * Serves a Range that must be read in full before it can be sent: sorted, filtered or keys-only. Reserves the memory
+ * that the result may need, reads the result in slices, and sends it in chunks.
  */
 import { CollectedPairs, KEPT_LIMIT_MAX } from '../../../core/apply/collected-pairs.ts';
 import type { RangeReader } from '../../../core/apply/range-reader.ts';
@@ -16,14 +16,17 @@ import { PacedReading, PIECE } from './paced-reading.ts';
 import { reserveFor, type Share, SMALL_READ_BYTES, tooLargeRead } from './read-budget.ts';
 import { inSlices } from './slice-pause.ts';
 
-/** Upper limit on the encoding of a pair without key and value. */
+/** Upper bound on the encoded size of a key-value pair, excluding the key and value. */
 const NUMBERS_BYTES = 64;
-/** Memory of a pair besides its encoding, if values are compared. */
+/** Memory overhead per key-value pair when sorting by value, in addition to its encoded size. */
 const VALUE_BYTES = 200;
-/** Pairs of the result whose size is added up in one turn. */
+/** Number of key-value pairs measured per event loop turn. */
 const MEASURED_PER_TURN = 2000;
 
-/** `done` gets a whole response if the result is small or the caller takes no pieces, and a PiecedReply otherwise. */
+/**
+ * `done` receives a complete response if the result is small or the transport does not accept chunks, and a PiecedReply
+ * otherwise.
+ */
 export function collectRange(
   context: RpcContext,
   call: CallContext,
@@ -53,7 +56,7 @@ export function collectRange(
   });
 }
 
-/** Upper limit on the memory that the result needs. */
+/** Computes an upper bound on the memory that the result needs. */
 class Estimate {
   readonly #request: RangeRequest;
   #pairs = 0;
@@ -76,7 +79,7 @@ class Estimate {
     const comparesValues = sort_target === SortTarget.values.VALUE;
     const compared = comparesValues ? this.#bytes + this.#pairs * VALUE_BYTES : 0;
     if (limit <= 0 || limit > KEPT_LIMIT_MAX) return all + compared;
-    // Twice the limit and one slice, before the best are chosen again.
+    // The buffer grows to twice the limit plus one slice before it is trimmed back to the top results.
     const kept = 2 * (limit + 1) + PIECE.pairs;
     const each = (this.#largest + NUMBERS_BYTES) * (comparesValues ? 2 : 1) + (comparesValues ? VALUE_BYTES : 0);
     return Math.min(all + compared, kept * each);
@@ -100,7 +103,7 @@ function readAll(
   inSlices(context, () => {
     let refused = reader.stepEncoded(PIECE, take);
     collected.endSlice();
-    // Filters and larger pairs make the estimate less exact, but never the limit.
+    // Filters and larger key-value pairs can make the estimate inaccurate, so enforce the limit on the actual size.
     if (collected.bytes > share.bytes + SMALL_READ_BYTES) refused ??= tooLargeRead(share.bytes);
     if (call.cancelled) refused ??= rosterError('Canceled');
     if (refused === undefined && !reader.done) return false;

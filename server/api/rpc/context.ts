@@ -1,6 +1,6 @@
 /**
- * What every RPC handler works with: the Raft node, the state machine and this member's identity. Also completes
- * response headers.
+ * Shared context for RPC handlers: the Raft node, the state machine and this member's identity. Also fills in response
+ * headers.
  */
 
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
@@ -26,20 +26,20 @@ export interface RpcContext {
   readonly schemas: Schemas;
   /** Members of the cluster as known to this member, sorted by ID. */
   members(): Member[];
-  /** Whether this member is a learner, which answers only a few RPCs (see guard.ts). */
+  /** Whether this member is a learner, which serves only a few RPCs (see guard.ts). */
   isLearner(): boolean;
   readonly limits: RpcLimits;
-  /** Aborted when the server stops, so that waits that may never finish end. */
+  /** Aborted on server shutdown to cancel waits that might otherwise never finish. */
   readonly stopping?: AbortSignal;
-  /** Memory of all reads in progress. */
+  /** Memory budget shared by all in-flight reads. */
   readonly reads: ReadBudget;
   /** Reads whose ReadIndex has been confirmed. */
   readonly confirmedReads: RequestQueue;
-  /** Number of responses since the start. Long responses pause while it grows (slice-pause.ts). */
+  /** Number of responses since startup. Large responses pause while this count is increasing (slice-pause.ts). */
   readonly answers: { count: number };
-  /** When a client last received a whole snapshot, in milliseconds since 1970; 0: not since the start. */
+  /** When a client last received a full snapshot, in Unix milliseconds, or 0 if none has since startup. */
   readonly snapshots: { sentAtMs: number };
-  /** Absent: the size of the store is not limited. */
+  /** If unset, the store size is unlimited. */
   readonly quota?: SpaceQuota;
   /** See --audit-log. */
   readonly audit?: AuditSink;
@@ -54,7 +54,7 @@ export const GRPC_OVERHEAD_BYTES = 512 * 1024;
 export interface RpcLimits {
   maxTxnOps: number;
   maxRequestBytes: number;
-  /** Value of --election-timeout; absent: etcd's default. */
+  /** Value of --election-timeout. Defaults to etcd's default. */
   electionMs?: number;
 }
 
@@ -85,13 +85,13 @@ export interface WithHeader {
   header?: ResponseHeader | undefined;
 }
 
-/** Creates a response header of this member. `revision` is 0 for calls that do not concern the key space. */
+/** Creates a response header for this member. `revision` is 0 for calls that do not involve the keyspace. */
 export function header(context: RpcContext, revision: number): ResponseHeader {
   const { clusterId, memberId } = context.identity;
   return { cluster_id: clusterId, member_id: memberId, revision, raft_term: context.node.term };
 }
 
-/** Completes the header that the state machine created with the revision: adds cluster, member and term. */
+/** Adds the cluster ID, member ID and term to the response header. The state machine sets only the revision. */
 export function completed<T extends object>(context: RpcContext, result: T | RosterError): T | RosterError {
   context.answers.count++;
   if (result instanceof RosterError) return result;
@@ -105,8 +105,8 @@ export function completed<T extends object>(context: RpcContext, result: T | Ros
 }
 
 /**
- * Proposes `request`, which the node takes ownership of, on behalf of the caller and answers with the result of applying
- * it. Its values must fit the schemas of their prefixes.
+ * Proposes `request` on behalf of the caller and responds with the result of applying it. The node takes ownership of
+ * `request`. Values must conform to the schemas of their prefixes.
  */
 export function proposed<R extends ProposedRequest>(
   context: RpcContext,
@@ -127,7 +127,8 @@ export function proposed<R extends ProposedRequest>(
       else proposeNow(context, call, request, done);
     });
   };
-  // The permission first: others may neither learn the rules of a schema nor use the time of its thread.
+  // Check permissions first, so that unauthorized callers can neither learn a schema's rules nor consume time on the
+  // validation thread.
   if (call.admission === undefined) check(undefined);
   else call.admission.checkConfirmed((request.put ?? request.txn ?? request.v2)!, check);
 }
@@ -151,8 +152,8 @@ function proposeNow<R extends ProposedRequest>(
 }
 
 /**
- * Answers with the result of `read`, once the caller's permission for `request` has been checked. Unless
- * `serializable`, a ReadIndex comes first, so that the read sees everything acknowledged before the call.
+ * Checks the caller's permission for `request`, then responds with the result of `read`. Unless `serializable` is set,
+ * waits for a ReadIndex first so that the read sees every write acknowledged before the call.
  */
 export function afterReadIndex<Res extends object>(
   context: RpcContext,
@@ -173,7 +174,10 @@ export function afterReadIndex<Res extends object>(
   else queueLinearizableRead(context, call, run);
 }
 
-/** One ReadIndex can confirm thousands of reads. In a single turn, they would delay lease renewals, Raft and probes. */
+/**
+ * One ReadIndex can confirm thousands of reads. Running them all in one event loop turn would delay lease renewals,
+ * Raft and probes.
+ */
 export function queueLinearizableRead(
   { node, confirmedReads }: RpcContext,
   call: CallContext,
@@ -193,7 +197,7 @@ export function permitted(context: RpcContext, call: CallContext, request: objec
   else done(context.machine.auth.enabled ? switchedOn() : undefined);
 }
 
-/** Auth was enabled during the call, so its caller was not identified. The client has to call again. */
+/** Auth was enabled during the call, so the caller was never identified. The client must retry. */
 function switchedOn(): RosterError {
   return rosterError('AuthOldRevision');
 }

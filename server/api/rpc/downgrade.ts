@@ -1,7 +1,7 @@
 /**
- * etcdserverpb.Maintenance/Downgrade: validates, enables and cancels a downgrade. The target is an earlier release of
- * Roster, whose members can join from then on, or a version of etcd's API, with etcd's checks. The latter has no further
- * effect: Roster's data format does not depend on etcd's versions.
+ * etcdserverpb.Maintenance/Downgrade: validates, enables and cancels a downgrade. The target is either an earlier
+ * Roster version, which allows members running that version to join, or an etcd API version, which is validated as in
+ * etcd. The latter has no other effect, because Roster's data format does not depend on the etcd version.
  */
 
 import { GrpcStatus, otherError, type RosterError, rosterError } from '../../../core/errors.ts';
@@ -33,7 +33,7 @@ export function downgradeMethod(context: RpcContext): Method {
   });
 }
 
-/** `then` receives the full target version, such as `3.6.0`. */
+/** `onValid` receives the full target version, such as `3.6.0`. */
 function validated(
   context: RpcContext,
   version: string,
@@ -50,7 +50,7 @@ function validated(
 }
 
 /**
- * Returns the full target version, or why it is not allowed, with etcd's checks in their order
+ * Returns the full target version, or an error if the target is not allowed. Runs etcd's checks in the same order
  * (EtcdServer.downgradeValidate).
  */
 export function checkTarget(version: string, clusterVersion: string, enabled: boolean): string | RosterError {
@@ -76,7 +76,10 @@ function propose(context: RpcContext, version: string, done: UnaryDone<m.Downgra
   });
 }
 
-/** Reports what all members support: the agreed release during a downgrade to one, else etcd's cluster version. */
+/**
+ * Reports the version that all members support: the agreed Roster version when downgrading Roster, otherwise the etcd
+ * cluster version.
+ */
 function answer(context: RpcContext, target = context.machine.membership.downgradeTarget): m.DowngradeResponse {
   const { membership, agreedRelease, store } = context.machine;
   const version =

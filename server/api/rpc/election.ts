@@ -1,7 +1,7 @@
 /**
- * v3electionpb.Election: the leader is the client with the oldest key under the election's name, and that key's value
- * is what it proclaims. Campaign returns when the caller becomes leader. A caller that cancels before that leaves the
- * queue.
+ * v3electionpb.Election: the leader is the client with the oldest key under the election name, and that key holds the
+ * proclaimed value. Campaign returns when the caller becomes the leader. A caller that cancels earlier is removed from
+ * the queue.
  */
 
 import type { RosterError } from '../../../core/errors.ts';
@@ -86,7 +86,10 @@ async function resign(calls: InnerCalls, { leader: by }: m.ResignRequest): Promi
   return { header };
 }
 
-/** Streams the leader's key, each change of it, and then the next leader's, as fast as the client accepts them. */
+/**
+ * Streams the leader's key and every update to it, then does the same for each subsequent leader. Respects client
+ * backpressure.
+ */
 class Observation implements StreamHandler<m.LeaderRequest> {
   readonly #calls: InnerCalls;
   readonly #responder: Responder<m.LeaderResponse>;

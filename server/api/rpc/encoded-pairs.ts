@@ -1,13 +1,13 @@
 /**
- * Collects stored pairs as the encoded field `kvs` of a RangeResponse, so that long responses are built without
- * decoding them. The memory is reused for the next piece of a response.
+ * Accumulates stored key-value pairs as the encoded `kvs` field of a RangeResponse, so that large responses can be
+ * built without decoding them. The buffer is reused for the next chunk.
  */
 import { assert } from '../../../core/util/assert.ts';
 
-/** Tag of field 2 of etcdserverpb.RangeResponse, a message. */
+/** Protobuf tag of etcdserverpb.RangeResponse field 2 (length-delimited). */
 const KVS_TAG = 0x12;
 const LENGTH_BYTES_MAX = 5;
-/** A buffer that has grown beyond this is not kept for the next piece. */
+/** A buffer that grows beyond this size is not reused for the next chunk. */
 const KEPT_BYTES_MAX = 1024 * 1024;
 const BYTES_MIN = 128 * 1024;
 
@@ -29,7 +29,7 @@ export class EncodedPairs {
     this.#length = at + pair.length;
   }
 
-  /** Returns what was added since the last call. Its memory is reused by the next `add`. */
+  /** Returns the bytes added since the last call. The next `add` overwrites them. */
   take(): Uint8Array {
     const piece = this.#bytes.subarray(0, this.#length);
     this.#length = 0;
@@ -46,7 +46,7 @@ export class EncodedPairs {
   }
 }
 
-/** Bytes that {@link EncodedPairs.add} writes for a pair of `pairBytes`. */
+/** Returns the number of bytes that {@link EncodedPairs.add} writes for a key-value pair of size `pairBytes`. */
 export function fieldBytes(pairBytes: number): number {
   assert(pairBytes < 2 ** 31, 'a pair fits into a message');
   let lengthBytes = 1;

@@ -1,10 +1,10 @@
 /**
  * Checks that apply to every RPC:
- * - a learner answers only a few of them
- * - a call that requires a leader (metadata `hasleader: true`) fails while there is none
- * - open streams that require a leader end after a while without one
- * - the metadata `client-api-version` must be valid UTF-8
- * - while auth is enabled, the caller needs what the RPC declares (core/rpc/access.ts)
+ * - a learner serves only a few RPCs
+ * - a call that requires a leader (metadata `hasleader: true`) fails while there is no leader
+ * - open streams that require a leader are closed if the cluster stays leaderless
+ * - the `client-api-version` metadata must be valid UTF-8
+ * - while auth is enabled, the caller must have the permissions that the RPC declares (core/rpc/access.ts)
  */
 import { RosterError, rosterError } from '../../../core/errors.ts';
 import type { Access } from '../../../core/rpc/access.ts';
@@ -27,12 +27,14 @@ import { CheckedStream } from './checked-stream.ts';
 import type { RpcContext } from './context.ts';
 import { StreamInterceptor } from './stream-interceptor.ts';
 
-/** Number of election timeouts without a leader after which streams that require one end (etcd: maxNoLeaderCnt). */
+/**
+ * Number of leaderless election timeouts after which streams that require a leader are closed (etcd: maxNoLeaderCnt).
+ */
 export const LEADERLESS_ELECTIONS_MAX = 3;
-/** etcd's default, if {@link RpcLimits} has no value. */
+/** etcd's default election timeout, used if {@link RpcLimits} does not set one. */
 const ELECTION_MS = 1000;
 
-/** Metadata in which a client names itself; etcd's clients send their version. Any value is accepted and counted. */
+/** Metadata key that identifies the client; etcd clients send their version. Any value is accepted and counted. */
 export const CLIENT_API_VERSION = 'client-api-version';
 
 export function guarded(context: RpcContext, methods: readonly Method[]): Method[] {
@@ -109,7 +111,7 @@ class Guard {
     };
   }
 
-  /** Auth may be enabled while the stream is open, so every message passes the check. */
+  /** Auth may be enabled while the stream is open, so every message is checked. */
   #open(method: StreamMethod, call: CallContext, responder: Responder<object>): StreamHandler<object> {
     const { access } = method;
     if (access.when === 'never') return method.open(call, responder);
@@ -138,7 +140,7 @@ class Guard {
 
 const IGNORE_ALL: StreamHandler<object> = { message: () => {}, halfClose: () => {}, cancel: () => {} };
 
-/** The text has one character for each byte of the header. */
+/** `text` has one character per header byte. */
 function isUtf8Text(text: string | undefined): boolean {
   return text === undefined || /^[ -~]*$/.test(text) || utf8ToText(fromByteString(text)) !== undefined;
 }
@@ -152,8 +154,8 @@ function hasLeader(context: RpcContext): boolean {
 }
 
 /**
- * Ends the streams that require a leader after {@link LEADERLESS_ELECTIONS_MAX} election timeouts without one. Checks
- * once per election timeout, while there are such streams.
+ * Closes streams that require a leader after {@link LEADERLESS_ELECTIONS_MAX} leaderless election timeouts. Polls once
+ * per election timeout while any such stream is open.
  */
 class LeaderWatch {
   readonly #context: RpcContext;
@@ -187,7 +189,7 @@ class LeaderWatch {
   }
 }
 
-/** A stream that requires a leader and ends when there is none for too long. */
+/** A stream that is closed if the cluster has no leader for too long. */
 class LedStream extends StreamInterceptor {
   readonly #watch: LeaderWatch;
 

@@ -1,4 +1,7 @@
-/** grpc.health.v1.Health: reports only the server as a whole (""), which is serving whenever it can answer. */
+/**
+ * grpc.health.v1.Health: reports only overall server health (service ""), which is SERVING whenever the server can
+ * respond.
+ */
 
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';

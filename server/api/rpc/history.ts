@@ -1,6 +1,6 @@
 /**
- * roster.History: who changed which keys, when and why. Whoever may read a key may read that too. The index finds the
- * changes; their authors are beside the pairs.
+ * roster.History: who changed which keys, when and why. Read permission on a key also grants access to its history.
+ * Changes are looked up in the index; their authors are stored alongside the key-value pairs.
  */
 
 import { headerAt } from '../../../core/apply/header.ts';
@@ -15,7 +15,7 @@ import { type CallContext, type Method, type UnaryDone, unary } from '../../../l
 import { afterReadIndex, completed, permitted, type RpcContext } from './context.ts';
 import { inSlices } from './slice-pause.ts';
 
-/** Limit on the bytes of keys in one response (at least one key). */
+/** Maximum total key size per response. The first key is returned regardless of its size. */
 const KEY_BYTES_MAX = 1024 * 1024;
 const CURSOR = /^([1-9]\d{0,15})\.(\d{1,10})$/;
 

@@ -1,6 +1,6 @@
 /**
- * Calls that the server makes to its own RPCs on behalf of a client. They carry the client's metadata and pass the same
- * guards, so the client's permissions and limits apply. Lock and Election are built on them.
+ * Calls that the server makes to its own RPCs on behalf of a client. They carry the client's metadata and go through
+ * the same guards, so the client's permissions and limits apply. The Lock and Election services are built on them.
  */
 import { GrpcStatus, otherError, RosterError, rosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
@@ -17,14 +17,14 @@ import type {
   UnaryDone,
 } from '../../../lib/grpc/call/service.ts';
 
-/** The methods that inner calls can use, guards included. */
+/** The RPC methods available to inner calls, wrapped in their guards. */
 export class InnerMethods {
   readonly own: OwnRpcs;
   /** Callers with calls in progress. */
   readonly callers = new Set<InnerCalls>();
   readonly #stopping: AbortSignal | undefined;
 
-  /** When the server stops, `stopping` is aborted and all waits end. */
+  /** `stopping` is aborted on server shutdown, which cancels all pending waits. */
   constructor(methods: readonly Method[], stopping: AbortSignal | undefined) {
     this.own = new OwnRpcs(methods);
     this.#stopping = stopping;
@@ -48,7 +48,7 @@ export class InnerCalls {
 
   constructor(methods: InnerMethods, call: CallContext) {
     this.#methods = methods;
-    // Inner calls are not cancelled together with the client's call, because the clean-up after it needs them.
+    // Inner calls are not canceled along with the client's call, because they are needed for cleanup afterward.
     const { remote, commonName } = call;
     const base = { metadata: (name: string) => call.metadata(name), cancelled: false, onCancel: () => {} };
     this.#call = { ...base, remote, commonName };
@@ -57,7 +57,7 @@ export class InnerCalls {
     else if (!call.cancelled) methods.callers.add(this);
   }
 
-  /** Makes pending and later waits reject with `reason`. Must be called when the client's call ends, for any reason. */
+  /** Rejects pending and future waits with `reason`. Must be called when the client's call ends for any reason. */
   end(reason: RosterError = rosterError('Canceled')): void {
     if (this.#ended.signal.aborted) return;
     this.#reason = reason;
@@ -103,7 +103,7 @@ export class InnerCalls {
   }
 }
 
-/** The events of one watch, read one response at a time. The store sends no further response while one is unread. */
+/** A watch that is consumed one response at a time. The store sends no more responses until the pending one is read. */
 export class InnerWatch implements Responder<m.WatchResponse> {
   onDrain: (() => void) | undefined;
   readonly #handler: StreamHandler<m.WatchRequest>;
@@ -133,8 +133,8 @@ export class InnerWatch implements Responder<m.WatchResponse> {
   }
 
   /**
-   * Returns the next events, or a response without events if a compaction removed what was to be watched. Rejects if
-   * the watch was refused or the wait has ended.
+   * Returns the next events, or a response with no events if the watched revision has been compacted. Throws if the
+   * watch was rejected or the call has ended.
    */
   async next(): Promise<m.WatchResponse> {
     for (;;) {
@@ -160,7 +160,7 @@ export class InnerWatch implements Responder<m.WatchResponse> {
     this.#handler.cancel();
   }
 
-  // ---- called by the method
+  // ---- Responder interface, called by the watch handler
 
   send(response: m.WatchResponse): boolean {
     if (this.#over) return true;
@@ -187,8 +187,8 @@ export class InnerWatch implements Responder<m.WatchResponse> {
 }
 
 /**
- * Answers with the result of `work`. etcd implements these services as a client of itself and returns that client's
- * errors as plain ones, so every error keeps its text and gets the status UNKNOWN.
+ * Responds with the result of `work`. etcd implements these services as a client of itself and returns that client's
+ * errors as plain errors, so every error keeps its message and gets status UNKNOWN.
  */
 export function answerWith<Res extends object>(
   inner: InnerMethods,
@@ -206,7 +206,7 @@ export function answerWith<Res extends object>(
   void run();
 }
 
-/** Converts an error for {@link answerWith}. Throws anything that is not an operational error. */
+/** Converts an error for {@link respondWith}. Rethrows anything that is not an operational error. */
 export function asPlain(error: unknown): RosterError {
   if (!(error instanceof RosterError)) throw error;
   if (error.code === 'Canceled' || error.code === 'Stopped') return error;

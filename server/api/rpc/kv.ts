@@ -1,7 +1,4 @@
-/**
- * etcdserverpb.KV: validates requests as far as that is possible without state, then reads after a ReadIndex or
- * proposes the write.
- */
+/** etcdserverpb.KV: runs stateless request validation, then either reads after a ReadIndex or proposes the write. */
 
 import { deleteReadBytes, txnReadBytes } from '../../../core/apply/read-cost.ts';
 import { isReadOnly, isSerializable } from '../../../core/apply/txn.ts';

@@ -1,4 +1,4 @@
-/** etcdserverpb.Lease: grants and revocations are replicated; renewals and remaining times come from the leader. */
+/** etcdserverpb.Lease: grants and revocations are replicated, while the leader serves renewals and TTL queries. */
 
 import { randomBytes } from 'node:crypto';
 import { RosterError } from '../../../core/errors.ts';
@@ -17,11 +17,11 @@ import { afterReadIndex, completed, header, proposed, type RpcContext } from './
 import { withMemory } from './read-budget.ts';
 
 /**
- * Limit on attempts to find an unused id. Random 63-bit ids do not collide this often in a row; something else is wrong
- * then.
+ * Maximum number of attempts to find an unused ID. Random 63-bit IDs do not collide this many times in a row, so
+ * reaching the limit indicates another problem.
  */
 const GRANT_TRIES_MAX = 8;
-/** Memory of a key and of a lease's id in a response, about. */
+/** Approximate memory used by each key and each lease ID in a response. */
 const KEY_BYTES = 200;
 const ID_BYTES = 100;
 
@@ -29,7 +29,7 @@ export function leaseMethods(context: RpcContext): Method[] {
   return [grant(context), revoke(context), keepAlive(context), timeToLive(context), leases(context)];
 }
 
-/** A positive 63-bit id. */
+/** Returns a positive 63-bit ID. */
 function randomLeaseId(): bigint {
   const id = randomBytes(8).readBigUInt64BE() & 0x7fff_ffff_ffff_ffffn;
   return id === 0n ? 1n : id;
@@ -42,7 +42,7 @@ function grant(context: RpcContext): Method {
     triesLeft: number,
     done: UnaryDone<m.LeaseGrantResponse>,
   ) => {
-    // The id is chosen before the request is replicated, so that every replica grants the same one.
+    // Choose the ID before replicating the request, so that every replica grants the same lease.
     const chosen = request.ID !== 0n ? request : { ...request, ID: randomLeaseId() };
     proposed(context, call, { lease_grant: chosen }, (result) => {
       const taken = result instanceof RosterError && result.code === 'LeaseExist' && request.ID === 0n;
@@ -57,7 +57,10 @@ function revoke(context: RpcContext): Method {
   return unary(rpcs.leaseRevoke, (call, request, done) => proposed(context, call, { lease_revoke: request }, done));
 }
 
-/** As in etcd, the header has the revision from before the renewal. TTL 0: the lease does not exist or has expired. */
+/**
+ * As in etcd, the header carries the revision from before the renewal. A TTL of 0 means the lease does not exist or has
+ * expired.
+ */
 function renew(context: RpcContext, ID: bigint, done: UnaryDone<m.LeaseKeepAliveResponse>): void {
   const before = header(context, context.machine.store.revision);
   context.node.renewLease(ID, (result) =>
@@ -81,8 +84,8 @@ function keepAlive(context: RpcContext): StreamMethod<m.LeaseKeepAliveRequest, m
 }
 
 /**
- * Sends responses in the order of their requests, in whatever order they are ready. Slows down a client with many
- * unanswered requests.
+ * Sends responses in request order, regardless of completion order. Applies backpressure to a client with many
+ * outstanding requests.
  */
 export class OrderedAnswers<Res extends object> {
   readonly #responder: Responder<Res>;
@@ -96,7 +99,7 @@ export class OrderedAnswers<Res extends object> {
     this.#hold = requests?.hold();
   }
 
-  /** Reserves the place of the next response. */
+  /** Reserves a slot for the next response. */
   next(): UnaryDone<Res> {
     const place: { answer: Res | RosterError | undefined } = { answer: undefined };
     this.#waiting.push(place);

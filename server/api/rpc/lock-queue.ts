@@ -10,7 +10,8 @@ import * as m from '../../../core/wire/messages.ts';
 import type { InnerCalls, InnerWatch } from './inner-calls.ts';
 
 /**
- * TTL of the lease that is created for a caller without one. It is not renewed (etcd: concurrency.defaultSessionTTL).
+ * TTL of the lease created for a caller that supplies none. The lease is not renewed (etcd:
+ * concurrency.defaultSessionTTL).
  */
 export const SESSION_TTL_SECONDS = 60n;
 
@@ -24,20 +25,20 @@ export interface Claim {
 }
 
 /**
- * Returns the caller's lease, or creates one if `lease` is 0. A created lease is `own` and must be revoked if the call
- * fails.
+ * Returns the caller's lease, or grants one if `lease` is 0. A newly granted lease is marked `own` and must be revoked
+ * if the call fails.
  */
 export async function session(calls: InnerCalls, lease: bigint): Promise<{ lease: bigint; own: boolean }> {
   if (lease !== 0n) return { lease, own: false };
   return { lease: (await calls.grant(SESSION_TTL_SECONDS)).ID, own: true };
 }
 
-/** `<prefix><lease in hex>`, as Go prints a signed number. */
+/** Returns `<prefix><lease in hex>`, with the lease formatted as a signed number, as in Go. */
 export function claimKey(prefix: ByteString, lease: bigint): ByteString {
   return `${prefix}${lease.toString(16)}`;
 }
 
-/** Compares the revision that created the key; 0 means that the key does not exist. */
+/** Compares the key's create revision. A revision of 0 means that the key does not exist. */
 export function madeAt(key: ByteString, revision: number): m.Compare {
   const target = m.CompareTarget.values.CREATE;
   return { ...defaults(m.Compare), key, target, create_revision: revision };
@@ -60,14 +61,14 @@ export function oldest(prefix: ByteString): Partial<m.RangeRequest> {
   return { key: prefix, range_end: prefixEnd(prefix), limit: 1, sort_target: CREATE, sort_order: ASCEND };
 }
 
-/** Deletes the key, unless it has been created again since. */
+/** Deletes the claim's key, unless it has since been recreated. */
 export function withdraw(calls: InnerCalls, { key, revision }: Claim): Promise<m.TxnResponse> {
   return calls.txn({ compare: [madeAt(key, revision)], success: [deleteOp(key)] });
 }
 
 /**
- * Waits until every key under `prefix` that is older than the claim is deleted. Returns false if the claim's own key
- * was deleted, and its place in the queue lost. Rejects if the caller cancels or a request is refused.
+ * Waits until every key under `prefix` that is older than the claim has been deleted. Returns false if the claim's own
+ * key was deleted, which forfeits its place in the queue. Throws if the caller cancels or a request is rejected.
  */
 export async function awaitTurn(calls: InnerCalls, prefix: ByteString, claim: Claim): Promise<boolean> {
   let own = new Deletion(calls, claim.key, claim.revision + 1);
@@ -88,7 +89,7 @@ export async function awaitTurn(calls: InnerCalls, prefix: ByteString, claim: Cl
       if (kv?.create_revision !== claim.revision) return false;
       if (before === undefined) return true;
       if (!own.fired) continue;
-      // A compaction ended the watch; the key still exists.
+      // A compaction canceled the watch, but the key still exists.
       own.close();
       own = new Deletion(calls, claim.key, revision + 1);
     }
@@ -97,7 +98,7 @@ export async function awaitTurn(calls: InnerCalls, prefix: ByteString, claim: Cl
   }
 }
 
-/** Waits until either key may be deleted, then closes `other`. */
+/** Waits until either key may have been deleted, then closes `other`. */
 async function eitherGone(own: Deletion, other: Deletion): Promise<void> {
   try {
     await Promise.race([own.seen, other.seen]);
@@ -111,9 +112,9 @@ async function read(calls: InnerCalls, key: ByteString): Promise<{ revision: num
   return { revision: header!.revision, kv: kvs[0] };
 }
 
-/** Watches one key for its deletion. */
+/** Watches a key for deletion. */
 class Deletion {
-  /** Resolves when the key was deleted, or when a compaction ended the watch. */
+  /** Resolves when the key is deleted or a compaction cancels the watch. */
   readonly seen: Promise<void>;
   fired = false;
   readonly #watch: InnerWatch;
@@ -123,7 +124,7 @@ class Deletion {
     this.seen = this.#watch.next().then(() => {
       this.fired = true;
     });
-    // Avoids an unhandled rejection when the watch ends and nothing waits for it any more.
+    // Avoids an unhandled rejection if the watch ends after its last waiter is gone.
     this.seen.catch(ignoreRefusal);
   }
 
@@ -132,7 +133,7 @@ class Deletion {
   }
 }
 
-/** Runs clean-up steps and ignores refusals: whatever remains is removed when the lease expires. */
+/** Runs cleanup steps, ignoring any RosterError. Anything left behind is removed when the lease expires. */
 export async function undo(...steps: (() => Promise<unknown>)[]): Promise<void> {
   for (const step of steps) await step().catch(ignoreRefusal);
 }
@@ -141,7 +142,7 @@ function ignoreRefusal(error: unknown): void {
   if (!(error instanceof RosterError)) throw error;
 }
 
-/** An error that etcd's clients recognize by its text alone. */
+/** Creates an error that etcd clients recognize by its message alone. */
 export function plainError(text: string): RosterError {
   return otherError(GrpcStatus.UNKNOWN, text);
 }

@@ -1,6 +1,6 @@
 /**
- * v3lockpb.Lock: the holder of a lock is the client with the oldest key under the lock's name; each key is attached to
- * its client's lease. Lock returns when the caller's key is the oldest. A caller that cancels before that leaves the
+ * v3lockpb.Lock: the lock holder is the client with the oldest key under the lock name. Each key is attached to its
+ * client's lease. Lock returns once the caller's key is the oldest. A caller that cancels earlier is removed from the
  * queue.
  */
 import { rpcs } from '../../../core/rpc/table.ts';

@@ -1,6 +1,6 @@
 /**
- * etcdserverpb.Auth/Authenticate: exchanges a name and a password for a token. It takes as long for unknown users as
- * for known ones. The token is issued only if the password has not changed since it was checked.
+ * etcdserverpb.Auth/Authenticate: exchanges a username and password for a token. Takes the same time whether or not the
+ * user exists. The token is issued only if the password has not changed since it was verified.
  */
 
 import { RosterError, rosterError } from '../../../core/errors.ts';
@@ -10,12 +10,12 @@ import type * as m from '../../../core/wire/messages.ts';
 import { type CallContext, type Method, type UnaryDone, unary } from '../../../lib/grpc/call/service.ts';
 import { header, type RpcContext } from './context.ts';
 
-/** Limit on attempts to issue a token, if the auth state changes after the password was checked. */
+/** Maximum number of attempts to issue a token when the auth state changes after the password was verified. */
 export const TOKEN_TRIES_MAX = 8;
 
 export function authenticate(context: RpcContext): Method {
   return unary(rpcs.authenticate, (call, { name, password }, done) => {
-    // In a login storm most attempts end here, without a round trip to the leader.
+    // During a login storm, most attempts are rejected here without a round trip to the leader.
     if (context.machine.auth.enabled && context.security.passwords.isOverloaded(call)) {
       done(rosterError('RequestTooManyRequests'));
       return;

@@ -1,6 +1,6 @@
 /**
- * etcdserverpb.Maintenance: Status, Hash, HashKV, MoveLeader and Defragment; the other RPCs have their own files.
- * Status, the hashes and Defragment concern only this member.
+ * etcdserverpb.Maintenance: Status, Hash, HashKV, MoveLeader and Defragment. The other RPCs have their own files.
+ * Status, Hash, HashKV and Defragment apply only to this member.
  */
 
 import { RosterError, rosterError } from '../../../core/errors.ts';
@@ -76,8 +76,8 @@ function hashKv(context: RpcContext): Method {
 }
 
 /**
- * There is nothing to defragment: free pages are reused, and history is removed by compaction. As after etcd's
- * defragmentation, everything applied is in the database.
+ * There is nothing to defragment: free pages are reused and compaction removes history. The call commits all applied
+ * entries to the database, as etcd's defragmentation does.
  */
 function defragment(context: RpcContext): Method {
   return unary(rpcs.defragment, (_call, _request, done) =>

@@ -28,7 +28,7 @@ export function allMethods(context: RpcContext): Method[] {
     ...authMethods(context),
     ...healthMethods(),
   ]);
-  // Lock and Election call the other methods, guards included.
+  // Lock and Election call the other methods through their guards.
   const inner = new InnerMethods(methods, context.stopping);
   return audited(context, [...methods, ...guarded(context, [...lockMethods(inner), ...electionMethods(inner)])]);
 }

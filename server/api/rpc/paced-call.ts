@@ -1,6 +1,6 @@
 /**
- * A call with one request whose response is sent in pieces, as fast as the client accepts them, all read at one
- * revision. Checks the permission, opens the reader and paces it. The method defines what a piece is.
+ * A server-streaming call whose response is read at a single revision and sent in chunks, as fast as the client accepts
+ * them. Checks permissions, opens the reader and paces it. Each method defines its own chunks.
  */
 import { RosterError } from '../../../core/errors.ts';
 import type { HeldStore } from '../../../core/mvcc/held-store.ts';
@@ -9,25 +9,25 @@ import { permitted, type RpcContext } from './context.ts';
 import { PacedReading } from './paced-reading.ts';
 import { PACED_READ_BYTES, reserveFor } from './read-budget.ts';
 
-/** The response, read one piece at a time. */
+/** A response that is read one chunk at a time. */
 export interface Pieces<Res extends object> {
-  /** `done` after the last piece. */
+  /** `reader.done` is true after the last chunk. */
   readonly reader: { readonly held: HeldStore; readonly done: boolean };
   /**
-   * Returns the next piece, or undefined if there is nothing to send yet. Its memory may be reused by the next call.
+   * Returns the next chunk, or undefined if there is nothing to send yet. The next call may reuse the chunk's memory.
    */
   next(): Res | undefined | RosterError;
 }
 
 export interface PacedRequest {
-  /** Whether a read of this member's state without a ReadIndex suffices. */
+  /** Whether the read may be served from this member's local state without a ReadIndex. */
   readonly serializable: boolean;
 }
 
 export interface Paced<Req, Res extends object> {
-  /** Returns why the request is invalid, whoever makes it. */
+  /** Returns an error if the request is invalid, regardless of the caller's permissions. */
   refusal?(request: Req): RosterError | undefined;
-  /** Opens the response, after the caller's permission was checked. */
+  /** Opens the response. Called after the permission check. */
   open(request: Req): Pieces<Res> | RosterError;
 }
 
@@ -93,7 +93,7 @@ export class PacedCall<Req extends PacedRequest, Res extends object> implements 
     });
   }
 
-  /** Returns whether the client accepts more. */
+  /** Returns whether the client can accept more data. */
   #send(pieces: Pieces<Res>): boolean {
     const piece = pieces.next();
     if (piece instanceof RosterError) this.#end(piece);

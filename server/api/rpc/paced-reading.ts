@@ -1,6 +1,6 @@
 /**
- * Paces a long read: one slice per turn of the event loop, and none while the client accepts no data. A slow client
- * delays compaction by at most HOLD_MS_MAX, and keeps the memory of a whole result for at most STALL_MS_MAX.
+ * Paces a large read: one slice per event loop turn, and none while the client applies backpressure. A slow client can
+ * delay compaction by at most HOLD_MS_MAX and pin a fully buffered result in memory for at most STALL_MS_MAX.
  */
 import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
 import type { HeldStore } from '../../../core/mvcc/held-store.ts';
@@ -8,27 +8,24 @@ import type { RpcContext } from './context.ts';
 import { PACED_READ_BYTES, type Share } from './read-budget.ts';
 import { SlicePause } from './slice-pause.ts';
 
-/**
- * Limits on what is read and sent in one turn of the event loop, which is how long a read of a single key may have to
- * wait.
- */
+/** Limits on the data read and sent per event loop turn. They bound how long a single-key read may have to wait. */
 export const PIECE = { pairs: 500, bytes: 64 * 1024 } as const;
-/** How long compaction waits for a client that accepts no data. */
+/** How long a stalled client can block compaction. */
 const HOLD_MS_MAX = 5000;
-/** How long the client of a response that is held in memory may accept no data. */
+/** How long a client can stall a response that is buffered in memory. */
 const STALL_MS_MAX = 5 * 60_000;
 
 export interface PacedParts {
-  /** The store that is being read; undefined if everything has been read. */
+  /** The store being read, or undefined if the result has already been read in full. */
   readonly held?: HeldStore;
   /** Released when the read ends. */
   readonly share: Share;
   /**
-   * Reads and sends the next slice and returns whether the client accepts more; after the last slice it calls
-   * {@link PacedReading.stop}.
+   * Reads and sends the next slice, and returns whether the client can accept more. Must call {@link ReadPacer.stop}
+   * after the last slice.
    */
   readonly piece: () => boolean;
-  /** Called if the rest cannot be read or sent. */
+  /** Called if the rest of the response cannot be read or sent. */
   readonly fail: (error: RosterError) => void;
 }
 
@@ -49,7 +46,7 @@ export class PacedReading {
     return this.#over;
   }
 
-  /** Reads one slice now, and the others in later turns of the event loop. */
+  /** Reads one slice now and schedules the rest for later event loop turns. */
   step(): void {
     const goesOn = this.#parts.piece();
     if (this.#over) return;
@@ -73,7 +70,7 @@ export class PacedReading {
     else this.#fail(gone);
   }
 
-  /** Ends the read and releases what it holds. */
+  /** Stops the read and releases its resources. */
   stop(): void {
     this.#over = true;
     this.#waiting = false;

@@ -1,7 +1,7 @@
 /**
- * The response to a large Range, read and encoded while it is sent. A first pass over the index determines its length;
- * a second one reads the pairs as fast as the client accepts them. Only one piece is in memory at a time, and all pairs
- * are of one revision.
+ * A large Range response that is read and encoded as it is sent. A first pass over the index computes its length, and a
+ * second pass reads the key-value pairs as fast as the client accepts them. Only one chunk is in memory at a time, and
+ * all pairs come from the same revision.
  */
 import type { RangeReader } from '../../../core/apply/range-reader.ts';
 import { RosterError } from '../../../core/errors.ts';
@@ -16,8 +16,8 @@ import type { Share } from './read-budget.ts';
 import { inSlices } from './slice-pause.ts';
 
 /**
- * Passes the response to `done`, or the error that prevents it. Its fields are sent in order: the header, the pairs,
- * then `more` and `count`. `gone` returns whether the caller has cancelled.
+ * Calls `done` with the response or an error. Fields are sent in order: the header, the key-value pairs, then `more`
+ * and `count`. `isCanceled` reports whether the caller has canceled.
  */
 export function measureRange(
   context: RpcContext,
@@ -45,7 +45,7 @@ export function measureRange(
   });
 }
 
-/** Whether the response consists of pairs exactly as they are stored. */
+/** Whether the response contains key-value pairs exactly as they are stored. */
 export function isStored({ keys_only, count_only }: RangeRequest): boolean {
   return !keys_only && !count_only;
 }
@@ -57,7 +57,7 @@ class PiecedRange implements PiecedReply {
   readonly pieced = true;
   readonly bytes: number;
   readonly #reader: RangeReader;
-  /** Bytes still to be sent before the last piece. */
+  /** Bytes left to send before the final chunk. */
   #left: number;
   #first: Uint8Array | undefined;
   readonly #last: Uint8Array;

@@ -1,6 +1,6 @@
 /**
- * Applies the space quota to incoming requests (etcd: quotaKVServer, quotaLeaseServer): while there is no room, those
- * that would make the store larger are refused and raise the NOSPACE alarm.
+ * Enforces the space quota on incoming requests (etcd: quotaKVServer, quotaLeaseServer). While the quota is exceeded,
+ * requests that would grow the store are rejected and raise the NOSPACE alarm.
  */
 import { rosterError } from '../../../core/errors.ts';
 import type { Method } from '../../../lib/grpc/call/service.ts';

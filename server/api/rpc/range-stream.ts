@@ -1,6 +1,6 @@
 /**
- * etcdserverpb.KV/RangeStream: a range in pieces, all at one revision, sent as fast as the client accepts them. The
- * last piece has the header, `more` and `count`; all pieces merged equal the response of Range.
+ * etcdserverpb.KV/RangeStream: streams a range in chunks, all at one revision, as fast as the client accepts them. The
+ * last chunk carries the header, `more` and `count`. Merging all chunks yields the Range response.
  */
 
 import { asWanted, filters, isPlain } from '../../../core/apply/range.ts';
@@ -18,7 +18,7 @@ import { PacedCall, type Pieces } from './paced-call.ts';
 import { PIECE } from './paced-reading.ts';
 import { isStored } from './pieced-range.ts';
 
-/** Pairs in the first piece, as in etcd. Each further piece may have twice as many. */
+/** Number of key-value pairs in the first chunk, as in etcd. The limit doubles with each subsequent chunk. */
 const FIRST_PAIRS = 10;
 
 const pairs = new EncodedPairs();
@@ -35,7 +35,7 @@ export function rangeStreamMethod(context: RpcContext): StreamMethod<m.RangeRequ
           const limits = new GrowingLimits();
           if (call.onlyEncodes !== true || !isStored(request))
             return { reader, next: () => nextPiece(context, request, reader, limits) };
-          // Read only by the gRPC transport.
+          // Only the gRPC transport consumes pre-encoded chunks.
           const pieces: Pieces<object> = { reader, next: () => nextEncodedPiece(context, reader, limits) };
           return pieces as Pieces<m.RangeStreamResponse>;
         },
@@ -43,7 +43,7 @@ export function rangeStreamMethod(context: RpcContext): StreamMethod<m.RangeRequ
   );
 }
 
-/** As in etcd, refuses ranges whose first pair is known only after all pairs have been read. */
+/** Like etcd, rejects ranges whose first result is known only after the whole range has been read. */
 function refusal(request: m.RangeRequest): RosterError | undefined {
   const wrong = checkRange(request);
   if (wrong !== undefined || isPlain(request)) return wrong;
@@ -66,7 +66,7 @@ function nextPiece(
   return { range_response: { header: header(context, reader.held.storeRevision), kvs, more, count } };
 }
 
-/** Like nextPiece, but copies pairs as they are stored, for transports that accept encoded messages. */
+/** Like readChunk, but copies key-value pairs without decoding them, for transports that accept encoded messages. */
 function nextEncodedPiece(
   context: RpcContext,
   reader: RangeReader,
@@ -87,7 +87,7 @@ class GrowingLimits implements StepLimits {
   pairs = FIRST_PAIRS;
   readonly bytes = PIECE.bytes;
 
-  /** Called after each piece that had pairs. */
+  /** Called after each non-empty chunk. */
   grow(): void {
     this.pairs = Math.min(2 * this.pairs, PIECE.pairs);
   }

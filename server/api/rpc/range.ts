@@ -1,6 +1,6 @@
 /**
- * etcdserverpb.KV/Range: reads small ranges at once and larger ones in slices, so that a read of a single key does not
- * have to wait for a read of all keys.
+ * etcdserverpb.KV/Range: reads small ranges in one step and large ranges in slices, so that a single-key read never
+ * waits behind a full scan.
  */
 import { isPlain, readLimit } from '../../../core/apply/range.ts';
 import { RosterError, rosterError } from '../../../core/errors.ts';
@@ -11,10 +11,10 @@ import { completed, permitted, queueLinearizableRead, type RpcContext } from './
 import { isStored, measureRange } from './pieced-range.ts';
 import { PACED_READ_BYTES, reserveFor, SMALL_READ_BYTES } from './read-budget.ts';
 
-/** Ranges with more keys are read in slices. */
+/** Ranges with more keys than this are read in slices. */
 export const RANGE_TURN_PAIRS_MAX = 1000;
 
-/** `request` has passed checkRange. */
+/** `request` must already have passed checkRange. */
 export function rangeCall(
   context: RpcContext,
   call: CallContext,
@@ -38,7 +38,9 @@ export function rangeCall(
   else queueLinearizableRead(context, call, permittedRead);
 }
 
-/** A read at an earlier revision may have to skip any number of keys that did not exist then. */
+/**
+ * A read at an older revision counts as large, because it may have to skip any number of keys that did not exist yet.
+ */
 function isLarge({ machine }: RpcContext, request: RangeRequest): boolean {
   const { store } = machine;
   const { key, range_end: end, count_only, revision } = request;
@@ -50,13 +52,13 @@ function isLarge({ machine }: RpcContext, request: RangeRequest): boolean {
   return count === undefined || count > RANGE_TURN_PAIRS_MAX;
 }
 
-/** Returns undefined if the pairs are too large to be read in one turn. */
+/** Returns undefined if the result is too large to read in one event loop turn. */
 function readAtOnce(
   { machine }: RpcContext,
   call: CallContext,
   request: RangeRequest,
 ): RangeResponse | RosterError | undefined {
-  // A single pair is never too large.
+  // A single key is never too large.
   const bytesMax = request.range_end === '' ? Number.POSITIVE_INFINITY : SMALL_READ_BYTES;
   return machine.rangeWithin(request, bytesMax, call.onlyEncodes === true && isPlain(request) && isStored(request));
 }
@@ -67,7 +69,7 @@ function readInSlices(
   request: RangeRequest,
   done: UnaryDone<RangeResponse>,
 ): void {
-  // Only transports that take pieces get any.
+  // The cast is safe because only transports that accept chunks receive a chunked reply.
   const answer = done as (result: object) => void;
   const pieces = call.takesPieces === true && isPlain(request) && isStored(request);
   const reader = context.machine.rangeReader(pieces ? request : { ...request, limit: readLimit(request) });

@@ -1,24 +1,24 @@
 /**
- * One limit on the memory of all open reads of a member, whichever way they came. A read of many keys reserves its share
- * before it begins. If nothing is left, it waits for others to end, for a limited time, and is then refused. Small reads
- * are answered at once and reserve nothing.
+ * A memory budget shared by all in-flight reads on a member, across all APIs. A large read reserves its share before it
+ * starts. If the budget is exhausted, the read waits for others to finish and is rejected after a timeout. Small reads
+ * are served immediately and reserve nothing.
  */
 import { getHeapStatistics } from 'node:v8';
 import { GrpcStatus, otherError, RosterError, rosterError } from '../../../core/errors.ts';
 import type { HeldStore } from '../../../core/mvcc/held-store.ts';
 import type { CallContext, UnaryDone } from '../../../lib/grpc/call/service.ts';
 
-/** Larger responses reserve memory. */
+/** Responses larger than this must reserve memory. */
 export const SMALL_READ_BYTES = 1024 * 1024;
-/** The share of a read that is sent while it goes on: buffers between the store and the socket. */
+/** Memory reserved by a streamed read, for the buffers between the store and the socket. */
 export const PACED_READ_BYTES = 256 * 1024;
 
 export interface ReadLimits {
-  /** Limit on the memory of all open reads together. */
+  /** Maximum total memory of all in-flight reads. */
   readonly bytesMax: number;
   /** How long a read waits for its share. */
   readonly waitMs: number;
-  /** Limit on waiting reads. */
+  /** Maximum number of queued reads. */
   readonly waitingMax: number;
 }
 
@@ -26,13 +26,13 @@ export function readLimits(): ReadLimits {
   return { bytesMax: Math.floor(getHeapStatistics().heap_size_limit / 4), waitMs: 10_000, waitingMax: 1000 };
 }
 
-/** Part of the budget that a read has reserved. */
+/** The portion of the budget reserved by one read. */
 export class Share {
   readonly #change: (bytes: number) => boolean;
   #bytes = 0;
   #over = false;
 
-  /** Called by {@link ReadBudget} only. `change` reserves or returns bytes, if there is room. */
+  /** Called only by {@link ReadBudget}. `adjust` reserves or releases bytes, and returns false if there is no room. */
   constructor(change: (bytes: number) => boolean) {
     this.#change = change;
   }
@@ -41,7 +41,7 @@ export class Share {
     return this.#bytes;
   }
 
-  /** Reserves as much as is missing to `bytes`. Returns false if there is no room; nothing changes then. */
+  /** Grows the reservation to `bytes`. Returns false and leaves it unchanged if there is no room. */
   grow(bytes: number): boolean {
     if (bytes <= this.#bytes) return true;
     if (this.#over || !this.#change(bytes - this.#bytes)) return false;
@@ -49,7 +49,7 @@ export class Share {
     return true;
   }
 
-  /** Must be called when the response has been sent, or is no longer wanted. */
+  /** Must be called once the response has been sent or is no longer needed. */
   release(): void {
     if (this.#over) return;
     this.#over = true;
@@ -62,7 +62,7 @@ interface Waiting {
   readonly begin: () => void;
 }
 
-/** The caller of a read, who may leave while it waits. */
+/** The caller of a read, which may cancel while the read is queued. */
 type Caller = Pick<CallContext, 'onCancel' | 'cancelled'>;
 
 export class ReadBudget {
@@ -75,19 +75,19 @@ export class ReadBudget {
     this.limits = limits;
   }
 
-  /** Bytes reserved at the moment. */
+  /** Bytes currently reserved. */
   get taken(): number {
     return this.#taken;
   }
 
-  /** Number of reads that wait. */
+  /** Number of queued reads. */
   get waiting(): number {
     return this.#waiting.size;
   }
 
   /**
-   * Calls `done` with a share of the budget, at once if there is room, or with the error that refuses the read. One that
-   * needs more than the whole budget gets all of it, when nothing else is being read.
+   * Calls `done` with a reservation, immediately if there is room, or with an error if the read is rejected. A read
+   * that needs more than the whole budget gets all of it once no other read is in flight.
    */
   reserve(bytes: number, caller: Caller, done: (result: Share | RosterError) => void): void {
     const { bytesMax, waitMs, waitingMax } = this.limits;
@@ -118,7 +118,7 @@ export class ReadBudget {
     caller.onCancel(() => leave(rosterError('Canceled')));
   }
 
-  /** An empty share, for a read whose size is not known before it ends. It never waits. */
+  /** Returns an empty reservation, for a read whose size is not known in advance. Never waits. */
   share(): Share {
     return new Share((bytes) => {
       if (bytes > 0 && this.#taken + bytes > this.limits.bytesMax) return false;
@@ -128,7 +128,7 @@ export class ReadBudget {
     });
   }
 
-  /** Begins all waiting reads for which there is room now. A smaller one may pass a larger one. */
+  /** Starts every queued read that now fits. A smaller read may overtake a larger one. */
   #next(): void {
     for (const waiting of this.#waiting) {
       if (this.#taken + waiting.bytes > this.limits.bytesMax) continue;
@@ -138,7 +138,9 @@ export class ReadBudget {
   }
 }
 
-/** Like {@link ReadBudget.reserve}, for a read that has been opened. Compaction continues while it waits. */
+/**
+ * Like {@link ReadBudget.reserve}, for a read that is already open. Compaction is not blocked while the read is queued.
+ */
 export function reserveFor(
   budget: ReadBudget,
   held: HeldStore,
@@ -159,8 +161,8 @@ export function reserveFor(
 }
 
 /**
- * Calls `work` with `bytes` reserved until its result has been sent. For responses that are built at once, whose size is
- * estimated.
+ * Calls `work` with `bytes` reserved until its result has been sent. Used for responses that are built in one step and
+ * whose size is estimated.
  */
 export function withMemory<Res extends object>(
   budget: ReadBudget,
@@ -192,7 +194,7 @@ export function tooManyReads(): RosterError {
   );
 }
 
-/** The error for a read whose result does not fit into its share. */
+/** Creates the error for a read whose result exceeds its reservation. */
 export function tooLargeRead(bytesMax: number): RosterError {
   return otherError(
     GrpcStatus.RESOURCE_EXHAUSTED,

@@ -1,15 +1,15 @@
 /**
- * The pause between two slices of a long response. The next slice follows in the next turn of the event loop, so a
- * request waits for one slice at a time. While other requests are being answered, slices also stop for PAUSE_MS after
- * every RUN_MS, which leaves the processor to the threads and clients that these requests need.
+ * Schedules the slices of a large response. Each slice runs in its own event loop turn, so other requests wait for only
+ * one slice at a time. While other requests are being served, slices also pause for PAUSE_MS after every RUN_MS, which
+ * frees the CPU for the threads and clients that those requests depend on.
  */
 import type { RpcContext } from './context.ts';
 
 export const RUN_MS = 1;
 export const PAUSE_MS = 2;
 /**
- * How long slices keep pausing after another request was answered. A client that sends one request after the other does
- * so every few milliseconds: most slices see none of them answered, but one may arrive during any slice.
+ * How long throttling continues after another request was served. A sequential client sends a request every few
+ * milliseconds, so most slices see none complete even though one may arrive during any slice.
  */
 const REMEMBERED_MS = 50;
 
@@ -42,7 +42,7 @@ export class SlicePause {
     }, PAUSE_MS);
   }
 
-  /** Grows with every response of this member and with every write made through other members. */
+  /** Increases with every response from this member and every write made through other members. */
   #others(): number {
     return this.#context.answers.count + this.#context.machine.appliedIndex;
   }

@@ -1,7 +1,7 @@
 /**
- * etcdserverpb.Maintenance/Snapshot: sends the state of this member as a snapshot file, under the client's flow
- * control. It includes everything applied before the call. Limits the number of snapshots in progress and how long a
- * client may stall one.
+ * etcdserverpb.Maintenance/Snapshot: streams this member's state as a snapshot file, subject to client flow control.
+ * The snapshot includes everything applied before the call. Limits the number of concurrent snapshots and how long a
+ * client can stall one.
  */
 
 import { GrpcStatus, otherError, RosterError, rosterError } from '../../../core/errors.ts';
@@ -18,9 +18,9 @@ import { ROSTER_VERSION, STORAGE_VERSION } from '../../config/version.ts';
 import { SnapshotSender } from '../../storage/snapshot/sender.ts';
 import type { RpcContext } from './context.ts';
 
-/** Limit on snapshots in progress. Each one prevents the pages that it reads from being reused. */
+/** Maximum number of concurrent snapshots. Each one prevents reuse of the pages it reads. */
 export const SNAPSHOTS_OPEN_MAX = 16;
-/** Blobs sent in one turn of the event loop. */
+/** Number of blobs sent per event loop turn. */
 const TURN_BLOBS = 3;
 /**
  * A snapshot is aborted if its client reads nothing for this long, because the database grows while a snapshot is open.
@@ -112,7 +112,10 @@ class SnapshotCall implements StreamHandler<m.SnapshotRequest> {
     this.#later(() => this.#send(this.#sender!));
   }
 
-  /** Other requests run between two slices. There is no longer pause, because the database grows meanwhile. */
+  /**
+   * Yields to other requests between slices, but does not pause any longer, because the database grows while a snapshot
+   * is open.
+   */
   #later(run: () => void): void {
     setImmediate(() => {
       if (!this.#over) this.#guarded(run);

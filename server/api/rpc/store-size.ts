@@ -1,4 +1,4 @@
-/** The size of the store as reported to etcd's clients and alerts, for comparison with the quota. */
+/** The store size reported to etcd clients and alerts, which compare it with the quota. */
 import type { RpcContext } from './context.ts';
 
 export interface StoreSize {
@@ -6,12 +6,12 @@ export interface StoreSize {
   readonly inUse: number;
 }
 
-/** Reported for an empty store: JSON leaves out zeros, and clients of etcd expect a size. */
+/** Reported for an empty store, because JSON omits zero values and etcd clients expect a size. */
 const PAGE_BYTES = 4096;
 
 /**
- * Both figures are what counts against the quota. Clients take a difference between them for space that a
- * defragmentation could free, and there is none.
+ * Both values are the size that counts against the quota. Clients treat any difference between them as space that
+ * defragmentation could reclaim, and there is no such space.
  */
 export function storeSize({ machine }: Pick<RpcContext, 'machine'>): StoreSize {
   const bytes = Math.max(machine.usedBytes, PAGE_BYTES);

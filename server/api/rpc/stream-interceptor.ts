@@ -14,7 +14,7 @@ export class StreamInterceptor implements Responder<object>, StreamHandler<objec
     this.#responder = responder;
   }
 
-  /** `handler` is the method's handler. The method may have ended the call already. */
+  /** Attaches the method's handler. The method may already have ended the call. */
   begin(handler: StreamHandler<object>): this {
     this.#handler = handler;
     return this;
@@ -24,7 +24,7 @@ export class StreamInterceptor implements Responder<object>, StreamHandler<objec
     return this.#over;
   }
 
-  /** Ends the call for both sides. */
+  /** Ends the call on both sides with `error`. */
   protected refuse(error: RosterError): void {
     if (this.#over) return;
     this.cancel();

@@ -1,6 +1,6 @@
 /**
- * etcdserverpb.Watch: one WatchStream per call; its requests are handled in order. The caller needs permission to read
- * the whole watched range. A watch ends when its caller loses that permission.
+ * etcdserverpb.Watch: one WatchStream per call, with requests handled in order. The caller needs read permission on the
+ * entire watched range. A watch is canceled if its caller loses that permission.
  */
 
 import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
@@ -21,7 +21,7 @@ import {
 import { auditRefusal } from './audit.ts';
 import { completed, type RpcContext } from './context.ts';
 
-/** Limit on requests that wait for a permission check, for transports that cannot slow down their client. */
+/** Maximum number of requests awaiting a permission check, for transports that cannot apply backpressure. */
 export const REQUESTS_WAITING_MAX = 1000;
 
 export function watchMethods(context: RpcContext): Method[] {
@@ -79,7 +79,7 @@ class WatchCall implements StreamHandler<m.WatchRequest> {
     }
   }
 
-  /** Later requests wait until the check has finished, so that they keep their order. */
+  /** Later requests wait for the permission check to finish, which preserves their order. */
   #create(request: m.WatchRequest, create: m.WatchCreateRequest): void {
     const { admission } = this.#call;
     if (admission === undefined) {
@@ -109,7 +109,7 @@ class WatchCall implements StreamHandler<m.WatchRequest> {
     return undefined;
   }
 
-  /** etcd keeps sending events to a client that has lost its permission. */
+  /** Cancels watches whose caller has lost permission. etcd, by contrast, keeps sending events. */
   #authChanged(): void {
     const { admission } = this.#call;
     if (admission === undefined || !this.#context.machine.auth.enabled) return;
@@ -131,7 +131,7 @@ class WatchCall implements StreamHandler<m.WatchRequest> {
     this.#responder.end(error);
   }
 
-  /** The watches continue: a client may close its side after its last request. */
+  /** Watches stay active, because a client may half-close after its last request. */
   halfClose(): void {}
 
   cancel(): void {

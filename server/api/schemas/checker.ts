@@ -1,7 +1,7 @@
 /**
- * Runs checks off the event loop, in two threads. Every check begins in the quick one. A check that overruns there
- * starts again in the slow one, and so do the next ones of its key. A pattern that never ends therefore holds up other
- * keys once, and a check that a busy machine has delayed gets a second attempt.
+ * Runs schema checks off the event loop, on two threads. Every check starts on the fast thread. A check that times out
+ * there restarts on the slow thread, which also runs later checks for the same key. A pattern that never terminates
+ * therefore delays other keys only once, and a check delayed by a busy host gets a second attempt.
  */
 import { GrpcStatus, otherError, RosterError, rosterError } from '../../../core/errors.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
@@ -11,29 +11,29 @@ import { JobThreads, type Task, TookTooLong } from '../threads/job-threads.ts';
 import type { Finding, Job } from './thread.ts';
 
 const QUICK_MS = 100;
-/** Limits on all checks that wait or run. */
+/** Limits on all queued and running checks. */
 export const CHECKS_MAX = 4_096;
 export const CHECK_BYTES_MAX = 64 * 1024 * 1024;
-/** Limit on the checks in the slow thread, each of which may take a second. */
+/** Maximum number of checks on the slow thread, each of which may take a second. */
 export const SLOW_CHECKS_MAX = 8;
-/** With this many slow keys, all keys of the schema go to the slow thread. */
+/** Once a schema has this many slow keys, all of its keys go to the slow thread. */
 const SLOW_KEYS_MAX = 3;
-/** How long after the last overrun the slow keys of a schema are remembered. */
+/** How long a schema's slow keys are tracked after its last timeout. */
 const REMEMBERED_MS = 60_000;
 
-/** Makes a module of the text that it gets as `data`. */
+/** Evaluates the source code passed as `data` as a CommonJS module. */
 const THREAD = `(text) => {
   const module = { exports: {} };
   (0, eval)(text)(module.exports, require, module);
   return module.exports.start();
 }`;
 
-/** A store without schemas never starts one, nor reads its code. */
+/** Threads start lazily, so a store without schemas never starts one or loads its code. */
 const newThread = () =>
   new JobThreads<Job, Finding>({ code: THREAD, data: () => bundleText('dist/threads/schemas.cjs'), threadsMax: 1 });
 
 export interface Check {
-  /** The prefix of the schema, and the first key. */
+  /** The schema's prefix and the first key being checked. */
   readonly prefix: ByteString;
   readonly key: ByteString;
   readonly job: Job;
@@ -48,7 +48,7 @@ interface SlowKeys {
 export class Checker {
   readonly #quickThread = newThread();
   readonly #slowThread = newThread();
-  /** The checks in the quick thread and its queue. */
+  /** Checks that are queued or running on the fast thread. */
   readonly #quick = new Map<Check, Task<Job, Finding>>();
   readonly #slowKeys = new Map<ByteString, SlowKeys>();
   #bytes = 0;
@@ -79,7 +79,7 @@ export class Checker {
       else this.#finish(check, result);
     };
     const task = this.#quickThread.add(check.job, answered, QUICK_MS + readingMs(valueBytesOf(check.job)));
-    // If no thread could start, the check has failed already and must not be recorded.
+    // If the thread failed to start, the check has already failed and must not be recorded.
     if (this.#quickThread.jobs > 0) this.#quick.set(check, task);
   }
 
@@ -93,7 +93,7 @@ export class Checker {
     slow.timer.refresh();
     if (slow.keys.size < SLOW_KEYS_MAX) slow.keys.add(key);
     this.#runSlowly(check);
-    // Cancels the running check last, because that starts a new thread for the next one in the queue.
+    // Cancel the running check last, because canceling it starts a new thread for the next queued check.
     for (const [other, task] of [...this.#quick].reverse()) {
       if (!this.#isSlow(other) || !this.#quickThread.cancel(task, true)) continue;
       this.#quick.delete(other);
@@ -129,5 +129,5 @@ export class Checker {
 const valueBytesOf = ({ values }: Job): number =>
   values.reduce((sum, [name, value]) => sum + name.length + value.length, 0);
 
-/** The checks of values share the text of their schema. */
+/** Value checks share their schema's source, so it is not counted. */
 const bytesOf = (job: Job): number => (job.values.length === 0 ? job.schema.length : valueBytesOf(job));

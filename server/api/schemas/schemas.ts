@@ -1,6 +1,6 @@
 /**
- * Checks writes against the schemas of their prefixes, and new schemas themselves. The member that receives a write
- * checks it before the log. Applying an entry never depends on a schema, so members cannot disagree.
+ * Validates writes against the schemas of their prefixes, and validates new schemas. The member that receives a write
+ * validates it before proposing it. Applying an entry never depends on a schema, so members cannot diverge.
  */
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
@@ -20,7 +20,7 @@ import { Checker } from './checker.ts';
 import { StoredSchemas } from './stored-schemas.ts';
 import { type WrittenPair, writtenPairs } from './written-pairs.ts';
 
-/** The release whose members check writes. */
+/** The first version that validates writes. */
 const SCHEMAS_SINCE = '0.2.0';
 
 const NONE: readonly WrittenPair[] = [];
@@ -37,7 +37,9 @@ export class Schemas {
     this.#stored = new StoredSchemas(machine);
   }
 
-  /** The pairs of `request` that need a check: those below a schema, and schemas. */
+  /**
+   * Returns the key-value pairs in `request` that need validation: keys covered by a schema, and schemas themselves.
+   */
   concerned(request: ProposedRequest): readonly WrittenPair[] {
     // Fast path for most writes, without allocations.
     if (request.put !== undefined && !this.#needsCheck(request.put)) return NONE;
@@ -49,7 +51,7 @@ export class Schemas {
     return key.startsWith(SCHEMAS_PREFIX) || (texts.size > 0 && findSchemaPrefix(key, texts) !== undefined);
   };
 
-  /** Calls `done` once, with the first refusal. */
+  /** Calls `done` once, with the first validation error, if any. */
   check(pairs: readonly WrittenPair[], done: Done): void {
     const { texts } = this.#stored;
     const schemas = pairs.filter(({ key }) => key.startsWith(SCHEMAS_PREFIX));
@@ -110,7 +112,7 @@ export class Schemas {
       job: { schema, values },
       done: (found) => {
         if (found === null || found instanceof RosterError) done(found ?? undefined);
-        // A timeout does not tell which of several values caused it, so the error names the prefix.
+        // A timeout cannot be attributed to one of several values, so the error names the prefix.
         else if (found.rule === TOO_SLOW && pairs.length > 1) done(refused(prefix, found.rule, prefix));
         else done(refused(pairs[found.at]!.key, found.rule, prefix));
       },

@@ -1,4 +1,4 @@
-/** The schemas in this member's store, kept in memory so that a write finds its own with one search. */
+/** In-memory cache of the schemas in this member's store, so that a write finds its schema with a single lookup. */
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import type { MvccStore } from '../../../core/mvcc/store.ts';
 import { assert } from '../../../core/util/assert.ts';
@@ -9,7 +9,7 @@ import { readSchemaKey, SCHEMAS_PREFIX } from '../../../model/schemas/schema.ts'
 export class StoredSchemas {
   readonly #machine: StateMachine;
   readonly #texts = new Map<ByteString, ByteString>();
-  /** The store that was read. A snapshot replaces it. */
+  /** The store that the cache was loaded from. Restoring a snapshot replaces the store. */
   #store: MvccStore | undefined;
 
   constructor(machine: StateMachine) {
@@ -23,7 +23,7 @@ export class StoredSchemas {
     };
   }
 
-  /** The text of each schema by its prefix. */
+  /** The source of each schema, keyed by prefix. */
   get texts(): ReadonlyMap<ByteString, ByteString> {
     const { store } = this.#machine;
     if (store !== this.#store) {

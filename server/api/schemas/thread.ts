@@ -1,25 +1,25 @@
-/** What runs in the threads that check writes. The build makes one file of it (packaging/bundle.mjs). */
+/** Entry point of the schema validation threads. The build bundles it into a single file (packaging/bundle.mjs). */
 import { type ByteString, fromByteString, utf8ToText } from '../../../core/util/bytes.ts';
 import { brokenRule } from '../../../lib/formats/schema/check.ts';
 import { Schema, SchemaError } from '../../../lib/formats/schema/schema.ts';
 import { parseYaml } from '../../../lib/formats/yaml.ts';
 import { KEY_SYNTAX } from '../../../model/schemas/schema.ts';
 
-/** Limit on the parsed schemas that a thread keeps. */
+/** Maximum number of parsed schemas cached per thread. */
 const KEPT_MAX = 200;
 
-/** Values for one schema. Without values, the schema itself is checked. */
+/** Values to validate against one schema. If there are none, the schema itself is validated. */
 export interface Job {
   readonly schema: ByteString;
-  /** Each key without the prefix of the schema, and its value. */
+  /** Each key, relative to the schema's prefix, and its value. */
   readonly values: readonly (readonly [name: ByteString, value: ByteString])[];
 }
 
-/** The first value that does not fit, by its position; null if all fit. */
+/** The index of the first invalid value and the rule it violates, or null if all values are valid. */
 export type Finding = { readonly at: number; readonly rule: string } | null;
 
 export function start(): (job: Job) => Finding {
-  // Loads the parser, which must not count as the time of a check.
+  // Load the parser up front so that loading does not count against a check's timeout.
   parseYaml('').next();
   const kept = new Map<ByteString, Schema | SchemaError>();
   return ({ schema: text, values }) => {
@@ -28,7 +28,7 @@ export function start(): (job: Job) => Finding {
     kept.set(text, schema);
     if (kept.size > KEPT_MAX) kept.delete(kept.keys().next().value!);
     if (schema instanceof SchemaError) {
-      // Only a restored snapshot or an older member can have stored it.
+      // An invalid stored schema can only come from a restored snapshot or an older member.
       const cause = values.length === 0 ? '' : 'the stored schema is invalid and must be replaced or deleted: ';
       return { at: 0, rule: cause + schema.message };
     }

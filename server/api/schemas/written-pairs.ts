@@ -1,4 +1,4 @@
-/** The values that a request may write, over every API. */
+/** Extracts the key-value pairs that a request may write, for all APIs. */
 import type { ProposedRequest } from '../../../core/machine/machine.ts';
 import type { KvStore } from '../../../core/mvcc/kv-store.ts';
 import { inOrderPath } from '../../../core/v2/paths.ts';
@@ -16,7 +16,7 @@ export function writtenPairs({ put, txn, v2 }: ProposedRequest, store: KvStore):
 
 const ofPut = (put: PutRequest): WrittenPair[] => (put.ignore_value ? [] : [put]);
 
-/** Both branches, because the choice is made later, in the log. */
+/** Includes both branches, because the branch is not chosen until the entry is applied. */
 function ofTxn({ success, failure }: TxnRequest): WrittenPair[] {
   return [...success, ...failure].flatMap(({ request_put: put, request_txn: txn }) =>
     put !== undefined ? ofPut(put) : txn !== undefined ? ofTxn(txn) : [],
@@ -25,7 +25,7 @@ function ofTxn({ success, failure }: TxnRequest): WrittenPair[] {
 
 function ofV2({ op, path, value, dir, refresh }: V2Request, store: KvStore): WrittenPair[] {
   const { SET, CREATE, POST, UPDATE, COMPARE_AND_SWAP } = V2Op.values;
-  // The name will be a revision, so this one stands for it.
+  // The key is named after a revision that is not known yet, so use the next revision as a placeholder.
   if (op === POST) return dir ? [] : [{ key: inOrderPath(path, store.revision + 1), value }];
   const writes =
     (op === CREATE && !dir) ||

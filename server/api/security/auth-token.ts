@@ -11,7 +11,10 @@ const TTL_MS = 5 * 60_000;
 const RSA_BITS_MIN = 2048;
 const OPTIONS = ['pub-key', 'priv-key', 'sign-method', 'ttl'] as const;
 
-/** The type of key that each method needs, as Node names it. `oct`: the bytes of the file are the key. */
+/**
+ * The key type that each signing method requires, using Node's names. `oct` means that the file's raw bytes are the
+ * key.
+ */
 const METHODS: Readonly<Record<string, { type: string; curve?: string }>> = {
   HS256: { type: 'oct' },
   HS384: { type: 'oct' },
@@ -28,7 +31,7 @@ const METHODS: Readonly<Record<string, { type: string; curve?: string }>> = {
   EdDSA: { type: 'ed25519' },
 };
 
-/** Returns `simple`, or the options of JWTs. Throws a UsageError if the flag or one of its files is invalid. */
+/** Returns `simple` or the JWT options. Throws a UsageError if the flag or one of its key files is invalid. */
 export function readAuthToken(text: string): 'simple' | JwtOptions {
   const [kind, ...parts] = text.split(',');
   if (kind === 'simple' && parts.length === 0) return 'simple';
@@ -103,7 +106,7 @@ function readKeys(
   return { signKey, verifyKey };
 }
 
-/** Returns a warning if the shared secret is so short that it could be found by trying (RFC 7518, 3.2). */
+/** Returns a warning if the shared secret is short enough to brute-force (RFC 7518, 3.2). */
 export function weakSecret({ method, verifyKey }: JwtOptions): string | undefined {
   const bytesMin = Number(method.slice(2)) / 8;
   const bytes = verifyKey.symmetricKeySize ?? bytesMin;

@@ -1,6 +1,6 @@
 /**
- * Enables authentication when a new cluster starts for the first time with a root password in its environment. Never
- * changes a store that has keys, or whose users have been changed.
+ * Enables authentication when a new cluster first starts with a root password in its environment. Never modifies a
+ * store that has keys or whose users have been changed.
  */
 
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
@@ -20,12 +20,16 @@ export interface FirstAccessWorld {
 }
 
 const RETRY_MS = 500;
-/** The auth revision once user root has been added and has its role. Disabling auth increases it further. */
+/**
+ * The auth revision after the root user has been added and granted its role. Disabling auth increases the revision
+ * further.
+ */
 const REVISION_MAX = 3;
 
 /**
- * Returns what to do once the cluster has a leader and before clients are accepted, or undefined if there is nothing to
- * do. `founds`: this member founds a new cluster. Rejects with a RosterError if the password is invalid.
+ * Returns a task to run once the cluster has a leader and before clients are accepted, or undefined if there is nothing
+ * to do. `isNewCluster` is true if this member is bootstrapping a new cluster. Rejects with a RosterError if the
+ * password is invalid.
  */
 export async function firstAccess(
   password: string | undefined,
@@ -47,13 +51,13 @@ export function warnOfIgnoredPassword({ machine, log }: FirstAccessWorld): void 
   );
 }
 
-/** Also true if {@link protect} was interrupted. */
+/** Also true if {@link enableAuth} was interrupted. */
 function isUntouched({ auth, store }: FirstAccessWorld['machine']): boolean {
   const onlyRoot = auth.userNames().every((name) => name === ROOT_USER);
   return !auth.enabled && auth.revision <= REVISION_MAX && store.revision === 1 && onlyRoot;
 }
 
-/** Several members may do this at the same time: the password of the first one stays. */
+/** Several members may run this concurrently. The first member's password wins. */
 async function protect(hash: Uint8Array, { machine, node, log }: FirstAccessWorld, signal: AbortSignal): Promise<void> {
   const steps: readonly ProposedRequest[] = [
     { auth_user_add: { name: ROOT_USER, password_hash: hash, no_password: false } },
@@ -61,7 +65,7 @@ async function protect(hash: Uint8Array, { machine, node, log }: FirstAccessWorl
     { auth_enable: {} },
   ];
   while (!signal.aborted && isUntouched(machine)) {
-    // A step that another member has already taken fails, which does not matter.
+    // A step that another member has already completed fails harmlessly.
     for (const step of steps) await new Promise<object>((resolve) => node.propose(step, resolve));
     if (!machine.auth.enabled) await sleep(RETRY_MS, signal);
   }

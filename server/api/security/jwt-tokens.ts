@@ -1,28 +1,28 @@
 /**
- * JSON web tokens (RFC 7519) in etcd's form, with the claims `username`, `revision` and `exp`. All members share the
- * key, so none of them has to store tokens. Tokens of an older auth revision are invalid.
+ * JSON Web Tokens (RFC 7519) in etcd's format, with the claims `username`, `revision` and `exp`. All members share the
+ * key, so tokens do not need to be stored. Tokens issued at an older auth revision are invalid.
  */
 import type { KeyObject } from 'node:crypto';
 import type { JWTPayload, JWTVerifyResult } from 'jose';
 import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
 import type { KnownUser, Tokens } from './tokens.ts';
 
-/** Limit on cached tokens, whose signature is not verified again. */
+/** Maximum number of cached tokens. A cached token's signature is not verified again. */
 export const VERIFIED_MAX = 4096;
 
 export interface JwtOptions {
   /** The only algorithm that is accepted, such as `RS256`. */
   readonly method: string;
-  /** Undefined: this member only verifies tokens, which another party issues. */
+  /** If undefined, this member only verifies tokens issued by a third party. */
   readonly signKey: KeyObject | undefined;
   readonly verifyKey: KeyObject;
   readonly ttlSeconds: number;
 }
 
 interface Verified {
-  /** Undefined: the token was ended on this member. */
+  /** Undefined if the token was revoked on this member. */
   readonly identity: KnownUser | undefined;
-  /** Seconds since 1970; Infinity if the token never expires. */
+  /** Unix time in seconds, or Infinity if the token never expires. */
   readonly expires: number;
 }
 

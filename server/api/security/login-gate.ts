@@ -1,14 +1,14 @@
 /**
- * Limits password checks: the number in progress per address, so that one client cannot fill the queue, and the rate of
- * failed logins per address and user. Correct passwords do not count against that rate.
+ * Throttles password checks. Limits concurrent checks per address, so that one client cannot fill the queue, and the
+ * rate of failed logins per address and user. Successful logins do not count against that rate.
  */
 
-/** Limit on password checks in progress for one address. */
+/** Maximum number of concurrent password checks per address. */
 export const LOGINS_PER_ADDRESS_MAX = 16;
-/** Number of failures allowed at once, and the time until one more is allowed. */
+/** Burst size for failed logins, and the interval at which one more failure is allowed. */
 export const FAILURES_AT_ONCE_MAX = 10;
 export const FAILURE_INTERVAL_MS = 1000;
-/** Limit on remembered pairs of address and user. */
+/** Maximum number of tracked address and user combinations. */
 export const FAILURES_REMEMBERED_MAX = 10_000;
 
 interface Failures {
@@ -26,7 +26,7 @@ export class LoginGate {
     this.#clock = clock;
   }
 
-  /** Returns false if no check is allowed now. After true, {@link leave} must be called. */
+  /** Returns false if the check is throttled. If it returns true, the caller must call {@link leave}. */
   enter(remote: string, user: string): boolean {
     const address = addressOf(remote);
     const underWay = this.#underWay.get(address) ?? 0;
@@ -58,7 +58,7 @@ export class LoginGate {
     this.#failures.set(key, { count, atMs: this.#clock.nowMs() });
   }
 
-  /** Number of failures that still count. */
+  /** Returns the failure count after decay. */
   #left({ count, atMs }: Failures): number {
     return Math.max(0, count - (this.#clock.nowMs() - atMs) / FAILURE_INTERVAL_MS);
   }

@@ -1,8 +1,9 @@
 /**
- * Hashes passwords with bcrypt and compares them with hashes. This runs in a separate thread with a bounded queue,
- * because each hash takes a tenth of a second. Passwords are never stored, logged or part of an error.
+ * Hashes and verifies passwords with bcrypt. The work runs on a separate thread with a bounded queue, because each hash
+ * takes about 100 ms. Passwords are never stored, logged or included in errors.
  *
- * Concurrent logins with the same user and password share one hash, so a fleet with one user logs in by the hundreds.
+ * Concurrent logins with the same user and password share one hash computation, so hundreds of clients with the same
+ * credentials can log in together.
  */
 import { randomBytes } from 'node:crypto';
 import { encodeBase64 } from 'bcryptjs';
@@ -11,20 +12,20 @@ import { BCRYPT_COST } from '../../config/bcrypt-cost.ts';
 import { moduleText } from '../../config/package-files.ts';
 import { JobThreads, type Task } from '../threads/job-threads.ts';
 
-/** bcrypt ignores all further bytes. As in etcd, longer passwords are refused. */
+/** bcrypt ignores bytes beyond this length. As in etcd, longer passwords are rejected. */
 export const PASSWORD_BYTES_MAX = 72;
 /** Limit on queued hashes: about six seconds of work at the default cost. */
 export const PASSWORD_JOBS_MAX = 64;
-/** Limit on the callers that wait for those hashes. */
+/** Maximum number of callers waiting for queued hashes. */
 export const PASSWORD_CALLERS_MAX = 1_024;
 
 /**
- * From this cost on, the thread is terminated when its caller has cancelled, because a hash takes long (half a second
- * at 13). Below, starting another thread would take as long as finishing the hash.
+ * At this cost and above, the thread is terminated when its caller cancels, because the hash is slow (half a second at
+ * cost 13). At lower costs, starting a new thread would take as long as finishing the hash.
  */
 const ENDED_FROM_COST = 13;
 
-/** The rest of a caller's time is left for issuing the token, and for errors in the estimate. */
+/** Fraction of a caller's deadline available for hashing. The rest covers issuing the token and estimation error. */
 const DEADLINE_SHARE = 0.75;
 const SMOOTHING = 0.2;
 
@@ -32,7 +33,7 @@ const SALT_BYTES = 16;
 /** Length of `$2a$10$` and 22 characters of salt. */
 const SETTINGS_LENGTH = 29;
 
-/** The caller that waits for a result, such as a CallContext. */
+/** The caller waiting for a result, such as a CallContext. */
 export interface PasswordCaller {
   readonly remainingMs?: number;
   onCancel(listener: () => void): void;
@@ -40,14 +41,14 @@ export interface PasswordCaller {
 
 export interface Passwords {
   /**
-   * Returns the hash to store, in etcd's form: `$2a$...`. Errors: RequestTooManyRequests; UNKNOWN if the password is
+   * Returns the hash to store, in etcd's format: `$2a$...`. Errors: RequestTooManyRequests; UNKNOWN if the password is
    * too long; CANCELLED if the caller cancels.
    */
   hash(password: string, done: (result: Uint8Array | RosterError) => void, caller?: PasswordCaller): void;
   /**
-   * Returns whether `password` matches `hash`. Without a hash, returns false after the same time, so that the time does
-   * not reveal which users exist. Errors: RequestTooManyRequests; CANCELLED as above. Only calls with the same
-   * `user` share a hash, whether or not it exists.
+   * Returns whether `password` matches `hash`. If there is no hash, returns false after the same delay, so that timing
+   * does not reveal which users exist. Errors: RequestTooManyRequests; CANCELLED if the caller cancels. Only calls with
+   * the same `user` share a hash computation, whether or not that user exists.
    */
   compare(
     password: string,
@@ -56,7 +57,7 @@ export interface Passwords {
     caller?: PasswordCaller,
     user?: string,
   ): void;
-  /** Whether another hash like the queued ones would be rejected with RequestTooManyRequests. */
+  /** Whether one more hash of the same cost as the queued hashes would be rejected with RequestTooManyRequests. */
   isOverloaded(caller: PasswordCaller): boolean;
   close(): Promise<void>;
 }
@@ -82,7 +83,7 @@ type HashDone = (hash: string | RosterError) => void;
 
 interface Pending {
   readonly callers: Set<HashDone>;
-  /** The work that the hash takes, which doubles with each increment of its cost. */
+  /** Number of bcrypt rounds, which doubles with each cost increment. */
   readonly rounds: number;
   task?: Task<Job, string>;
 }
@@ -110,9 +111,9 @@ export class WorkerPasswords implements Passwords {
     threadsMax: 1,
   });
   readonly #pending = new Map<unknown, Pending>();
-  /** A moving average. */
+  /** Moving average of the time per bcrypt round. */
   #roundMs = 0;
-  /** When the thread began its current hash. */
+  /** When the thread started its current hash. */
   #begunMs = 0;
   #closed = false;
 
@@ -162,7 +163,7 @@ export class WorkerPasswords implements Passwords {
   /** Calls with the same `identity` share a hash. */
   #add(job: Job, done: HashDone, caller: PasswordCaller | undefined, identity: unknown = job): void {
     const cost = costOf(job.settings);
-    // Decided regardless of sharing, because a rejection would otherwise reveal that a guess is wrong.
+    // Check capacity even if the hash could be shared. Otherwise a rejection would reveal that a guess is wrong.
     if (this.#closed || !this.#hasRoom(2 ** cost, caller?.remainingMs)) {
       done(rosterError(this.#closed ? 'Stopped' : 'RequestTooManyRequests'));
       return;
@@ -187,7 +188,7 @@ export class WorkerPasswords implements Passwords {
     });
   }
 
-  /** A queue that is longer than its callers' deadline would only work for callers that are about to give up. */
+  /** Also checks the deadline: a queue that outlasts it would only serve callers that are about to give up. */
   #hasRoom(ownRounds: number, remainingMs = Number.POSITIVE_INFINITY): boolean {
     let [rounds, callers] = [ownRounds, 0];
     for (const pending of this.#pending.values()) {
@@ -200,7 +201,7 @@ export class WorkerPasswords implements Passwords {
 
   #finish({ callers, rounds }: Pending, result: string | Error): void {
     const nowMs = performance.now();
-    // The time of a cheaper hash is mostly overhead.
+    // Skip cheaper hashes, whose duration is mostly overhead.
     if (rounds >= 2 ** BCRYPT_COST) {
       const roundMs = (nowMs - this.#begunMs) / rounds;
       this.#roundMs += (roundMs - this.#roundMs) * SMOOTHING;
@@ -217,24 +218,25 @@ export class WorkerPasswords implements Passwords {
   }
 }
 
-/** Returns the cost in `$2a$14$...`, or 0 if that is not a hash. */
+/** Parses the cost from `$2a$14$...`. Returns 0 if the string is not a bcrypt hash. */
 function costOf(settings: string): number {
   return Number(/^\$2[a-z]?\$(\d\d)\$/.exec(settings)?.[1] ?? 0);
 }
 
-/** The text is Go's, which etcd returns. */
+/** The error message matches the Go error that etcd returns. */
 export function checkLength(password: string): RosterError | undefined {
   if (Buffer.byteLength(password) <= PASSWORD_BYTES_MAX) return undefined;
   return otherError(GrpcStatus.UNKNOWN, 'bcrypt: password length exceeds 72 bytes');
 }
 
-/** Returns a cost and a new salt. `$2a$` is supported everywhere, and equals `$2b$` for passwords in UTF-8. */
+/** Returns the cost and a new salt. `$2a$` is supported everywhere and is equivalent to `$2b$` for UTF-8 passwords. */
 export function freshSettings(cost: number): string {
   return `$2a$${String(cost).padStart(2, '0')}$${encodeBase64(randomBytes(SALT_BYTES), SALT_BYTES)}`;
 }
 
 /**
- * Compares all characters, so that the time does not reveal the first difference. False if `wanted` is undefined or ''.
+ * Compares in constant time, so that timing does not reveal the first mismatch. Returns false if `expected` is
+ * undefined or empty.
  */
 export function isSame(found: string, wanted: string | undefined): boolean {
   if (wanted === undefined || wanted === '' || found.length !== wanted.length) return false;

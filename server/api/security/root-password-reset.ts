@@ -1,6 +1,6 @@
 /**
  * Resets a lost root password. Editing one member's database would make the members diverge, so `roster recover` only
- * leaves the new hash in the data directory, and the member proposes it as an ordinary log entry on its next start.
+ * stages the new hash in the data directory, and the member proposes it as an ordinary log entry on its next start.
  */
 import { existsSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
@@ -26,7 +26,10 @@ export interface ResetParts {
   readonly onReset: () => void;
 }
 
-/** The caller holds the directory's lock. Rejects with a RosterError if root cannot have this password. */
+/**
+ * The caller must hold the data directory lock. Rejects with a RosterError if root's password cannot be set to this
+ * value.
+ */
 export async function stageRootPassword(dataDir: string, auth: AuthStore, password: string): Promise<void> {
   const obstacle = findObstacle(auth);
   if (obstacle !== undefined) {
@@ -67,7 +70,7 @@ export async function commitRootPassword(parts: ResetParts, signal: AbortSignal)
   }
 }
 
-/** Durably, because a second reset would undo later password changes. */
+/** Syncs the deletion to disk, because a repeated reset would undo later password changes. */
 async function discard(dataDir: string): Promise<void> {
   await rm(join(dataDir, FILE));
   syncFolder(dataDir);

@@ -1,7 +1,4 @@
-/**
- * Identifies callers: login tokens, passwords, the limit on failed logins, and notifications about changes of users and
- * roles.
- */
+/** Authentication services: tokens, passwords, failed-login throttling, and notifications of user and role changes. */
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import type { Node } from '../../../core/node/node.ts';
 import { BCRYPT_COST } from '../../config/bcrypt-cost.ts';
@@ -21,11 +18,11 @@ export interface SecurityOptions extends Pick<SimpleTokensOptions, 'onTokenLimit
   readonly tokenTtlSeconds?: number;
   /** See --bcrypt-cost; default: etcd's. */
   readonly bcryptCost?: number;
-  /** Replaces the password thread. */
+  /** Overrides the default password hashing thread. */
   readonly passwords?: Passwords;
-  /** Called after a failed login, for the log. The password is not passed on. */
+  /** Called after a failed login, for logging. Never receives the password. */
   readonly onLoginFailed?: (user: string, remote: string) => void;
-  /** Monotonic. */
+  /** Must be monotonic. */
   readonly clock?: { nowMs(): number };
 }
 
@@ -53,7 +50,7 @@ export class Security {
     };
   }
 
-  /** Calls `listener` after every change of users, roles or the auth status, until the returned function is called. */
+  /** Calls `listener` after every change to users, roles or the auth status. Returns an unsubscribe function. */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);

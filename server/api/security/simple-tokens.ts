@@ -1,7 +1,7 @@
 /**
- * etcd's simple tokens: sixteen random letters, and the index of the log entry that created the token. Their hashes are
- * replicated, so a token is valid on every member and survives restarts. A token expires when it has not been used on
- * any member for its TTL: each member reports the tokens used on it, and the leader removes expired ones.
+ * etcd's simple tokens: 16 random letters plus the index of the log entry that created the token. Token hashes are
+ * replicated, so a token is valid on every member and survives restarts. A token expires once no member has seen it
+ * used for its TTL: each member reports the tokens it sees, and the leader removes expired tokens.
  */
 import { createHash, randomInt } from 'node:crypto';
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
@@ -13,13 +13,13 @@ import type { KnownUser, Tokens } from './tokens.ts';
 
 /** etcd's default for --auth-token-ttl. */
 export const SIMPLE_TOKEN_TTL_SECONDS = 300;
-/** Limit on tokens that one log entry renews or removes. */
+/** Maximum number of tokens renewed or removed by one log entry. */
 export const TOKENS_PER_ENTRY_MAX = 1000;
 /** Interval at which a member checks its tokens. */
 export const TOKEN_TICK_MS = 1000;
-/** A member reports the use of a token to the others after this part of its TTL. */
+/** A member reports a token's use to the cluster after this fraction of the TTL. */
 const REPORT_PART = 1 / 4;
-/** The leader removes a token this many TTLs after the last report. By then, no member accepts it any more. */
+/** The leader removes a token this many TTLs after the last report, by which time no member accepts it. */
 const END_PART = 3 / 2;
 
 const LIMIT_REPORT_MS = 60_000;
@@ -32,19 +32,21 @@ export interface SimpleTokensOptions {
   readonly node: Pick<Node, 'propose' | 'linearizableRead' | 'status'>;
   readonly machine: Pick<StateMachine, 'auth' | 'appliedIndex'>;
   readonly ttlSeconds: number;
-  /** Called at most once a minute, when a login is about to end an earlier token. */
+  /** Called at most once a minute, when a login is about to evict an older token. */
   readonly onTokenLimit?: ((user: string) => void) | undefined;
-  /** Monotonic. */
+  /** Must be monotonic. */
   readonly clock: { nowMs(): number };
 }
 
-/** What this member knows about a token, by its own clock. */
+/** This member's usage record for a token, timed by its local clock. */
 interface Seen {
   /** The renewal that `reportedMs` belongs to. */
   renewed: number;
   /** When this member received that renewal, or reported the token itself. */
   reportedMs: number;
-  /** Last use on this member; 0: not used since then. */
+  /**
+   * Time of the last use on this member, or 0 if the token has not been used here since this member last reported it.
+   */
   usedMs: number;
 }
 
@@ -107,7 +109,7 @@ export class SimpleTokens implements Tokens {
     clearInterval(this.#timer);
   }
 
-  /** Reports the tokens used on this member. The leader also removes expired ones. */
+  /** Reports the tokens used on this member. The leader also removes expired tokens. */
   tick(): void {
     const { node, machine, clock } = this.#options;
     const { tokens } = machine.auth;
@@ -132,7 +134,7 @@ export class SimpleTokens implements Tokens {
     });
   }
 
-  /** A lost report does no harm: the next use is reported after another quarter of the TTL. */
+  /** A lost report is harmless, because the next use is reported after another quarter of the TTL. */
   #report(hashes: ByteString[], now: number): void {
     for (const hash of hashes) {
       const seen = this.#seen.get(hash)!;
@@ -176,7 +178,7 @@ function lastUse({ reportedMs, usedMs }: Seen): number {
   return Math.max(reportedMs, usedMs);
 }
 
-/** Only the hash of the secret part is replicated, so that log, database and backups contain no usable token. */
+/** Only the hash of the secret is replicated, so the log, database and backups contain no usable tokens. */
 function hashOf(secret: string): ByteString {
   return toByteString(createHash('sha256').update(secret).digest());
 }

@@ -1,4 +1,4 @@
-/** The interface of login tokens, whichever kind --auth-token selects. */
+/** Common interface for the token types that --auth-token can select. */
 import type { RosterError } from '../../../core/errors.ts';
 
 /** An identified caller. */
@@ -10,8 +10,8 @@ export interface KnownUser {
 
 export interface Tokens {
   /**
-   * Passes the user of `token` to `done`, or undefined if the token is invalid. Calls `done` before it returns whenever
-   * possible. Counts as a use of the token unless `passive`.
+   * Calls `done` with the token's user, or undefined if the token is invalid. Calls `done` synchronously whenever
+   * possible. Counts as a use of the token unless `passive` is set.
    */
   identify(token: string, done: (identity: KnownUser | undefined) => void, passive?: boolean): void;
   /**
@@ -20,10 +20,10 @@ export interface Tokens {
    */
   issue(user: string, revision: number, done: (token: string | RosterError) => void): void;
   /**
-   * Ends a token, and then calls `done`. Only this member can end a JWT: the others accept it until it expires.
+   * Revokes a token, then calls `done`. A JWT is revoked only on this member; other members accept it until it expires.
    */
   end(token: string, done: () => void): void;
-  /** Starts the periodic work. */
+  /** Starts periodic maintenance. */
   start(): void;
   close(): void;
 }

@@ -1,36 +1,38 @@
 /**
- * The paths below `/config/`, which are those of Spring Cloud Config's server. A path names an application, profiles and
- * perhaps a label, and says in which form to answer.
+ * Parses paths under `/config/`, which match those of Spring Cloud Config Server. A path specifies an application,
+ * profiles, an optional label and the response format.
  */
 import { badRequest, HttpError } from '../kv/errors.ts';
 
 export type DocumentFormat = 'json' | 'yaml' | 'properties';
 
 export interface Address {
-  /** Like `label`, it may be a comma-separated list, in which the last has priority. */
+  /** Like `label`, may be a comma-separated list in which later entries take precedence. */
   readonly app: string;
-  /** The last has priority. */
+  /** Later profiles take precedence. */
   readonly profiles: readonly string[];
-  /** The folder below `/config/` whose applications override those without a label. */
+  /** The directory under `/config/` whose applications override the unlabeled ones. */
   readonly label: string | undefined;
-  /** Whether values have the types of their schemas. */
+  /** Whether to convert values to the types declared in their schemas. */
   readonly isTyped?: boolean;
-  /** All sources one by one, or merged into a document, or the value of one name. */
+  /** The response shape: a list of property sources, a merged document, or a single value. */
   readonly form:
     | { readonly kind: 'environment' }
     | { readonly kind: 'document'; readonly format: DocumentFormat }
     | { readonly kind: 'value'; readonly name: string };
 }
 
-/** Each needs up to four ranges of the transaction that reads them. */
+/** Each profile adds up to four ranges to the read transaction. */
 const PROFILES_MAX = 20;
-/** The last hyphen separates the profiles. */
+/** The last hyphen separates the application name from the profiles. */
 const DOCUMENT = /^(.+)-([^-]+)\.(json|ya?ml|properties)$/s;
 
-/** Spring's clients send this for a slash. */
+/** Spring clients encode a slash as `(_)`. */
 const withSlashes = (text: string): string => text.replaceAll('(_)', '/');
 
-/** `path` begins with `/config/` and is still encoded. Throws a RosterError if it names nothing. */
+/**
+ * `path` starts with `/config/` and is still URL-encoded. Throws a RosterError if it is not a valid configuration path.
+ */
 export function parseAddress(path: string, useDefaultLabel: boolean): Address {
   const parts = path
     .slice('/config/'.length)

@@ -1,4 +1,4 @@
-/** What is sent for a configuration: its sources, one document, or the value of one name. */
+/** Renders a configuration response: the property sources, a merged document, or a single value. */
 
 import { createHash, type Hash } from 'node:crypto';
 import { SchemaError } from '../../../lib/formats/schema/schema.ts';
@@ -21,7 +21,7 @@ import type { Work } from './work-queue.ts';
 
 export interface Answer {
   readonly type: string;
-  /** Changes with the values, but not with other keys of the store. */
+  /** Changes when the configuration values change, but not when unrelated keys do. */
   readonly etag: string;
   readonly body: Uint8Array;
   readonly revision: number;
@@ -34,9 +34,9 @@ export interface AnswerOptions {
   readonly requiresLabel: boolean;
 }
 
-/** What Spring's clients accept; the values need no origin. */
+/** The media type that Spring clients accept. Values may omit their origin. */
 export const ENVIRONMENT = 'application/vnd.spring-cloud.config-server.v2+json';
-/** Escapes and indentation multiply the size of the keys and values. */
+/** Escaping and indentation can make the body several times larger than its keys and values. */
 const BODY_BYTES_MAX = 64 * 2 ** 20;
 const CHUNK_CHARS = 64 * 1024;
 
@@ -72,7 +72,7 @@ function* prepareDocument(
   options: AnswerOptions,
 ): Work<Pieces> {
   const sources = all.filter(({ prefix }) => !prefix.startsWith(SCHEMAS_PREFIX));
-  // Applications in any language read JSON, so it has the merge rule of `client.config` instead of Spring's.
+  // JSON is read by applications in any language, so it uses the merge rule of `client.config` instead of Spring's.
   const properties = yield* format === 'json' ? concatenate(sources.toReversed()) : mergeSources(sources);
   const written = yield* toValues(properties);
   const values = options.resolvesPlaceholders ? yield* resolvePlaceholders(written) : written;
@@ -118,7 +118,7 @@ function* renderEnvironment(
 ): Work<Answer> {
   const named = new Map<string, Properties>();
   for (const source of sources) named.set(source.prefix, yield* toValues(yield* readProperties(source)));
-  // The ETag leaves out the version, which other keys of the store change as well.
+  // The ETag excludes the version, which also changes with unrelated keys.
   const { chunks, etag } = yield* encode(writePropertySources(named));
   // Spring's server joins all profiles into one string.
   const head = { name: app, profiles: [profiles.join(',')], label: label ?? null, version: `${revision}`, state: null };

@@ -1,6 +1,7 @@
 /**
- * Configurations over plain HTTP, for programs without a client library: `/config/APP-PROFILE.json`, and the routes of
- * Spring Cloud Config's server. Every request passes the checks of the RPCs before it shares a result with others.
+ * Serves configuration over plain HTTP for applications without a client library: `/config/APP-PROFILE.json` and the
+ * Spring Cloud Config Server routes. Every request passes the RPC checks before it can share a result with other
+ * requests.
  */
 import { type Context, Hono } from 'hono';
 import { RosterError, rosterError } from '../../../core/errors.ts';
@@ -21,14 +22,14 @@ import { WorkQueue } from './work-queue.ts';
 
 export interface ConfigAppOptions {
   readonly context: RpcContext;
-  /** All RPCs, guards included. */
+  /** All RPC methods, wrapped in their guards. */
   readonly methods: readonly Method[];
   /** See --config-strict-labels. */
   readonly hasStrictLabels?: boolean | undefined;
 }
 
 const WAIT_SECONDS_MAX = 300;
-/** Larger bodies are streamed from the shared buffer, and hold it until the client has read them. */
+/** Larger bodies are streamed from the shared buffer, which stays pinned until the client has read them. */
 const DIRECT_BODY_BYTES_MAX = 64 * 1024;
 
 interface Route {
@@ -115,7 +116,7 @@ async function serve(route: Route, call: KvCall, request: ConfigRequest): Promis
       const watch = snapshot.watch!;
       const leftMs = untilMs - performance.now();
       if (leftMs > 0 && !isOver()) {
-        // A partitioned member sees no changes, so silence does not prove that there were none.
+        // A partitioned member sees no changes, so a quiet watch does not prove that nothing changed.
         if (!(await watch.wait(leftMs, signal)) && !isOver()) await authorize(route.own, call, prefixes, false);
         if (!isOver() && !snapshot.isCurrent) return undefined;
       }
@@ -125,7 +126,7 @@ async function serve(route: Route, call: KvCall, request: ConfigRequest): Promis
   }
 }
 
-/** A function of its own, so that a request that goes on to wait keeps no reference to the body. */
+/** Kept as a separate function so that a request that goes on to long-poll holds no reference to the body. */
 async function sendIfModified(
   { own, queues }: Route,
   call: KvCall,
@@ -135,7 +136,7 @@ async function sendIfModified(
   const release = rendering.hold(signal);
   let isStreamed = false;
   try {
-    // Errors can name keys, so they also wait for the check below.
+    // Errors can reveal key names, so they are also deferred until after the permission check below.
     await Promise.allSettled([rendering.answer]);
     // The caller may have lost its permission while it waited. The queue also spreads the responses over time.
     await queues.small.call(() => authorize(own, call, prefixes, true), call);
@@ -151,7 +152,7 @@ async function sendIfModified(
   }
 }
 
-/** Proxies that compress responses make ETags weak. */
+/** Ignores the `W/` prefix, because proxies that compress responses weaken ETags. */
 function isKnown(etag: string, noneMatch: string): boolean {
   const plain = (tag: string) => tag.trim().replace(/^W\//, '');
   return noneMatch.split(',').some((tag) => plain(tag) === plain(etag));
@@ -162,7 +163,7 @@ function headersOf(etag: string, revision: number): Record<string, string> {
     ETag: etag,
     'X-Roster-Revision': `${revision}`,
     'Cache-Control': 'no-cache',
-    // Keeps browsers from showing a value as a page of this server.
+    // Prevents browsers from rendering a value as a page on this origin.
     'X-Content-Type-Options': 'nosniff',
     Vary: 'Accept',
   };

@@ -1,11 +1,13 @@
-/** One watch on the keys of a configuration, for all requests that depend on them. It reveals no keys or values. */
+/**
+ * A single watch on a configuration's keys, shared by all requests that depend on them. It exposes no keys or values.
+ */
 import type { WatchStream } from '../../../core/watch/watch-stream.ts';
 import { defaults } from '../../../core/wire/binary.ts';
 import { WatchCreateRequest, type WatchResponse } from '../../../core/wire/messages.ts';
 import type { RpcContext } from '../rpc/context.ts';
 import { rangeOf } from './sources.ts';
 
-/** Changes that follow each other within this time are answered together. */
+/** Changes within this window are coalesced into one response. */
 const SETTLE_MS = 100;
 
 export class ChangeWatch {
@@ -26,14 +28,19 @@ export class ChangeWatch {
     }
   }
 
-  /** Whether the keys are unchanged at `revision`, the current one. A watch that lags behind counts as changed. */
+  /**
+   * Whether the keys are unchanged as of `revision`, which must be the current revision. A lagging watch counts as
+   * changed.
+   */
   isUnchangedAt(revision: number): boolean {
     if (!this.#changed) this.#stream.requestProgress();
     if (this.revision < revision) this.#noteChange();
     return !this.#changed;
   }
 
-  /** Waits for a change, for `waitMs`, or for `signal`. Resolves with whether the keys may have changed. */
+  /**
+   * Waits until the keys change, `waitMs` elapses, or `signal` aborts. Resolves to whether the keys may have changed.
+   */
   wait(waitMs: number, signal: AbortSignal): Promise<boolean> {
     return new Promise((resolve) => {
       const wake = () => {

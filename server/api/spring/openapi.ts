@@ -1,4 +1,4 @@
-/** The paths below `/config/` for `/openapi.json`. */
+/** OpenAPI definitions of the `/config/` paths, served in `/openapi.json`. */
 
 type Json = Readonly<Record<string, unknown>>;
 

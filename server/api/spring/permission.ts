@@ -9,8 +9,8 @@ import type { KvCall } from '../kv/kv-call.ts';
 import { rangeOf } from './sources.ts';
 
 /**
- * Counts the keys as the caller, which passes all checks of a read without reading values. Unless `serializable`, the
- * member then has every write that was acknowledged before the call.
+ * Runs a count-only read on behalf of the caller, which goes through every read check without loading values. Unless
+ * `serializable` is set, it also ensures that this member has applied every write acknowledged before the call.
  */
 export async function authorize(
   own: OwnRpcs,

@@ -1,15 +1,18 @@
 /**
- * Resolves `${name}` and `${name:default}` in values, as Spring does: a name can itself have placeholders, `\${` is the
- * text `${`, and what cannot be resolved stays as it is.
+ * Resolves `${name}` and `${name:default}` in values, as Spring does: names can contain nested placeholders, `\${`
+ * escapes a literal `${`, and unresolvable placeholders are left unchanged.
  */
 import { badRequest } from '../kv/errors.ts';
 import type { Properties } from './properties.ts';
 import type { Work } from './work-queue.ts';
 
-/** Limit on all resolved values together: a few short ones can stand for gigabytes. */
+/** Maximum total length of resolved values. A few short values can otherwise expand to gigabytes. */
 const LENGTH_MAX = 8 * 2 ** 20;
 const DEPTH_MAX = 100;
-/** Limits on the work for one document. A single value can cause all of it, which cannot be interrupted. */
+/**
+ * Limits on the work per document. A single value can use the entire allowance, and resolving a value cannot be
+ * interrupted.
+ */
 export const PLACEHOLDERS_MAX = 200_000;
 const SCANNED_CHARS_MAX = 16 * 2 ** 20;
 
@@ -25,7 +28,7 @@ export function* resolvePlaceholders(properties: Properties): Work<Properties> {
 
 class Resolver {
   readonly #properties: Properties;
-  /** Undefined while a name is being resolved, which ends a circle. */
+  /** Resolved values by name. An entry is undefined while its name is being resolved, which breaks cycles. */
   readonly #known = new Map<string, string | undefined>();
   #length = 0;
   #placeholders = 0;
@@ -90,7 +93,7 @@ class Resolver {
 
 const overLimit = (text: string) => badRequest('TooLarge', text, 'Add ?resolvePlaceholders=false.');
 
-/** The end of a placeholder, which can contain other braces; below 0 if it has none. */
+/** Returns the index of a placeholder's closing brace, skipping nested braces, or -1 if it is unclosed. */
 function endOf(text: string, from: number): number {
   let open = 1;
   for (let at = from; at < text.length; at++) {

@@ -1,4 +1,4 @@
-/** Names and values as Spring writes them: `db/host` is `db.host`, and `list/0` is `list[0]`. */
+/** Converts keys to Spring property names: `db/host` becomes `db.host`, and `list/0` becomes `list[0]`. */
 import { utf8ToText } from '../../../core/util/bytes.ts';
 import { DEPTH_MAX, TOO_DEEP } from '../../../lib/formats/depth.ts';
 import type { Entry } from '../../../model/config/document.ts';
@@ -9,14 +9,14 @@ import { badRequest } from '../kv/errors.ts';
 import { type Source, tooLarge } from './sources.ts';
 import type { Work } from './work-queue.ts';
 
-/** Keeps its key instead of the parsed steps, which would take many times the memory. */
+/** Stores the key rather than its parsed steps, which would use many times more memory. */
 export interface Property extends Omit<Entry, 'steps'> {
   readonly key: string;
   readonly name: string;
 }
 export type Properties = ReadonlyMap<string, string>;
 
-/** Limit on the maps and lists of a document: a key of 200 bytes can create 100 of them. */
+/** Maximum number of maps and lists per document. A 200-byte key can create 100 of them. */
 export const CONTAINERS_MAX = 200_000;
 
 /** Omits values that are not UTF-8; they can be read individually. */
@@ -32,7 +32,10 @@ export function* readProperties({ values }: Source): Work<Property[]> {
   return markersFirst(properties);
 }
 
-/** As in Spring, a null and an empty list are empty strings, and an empty map is nothing. The last of a name wins. */
+/**
+ * As in Spring, null and an empty list become empty strings, and an empty map is omitted. The last value for a name
+ * wins.
+ */
 export function* toValues(properties: readonly Property[]): Work<Properties> {
   const values = new Map<string, string>();
   const lists = new Set<string>();
@@ -45,7 +48,7 @@ export function* toValues(properties: readonly Property[]): Work<Properties> {
   return values;
 }
 
-/** `a` and `a[0].b` for `a[0].b[1]`. */
+/** Yields `a` and `a[0].b` for `a[0].b[1]`. */
 function* indexedParents(name: string): Generator<string, void> {
   let count = 0;
   for (const { index } of name.matchAll(/\[\d+\]/g)) {
@@ -55,8 +58,8 @@ function* indexedParents(name: string): Generator<string, void> {
 }
 
 /**
- * Spring's merge rule: the first source with a name decides, a list replaces a list as a whole, and a value never hides
- * the names under it. Numbered names are a list only if they start at 0. The result is sorted.
+ * Spring's merge rule: the first source that defines a name wins, a list replaces another list entirely, and a value
+ * never hides the names under it. Indexed names form a list only if they start at 0. The result is sorted.
  */
 export function* mergeSources(sources: readonly Source[]): Work<Property[]> {
   const layers: Property[][] = [];
@@ -75,7 +78,7 @@ export function* mergeSources(sources: readonly Source[]): Work<Property[]> {
       if (!owners.has(unit)) owners.set(unit, layer);
       const winner = merged.get(property.name);
       if (owners.get(unit) === layer) merged.set(property.name, property);
-      // The overridden key may be the one that keeps the name apart from a value at its parent.
+      // Keep the overridden key, because its quoting may be what prevents a collision with a value at the parent.
       else if (winner && winner.marker === property.marker && property.key.includes('("'))
         merged.set(property.name, { ...winner, key: property.key });
       yield;
@@ -104,7 +107,7 @@ export function* buildTree(properties: readonly Property[], values: Properties):
   return root;
 }
 
-/** As in Spring, a dot stays in the name if the part before it has a value, which would otherwise be lost. */
+/** As in Spring, a dot stays in the name if the part before it has its own value, which splitting would overwrite. */
 function splitDots(given: readonly Step[], values: Properties): Step[] {
   const steps: Step[] = [];
   for (const step of given) {

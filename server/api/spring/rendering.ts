@@ -1,16 +1,16 @@
-/** One computation of a response. Its memory counts against the read budget until the last holder releases it. */
+/** A single render of a response. Its memory counts against the read budget until the last holder releases it. */
 import { RosterError } from '../../../core/errors.ts';
 import { type ReadBudget, type Share, SMALL_READ_BYTES, tooLargeRead, tooManyReads } from '../rpc/read-budget.ts';
 import type { Answer } from './answer.ts';
 import type { Work, WorkQueue } from './work-queue.ts';
 
-/** Small configurations have their own queue, so that they do not wait for large ones. */
+/** Small configurations have their own queue so that they do not wait behind large ones. */
 export interface Queues {
   readonly small: WorkQueue;
   readonly large: WorkQueue;
 }
 
-/** Memory of the values and the response, relative to that of the values alone. */
+/** Ratio of total memory (values plus response) to the memory of the values alone. */
 const RESPONSE_FACTOR = 2;
 
 export class Rendering {
@@ -19,18 +19,18 @@ export class Rendering {
   #holders = 0;
   readonly #onCancel: (() => void)[] = [];
 
-  /** `estimate` returns the memory of the keys that `work` reads. */
+  /** `estimate` returns the memory needed for the keys that `work` reads. */
   constructor(budget: ReadBudget, queues: Queues, estimate: () => number, work: Work<Answer>) {
     this.answer = this.#render(budget, queues, estimate, work);
   }
 
-  /** `listener` runs when the last holder has left. */
+  /** `listener` runs when the last holder releases the response. */
   onCancel(listener: () => void): void {
     if (this.cancelled) listener();
     else this.#onCancel.push(listener);
   }
 
-  /** Keeps the response until `signal` aborts or the returned function is called. */
+  /** Retains the response until `signal` aborts or the returned function is called. */
   hold(signal: AbortSignal): () => void {
     let held = true;
     const release = () => {

@@ -1,6 +1,7 @@
 /**
- * Lets identical requests of one user share a watch, an ETag and a rendering for as long as the keys are unchanged. The
- * store is read directly, so each request must check its own permissions before it joins and before it sends a body.
+ * Lets identical requests from the same user share a watch, an ETag and a rendered response while the keys are
+ * unchanged. The store is read directly, so each request must check its own permissions before it joins and again
+ * before it sends a body.
  */
 import type { RpcContext } from '../rpc/context.ts';
 import type { Address } from './address.ts';
@@ -18,13 +19,16 @@ export interface Query {
   readonly options: AnswerOptions;
 }
 
-/** A configuration from its first read until its next change. It holds no values while requests only wait. */
+/**
+ * A configuration from its first read until its next change. Holds no values while all of its requests are
+ * long-polling.
+ */
 export class Snapshot {
   /** Number of requests that have joined. */
   requests = 0;
-  /** Set when the first rendering begins to read. */
+  /** Set when the first render starts reading. */
   watch: ChangeWatch | undefined;
-  /** Set when the first rendering has finished. */
+  /** Set when the first render finishes. */
   etag: string | undefined;
   readonly #context: RpcContext;
   readonly #queues: Queues;
@@ -41,7 +45,10 @@ export class Snapshot {
     return this.watch?.isUnchangedAt(this.#context.machine.store.revision) ?? true;
   }
 
-  /** Returns the rendering that other requests still hold, or starts one. The caller must hold it at once. */
+  /**
+   * Returns the rendering that other requests still hold, or starts a new one. The caller must call `hold` on it
+   * immediately.
+   */
   render(): Rendering {
     if (this.#rendering === undefined) {
       const prefixes = prefixesOf(this.#query.address);
@@ -76,7 +83,7 @@ export class Snapshots {
     });
   }
 
-  /** Calls `use` with a snapshot that is current now. */
+  /** Calls `use` with an up-to-date snapshot. */
   async join<T>(query: Query, use: (snapshot: Snapshot) => Promise<T>): Promise<T> {
     const key = JSON.stringify(query);
     let snapshot = this.#latest.get(key);

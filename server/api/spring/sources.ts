@@ -1,4 +1,4 @@
-/** Reads the keys that a configuration consists of, all at one revision. */
+/** Reads all keys of a configuration at a single revision. */
 
 import { txnReadBytes } from '../../../core/apply/read-cost.ts';
 import { RosterError } from '../../../core/errors.ts';
@@ -12,16 +12,16 @@ import { PIECE } from '../rpc/paced-reading.ts';
 import type { Address } from './address.ts';
 import type { Work } from './work-queue.ts';
 
-/** Limits on one configuration, which is built in memory. */
+/** Size limits for a configuration, which is built in memory. */
 const VALUE_BYTES_MAX = 8 * 2 ** 20;
 const NAME_BYTES_MAX = 8 * 2 ** 20;
 export const KEYS_MAX = 100_000;
-/** The default limit on the operations of the transaction that checks the permissions. */
+/** Matches the default operation limit of the transaction that checks permissions. */
 const PREFIXES_MAX = 128;
-/** Applies to all applications. */
+/** Name of the configuration shared by all applications. */
 const SHARED = 'application';
 
-/** The keys below one prefix. */
+/** The keys under one prefix. */
 export interface Source {
   readonly prefix: string;
   readonly values: ReadonlyMap<string, Uint8Array>;
@@ -29,11 +29,11 @@ export interface Source {
 
 export interface Sources {
   readonly revision: number;
-  /** The first that has a name decides. Those without keys are left out. */
+  /** The first source that defines a name wins. Empty sources are omitted. */
   readonly sources: readonly Source[];
 }
 
-/** The prefixes, the one with the highest priority first. As in Spring, a profile counts more than a label. */
+/** Returns the prefixes in descending order of precedence. As in Spring, a profile takes precedence over a label. */
 export function prefixesOf(address: Address): string[] {
   const folders = [...labelPrefixes(address), '/config/'];
   const names = [...new Set([...splitList(address.app), SHARED])];
@@ -55,13 +55,13 @@ export const labelPrefixes = ({ label = '' }: Address): string[] => splitList(la
 
 const splitList = (text: string): string[] => [...new Set(text.split(',').reverse())].filter(Boolean);
 
-/** Estimates the memory of the keys without reading them. */
+/** Estimates the memory needed for the keys without reading them. */
 export function estimateBytes({ machine }: RpcContext, prefixes: readonly string[]): number {
   const success = prefixes.map((prefix) => ({ request_range: rangeOf(prefix) }));
   return txnReadBytes(machine.store, { ...defaults(TxnRequest), success });
 }
 
-/** Reads at the revision that is current in the first step. Does not check permissions. */
+/** Reads at the store's revision as of the first step. Does not check permissions. */
 export function* readSources({ machine }: RpcContext, prefixes: readonly string[]): Work<Sources> {
   const { revision } = machine.store;
   const readers = prefixes.map((prefix) => orThrow(machine.rangeReader(rangeOf(prefix))));

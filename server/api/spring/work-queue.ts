@@ -17,7 +17,7 @@ export class WorkQueue {
     this.#context = context;
   }
 
-  /** Starts `work` in a later turn of the event loop, and stops it once `caller` is cancelled. */
+  /** Starts `work` in a later event loop turn, and aborts it if `caller` is canceled. */
   run<T>(work: Work<T>, caller: { readonly cancelled: boolean }): Promise<T> {
     return new Promise((resolve, reject) => {
       if (this.#jobs.size === 0) setImmediate(() => inSlices(this.#context, () => this.#runSlice()));

@@ -1,37 +1,37 @@
 /**
- * Threads for work that would block the event loop. Jobs run in order of arrival, one at a time in each thread. A job
- * that fails, or that ends its thread, gets an error and harms neither other jobs nor the process. All threads of the
- * server are started here.
+ * Worker threads for jobs that would block the event loop. Jobs run in FIFO order, one at a time per thread. A job that
+ * throws or crashes its thread gets an error without affecting other jobs or the process. All server threads are
+ * started here.
  */
 import { Worker } from 'node:worker_threads';
 
-/** An idle thread ends after this time, to free its memory. */
+/** Idle threads are terminated after this long to free their memory. */
 const IDLE_MS = 60_000;
 
 export interface JobThreadsOptions {
   /**
-   * JavaScript of a function that gets `data` and returns the function that handles a job. As text, because a thread
-   * must start from JavaScript, and tests run these files as TypeScript. It can use `require`.
+   * JavaScript source of a function that takes `data` and returns the job handler. It may use `require`. Passed as a
+   * string because a thread must start from JavaScript, while tests run these files as TypeScript.
    */
   readonly code: string;
-  /** Called for each thread that starts. */
+  /** Called each time a thread starts. */
   readonly data?: () => unknown;
   readonly threadsMax: number;
 }
 
-/** A job that waits or runs. */
+/** A queued or running job. */
 export interface Task<Job, Result> {
   readonly job: Job;
-  /** Called once, unless the job is cancelled. */
+  /** Called once, unless the job is canceled. */
   readonly done: (result: Result | Error) => void;
-  /** Time that the job may run. */
+  /** Timeout for running the job. */
   readonly limitMs: number | undefined;
 }
 
 interface Thread<Job, Result> {
   readonly worker: Worker;
   task: Task<Job, Result> | undefined;
-  /** Ends a job that takes too long, or an idle thread. */
+  /** The job timeout while the thread is busy, or the idle timeout otherwise. */
   timer: NodeJS.Timeout | undefined;
 }
 
@@ -49,14 +49,14 @@ export class JobThreads<Job, Result> {
     this.#options = options;
   }
 
-  /** Number of jobs that wait or run. */
+  /** Number of queued and running jobs. */
   get jobs(): number {
     let running = 0;
     for (const { task } of this.#threads) if (task !== undefined) running++;
     return this.#waiting.size + running;
   }
 
-  /** Limits on the number of jobs are up to the caller. */
+  /** The caller is responsible for limiting the number of jobs. */
   add(job: Job, done: (result: Result | Error) => void, limitMs?: number): Task<Job, Result> {
     const task = { job, done, limitMs };
     this.#waiting.add(task);
@@ -65,8 +65,8 @@ export class JobThreads<Job, Result> {
   }
 
   /**
-   * Drops a job that has not begun; with `evenRunning`, also one that runs, which costs the start of another thread.
-   * Returns whether it was dropped: its `done` is then never called.
+   * Cancels a queued job. With `force`, also cancels a running job, at the cost of starting a new thread. Returns
+   * whether the job was canceled, in which case its `done` is never called.
    */
   cancel(task: Task<Job, Result>, evenRunning: boolean): boolean {
     if (this.#waiting.delete(task)) return true;
@@ -77,7 +77,7 @@ export class JobThreads<Job, Result> {
     return true;
   }
 
-  /** Ends all threads, and all jobs with `reason`. */
+  /** Terminates all threads and fails all jobs with `reason`. */
   async close(reason: Error): Promise<void> {
     const waiting = [...this.#waiting];
     this.#waiting.clear();
@@ -101,7 +101,7 @@ export class JobThreads<Job, Result> {
     try {
       worker = new Worker(threadCode(this.#options.code), { eval: true, workerData: this.#options.data?.() });
     } catch (error) {
-      // The system allows no further thread, or its data cannot be read.
+      // The system's thread limit was reached, or the thread's data could not be read.
       task.done(error as Error);
       return;
     }
@@ -111,10 +111,10 @@ export class JobThreads<Job, Result> {
     worker.unref();
     worker.on('message', (answer: Answer<Result> | typeof READY) => {
       if (answer !== READY) this.#answered(thread, answer);
-      // The time that the thread needs to start does not count.
+      // Thread startup does not count against the timeout.
       else if (thread.task === task) this.#limit(thread, task);
     });
-    // Without a listener, an error would end the process.
+    // Without a listener, an error would crash the process.
     worker.on('error', (error) => void this.#end(thread, error));
     worker.on('exit', () => void this.#end(thread, new Error('the worker thread exited unexpectedly')));
     worker.postMessage(task.job);
@@ -131,7 +131,7 @@ export class JobThreads<Job, Result> {
     const { limitMs } = task;
     if (limitMs === undefined) return;
     thread.timer = setTimeout(() => {
-      // An answer may have arrived while the event loop was busy, and is then delivered before this.
+      // A reply may have arrived while the event loop was busy. Deferring lets it be delivered first.
       setImmediate(() => {
         if (thread.task === task) void this.#end(thread, new TookTooLong());
       });
@@ -148,7 +148,7 @@ export class JobThreads<Job, Result> {
     task.done('error' in answer ? new Error(answer.error) : answer.result);
   }
 
-  /** Called again when the thread has ended: that has no effect. */
+  /** Idempotent, because the thread's exit event calls it again. */
   async #end(thread: Thread<Job, Result>, reason?: Error): Promise<void> {
     if (!this.#threads.delete(thread)) return;
     clearTimeout(thread.timer);
@@ -161,7 +161,7 @@ export class JobThreads<Job, Result> {
   }
 }
 
-/** The job has exceeded its time limit. */
+/** Reported when a job exceeds its timeout. */
 export class TookTooLong extends Error {
   constructor() {
     super('the worker thread timed out');

@@ -20,7 +20,10 @@ import type { V2Methods } from './methods.ts';
 export class HttpRefusal {
   readonly status: number;
   readonly message: string;
-  /** Whether the response has the cluster's ID. etcd's clients use it to tell which part of the server refused. */
+  /**
+   * Whether the response includes the cluster ID. etcd clients use it to determine which server layer rejected the
+   * request.
+   */
   readonly ofCluster: boolean;
 
   constructor(status: number, message: string, ofCluster = true) {
@@ -54,7 +57,7 @@ export class Admin {
     this.#credentials = credentials;
   }
 
-  /** Calls `work` on behalf of the caller, if `allowed` has the request's method. */
+  /** Calls `work` on behalf of the caller if the request method is in `allowed`. */
   async run(
     c: Context,
     allowed: readonly string[],
@@ -75,7 +78,7 @@ export class Admin {
   }
 }
 
-/** One request to an {@link Admin}. */
+/** A single request to an {@link Admin}. */
 export class AdminRequest {
   readonly method: string;
   readonly call: V2Call;
@@ -121,12 +124,12 @@ export class AdminRequest {
     });
   }
 
-  /** Like {@link json}, but without the cluster's ID: the response concerns only this member. */
+  /** Like {@link json}, but omits the cluster ID, because the response describes only this member. */
   ownJson(value: unknown): Response {
     return new Response(`${goJson(value)}\n`, { headers: { 'Content-Type': 'application/json' } });
   }
 
-  /** An empty response to a successful change. */
+  /** Creates the empty response for a successful change. */
   done(): Response {
     return new Response('', { headers: { 'Content-Type': 'application/json', ...this.#admin.clusterId } });
   }
@@ -136,12 +139,12 @@ export class AdminRequest {
   }
 }
 
-/** Converts an RPC's error for v2 clients. */
+/** Converts an RPC error for v2 clients. */
 function refusalOf(error: RosterError): HttpRefusal {
   return isUnauthorized(error) ? UNAUTHORIZED : new HttpRefusal(500, error.message);
 }
 
-/** Escapes text as Go does. */
+/** Serializes to JSON with Go's escaping. */
 function goJson(value: unknown): string {
   return JSON.stringify(value).replace(
     /[<>&\u2028\u2029]/g,

@@ -1,6 +1,6 @@
 /**
- * /v2/auth: enables and disables auth, and routes requests for users and roles, which are those of v3. Checks the
- * caller's permission before it reveals anything.
+ * /v2/auth: enables and disables auth, and routes requests for users and roles, which are shared with v3. Checks the
+ * caller's permissions before revealing anything.
  */
 
 import type { Context } from 'hono';

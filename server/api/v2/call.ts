@@ -1,6 +1,6 @@
 /**
- * One request of the v2 API as the context of an RPC: its path, and its caller, who is identified by Basic credentials,
- * a token or a certificate.
+ * Adapts a v2 API request to an RPC call context: its path and its caller, identified by Basic credentials, a token or
+ * a certificate.
  */
 import type { Context } from 'hono';
 import type { RosterError } from '../../../core/errors.ts';
@@ -31,7 +31,10 @@ export class V2Call extends HttpCall {
     return readBasic(this.#authorization) === undefined ? this.#authorization : undefined;
   }
 
-  /** Checks Basic credentials, if there are any and auth is enabled. Returns undefined if there is nothing to check. */
+  /**
+   * Verifies Basic credentials if they are present and auth is enabled. Returns undefined if there is nothing to
+   * verify.
+   */
   identify({ machine }: RpcContext, check: CredentialCheck): Promise<RosterError | undefined> | undefined {
     if (this.#authorization === undefined || !machine.auth.enabled) return undefined;
     const credentials = readBasic(this.#authorization);
@@ -45,7 +48,7 @@ export class V2Call extends HttpCall {
   }
 }
 
-/** Returns path and query as sent, with one character per byte. */
+/** Returns the raw path and query, with one character per byte. */
 export function targetOf(c: Context): { path: string; query: string } {
   const { url } = c.req.raw;
   const start = url.indexOf('/', url.indexOf('://') + 3);

@@ -1,6 +1,6 @@
 /**
- * Checks Basic credentials, which v2 clients send with every request. Caches the valid ones, because comparing a
- * password takes a tenth of a second in the password thread.
+ * Verifies Basic credentials, which v2 clients send with every request. Valid credentials are cached, because each
+ * password comparison takes about 100 ms on the password thread.
  */
 import { createHmac, randomBytes } from 'node:crypto';
 import { RosterError, rosterError } from '../../../core/errors.ts';
@@ -8,7 +8,7 @@ import { bytesEqual } from '../../../core/util/bytes.ts';
 import type { CallContext } from '../../../lib/grpc/call/service.ts';
 import type { RpcContext } from '../rpc/context.ts';
 
-/** Limit on cached credentials; the least recently used are dropped first. */
+/** Maximum number of cached credentials, with LRU eviction. */
 export const CREDENTIALS_REMEMBERED_MAX = 1000;
 
 const BASIC = /^basic +([A-Za-z0-9+/=_-]+) *$/i;
@@ -32,7 +32,8 @@ type Caller = Pick<CallContext, 'remote' | 'onCancel'>;
 export class CredentialCheck {
   readonly #context: Pick<RpcContext, 'machine' | 'node' | 'security'>;
   /**
-   * Valid credentials, as a digest that does not reveal the password, with the password hash they were compared with.
+   * Maps a digest of valid credentials, which does not reveal the password, to the password hash they were verified
+   * against.
    */
   readonly #right = new Map<string, Uint8Array>();
   readonly #secret = randomBytes(32);
@@ -41,19 +42,19 @@ export class CredentialCheck {
     this.#context = context;
   }
 
-  /** May call `done` before it returns, with AuthFailed for wrong credentials, or with RequestTooManyRequests. */
+  /** May call `done` synchronously. Fails with AuthFailed for invalid credentials, or with RequestTooManyRequests. */
   check(credentials: BasicCredentials, call: Caller, done: (error?: RosterError) => void): void {
     const digest = this.#digest(credentials);
     const known = this.#right.get(digest);
     const stored = this.#storedHash(credentials.user);
     if (known !== undefined && stored !== undefined && bytesEqual(known, stored)) {
-      // Moves the entry to the end, because the first one is dropped first.
+      // Move the entry to the end, because eviction starts at the front.
       this.#right.delete(digest);
       this.#right.set(digest, known);
       done();
       return;
     }
-    // This member may lag behind and not know a new password yet.
+    // This member may be lagging and not have applied a password change yet.
     this.#context.node.linearizableRead((error) => {
       if (error === undefined) this.#compare(credentials, digest, call, done);
       else done(error);

@@ -1,4 +1,4 @@
-/** The errors of the v2 API as HTTP responses (etcd: v2error): code, message and status. */
+/** v2 API errors (etcd: v2error), each with a code, a message and an HTTP status. */
 import { RosterError } from '../../../core/errors.ts';
 import { type ByteString, byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import type { V2Refusal } from '../../../core/v2/errors.ts';
@@ -63,10 +63,10 @@ export function storeError({ code, cause, index }: V2Refusal): V2Error {
   return new V2Error(code, textOf(cause), index);
 }
 
-/** Converts an RPC's error for v2 clients. */
+/** Converts an RPC error for v2 clients. */
 export function callError(error: RosterError): V2Error {
   if (isUnauthorized(error)) return new V2Error(V2ErrorCode.UNAUTHORIZED, 'Insufficient credentials');
-  // Clients repeat a request after status 500.
+  // Clients retry on status 500, so report schema violations as client errors.
   const isMisfit = refusingPrefix(error.message) !== undefined;
   return new V2Error(isMisfit ? V2ErrorCode.INVALID_FIELD : V2ErrorCode.RAFT_INTERNAL, error.message);
 }
@@ -86,7 +86,7 @@ function textOf(bytes: ByteString): string {
   return byteStringToUtf8(bytes);
 }
 
-/** Converts a refusal by the store or an RPC's error. */
+/** Converts a store error or an RPC error. */
 export function asV2Error(refusal: V2Refusal | RosterError): V2Error {
   return refusal instanceof RosterError ? callError(refusal) : storeError(refusal);
 }

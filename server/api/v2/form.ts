@@ -1,10 +1,10 @@
 /**
- * Parses query and form body as Go's net/http does: merged, with the body's values first, and as bytes rather than
- * characters. Does not know the parameters.
+ * Parses the query string and form body as Go's net/http does: merged, with body values taking precedence, and as bytes
+ * rather than characters. Does not interpret the parameters.
  */
 import type { ByteString } from '../../../core/util/bytes.ts';
 
-/** A syntax error, with Go's text. */
+/** A syntax error, with the same message as in Go. */
 export class FormError {
   readonly text: string;
 
@@ -13,7 +13,7 @@ export class FormError {
   }
 }
 
-/** The first value of each name. */
+/** The first value for each parameter name. */
 export type Form = ReadonlyMap<string, ByteString>;
 
 /** `query` and `body` are as received, with one character per byte. `body` is undefined if there is none. */
@@ -43,7 +43,7 @@ function unescaped(text: string): ByteString | FormError {
   return unescapedPath(spaced);
 }
 
-/** Replaces each `%xx` by its byte. */
+/** Decodes each `%xx` escape to its byte. */
 export function unescapedPath(text: string): ByteString | FormError {
   if (!text.includes('%')) return text;
   const wrong = /%(?![0-9A-Fa-f]{2})/.exec(text);

@@ -1,6 +1,6 @@
 /**
- * Formats v2 responses as JSON, with the fields in etcd's order and Go's escapes. Large trees are written in pieces, so
- * that other requests need not wait.
+ * Formats v2 responses as JSON, with etcd's field order and Go's escaping. Large trees are written in chunks so that
+ * they do not block other requests.
  */
 import { asBuffer, byteStringToUtf8 } from '../../../core/util/bytes.ts';
 import type { V2Answer, V2Node } from '../../../core/v2/node.ts';
@@ -21,25 +21,26 @@ const ACTIONS: Readonly<Record<number, string>> = {
   [EXPIRE]: 'expire',
 };
 
-/** Characters of a tree that are written at a time. */
+/** Number of characters of a tree written per chunk. */
 export const JSON_PIECE_CHARS = 64 * 1024;
 
-/** The time, as needed for TTLs. */
+/** Time source for computing TTLs. */
 export interface Clock {
   /** Wall clock. */
   readonly nowMs: number;
   /**
-   * Returns the remaining seconds of a v3 client's lease as known to this member, or undefined if it no longer exists.
+   * Returns the remaining TTL in seconds of a v3 lease as known to this member, or undefined if the lease no longer
+   * exists.
    */
   leaseSeconds(lease: bigint): number | undefined;
 }
 
-/** Whether etcd answers with 201. */
+/** Whether etcd responds with 201 Created. */
 export function isCreated({ action, prevNode }: V2Answer): boolean {
   return action === CREATE || (action === SET && prevNode === undefined);
 }
 
-/** Ends with a newline, like all responses of the v2 API. */
+/** The output ends with a newline, like all v2 API responses. */
 export function answerText(answer: V2Answer, clock: Clock, withNodes = true): string {
   const { action, node, prevNode, timeMs } = answer;
   let text = `{"action":"${ACTIONS[action]}"`;
@@ -51,7 +52,7 @@ export function answerText(answer: V2Answer, clock: Clock, withNodes = true): st
   return `${text}}\n`;
 }
 
-/** Formats the response to a read, in pieces of about {@link JSON_PIECE_CHARS}. */
+/** Formats a read response in chunks of about {@link JSON_CHUNK_CHARS} characters. */
 export function* readTexts(node: V2Node, clock: Clock): Generator<string, void> {
   let text = '{"action":"get","node":';
   for (const piece of nodeTexts(node, clock)) {
@@ -63,7 +64,7 @@ export function* readTexts(node: V2Node, clock: Clock): Generator<string, void> 
   yield `${text}}\n`;
 }
 
-/** Whether the response fits in one piece. */
+/** Whether the response fits in one chunk. */
 export function isSmall({ nodes }: V2Node): boolean {
   return nodes === undefined || nodes.length === 0;
 }
@@ -124,7 +125,7 @@ export function errorText({ code, message, cause, index }: V2Error): string {
 
 const ESCAPED = /[<>&\u2028\u2029]/;
 
-/** Quotes text as Go's encoder does, which makes it safe inside HTML. */
+/** Quotes a string as Go's JSON encoder does, which makes it safe to embed in HTML. */
 export function quoted(text: string): string {
   const json = JSON.stringify(text);
   if (!ESCAPED.test(json)) return json;

@@ -1,5 +1,5 @@
 /**
- * Parses a request of /v2/keys from its method, path and form, with etcd's checks in etcd's order
+ * Parses a /v2/keys request from its method, path and form, running etcd's checks in the same order
  * (v2http.parseKeyRequest).
  */
 
@@ -18,7 +18,7 @@ export interface KeyRead {
   readonly sorted: boolean;
   /** Whether the path ends with a slash. */
   readonly asDirectory: boolean;
-  /** Whether the read is linearizable; otherwise it returns this member's state. */
+  /** Whether the read is linearizable. Otherwise it is served from this member's local state. */
   readonly quorum: boolean;
 }
 
@@ -34,7 +34,7 @@ export interface KeyWatch {
   readonly recursive: boolean;
   /** Whether to continue after the first event. */
   readonly stream: boolean;
-  /** The first index to report; 0: the next change. */
+  /** The first index to report, or 0 to wait for the next change. */
   readonly waitIndex: number;
 }
 
@@ -42,7 +42,7 @@ export type KeyRequest = KeyRead | KeyWrite | KeyWatch;
 
 const UINT64_MAX = 2n ** 64n - 1n;
 
-/** `path` is the unescaped part after /v2/keys. `nowMs` is the wall clock. */
+/** `path` is the unescaped part after /v2/keys. `nowMs` is the wall-clock time. */
 export function readKeyRequest(
   method: string,
   path: ByteString,
@@ -146,7 +146,7 @@ function readFields(method: string, form: Form): Fields | V2Error {
   );
 }
 
-/** Continues after the first error, which is the one reported. */
+/** Keeps parsing after an error, but reports only the first error. */
 class FieldReader {
   error: V2Error | undefined;
   readonly #form: Form;
@@ -193,7 +193,7 @@ function writeRequest(method: string, path: ByteString, fields: Fields, nowMs: n
   };
 }
 
-/** As in etcd's applierV2store. */
+/** Selects the operation the same way as etcd's applierV2store. */
 function opOf(method: string, { prevExist, prevIndex, prevValue }: Fields): number {
   const { SET, CREATE, POST, UPDATE, COMPARE_AND_SWAP, DELETE, COMPARE_AND_DELETE } = V2Op.values;
   if (method === 'POST') return POST;

@@ -61,7 +61,7 @@ export class KeysHandler {
     const request = readKeyRequest(method, path.slice(KEYS_PREFIX.length), form, Date.now());
     if (request instanceof V2Error) return this.#error(request);
     const response = await this.#serve(c, request);
-    // Hono drops the body of a HEAD response without cancelling it, which would hold its read budget share.
+    // Hono drops the body of a HEAD response without canceling it, which would leak its read budget reservation.
     if (method === 'HEAD') await response.body?.cancel();
     return response;
   }
@@ -177,7 +177,7 @@ export class KeysHandler {
   }
 }
 
-/** Formats a large response, one piece per turn of the event loop. */
+/** Formats a large response, one chunk per event loop turn. */
 async function written(node: V2Node, clock: Clock): Promise<Buffer> {
   const pieces: Buffer[] = [];
   for (const text of readTexts(node, clock)) {

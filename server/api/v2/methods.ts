@@ -1,6 +1,6 @@
 /**
- * The operations of the v2 API as methods that pass the same guard, quota and access table as the RPCs. Independent of
- * HTTP; not available over gRPC.
+ * The v2 API operations, as methods that go through the same guard, quota and access table as the RPCs. They are
+ * independent of HTTP and are not exposed over gRPC.
  */
 
 import { v2ReadNeeds } from '../../../core/auth/needs.ts';
@@ -32,13 +32,13 @@ import { inSlices } from '../rpc/slice-pause.ts';
 import type { KeyRead, KeyWatch } from './key-request.ts';
 import { type V2WatchAnswer, V2WatchCall } from './watch.ts';
 
-/** Never encoded: only this folder calls these RPCs. */
+/** Placeholder message type. It is never encoded, because these RPCs are only called from this directory. */
 const inner = <T extends object>() => message('roster.Inner', {}) as MessageType<T>;
 
-/** Memory of the nodes and their text, compared with that of the nodes alone. */
+/** Ratio of total memory (nodes plus their JSON) to the memory of the nodes alone. */
 const TEXT_FACTOR = 2;
 
-/** The handlers name the node that is read when they ask for the permission. */
+/** Handlers pass the node being read when they check permissions. */
 const READS: Access = { when: 'handler', need: v2ReadNeeds };
 
 const v2Rpcs = {
@@ -62,7 +62,7 @@ export interface V2Methods {
   readonly read: UnaryMethod<KeyRead, V2Read>;
   readonly write: UnaryMethod<V2Request, V2Written>;
   readonly watch: StreamMethod<KeyWatch, V2WatchAnswer>;
-  /** No permission required, only a known user. */
+  /** Requires an authenticated user but no specific permission. */
   readonly member: UnaryMethod<object, object>;
   /** Requires permission to manage users and roles. */
   readonly admin: UnaryMethod<object, object>;
@@ -71,7 +71,7 @@ export interface V2Methods {
 export interface V2Read {
   readonly node: V2Node | V2Refusal;
   readonly index: number;
-  /** Memory of a large response, to be released when it has been written. */
+  /** Memory reserved for a large response. Must be released once the response has been written. */
   readonly share: Share | undefined;
 }
 
@@ -107,9 +107,9 @@ function reading(context: RpcContext): UnaryMethod<KeyRead, V2Read>['handle'] {
 }
 
 /**
- * Reads after checking the caller's permission. Listing a directory reveals what is in it, so the permission depends on
- * what the path is: `subtree` asks for everything below it, `itself` for the key of that name. Checks again if the path
- * turns out to be something else.
+ * Checks the caller's permission, then reads. Listing a directory reveals its contents, so the required permission
+ * depends on the node type: `subtree` covers everything under the path, and `itself` covers the key with that exact
+ * name. Checks again if the node turns out to be of the other type.
  */
 function readPermitted(context: RpcContext, call: CallContext, query: KeyRead, done: UnaryDone<V2Read>): void {
   const { path, recursive, asDirectory } = query;
@@ -134,10 +134,10 @@ function readNow(context: RpcContext, call: CallContext, query: KeyRead, done: U
     const bytes = TEXT_FACTOR * reader.bytes;
     if (bytes > SMALL_READ_BYTES) {
       share ??= context.reads.share();
-      // In large steps, because most of the time nothing changes.
+      // Grow in large increments so that most slices need no new reservation.
       if (!share.grow(Math.ceil(bytes / SMALL_READ_BYTES) * SMALL_READ_BYTES)) error ??= tooManyReads();
     }
-    // Even a cancelled call must be answered once.
+    // Even a canceled call must get exactly one response.
     if (error !== undefined || (call.cancelled && !reader.done)) {
       reader.close();
       share?.release();
@@ -163,7 +163,7 @@ function writing(context: RpcContext): UnaryMethod<V2Request, V2Written>['handle
     });
 }
 
-/** Removes the previous value, and a value kept by a refresh, if the caller may write but not read. */
+/** Redacts the previous value, and the value retained by a refresh, if the caller has write but not read permission. */
 function withoutSecrets(
   context: RpcContext,
   call: CallContext,

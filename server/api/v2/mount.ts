@@ -29,7 +29,7 @@ export function mountV2(app: Hono, { context, methods, stats }: V2Options): void
   const counted = new StatsHandler(admin, { ...stats, watchers: () => watches.size });
   const auth = new AuthHandler(admin);
   const mount = (path: string, handle: (c: Context) => Response | Promise<Response>) => app.all(path, handle);
-  // Hono's `/*` also matches the path without it.
+  // In Hono, a trailing `/*` also matches the bare path.
   mount('/v2/keys/*', (c) => keys.handle(c));
   mount('/v2/members/*', (c) => members.handle(c));
   mount('/v2/machines', (c) => members.machines(c));

@@ -1,13 +1,13 @@
 /**
- * Converts permissions between v2 roles and v3 roles: the pattern `/a` is one key, `/a*` all keys that begin with it.
- * v3 ranges that are not a prefix have no v2 form and are omitted.
+ * Converts permissions between v2 and v3 roles. The pattern `/a` matches one key, and `/a*` matches all keys with that
+ * prefix. v3 ranges that are not prefixes have no v2 equivalent and are omitted.
  */
 import { byteStringToUtf8, prefixEnd, utf8ToByteString } from '../../../core/util/bytes.ts';
 import { type Permission, PermissionType } from '../../../core/wire/messages.ts';
 
 const { READ, WRITE, READWRITE } = PermissionType.values;
 
-/** Sorted. */
+/** Both lists are sorted. */
 export interface Patterns {
   readonly read: readonly string[];
   readonly write: readonly string[];
@@ -30,7 +30,7 @@ export function patternsOf(permissions: readonly Permission[]): Patterns {
   return { read: read.sort(), write: write.sort() };
 }
 
-/** Returns undefined if `pattern` is invalid. `*` alone means every node. */
+/** Returns undefined if `pattern` is invalid. A bare `*` matches every node. */
 export function rangeOf(pattern: string): Pick<Permission, 'key' | 'range_end'> | undefined {
   const whole = pattern === '*' ? '/*' : pattern;
   if (!whole.startsWith('/')) return undefined;
@@ -38,7 +38,7 @@ export function rangeOf(pattern: string): Pick<Permission, 'key' | 'range_end'> 
   return { key, range_end: whole.endsWith('*') ? prefixEnd(key) : '' };
 }
 
-/** Returns the type of the one permission that a v3 role needs for `pattern`, or undefined if it needs none. */
+/** Returns the v3 permission type that a role needs for `pattern`, or undefined if it needs no permission. */
 export function typeOf(pattern: string, { read, write }: Patterns): number | undefined {
   const reads = read.includes(pattern);
   const writes = write.includes(pattern);

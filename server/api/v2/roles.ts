@@ -1,6 +1,4 @@
-/**
- * /v2/auth/roles (etcd: v2http.authHandler), built on the Auth RPCs. Each change of a role is a log entry of its own.
- */
+/** /v2/auth/roles (etcd: v2http.authHandler), built on the Auth RPCs. Each role change is a separate log entry. */
 
 import { ROOT_ROLE } from '../../../core/auth/permit.ts';
 import { RosterError } from '../../../core/errors.ts';

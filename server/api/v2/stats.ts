@@ -98,7 +98,7 @@ function sum<T>(all: Iterable<T>, of: (one: T) => number): number {
   return total;
 }
 
-/** As Go prints a duration: `1h2m3.004s`. */
+/** Formats a duration as Go does: `1h2m3.004s`. */
 export function goDuration(ms: number): string {
   const seconds = (ms % 60_000) / 1000;
   const minutes = Math.floor(ms / 60_000);

@@ -1,6 +1,4 @@
-/**
- * /v2/auth/users (etcd: v2http.authHandler), built on the Auth RPCs. Each change of a user is a log entry of its own.
- */
+/** /v2/auth/users (etcd: v2http.authHandler), built on the Auth RPCs. Each user change is a separate log entry. */
 
 import { ROOT_ROLE } from '../../../core/auth/permit.ts';
 import { RosterError } from '../../../core/errors.ts';
@@ -8,7 +6,7 @@ import { rpcs } from '../../../core/rpc/table.ts';
 import { type AdminRequest, HttpRefusal } from './admin.ts';
 import { noSuchRole, patternsOfRole, type ShownRole, shownRole } from './roles.ts';
 
-/** The v2 API grants the root role to the user of this name when it creates it. */
+/** The v2 API automatically grants the root role when it creates a user with this name. */
 export const ROOT_USER = 'root';
 
 type Outcome = Response | HttpRefusal | RosterError;
@@ -49,7 +47,7 @@ async function rolesOf(request: AdminRequest, name: string): Promise<readonly st
   return got.code === 'UserNotFound' ? undefined : got;
 }
 
-/** Omits roles that have been deleted meanwhile. */
+/** Omits roles that have since been deleted. */
 async function withRoles(request: AdminRequest, user: string, names: readonly string[]): Promise<object> {
   const roles: ShownRole[] = [];
   for (const name of names) {
@@ -80,7 +78,7 @@ async function create(request: AdminRequest, { user, password, roles }: UserBody
   if (added instanceof RosterError) return added;
   const refusal = await grantAll(request, user, wanted);
   if (refusal !== undefined) return refusal;
-  // etcd answers 200 if the user is created with roles.
+  // etcd responds with 200 if the user is created with roles.
   return request.json({ user, roles: wanted.length === 0 ? null : wanted }, roles.length === 0 ? 201 : 200);
 }
 
@@ -117,7 +115,10 @@ async function remove(request: AdminRequest, user: string, known: readonly strin
   return result instanceof RosterError ? result : request.done();
 }
 
-/** v3 allows a user to have a role that does not exist, and would grant its permissions once it is created. */
+/**
+ * Needed because v3 allows granting a role that does not exist, and would apply its permissions once the role is
+ * created.
+ */
 async function firstMissing(
   request: AdminRequest,
   roles: readonly string[],

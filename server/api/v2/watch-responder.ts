@@ -1,6 +1,6 @@
 /**
- * The HTTP response to a v2 watch. The headers are sent when the watch has begun, then one event, or with `stream` one
- * event per line under the client's flow control.
+ * The HTTP response to a v2 watch. Sends the headers once the watch has started, followed by a single event or, with
+ * `stream`, one event per line subject to client flow control.
  */
 import type { RosterError } from '../../../core/errors.ts';
 import type { Responder } from '../../../lib/grpc/call/service.ts';
@@ -13,7 +13,7 @@ import type { V2WatchAnswer } from './watch.ts';
 export interface WatchResponse {
   headers(index: number): Record<string, string>;
   clock(): Clock;
-  /** Builds the response if the watch is refused. */
+  /** Builds the response for a rejected watch. */
   refused(error: RosterError | V2Error): Response;
   /** Called once. */
   resolve(response: Response): void;
@@ -23,7 +23,7 @@ const encodedEvents = new PerDelivery<Buffer[]>();
 
 export class V2WatchResponder implements Responder<V2WatchAnswer> {
   onDrain: (() => void) | undefined;
-  /** Ends the watch. Called at most once, and not after `end`. */
+  /** Cancels the watch. Called at most once, and never after `end`. */
   onCancel: () => void = () => {};
   /** Called when the watch has ended, for any reason. */
   onOver: () => void = () => {};
@@ -45,9 +45,7 @@ export class V2WatchResponder implements Responder<V2WatchAnswer> {
     return true;
   }
 
-  /**
-   * Ends the response. As in etcd, a watch that has begun ends without an error, and the client repeats its request.
-   */
+  /** Ends the response. As in etcd, a watch that has already started ends without an error, and the client retries. */
   end(error?: RosterError): void {
     if (this.#over) return;
     this.#finish();
@@ -95,8 +93,8 @@ export class V2WatchResponder implements Responder<V2WatchAnswer> {
     body.onDrain = () => this.onDrain?.();
     body.onLeave = () => this.leave();
     this.#body = body;
-    // An explicit Transfer-Encoding makes Node send the headers at once, so that the client knows that the watch has
-    // begun.
+    // An explicit Transfer-Encoding makes Node send the headers immediately, so the client knows that the watch has
+    // started.
     const headers = { ...this.#to.headers(index), ...UNBUFFERED, 'Transfer-Encoding': 'chunked' };
     this.#to.resolve(new Response(body.stream, { headers }));
   }

@@ -1,7 +1,6 @@
 /**
- * One watch of the v2 API: watches the keys and the markers of a path, and converts the changes of each revision to v2
- * events. Can begin anywhere in the retained history. Queues nothing for a slow client. Ends when the caller loses its
- * permission.
+ * A v2 API watch: watches the keys and markers under a path and converts each revision's changes to v2 events. It can
+ * start anywhere in the retained history, buffers nothing for a slow client, and ends when the caller loses permission.
  */
 import type { RosterError } from '../../../core/errors.ts';
 import { v2Events, watchedSpans } from '../../../core/v2/events.ts';
@@ -14,7 +13,7 @@ import { PerDelivery } from '../http/per-delivery.ts';
 import type { RpcContext } from '../rpc/context.ts';
 import type { KeyWatch } from './key-request.ts';
 
-/** What a watch sends: first that it has begun, or that it cannot; then events. */
+/** Messages sent by a watch: first whether it started, then its events. */
 export type V2WatchAnswer =
   | { readonly began: number }
   | { readonly cleared: { readonly oldest: number; readonly asked: number; readonly index: number } }
@@ -55,7 +54,7 @@ export class V2WatchCall implements StreamHandler<KeyWatch> {
   #begin(watch: KeyWatch): void {
     const { store } = this.#context.machine;
     const { revision: index, compactRevision } = store;
-    // A compaction at a revision may remove part of its changes, so the watch must begin after it.
+    // Compacting at a revision may remove some of that revision's changes, so the watch must start after it.
     if (watch.waitIndex > 0 && watch.waitIndex <= compactRevision) {
       this.#responder.send({ cleared: { oldest: compactRevision + 1, asked: watch.waitIndex, index } });
       this.#end();
@@ -73,10 +72,10 @@ export class V2WatchCall implements StreamHandler<KeyWatch> {
     if (error !== undefined) this.#end(error);
   }
 
-  /** Handles a response of the store. Returns false if the client is slow. */
+  /** Handles a watch response from the store. Returns false to apply backpressure. */
   #take(response: WatchResponse): boolean {
     if (this.#over) return true;
-    // History was compacted before the watch could read it. The client repeats its request and gets the error then.
+    // History was compacted before the watch could read it. The client retries and gets the error on that request.
     if (response.canceled) {
       this.#end();
       return true;

@@ -1,6 +1,6 @@
 /**
- * Finds the founding members of a new cluster through SRV records or a discovery service, if the flags ask for that.
- * Used only while the data directory is empty; afterwards the directory holds the members.
+ * Discovers the initial members of a new cluster through SRV records or a discovery service, if configured. Used only
+ * while the data directory is empty. After that, membership is read from the data directory.
  */
 
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
@@ -34,7 +34,7 @@ async function bySrv<Flags extends BootstrapFlags & DiscoveryFlags>(flags: Flags
     { name: flags.name, advertised: flags['initial-advertise-peer-urls'] },
   );
   log.info({ domain, 'initial-cluster': initialCluster }, 'discovered members from SRV records');
-  // The URLs of the records take precedence, because they are the same for all founders.
+  // The URLs from the SRV records take precedence, because all initial members see the same records.
   return { ...flags, 'initial-cluster': initialCluster, 'initial-advertise-peer-urls': ownUrls };
 }
 
@@ -49,7 +49,7 @@ async function byRegistry<Flags extends BootstrapFlags & DiscoveryFlags>(
       'the discovery service can only bootstrap new clusters; to join an existing cluster, use --initial-cluster';
     throw otherError(GrpcStatus.FAILED_PRECONDITION, text);
   }
-  // Loaded on demand: few starts need a gRPC client.
+  // Loaded on demand, because startup rarely needs a gRPC client.
   const [{ Upstream }, { Registry }] = await Promise.all([
     import('../../transport/upstream/upstream.ts'),
     import('./registry.ts'),

@@ -1,4 +1,4 @@
-/** Looks up SRV records and addresses, at the system's DNS servers or at given ones. */
+/** Looks up SRV records and addresses using the system's DNS servers or a configured list. */
 import { lookup, Resolver } from 'node:dns/promises';
 import { isIP } from 'node:net';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
@@ -8,13 +8,13 @@ export interface SrvRecord {
   /** Without the trailing dot. */
   readonly host: string;
   readonly port: number;
-  /** The lowest is used first. */
+  /** Lower values are preferred. */
   readonly priority: number;
   /** Relative weight among records of the same priority. */
   readonly weight: number;
 }
 
-/** Limit on SRV records of a name; no cluster has so many members. */
+/** Maximum number of SRV records per name. No cluster has this many members. */
 export const SRV_RECORDS_MAX = 64;
 
 export class Dns {
@@ -37,8 +37,8 @@ export class Dns {
   }
 
   /**
-   * Returns the records sorted by priority, host and port; none if the name does not exist. Throws a RosterError if the
-   * DNS does not answer.
+   * Returns the records sorted by priority, host and port, or an empty list if the name does not exist. Throws a
+   * RosterError if the lookup fails.
    */
   async srv(name: string): Promise<SrvRecord[]> {
     const found = await this.#resolver.resolveSrv(name).catch((error: NodeJS.ErrnoException) => {
@@ -58,7 +58,7 @@ export class Dns {
   /** Returns an empty list if the lookup fails for any reason. */
   async addresses(host: string): Promise<string[]> {
     if (isIP(host) !== 0) return [host];
-    // A loopback name needs no server (RFC 6761).
+    // localhost resolves without a DNS query (RFC 6761).
     if (host === 'localhost') return ['127.0.0.1', '::1'];
     if (this.#system) {
       const found = await lookup(host, { all: true }).catch(() => []);

@@ -1,6 +1,6 @@
 /**
- * etcd's v3 discovery protocol: the founding members of a cluster register in another store, under
- * `/_etcd/registry/<token>`, and wait until the configured number has registered. Later ones are refused.
+ * etcd's v3 discovery protocol: the founding members register in another cluster under `/_etcd/registry/<token>` and
+ * wait until the configured number have registered. Members that register later are rejected.
  */
 
 import { GrpcStatus, hasCode, isTransient, otherError, type RosterError } from '../../../core/errors.ts';
@@ -14,14 +14,14 @@ import { parseInitialCluster } from '../../config/initial-cluster.ts';
 import type { Logger } from '../../config/log.ts';
 import type { Upstream, UpstreamCall } from '../../transport/upstream/upstream.ts';
 
-/** Interval at which the registered founders are read. */
+/** Interval at which the registry is polled for new members. */
 export const REGISTRY_LOOK_MS = 1000;
 
 export interface RegistryOptions {
   readonly upstream: Pick<Upstream, 'call'>;
   /** See --discovery-token. */
   readonly token: string;
-  /** '' if there is none. */
+  /** Empty if no credentials are configured. */
   readonly user: string;
   readonly password: string;
   readonly requestTimeoutMs: number;
@@ -65,7 +65,7 @@ export class Registry {
     await this.#retry(signal, () => this.#register(key, founder.urls, signal));
     let told = -1;
     for (;;) {
-      // Another founder may have taken the last place in the meantime.
+      // Another member may have taken the last slot in the meantime.
       const { size, founders } = await this.#retry(signal, () => this.#look(key, signal));
       if (founders.length >= size) return clusterOf(founders.slice(0, size));
       if (founders.length !== told) {
@@ -79,7 +79,7 @@ export class Registry {
     }
   }
 
-  /** Throws if there is no place among the founders for `key`, whether it has registered or not. */
+  /** Reads the registry. Throws if the cluster has no slot for `key`, whether or not it has already registered. */
   async #look(key: string, signal: AbortSignal): Promise<State> {
     const size = sizeOf((await this.#range(`${this.#prefix}/_config/size`, '', signal)).kvs[0], this.#options.token);
     const prefix = `${this.#prefix}/members/`;
@@ -96,7 +96,7 @@ export class Registry {
 
   async #register(key: string, urls: string, signal: AbortSignal): Promise<void> {
     const request = { ...defaults(m.PutRequest), key: utf8ToByteString(key), value: Buffer.from(urls) };
-    // Safe to repeat, because the first put determines the place.
+    // Safe to retry, because the position depends on the key's create revision.
     await this.#call(signal, (call) => this.#options.upstream.call(rpcs.put, request, call));
   }
 
@@ -123,7 +123,7 @@ export class Registry {
     return (await upstream.call(rpcs.authenticate, request, { signal, timeoutMs })).token;
   }
 
-  /** Repeats `run` until the service answers. */
+  /** Retries `run` until the service responds. */
   async #retry<T>(signal: AbortSignal, run: () => Promise<T>): Promise<T> {
     try {
       signal.throwIfAborted();
@@ -151,7 +151,7 @@ function sizeOf(kv: m.KeyValue | undefined, token: string): number {
   return size;
 }
 
-/** Two founders with the same name would be taken for one. */
+/** Rejects duplicate names, because two members with the same name would be merged into one. */
 function clusterOf(founders: readonly { readonly urls: string }[]): string {
   const names = new Set<string>();
   for (const { urls } of founders) {

@@ -1,6 +1,7 @@
 /**
- * Finds members through SRV records: the founders with their peer URLs, or the endpoints for clients. The records have
- * etcd's names (`_etcd-server-ssl._tcp`, `_etcd-server._tcp`, `_etcd-client-ssl._tcp`, `_etcd-client._tcp`).
+ * Discovers a cluster through SRV records: either the initial members and their peer URLs, or the client endpoints.
+ * Uses etcd's record names (`_etcd-server-ssl._tcp`, `_etcd-server._tcp`, `_etcd-client-ssl._tcp`,
+ * `_etcd-client._tcp`).
  */
 import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
 import type { Dns, SrvRecord } from './dns.ts';
@@ -24,15 +25,15 @@ interface Found extends SrvRecord {
 }
 
 export interface DiscoveredMembers {
-  /** In the form of --initial-cluster. Other members have numbers as names until they announce their own. */
+  /** In --initial-cluster format. Other members get numeric names until they announce their own. */
   readonly initialCluster: string;
   /** This member's URLs according to the records. Sorted. */
   readonly ownUrls: readonly string[];
 }
 
 /**
- * Returns the founders. This member is the record whose host and port, or address and port, match one of its advertised
- * URLs. Throws a RosterError if there are no records, or none of them matches.
+ * Returns the initial members. This member is identified by the record whose host and port, or address and port, match
+ * one of its advertised URLs. Throws a RosterError if there are no records or none match.
  */
 export async function membersBySrv(
   dns: Pick<Dns, 'srv' | 'addresses'>,
@@ -68,7 +69,7 @@ export async function membersBySrv(
   return { initialCluster: parts.join(','), ownUrls: ownUrls.sort() };
 }
 
-/** Returns the URLs for clients, lowest priority first. Throws a RosterError if there are no records. */
+/** Returns the client URLs, lowest priority value first. Throws a RosterError if there are no records. */
 export async function endpointsBySrv(dns: Pick<Dns, 'srv'>, at: SrvDomain): Promise<SrvUrl[]> {
   return (await recordsOf(dns, 'etcd-client', at)).map(({ url, priority, weight }) => ({ url, priority, weight }));
 }
@@ -105,7 +106,7 @@ function hostAndPort(url: string): { host: string; port: number } {
   return { host, port: port === '' ? (protocol === 'https:' ? 443 : 80) : Number(port) };
 }
 
-/** Returns a number as name, unless this member has that name. */
+/** Returns the index as a name, prefixed with `_` if it collides with this member's name. */
 function nameOf(index: number, ownName: string): string {
   return String(index) === ownName ? `_${index}` : String(index);
 }

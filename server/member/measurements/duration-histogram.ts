@@ -3,11 +3,11 @@
 export class DurationHistogram {
   /** Upper bounds in milliseconds. */
   readonly boundsMs: readonly number[];
-  /** Observations per bucket, not cumulative. The last bucket is above all bounds. */
+  /** Observations per bucket, not cumulative. The last bucket holds values above the highest bound. */
   readonly counts: number[];
   sumMs = 0;
 
-  /** Creates a histogram with `buckets` bounds that double, as etcd's do: `firstMs`, 2 * `firstMs`, ... */
+  /** Creates a histogram with `buckets` exponential bounds, as in etcd: `firstMs`, 2 * `firstMs`, ... */
   static doubling(firstMs: number, buckets: number): DurationHistogram {
     return new DurationHistogram(Array.from({ length: buckets }, (_, i) => firstMs * 2 ** i));
   }

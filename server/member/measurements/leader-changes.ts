@@ -10,13 +10,16 @@ export class LeaderChanges {
     return this.#count;
   }
 
-  /** Wall clock time since which the leader is known; before there is one, that of the start. */
+  /**
+   * Wall-clock time at which the current leader was first seen, or the startup time if there has been no leader yet.
+   */
   get sinceMs(): number {
     return this.#sinceMs;
   }
 
   /**
-   * Must be called with the known leader, or 0n if there is none. As in etcd, the same leader counts again after a gap.
+   * Records the current leader, or 0n if there is none. As in etcd, the same leader counts again after a leaderless
+   * gap.
    */
   known(leader: bigint): void {
     if (leader !== 0n && leader !== this.#leader) {
@@ -27,7 +30,7 @@ export class LeaderChanges {
   }
 }
 
-/** Describes the role of member `self` for people. `leader` is 0n if none is known. */
+/** Returns a human-readable description of the role of member `self`. `leader` is 0n if no leader is known. */
 export function roleText(self: bigint, leader: bigint, members: readonly Member[]): string {
   if (leader === 0n) return 'no leader: writes are blocked until the cluster has quorum';
   if (leader !== self)

@@ -1,17 +1,17 @@
 /**
- * Measures the work of this member: the disk, the stages of a request, and the delay of the event loop. Keeps plain
- * numbers, which /metrics reads.
+ * Collects this member's metrics: disk latency, request stages and event loop lag. Stores plain numbers for /metrics to
+ * read.
  */
 import type { NodeObserver, NodeWal, SnapshotPhase, World } from '../../../core/node/world.ts';
 import { DurationHistogram } from './duration-histogram.ts';
 import { SnapshotTransfers, type TransferWay } from './snapshot-transfers.ts';
 
-/** Interval at which the delay of the event loop is measured. */
+/** Interval at which event loop lag is sampled. */
 const LOOP_INTERVAL_MS = 100;
-/** Limit on log writes whose commit is measured at the same time. Further ones are not measured. */
+/** Maximum number of log writes tracked concurrently for commit latency. Additional writes are not measured. */
 export const FOLLOWED_MAX = 256;
 
-/** etcd's buckets for the disk go from 1 ms to 8 s. These begin earlier, because good disks are faster. */
+/** etcd's disk buckets range from 1 ms to 8 s. These start lower, because good disks are faster than that. */
 const disk = () => DurationHistogram.doubling(0.125, 17);
 const stage = () => DurationHistogram.doubling(0.05, 21);
 
@@ -20,17 +20,17 @@ export class Measurements {
   readonly walWrite = disk();
   walWriteBytes = 0;
   readonly backendCommit = disk();
-  /** TTLs of granted leases; one second counts as one millisecond. */
+  /** TTLs of granted leases. Values are in seconds, although the histogram labels them as milliseconds. */
   readonly leaseTtl = DurationHistogram.doubling(1, 24);
-  /** Durations of compactions, until the last row is removed. */
+  /** Compaction durations, measured until the last row is removed. */
   readonly compaction = DurationHistogram.doubling(100, 14);
-  /** When the last compaction ended, in milliseconds since 1970; 0: none yet. */
+  /** When the last compaction finished, in Unix milliseconds, or 0 if there has been none. */
   compactedAtMs = 0;
   #compactingSinceMs: number | undefined;
   readonly loopLag = DurationHistogram.doubling(1, 13);
   /** See {@link Stages}. */
   readonly stages: Stages;
-  /** Number of heartbeats that this member, as leader, sent so late that the others may have missed one. */
+  /** Number of heartbeats that this member sent, as leader, late enough for followers to have missed one. */
   lateHeartbeats = 0;
   #tickedMs: number | undefined;
   #lagTimer: NodeJS.Timeout | undefined;
@@ -63,7 +63,7 @@ export class Measurements {
     this.#tickedMs = nowMs;
   }
 
-  /** Measures the delay of the event loop until `close`. */
+  /** Samples event loop lag until `close` is called. */
   start(): void {
     let dueMs = performance.now() + LOOP_INTERVAL_MS;
     this.#lagTimer = setInterval(() => {
@@ -86,7 +86,7 @@ export interface SlowApply {
 }
 
 export interface StageOptions {
-  /** Batches that take longer to apply are reported; 0: none. */
+  /** Batches that take longer than this to apply are reported. 0 disables reporting. */
   readonly slowApplyMs: number;
   readonly onSlowApply: (slow: SlowApply) => void;
 }
@@ -98,13 +98,13 @@ interface Followed {
 }
 
 /**
- * Measures the stages of writes, per batch: `turn` (waiting for a turn of the event loop), `log` (writing the log),
- * `commit` (by a majority), `apply`, and `answer`.
+ * Measures the stages of each write batch: `turn` (waiting for the event loop), `log` (writing the log), `commit`
+ * (replicating to a quorum), `apply`, and `answer` (responding to clients).
  */
 export class Stages implements NodeObserver {
   readonly turn = stage();
   readonly log = stage();
-  /** From the start of the write to the start of apply. Includes `log`, which runs in parallel to the other members. */
+  /** From the start of the write to the start of apply. Includes `log`, which runs in parallel with replication. */
   readonly commit = stage();
   readonly apply = stage();
   readonly answer = stage();
@@ -120,7 +120,7 @@ export class Stages implements NodeObserver {
     this.#options = options;
   }
 
-  /** Returns `world` with measurements added. */
+  /** Returns an instrumented copy of `deps`. */
   observe(world: World): World {
     return {
       ...world,
@@ -177,7 +177,7 @@ export class Stages implements NodeObserver {
         });
       },
       reset: (index, term, hardState, done) => {
-        // A snapshot has replaced the entries written before, so they are never applied.
+        // A snapshot has replaced the earlier entries, so they will never be applied.
         this.#followed.length = 0;
         wal.reset(index, term, hardState, done);
       },
@@ -188,7 +188,7 @@ export class Stages implements NodeObserver {
 
   #follow(firstIndex: number, index: number, beganMs: number): void {
     const followed = this.#followed;
-    // Another leader has replaced these entries.
+    // Drop tracked writes that a new leader has overwritten.
     while (followed.length > 0 && followed.at(-1)!.index >= firstIndex) followed.pop();
     if (followed.length < FOLLOWED_MAX) followed.push({ index, beganMs });
   }

@@ -16,7 +16,7 @@ export interface Transfers {
 export class SnapshotTransfers {
   readonly #byPeer = { send: new Map<bigint, Transfers>(), receive: new Map<bigint, Transfers>() };
 
-  /** By the other member's ID. Contains only members with which a snapshot was exchanged. */
+  /** Keyed by peer ID. Contains only peers that have sent or received a snapshot. */
   get(way: TransferWay): ReadonlyMap<bigint, Readonly<Transfers>> {
     return this.#byPeer[way];
   }

@@ -1,7 +1,7 @@
 /**
- * Addresses of the other members: the peer URLs of the applied membership, and those that members announce when they
- * connect. A member that was away does not know members added since then, but must respond to them, because one of them
- * may be the leader.
+ * Peer addresses: the peer URLs from the applied membership, plus the URLs that members announce when they connect. A
+ * member that was offline does not know about members added in the meantime, but must still respond to them, because
+ * one of them may be the leader.
  */
 
 /** A member and its peer URLs, which are tried in turn. */
@@ -26,14 +26,15 @@ export class AddressBook {
   readonly #announced = new Map<bigint, Announced>();
 
   /**
-   * `strangersMax` limits the announced addresses of members that are not in the membership. Further ones are ignored.
+   * `unknownPeersMax` limits how many peers outside the membership can have an announced address. Additional
+   * announcements are ignored.
    */
   constructor(self: bigint, strangersMax: number) {
     this.#self = self;
     this.#strangersMax = strangersMax;
   }
 
-  /** Sets the members that this one knows now, and the ids of all members that were ever removed. */
+  /** Sets the current members and the IDs of all members that have ever been removed. */
   setMembers(members: readonly PeerAddress[], removed: ReadonlySet<bigint>): void {
     this.#members = new Map(members.map(({ id, peerUrls }) => [id, peerUrls]));
     this.#removed = new Set(removed);
@@ -41,8 +42,8 @@ export class AddressBook {
   }
 
   /**
-   * Records that member `id` is connected and announces `urls`. To be repeated while the connection lasts. Returns true
-   * if {@link addresses} has changed.
+   * Records that member `id` is connected and announces `urls`. Call periodically while the connection is open. Returns
+   * true if {@link addresses} changed.
    */
   heard(id: bigint, urls: readonly string[], nowMs: number): boolean {
     if (id === this.#self || urls.length === 0 || this.#removed.has(id)) return false;
@@ -57,8 +58,8 @@ export class AddressBook {
   }
 
   /**
-   * Drops the announcements of members that have not been connected for {@link ANNOUNCED_MS}. Returns true if there
-   * were any.
+   * Drops the announcements of members that have not been connected for {@link ANNOUNCEMENT_TTL_MS}. Returns true if
+   * any were dropped.
    */
   expire(nowMs: number): boolean {
     const { size } = this.#announced;
@@ -69,8 +70,8 @@ export class AddressBook {
   }
 
   /**
-   * All members that can be reached. URLs of the membership come first. Announced ones follow, because an outdated
-   * membership may contain an address that the member no longer has.
+   * All known peer addresses. Membership URLs come first, with announced URLs as a fallback, because a stale membership
+   * may list an address that the member no longer uses.
    */
   get addresses(): PeerAddress[] {
     const ids = new Set([...this.#members.keys(), ...this.#announced.keys()]);

@@ -1,6 +1,6 @@
 /**
- * One attempt to connect to a member: TCP, TLS and the WebSocket handshake. Yields a connection or the reason for the
- * failure; peer-link.ts retries.
+ * A single attempt to connect to a member: TCP, TLS and the WebSocket handshake. Produces a connection or a failure
+ * reason. Retries are handled in peer-link.ts.
  */
 import type { IncomingMessage } from 'node:http';
 import { connect, type Socket } from 'node:net';
@@ -29,13 +29,13 @@ export interface DialTarget {
 
 export interface Dialed {
   readonly socket: WebSocket;
-  /** The connection below it. */
+  /** The underlying socket. */
   readonly raw: Socket;
 }
 
 export interface DialFailure {
   readonly text: string;
-  /** Set if the member says that this one must stop. */
+  /** Set if the peer reports that this member must stop. */
   readonly verdict: Verdict | undefined;
 }
 
@@ -43,8 +43,8 @@ export interface DialFailure {
 const ANSWER_BYTES_MAX = 1024;
 
 /**
- * Masking protects proxies from bytes that scripts in browsers choose (RFC 6455 section 10.3), which cannot happen
- * between members. In JavaScript it costs 12 ns per byte, both ends together: ten times everything else. The zero key
+ * Masking protects proxies from bytes chosen by browser scripts (RFC 6455 section 10.3), which is not a threat between
+ * members. In JavaScript it costs 12 ns per byte across both ends, ten times more than everything else. A zero key
  * leaves the data unchanged.
  */
 function zeroKey(mask: Buffer): void {
@@ -52,8 +52,8 @@ function zeroKey(mask: Buffer): void {
 }
 
 /**
- * Calls `done` once, asynchronously, with an open connection or the reason for the failure. The returned function
- * cancels the attempt; `done` is not called after that. An error of the open connection closes it ('close' follows).
+ * Calls `done` once, asynchronously, with an open connection or a failure reason. The returned function cancels the
+ * attempt, after which `done` is not called. An error on the open connection closes it and emits 'close'.
  */
 export function dial(
   target: DialTarget,
@@ -111,7 +111,7 @@ export function dial(
 
 const RENEW = "renew that member's --peer-cert-file; it is reloaded without a restart";
 
-/** Adds the remedy to OpenSSL's reasons why the certificate of the dialed member is refused. */
+/** Suggested fixes for the OpenSSL errors that reject a peer's certificate. */
 const REMEDIES: Readonly<Record<string, string>> = {
   CERT_HAS_EXPIRED: RENEW,
   CERT_NOT_YET_VALID: 'check the clocks on both hosts',
@@ -128,12 +128,12 @@ function reasonOf({ message, code = '' }: NodeJS.ErrnoException): string {
   return remedy === undefined ? message : `${message}: ${remedy}`;
 }
 
-/** With `secure`, the connection uses TLS and the certificate must name localhost. */
+/** If `secure` is set, connects with TLS and requires a certificate for localhost. */
 function connectTo(path: string, secure: ConnectionOptions | undefined): Socket {
   return secure === undefined ? connect({ path }) : connectTls({ ...secure, path, servername: 'localhost' });
 }
 
-/** Reads the body, but no more than `bytesMax`. The dial's timeout applies. */
+/** Reads up to `bytesMax` bytes of the body, subject to the dial timeout. */
 function readText(response: IncomingMessage, bytesMax: number, done: (text: string) => void): void {
   let bytes: Buffer = Buffer.alloc(0);
   const finish = (): void => {

@@ -1,12 +1,12 @@
 /**
- * The handshake between members: the paths, the headers with which the dialing member identifies itself and its target,
- * and the reasons to reject it. Works on headers only, without sockets.
+ * The peer handshake: its paths, the headers that identify the dialing member and its target, and the rules for
+ * rejecting a connection. Operates only on headers, not sockets.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import { parsePeerUrls } from '../../../core/membership/peer-urls.ts';
 import type { Identity } from '../../config/identity.ts';
 
-/** Incremented when members of different releases could otherwise misunderstand each other. */
+/** Incremented whenever the peer protocol changes incompatibly. */
 export const PEER_PROTOCOL = '1';
 
 export type Lane = 'stream' | 'bulk';
@@ -16,37 +16,42 @@ export const LANE_PATHS: Readonly<Record<Lane, string>> = {
   bulk: '/roster/peer/bulk',
 };
 
-// etcd's names, where it has one.
+// Header names match etcd's where an equivalent exists.
 export const CLUSTER_ID_HEADER = 'x-etcd-cluster-id';
 const FROM_HEADER = 'x-server-from';
 const TO_HEADER = 'x-raft-to';
 const PEER_URLS_HEADER = 'x-peerurls';
 const PROTOCOL_HEADER = 'x-roster-peer-protocol';
-/** Sent with a 410: the id of the removed member. An unrelated web server that responds with 410 does not send it. */
+/**
+ * Sent with a 410 and holds the ID of the removed member. Distinguishes a removal from an unrelated web server's 410.
+ */
 const REMOVED_HEADER = 'x-roster-removed-member';
 /**
- * The snapshot with which the sender's cluster began (Membership.origin), behind a letter so that the value is never
- * empty.
+ * The snapshot that the sender's cluster started from (Membership.origin), prefixed with a letter so that the value is
+ * never empty.
  */
 const ORIGIN_HEADER = 'x-roster-origin';
-/** Sent with a 409: the id of the member whose data does not belong to this cluster, which has a leader. */
+/**
+ * Sent with a 409 while this cluster has a leader. Holds the ID of the member whose data does not belong to the
+ * cluster.
+ */
 const FOREIGN_HEADER = 'x-roster-foreign-member';
 
 const MISMATCH = 'cluster id mismatch';
 const MISMATCH_REMEDY =
   "If one of the two members is new, stop it, delete its data directory, and restart it with the cluster's --initial-cluster (plus --initial-cluster-state existing if it was added with member add)";
 
-/** Formats an id as etcd does in its log. */
+/** Formats an ID as etcd does in its logs. */
 export function hexId(id: bigint): string {
   return id.toString(16);
 }
 
-/** Further URLs of one member are neither announced nor accepted. */
+/** Maximum number of URLs announced or accepted per member. */
 const ANNOUNCED_URLS_MAX = 16;
 
-/** What a member announces besides its identity. */
+/** Information that a member announces in addition to its identity. */
 export interface Introduction {
-  /** URLs at which it can be reached. */
+  /** URLs at which the member can be reached. */
   readonly peerUrls: readonly string[];
   /** See Membership.origin; undefined for a member without state. */
   readonly origin: string | undefined;
@@ -54,7 +59,7 @@ export interface Introduction {
 
 const NOTHING: Introduction = { peerUrls: [], origin: undefined };
 
-/** The headers with which member `identity` dials member `to`. */
+/** Builds the headers that member `identity` sends when it dials member `to`. */
 export function handshakeHeaders(
   identity: Identity,
   to: bigint,
@@ -71,10 +76,13 @@ export function handshakeHeaders(
   };
 }
 
-/** Unix sockets are not announced: a member must not be made to open arbitrary paths. */
+/** Unix sockets are never announced, so that a peer cannot trick a member into opening an arbitrary path. */
 const isAnnounced = (url: string): boolean => /^https?:/.test(url);
 
-/** The peer URLs that the dialing member announces; none if the header is missing (older releases) or malformed. */
+/**
+ * Parses the peer URLs that the dialing member announces. Returns an empty list if the header is missing (older
+ * versions) or malformed.
+ */
 function announcedUrls(header: string | string[] | undefined): string[] {
   if (typeof header !== 'string') return [];
   const urls = header.split(',');
@@ -90,18 +98,18 @@ export interface Accepted {
 
 export interface Refused {
   readonly status: number;
-  /** For the log of the dialing member. */
+  /** The reason, which the dialing member logs. */
   readonly text: string;
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-/** What a member has to know to accept or reject a connection. */
+/** The local state needed to accept or reject a connection. */
 export interface HandshakeState {
   /** True if the member has been removed from the cluster. */
   readonly isRemoved: (id: bigint) => boolean;
   /** See {@link Introduction}. */
   readonly origin?: string | undefined;
-  /** This member leads, or hears from its leader. */
+  /** Whether this member is the leader or is in contact with the leader. */
   readonly followsLiveLeader?: boolean;
 }
 
@@ -166,23 +174,23 @@ function foreignText(id: bigint): string {
   return `the data directory of member ${hexId(id)} does not belong to this cluster: the member was restored from a snapshot without the rest of the cluster, or vice versa`;
 }
 
-/** The reason why a member must stop, as reported by another one. */
+/** Why a member must stop, as reported by a peer. */
 export type Verdict = 'removed' | 'foreign';
 
-/** What a response with this status and these headers says about member `id`; undefined if it may try again. */
+/** Returns why member `id` must stop, based on the response status and headers, or undefined if it may retry. */
 export function verdictOf(status: number | undefined, headers: IncomingHttpHeaders, id: bigint): Verdict | undefined {
   if (status === 410 && headers[REMOVED_HEADER] === hexId(id)) return 'removed';
   if (status === 409 && headers[FOREIGN_HEADER] === hexId(id)) return 'foreign';
   return undefined;
 }
 
-/** Describes a rejection for the log of the rejected member, with what to do about it. */
+/** Formats a rejection for the rejected member's log, including a suggested fix. */
 export function rejectionText(status: number | undefined, text: string): string {
   const told = `rejected with status ${status}: ${text.trim()}`;
   return text.startsWith(MISMATCH) ? `${told}. ${MISMATCH_REMEDY}` : told;
 }
 
-/** Parses an id in hex; undefined if the value is anything else. */
+/** Parses a hexadecimal ID. Returns undefined for any other value. */
 export function idOf(value: string | string[] | undefined): bigint | undefined {
   return typeof value === 'string' && /^[0-9a-f]{1,16}$/.test(value) ? BigInt(`0x${value}`) : undefined;
 }

@@ -1,6 +1,6 @@
 /**
- * A connection that another member has opened to this one. Decodes its frames and passes on the messages, after
- * checking that they come from that member and are addressed to this one. Sends only pongs and a close frame.
+ * An inbound connection from a peer. Decodes its frames and delivers the messages after verifying their sender and
+ * recipient. Sends only pongs and a close frame.
  */
 import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
@@ -11,11 +11,11 @@ import { type Accepted, hexId, type Lane } from './handshake.ts';
 import type { PeerLimits } from './limits.ts';
 import { decodeFrame } from './peer-frame.ts';
 
-/** Totals for one member since the start. */
+/** Per-member totals since startup. */
 export interface ReceivedCounters {
   receivedMessages: number;
   receivedBytes: number;
-  /** Invalid frames, and messages with a wrong sender or recipient. Each has ended its connection. */
+  /** Invalid frames and messages with the wrong sender or recipient. Each one closes its connection. */
   receiveFailures: number;
 }
 
@@ -27,7 +27,7 @@ export interface IncomingOptions {
   readonly onMessages: (messages: readonly PeerMessage[]) => void;
 }
 
-/** RFC 6455 section 7.4.1; codes from 4000 on are Roster's own. */
+/** RFC 6455 section 7.4.1. Codes from 4000 up are specific to Roster. */
 export const CloseCode = {
   GOING_AWAY: 1001,
   UNSUPPORTED: 1003,
@@ -45,7 +45,7 @@ export class IncomingConnection {
   readonly #options: IncomingOptions;
   readonly #socket: WebSocket;
   readonly #raw: Socket;
-  /** Bytes read by the last tick, and the number of ticks since then without new ones. */
+  /** Bytes read as of the last tick, and the number of consecutive ticks without new data. */
   #bytesRead = 0;
   #intervalsSilent = 0;
   #ending: NodeJS.Timeout | undefined;
@@ -68,7 +68,7 @@ export class IncomingConnection {
     this.#socket.once('close', closed);
   }
 
-  /** To be called every `pingIntervalMs`, the interval at which the dialing member pings. */
+  /** Must be called every `pingIntervalMs`, the interval at which the dialing member pings. */
   tick(): void {
     const { bytesRead } = this.#raw;
     this.#intervalsSilent = bytesRead === this.#bytesRead ? this.#intervalsSilent + 1 : 0;
@@ -81,7 +81,7 @@ export class IncomingConnection {
     this.#socket.terminate();
   }
 
-  /** Accepts no more frames and closes the connection with a reason; cuts it after `closeGraceMs`. */
+  /** Stops accepting frames and closes the connection with a reason. Terminates it forcibly after `closeGraceMs`. */
   end(code: number, reason: string): void {
     if (this.#ending !== undefined) return;
     this.#ending = setTimeout(() => this.#socket.terminate(), this.#options.limits.closeGraceMs);

@@ -1,72 +1,80 @@
-/** All limits of the traffic between members, with their defaults. Sizes are in bytes, times in milliseconds. */
+/** Limits on peer traffic, and their defaults. Sizes are in bytes and times in milliseconds. */
 import { assert } from '../../../core/util/assert.ts';
 
 export interface PeerLimits {
-  /** Maximum size of one encoded message, and therefore of a frame. Longer ones are neither sent nor accepted. */
+  /** Maximum size of an encoded message, and therefore of a frame. Larger messages are neither sent nor accepted. */
   readonly messageBytesMax: number;
-  /** Messages that are ready together share a frame up to this size. A longer message gets its own frame. */
+  /** Pending messages are batched into one frame up to this size. A larger message gets its own frame. */
   readonly frameBytesTarget: number;
-  /** Messages in one frame. */
+  /** Maximum number of messages per frame. */
   readonly frameMessagesMax: number;
 
-  /** Larger messages are never treated as urgent. */
+  /** Messages larger than this are never treated as urgent. */
   readonly urgentMessageBytesMax: number;
-  /** Urgent messages queued for one connection; at the limit, the oldest is dropped. */
+  /** Maximum number of urgent messages queued per connection. At the limit, the oldest is dropped. */
   readonly urgentMessagesMax: number;
   /**
-   * Other messages queued for one connection, and their bytes (a single message may exceed them); at the limit, new
-   * ones are dropped.
+   * Maximum number and total size of non-urgent messages queued per connection. A single message may exceed the size
+   * limit. At either limit, new messages are dropped.
    */
   readonly backlogMessagesMax: number;
   readonly backlogBytesMax: number;
   /**
-   * Bytes written to the socket and not yet accepted by the system. Above this, messages stay in the queue, where
-   * urgent ones can overtake them.
+   * High-water mark for bytes written to the socket but not yet accepted by the kernel. Above it, messages stay in the
+   * queue, where urgent messages can overtake them.
    */
   readonly writeHighWaterBytes: number;
-  /** Messages with pace `linger` are sent after this time, or earlier together with others. */
+  /** Messages with pace `linger` are sent after this delay, or earlier along with other messages. */
   readonly lingerMs: number;
 
-  /** From the start of a dial to the end of the WebSocket handshake. */
+  /** Timeout from the start of a dial to the end of the WebSocket handshake. */
   readonly dialTimeoutMs: number;
   /**
-   * Delay before the next dial: doubled each time all URLs of the member have failed, and shortened at random by up to
-   * half.
+   * Bounds of the redial backoff. The delay doubles each time all of the member's URLs have failed, and jitter shortens
+   * it by up to half.
    */
   readonly redialMinMs: number;
   readonly redialMaxMs: number;
-  /** A connection that ends sooner counts as a failed dial. */
+  /** A connection that closes sooner than this counts as a failed dial. */
   readonly stableMs: number;
-  /** Bytes that are read of the text with which a member rejects a connection. */
+  /** Maximum number of bytes read from the body of a rejection response. */
   readonly refusalBytesMax: number;
 
-  /** Interval between pings to a member ... */
+  /** Interval between pings to a member. */
   readonly pingIntervalMs: number;
-  /** ... whose connection is cut after this many intervals in a row without a pong. */
+  /** The connection is terminated after this many consecutive intervals without a pong. */
   readonly pingsUnansweredMax: number;
-  /** The same for snapshot data, where a pong may be queued behind much data on a slow line. */
+  /**
+   * The equivalent limit for the snapshot connection, where a pong may be queued behind a lot of data on a slow link.
+   */
   readonly bulkPingsUnansweredMax: number;
-  /** The same for the receiving side: intervals without any data, pings included. */
+  /** The equivalent limit on the receiving side: consecutive intervals without any data, including pings. */
   readonly silentIntervalsMax: number;
 
-  /** Open sockets of all peer listeners; further ones are closed as soon as they are accepted. */
+  /**
+   * Maximum number of open sockets across all peer listeners. Additional sockets are closed as soon as they are
+   * accepted.
+   */
   readonly connectionsMax: number;
-  /** Connections of members that this one does not know yet, for example because its log is behind. */
+  /**
+   * Maximum number of connections from members that this member does not know yet, for example because its log is
+   * behind.
+   */
   readonly strangersMax: number;
-  /** From the first byte of an HTTP request to its last. */
+  /** Timeout from the first byte of an HTTP request to the last. */
   readonly requestTimeoutMs: number;
   readonly requestCheckIntervalMs: number;
   readonly tlsHandshakeTimeoutMs: number;
   /**
-   * Concurrent TLS handshakes. At the limit, a new one replaces the oldest if that has lasted `tlsHandshakePatienceMs`,
-   * and is dropped otherwise.
+   * Maximum number of concurrent TLS handshakes. At the limit, a new handshake evicts the oldest if the oldest has been
+   * running for `tlsHandshakePatienceMs`. Otherwise the new handshake is dropped.
    */
   readonly tlsHandshakesMax: number;
   readonly tlsHandshakePatienceMs: number;
-  /** Total size of a request's headers. */
+  /** Maximum total size of a request's headers. */
   readonly headerBytesMax: number;
 
-  /** How long a graceful close may take before the connection is cut. */
+  /** How long a graceful close may take before the connection is terminated. */
   readonly closeGraceMs: number;
   /** Maximum size of a member's response to an HTTP request. */
   readonly answerBytesMax: number;
@@ -83,7 +91,7 @@ export const PEER_DEFAULTS: PeerLimits = Object.freeze({
 
   urgentMessageBytesMax: 16 * KIB,
   urgentMessagesMax: 4096,
-  // More than a leader sends ahead of a follower's responses, which Raft itself limits.
+  // Exceeds what a leader can have in flight to a follower, which Raft already limits.
   backlogMessagesMax: 4096,
   backlogBytesMax: 96 * MIB,
   writeHighWaterBytes: 512 * KIB,
@@ -113,7 +121,7 @@ export const PEER_DEFAULTS: PeerLimits = Object.freeze({
   answerBytesMax: MIB,
 });
 
-/** The defaults with `changes` applied; asserts that they are consistent. */
+/** Returns the defaults with `overrides` applied, and asserts that the result is consistent. */
 export function peerLimits(changes: Partial<PeerLimits> = {}): PeerLimits {
   const limits = { ...PEER_DEFAULTS, ...changes };
   assert(limits.frameBytesTarget <= limits.messageBytesMax, 'frameBytesTarget must not exceed messageBytesMax');

@@ -1,6 +1,6 @@
 /**
- * The queue of encoded messages for one connection: urgent ones first, the others in order behind them. Both parts are
- * bounded and drop messages when full. Combines messages into frames.
+ * The queue of encoded messages for one connection: urgent messages first, then the rest in order. Both queues are
+ * bounded and drop messages when full. Batches messages into frames.
  */
 import type { PeerLimits } from './limits.ts';
 
@@ -46,7 +46,7 @@ export interface OutgoingFrame {
   readonly messages: number;
 }
 
-/** Items are frames of one message each (peer-frame.ts), which can be joined. */
+/** Each item is a single-message frame (peer-frame.ts), so items can be concatenated. */
 export class OutgoingQueue {
   readonly #limits: PeerLimits;
   readonly #urgent = new Fifo();
@@ -65,8 +65,8 @@ export class OutgoingQueue {
   }
 
   /**
-   * Always accepts the item. Returns false if the oldest urgent one was dropped for it, because newer ones supersede
-   * it.
+   * Always accepts the item. Returns false if the oldest urgent item was dropped to make room, which is safe because
+   * newer items supersede it.
    */
   pushUrgent(item: Uint8Array): boolean {
     const full = this.#urgent.length >= this.#limits.urgentMessagesMax;
@@ -75,7 +75,7 @@ export class OutgoingQueue {
     return !full;
   }
 
-  /** False if the queue is full and the item was not accepted. */
+  /** Returns false if the queue is full and the item was dropped. */
   push(item: Uint8Array): boolean {
     const { backlogMessagesMax, backlogBytesMax } = this.#limits;
     const { length, bytes } = this.#backlog;
@@ -84,7 +84,7 @@ export class OutgoingQueue {
     return true;
   }
 
-  /** The messages for the next frame; undefined if the queue is empty. */
+  /** Dequeues the next frame, or returns undefined if the queue is empty. */
   takeFrame(): OutgoingFrame | undefined {
     const { frameBytesTarget, frameMessagesMax } = this.#limits;
     const items: Uint8Array[] = [];
@@ -101,14 +101,14 @@ export class OutgoingQueue {
     return items.length === 0 ? undefined : joined(items, bytes);
   }
 
-  /** Drops everything but the urgent messages. Returns how many. */
+  /** Drops all non-urgent messages and returns the number dropped. */
   clearBacklog(): number {
     const dropped = this.#backlog.length;
     this.#backlog.clear();
     return dropped;
   }
 
-  /** Drops all messages. Returns how many. */
+  /** Drops all messages and returns the number dropped. */
   clear(): number {
     const dropped = this.length;
     this.#urgent.clear();

@@ -1,4 +1,4 @@
-/** Where the node sends its messages. The node is made before its connections, and sends nothing before it starts. */
+/** A late-bound transport for the node, which is created before its connections and sends nothing until it starts. */
 import type { PeerMessage } from '../../../core/node/peer-message.ts';
 import type { Pace, Transport } from '../../../core/node/world.ts';
 

@@ -1,4 +1,4 @@
-/** The HTTP endpoints on a member's peer URLs, the same as etcd's: members, version, health and hash. */
+/** The HTTP endpoints served on a member's peer URLs, matching etcd's: members, version, health and hash. */
 import { Hono } from 'hono';
 import { RosterError } from '../../../core/errors.ts';
 import type { Member } from '../../../core/wire/messages.ts';
@@ -7,25 +7,25 @@ import type { Versions } from '../../config/version.ts';
 import { CLUSTER_ID_HEADER, hexId, LANE_PATHS } from './handshake.ts';
 
 export interface PeerAnswers {
-  /** The members of the cluster as this one knows them. */
+  /** The cluster members as known to this member. */
   readonly members: () => readonly Member[];
   readonly version: () => Versions;
-  /** '' if healthy, otherwise the reason in the words of etcd's /health. */
+  /** Resolves to '' if healthy, otherwise to the reason as worded by etcd's /health. */
   readonly health: () => Promise<string>;
   /** The hash of the keys at a revision; rejects with a RosterError if it is not available. */
   readonly hashKv?: (revision: number) => Promise<KeysHash>;
   readonly status?: () => MemberStatus;
 }
 
-/** How a member does, for the console of another one. */
+/** A member's status, as reported to another member's console. */
 export interface MemberStatus {
   readonly appliedIndex: number;
-  /** Size of its store. */
+  /** Store size in bytes. */
   readonly bytes: number;
-  /** 99th percentile of its recent writes to the log, in milliseconds; null: there were none. */
+  /** 99th percentile latency of recent log writes, in milliseconds, or null if there were none. */
   readonly diskMs: number | null;
   readonly upSeconds: number;
-  /** '' from members before 0.2.0. */
+  /** Empty for members older than 0.2.0. */
   readonly release: string;
   readonly commit: string;
 }
@@ -79,7 +79,7 @@ export function createPeerApp(identity: Identity, answers: PeerAnswers, onBug: (
   return app;
 }
 
-/** etcd's JSON: ids are 64-bit numbers, which JSON.stringify cannot write. */
+/** Serializes members in etcd's JSON format, where IDs are 64-bit numbers that JSON.stringify cannot represent. */
 export function membersJson(members: readonly Member[]): string {
   const objects = members.map(({ ID, name, peerURLs, clientURLs, isLearner }) => {
     const rest = {

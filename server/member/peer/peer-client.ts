@@ -1,6 +1,6 @@
 /**
- * HTTP requests to members of a cluster that this one has not joined yet or cannot reach otherwise. Validates the
- * responses and asks each URL once.
+ * HTTP client for the peer URLs of a cluster that this member has not joined yet or cannot otherwise reach. Tries each
+ * URL once and validates the responses.
  */
 import { request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
@@ -15,20 +15,20 @@ import type { MemberVersion } from './peer-schemas.ts';
 
 export interface AskOptions {
   readonly tls?: Tls | undefined;
-  /** For each URL, from connecting to the end of the response. */
+  /** Per-URL timeout, from connecting to the end of the response. */
   readonly timeoutMs: number;
   readonly signal?: AbortSignal;
 }
 
-/** The cluster as one of its members describes it. */
+/** The cluster membership as reported by one member. */
 export interface ClusterMembers {
   readonly clusterId: bigint;
   readonly members: Member[];
 }
 
 /**
- * Fetches the members from the first peer URL that answers. Rejects with a RosterError UNAVAILABLE that has all reasons
- * if none does.
+ * Fetches the members from the first peer URL that responds. If none does, rejects with an UNAVAILABLE RosterError that
+ * lists every failure.
  */
 export async function fetchMembers(urls: readonly string[], options: AskOptions): Promise<ClusterMembers> {
   const { membersSchema } = await loadSchemas();
@@ -51,15 +51,17 @@ export async function fetchMembers(urls: readonly string[], options: AskOptions)
 }
 
 /**
- * Fetches the versions from the first peer URL that answers. Rejects with a RosterError UNAVAILABLE that has all
- * reasons if none does.
+ * Fetches the versions from the first peer URL that responds. If none does, rejects with an UNAVAILABLE RosterError
+ * that lists every failure.
  */
 export async function fetchVersion(urls: readonly string[], options: AskOptions): Promise<MemberVersion> {
   const { versionSchema } = await loadSchemas();
   return firstAnswer(urls, '/version', options, ({ body }) => versionSchema.parse(JSON.parse(body)));
 }
 
-/** True if a member at one of the peer URLs reports that it is healthy: its cluster has a leader and a majority. */
+/**
+ * Whether a member at one of the peer URLs reports itself healthy, meaning that its cluster has a leader and quorum.
+ */
 export async function isHealthy(urls: readonly string[], options: AskOptions): Promise<boolean> {
   try {
     return await firstAnswer(urls, '/health', options, ({ body }) => {
@@ -72,8 +74,8 @@ export async function isHealthy(urls: readonly string[], options: AskOptions): P
 }
 
 /**
- * Fetches the hash of the keys at `revision` from the first peer URL that answers. Rejects with a RosterError
- * UNAVAILABLE if none does.
+ * Fetches the key hash at `revision` from the first peer URL that responds. Rejects with an UNAVAILABLE RosterError if
+ * none does.
  */
 export async function fetchHash(urls: readonly string[], revision: number, options: AskOptions): Promise<KeysHash> {
   const { hashSchema } = await loadSchemas();
@@ -81,13 +83,13 @@ export async function fetchHash(urls: readonly string[], revision: number, optio
   return firstAnswer(urls, path, options, ({ body }) => hashSchema.parse(JSON.parse(body)));
 }
 
-/** Fetches the status from the first peer URL that answers. Rejects with a RosterError UNAVAILABLE if none does. */
+/** Fetches the status from the first peer URL that responds. Rejects with an UNAVAILABLE RosterError if none does. */
 export async function fetchStatus(urls: readonly string[], options: AskOptions): Promise<MemberStatus> {
   const { statusSchema } = await loadSchemas();
   return firstAnswer(urls, '/members/status', options, ({ body }) => statusSchema.parse(JSON.parse(body)));
 }
 
-/** Loaded on demand, so that a single member starts without the schema library. */
+/** Loaded on demand, so that a single-member cluster starts without loading the schema library. */
 const loadSchemas = () => import('./peer-schemas.ts');
 
 interface Answer {
@@ -124,7 +126,7 @@ function ask({ url, socketPath }: ReturnType<typeof requestTo>, options: AskOpti
       reject(timeout.aborted ? new Error(`no response within ${timeoutMs} ms`) : error);
     };
     const request = (secure ? requestHttps : requestHttp)(url, {
-      // A new connection for each request; none is kept.
+      // Use a new connection for each request, without keep-alive.
       agent: false,
       socketPath,
       signal: signal === undefined ? timeout : AbortSignal.any([timeout, signal]),

@@ -1,6 +1,5 @@
 /**
- * The format of a WebSocket frame between members: a sequence of PeerMessages. Also decides which messages may overtake
- * others.
+ * The format of a peer WebSocket frame: a sequence of PeerMessages. Also determines which messages may overtake others.
  */
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import { PeerMessage } from '../../../core/node/peer-message.ts';
@@ -9,7 +8,7 @@ import { decode, encode } from '../../../core/wire/binary.ts';
 import { Reader } from '../../../core/wire/reader.ts';
 import { message, repeated, sub } from '../../../core/wire/schema.ts';
 
-/** Two encoded frames, one after the other, are the encoding of one frame with the messages of both. */
+/** Concatenating two encoded frames yields a valid frame with the messages of both. */
 const PeerFrame = message('roster.PeerFrame', { messages: repeated(sub(1, () => PeerMessage)) });
 
 /** Field 1, length-delimited. */
@@ -21,8 +20,8 @@ export function encodeFrame(one: PeerMessage): Uint8Array {
 }
 
 /**
- * Decodes the messages of a frame; their `bytes` are views into it. Throws a RosterError INTERNAL if the frame is
- * malformed or has more than `messagesMax`, which bounds the work in advance.
+ * Decodes the messages in a frame. Their `bytes` are views into the frame. Throws an INTERNAL RosterError if the frame
+ * is malformed or has more than `messagesMax` messages, which bounds the decoding work.
  */
 export function decodeFrame(frame: Uint8Array, messagesMax: number): PeerMessage[] {
   const messages: PeerMessage[] = [];
@@ -44,9 +43,8 @@ export function decodeFrame(frame: Uint8Array, messagesMax: number): PeerMessage
 }
 
 /**
- * True for messages that must not wait behind data: heartbeats and votes keep a leader in office, and responses unblock
- * other members. Messages with data (APPEND, Forward, Chunk) stay in order, because a follower rejects an APPEND that
- * has overtaken another.
+ * Whether a message must not wait behind data. Heartbeats and votes maintain leadership, and responses unblock other
+ * members. Data messages (APPEND, Forward, Chunk) stay in order, because a follower rejects an out-of-order APPEND.
  */
 export function isUrgent(message: PeerMessage): boolean {
   if (message.raft !== undefined) return message.raft.type !== MessageType.values.APPEND;

@@ -1,6 +1,6 @@
 /**
- * The connection to one member for one lane. Dials, redials after a failure, and sends queued messages as fast as the
- * socket accepts them. A message waits for one dial at most; Raft sends lost ones again.
+ * An outbound connection to one member on one lane. Dials, redials after a failure, and sends queued messages as fast
+ * as the socket accepts them. A message waits for at most one dial attempt; Raft resends lost messages.
  */
 import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';
@@ -22,11 +22,11 @@ export interface LinkOptions {
   readonly log: Logger;
   readonly to: bigint;
   readonly lane: Lane;
-  /** What this member currently announces about itself. */
+  /** Returns the information that this member currently announces. */
   readonly introduction: () => Introduction;
-  /** Messages were lost, or will be. Never called synchronously by `send`. */
+  /** Called when messages have been or will be lost. Never called synchronously from `send`. */
   readonly onLoss: () => void;
-  /** The member says that this one must stop. */
+  /** Called when the peer reports that this member must stop. */
   readonly onVerdict: (verdict: Verdict) => void;
 }
 
@@ -38,20 +38,20 @@ export class PeerLink {
   sentBytes = 0;
   /** Messages dropped before they reached a socket. */
   dropped = 0;
-  /** Dials that failed. */
+  /** Number of failed dials. */
   dialsFailed = 0;
-  /** Connections that were open and then lost. */
+  /** Number of established connections that were lost. */
   disconnects = 0;
-  /** Round trip time of the last answered ping; 0 before the first. */
+  /** Round-trip time of the last acknowledged ping, or 0 before the first pong. */
   roundTripMs = 0;
-  /** Round trip times of all answered pings, in etcd's buckets. */
+  /** Round-trip times of all acknowledged pings, in etcd's buckets. */
   readonly roundTrips = DurationHistogram.doubling(0.1, 16);
 
   readonly #options: LinkOptions;
   readonly #queue: OutgoingQueue;
   readonly #fields: { member: string; lane: Lane };
   #urls: readonly string[];
-  /** Determines the URL to dial; incremented when a URL has failed. */
+  /** Selects the URL to dial. Incremented when a URL fails. */
   #turn = 0;
   /** The URL of the current dial or connection. */
   #url = '';
@@ -61,10 +61,10 @@ export class PeerLink {
   #redial: NodeJS.Timeout | undefined;
   #cancelDial: (() => void) | undefined;
   #socket: WebSocket | undefined;
-  /** The connection below `#socket`. */
+  /** The socket underlying `#socket`. */
   #raw: Socket | undefined;
   #openedMs = 0;
-  /** Bytes written to the socket and not yet accepted by the system. */
+  /** Bytes written to the socket but not yet accepted by the kernel. */
   #unwritten = 0;
   #flushDue = false;
   #linger: NodeJS.Timeout | undefined;
@@ -81,7 +81,7 @@ export class PeerLink {
     this.#dial();
   }
 
-  /** When the connection was opened, on the clock of `performance.now()`; undefined if it is not open. */
+  /** When the connection was opened, as a `performance.now()` timestamp, or undefined if it is not open. */
   get openSinceMs(): number | undefined {
     return this.#socket === undefined ? undefined : this.#openedMs;
   }
@@ -111,7 +111,7 @@ export class PeerLink {
     else this.#flushSoon();
   }
 
-  /** Sets the URLs of the member. An open connection stays if its URL is still among them. */
+  /** Sets the member's URLs. An open connection is kept if its URL is still in the list. */
   setUrls(urls: readonly string[]): void {
     if (urls.join() === this.#urls.join()) return;
     this.#urls = urls;
@@ -119,14 +119,14 @@ export class PeerLink {
     this.#failures = 0;
     const idle = this.#socket === undefined && this.#cancelDial === undefined;
     if (!idle && urls.includes(this.#url)) return;
-    // The 'close' event dials again.
+    // The 'close' handler redials.
     if (this.#socket !== undefined) this.#socket.terminate();
     else this.#dial();
   }
 
   /**
-   * To be called every `pingIntervalMs`. Counts calls instead of time, because a pause of this process says nothing
-   * about the other one.
+   * Must be called every `pingIntervalMs`. Counts ticks rather than elapsed time, so that a pause in this process is
+   * not mistaken for a peer failure.
    */
   tick(nowMs: number): void {
     const socket = this.#socket;
@@ -148,7 +148,7 @@ export class PeerLink {
     }
   }
 
-  /** Sends what the connection accepts immediately, then closes it; cuts it after `closeGraceMs`. */
+  /** Sends whatever the connection accepts immediately, then closes it. Terminates it forcibly after `closeGraceMs`. */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
@@ -189,7 +189,7 @@ export class PeerLink {
   #failed(failure: DialFailure): void {
     const { lane, log, onVerdict } = this.#options;
     this.dialsFailed++;
-    // Repeated reasons, and those of the second lane, are logged at level debug.
+    // Repeated failures and failures on the bulk lane are logged at debug level.
     const level = failure.text === this.#reportedFailure || lane === 'bulk' ? 'debug' : 'warn';
     this.#reportedFailure = failure.text;
     log[level]({ ...this.#fields, url: this.#url, reason: failure.text }, 'cannot reach peer');
@@ -234,7 +234,7 @@ export class PeerLink {
     this.#redialLater(performance.now() - this.#openedMs >= limits.stableMs);
   }
 
-  /** `useful`: the last dial led to a stable connection. */
+  /** `wasStable` is true if the last dial produced a stable connection. */
   #redialLater(useful: boolean): void {
     const { redialMinMs, redialMaxMs } = this.#options.limits;
     if (useful) this.#failures = 0;
@@ -270,14 +270,14 @@ export class PeerLink {
     this.#write();
   }
 
-  /** Keeps the socket's buffer small, so that an urgent message is sent soon. */
+  /** Keeps the socket buffer small so that urgent messages go out promptly. */
   #write(): void {
     const socket = this.#socket;
     if (socket?.readyState !== WebSocket.OPEN) return;
     while (this.#unwritten < this.#options.limits.writeHighWaterBytes) {
       const frame = this.#queue.takeFrame();
       if (frame === undefined) {
-        // Left running, the timer would cut short the wait of a later message.
+        // If left running, the timer would shorten the linger time of a later message.
         clearTimeout(this.#linger);
         this.#linger = undefined;
         return;
@@ -298,8 +298,8 @@ export class PeerLink {
   }
 
   #written(bytes: number): void {
-    // While the system's buffers are full, they drain only because the other side reads. That is as good as a pong,
-    // which may itself be queued behind this data.
+    // When the kernel buffers are full, they drain only if the peer is reading. That proves liveness as well as a pong
+    // does, and the pong may itself be queued behind this data.
     if (this.#unwritten >= this.#options.limits.writeHighWaterBytes) this.#intervalsUnanswered = 0;
     this.#unwritten -= bytes;
     this.#write();

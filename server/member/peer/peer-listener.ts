@@ -1,6 +1,6 @@
 /**
- * One listening socket for other members, with or without TLS. Limits connections, handshakes and requests, so that
- * unknown clients cannot exhaust the member.
+ * A peer listener socket, with or without TLS. Limits connections, handshakes and requests so that unknown clients
+ * cannot exhaust the member's resources.
  */
 import { createServer, type IncomingMessage, type RequestListener, type Server } from 'node:http';
 import type { Server as NetServer, Socket } from 'node:net';
@@ -25,8 +25,8 @@ export interface PeerListenerOptions {
 
 export class PeerListener {
   /**
-   * Accepts the connections. A server that does not listen itself takes connections accepted elsewhere, as 'connection'
-   * events.
+   * Accepts connections. If it is not listening itself, it can receive connections accepted elsewhere through
+   * 'connection' events.
    */
   readonly server: NetServer;
   readonly #options: PeerListenerOptions;
@@ -45,17 +45,17 @@ export class PeerListener {
     };
     this.#http = createServer(http, options.onRequest);
     this.server = isSecureUrl(url) ? this.#tlsServer(url) : this.#http;
-    // The raw sockets: with TLS they exist before the handshake ends, and even if it fails.
+    // Track the raw sockets, which with TLS exist before the handshake completes and even if it fails.
     this.server.prependListener('connection', (socket: Socket) => this.#accepted(socket));
     this.#http.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) =>
       options.onUpgrade(request, socket as Socket, head),
     );
   }
 
-  /** Stops accepting. Resolves once the existing connections are closed, which is up to the owner of `sockets`. */
+  /** Stops accepting connections. Resolves once the owner of `sockets` has closed the existing connections. */
   close(): Promise<void> {
     return new Promise((resolve) => {
-      // The only error is that it was not listening.
+      // The only possible error is that the server was not listening.
       this.server.close(() => resolve());
       this.#http.closeIdleConnections();
       if (this.#http !== this.server) this.#http.close(() => {});
@@ -64,7 +64,7 @@ export class PeerListener {
 
   #accepted(socket: Socket): void {
     const { sockets, limits } = this.#options;
-    // Until an owner adds its listener, an error here (such as a reset) would end the process.
+    // Until an owner attaches its own listener, an error such as a connection reset would crash the process.
     socket.on('error', () => socket.destroy());
     if (sockets.size >= limits.connectionsMax) {
       socket.destroy();
@@ -93,7 +93,7 @@ export class PeerListener {
       const text = `cannot listen for peers on ${url}: ${(error as Error).message}`;
       throw otherError(GrpcStatus.FAILED_PRECONDITION, text, { cause: error });
     }
-    // The HTTP server never listens itself, but Node starts to keep track of its connections at this event.
+    // The HTTP server never listens itself, but Node only starts tracking its connections on this event.
     this.#http.emit('listening');
     return server;
   }

@@ -1,9 +1,9 @@
-/** Schemas for the HTTP responses of other members, which are validated like any outside input. */
+/** Schemas for HTTP responses from other members, which are validated like any other external input. */
 import { z } from 'zod';
 
 const UINT64_MAX = 2n ** 64n - 1n;
 
-/** Response of `/members`, with ids as strings. */
+/** The `/members` response, with IDs as strings. */
 export const membersSchema = z.array(
   z.object({
     id: z
@@ -23,7 +23,7 @@ export const versionSchema = z.object({
   etcdserver: z.string(),
   etcdcluster: z.string(),
   storage: z.string().default(''),
-  // Members before 0.2.0 have no further fields.
+  // Members older than 0.2.0 omit the remaining fields.
   release: z.string().default(''),
   commit: z.string().default(''),
   clusterRelease: z.string().default(''),
@@ -41,7 +41,7 @@ export const statusSchema = z.object({
   bytes: z.number(),
   diskMs: z.number().nullable(),
   upSeconds: z.number(),
-  // Members before 0.2.0 have no further fields.
+  // Members older than 0.2.0 omit the remaining fields.
   release: z.string().default(''),
   commit: z.string().default(''),
 });

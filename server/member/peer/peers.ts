@@ -1,6 +1,6 @@
 /**
- * The peer transport of this member: listens for the other members and connects to them, and follows changes of the
- * membership. The messages belong to the node.
+ * This member's peer transport: accepts connections from other members, dials them, and tracks membership changes.
+ * Message contents are handled by the node.
  */
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import { RosterError } from '../../../core/errors.ts';
@@ -28,7 +28,7 @@ export interface PeersOptions extends PeerAnswers {
   readonly machine: Pick<StateMachine, 'membership' | 'confState'>;
   readonly node: Pick<Node, 'step' | 'unreachable' | 'followsLiveLeader'>;
   readonly log: Logger;
-  /** Runs `deliver`, which passes the messages of one frame to the node. */
+  /** Wraps `deliver`, which passes one frame's messages to the node. */
   readonly aroundFrame: (deliver: () => void) => void;
   /** Called when the other members report that this one has been removed. */
   readonly onRemoved: () => void;
@@ -88,8 +88,8 @@ export class Peers implements Transport {
   }
 
   /**
-   * Starts to accept connections. Rejects with a RosterError if this fails for a URL, except on the only member of a
-   * cluster with the default URL, which needs no connections.
+   * Starts accepting connections. Rejects with a RosterError if any URL cannot be bound, except in a single-member
+   * cluster on the default URL, which needs no peer connections.
    */
   async listen(): Promise<void> {
     const { flags, machine, log } = this.#options;
@@ -111,12 +111,12 @@ export class Peers implements Transport {
     this.#transport.send(messages, pace);
   }
 
-  /** Whether messages reach member `id` at present. */
+  /** Whether member `id` is currently reachable. */
   reaches(id: bigint): boolean {
     return this.#transport.activeSince(id) !== undefined;
   }
 
-  /** The URL at which member `id` is connected at present, if it is. */
+  /** Returns the URL of the open connection to member `id`, if any. */
   urlOf(id: bigint): string | undefined {
     return this.#transport.urlOf(id);
   }
@@ -131,7 +131,7 @@ export class Peers implements Transport {
     return fetchHash([peerUrl], revision, { tls: this.#tls, timeoutMs });
   }
 
-  /** Returns how the member with these peer URLs does. */
+  /** Returns the status of the member at `peerUrls`. */
   status(peerUrls: readonly string[], timeoutMs: number): Promise<MemberStatus> {
     return fetchStatus(peerUrls, { tls: this.#tls, timeoutMs });
   }
@@ -176,8 +176,8 @@ export class Peers implements Transport {
   }
 
   /**
-   * The URLs of the membership and of the flag. If `member update` has moved this member while it was stopped, it does
-   * not know its new URLs from the membership yet.
+   * This member's URLs from both the membership and the flag. If `member update` moved this member while it was
+   * stopped, its copy of the membership does not have the new URLs yet.
    */
   get #ownUrls(): readonly string[] {
     const { flags, identity, machine } = this.#options;

@@ -1,6 +1,6 @@
 /**
- * The receiving side of the traffic between members: listens on the peer URLs, accepts connections of members, one for
- * each member and lane, and passes on their messages. transport.ts is the sending side.
+ * The receiving side of peer traffic: listens on the peer URLs, accepts one connection per member and lane, and
+ * delivers their messages. transport.ts is the sending side.
  */
 import { type IncomingMessage, STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
@@ -24,15 +24,16 @@ export interface PeerServerOptions extends PeerAnswers {
   readonly tls?: Tls | undefined;
   readonly log: Logger;
   /**
-   * Called with the messages of each frame. Their `bytes` are views into the frame, which is never overwritten. An
-   * exception is not caught.
+   * Called with the messages of each frame. Their `bytes` are views into the frame, which is never overwritten.
+   * Exceptions are not caught.
    */
   readonly onMessages: (messages: readonly PeerMessage[]) => void;
   /**
-   * Member `id` is connected and can be reached at `peerUrls`. Called when it connects and then at every ping interval.
+   * Reports that member `id` is connected and reachable at `peerUrls`. Called on connect and then at every ping
+   * interval.
    */
   readonly onAddress?: (id: bigint, peerUrls: readonly string[]) => void;
-  /** Members with another origin are rejected; see handshake.ts. */
+  /** Members with a different origin are rejected (see handshake.ts). */
   readonly origin?: () => string | undefined;
   readonly followsLiveLeader?: () => boolean;
   readonly limits?: Partial<PeerLimits>;
@@ -46,7 +47,7 @@ export class PeerServer {
   readonly #listeners: PeerListener[] = [];
   readonly #listening = new Listening();
   #urls: readonly string[] = [];
-  /** By lane and member. */
+  /** Keyed by lane and member ID. */
   readonly #connections = new Map<string, IncomingConnection>();
   readonly #counters = new Map<bigint, ReceivedCounters>();
   readonly #removed = new Set<bigint>();
@@ -65,12 +66,12 @@ export class PeerServer {
     });
   }
 
-  /** The URLs it listens on, with their actual ports. */
+  /** The listen URLs, with their actual ports. */
   get urls(): readonly string[] {
     return this.#urls;
   }
 
-  /** Rejects with a RosterError that names the URL that cannot be used; the server must still be closed then. */
+  /** Rejects with a RosterError that names the unusable URL. The caller must still close the server in that case. */
   async listen(urls: readonly string[]): Promise<void> {
     const { identity, tls, log } = this.#options;
     const app = createPeerApp(identity, this.#options, (error) => log.error({ error }, 'peer HTTP request failed'));
@@ -101,33 +102,30 @@ export class PeerServer {
   }
 
   /**
-   * Sets the ids of all members, and adds to those of removed ones, which are never forgotten. A removed member is told
-   * so and stops its server, so being absent from `members` is not enough.
+   * Sets the current member IDs and adds to the set of removed IDs, which is never pruned. A member shuts down when it
+   * is notified of its removal, so mere absence from `members` does not count as removal.
    */
   setMembers(members: Iterable<bigint>, removed: Iterable<bigint>): void {
     this.#members = new Set(members);
     for (const id of removed) this.#removed.add(id);
     for (const id of this.#counters.keys()) this.#forgetStranger(id);
     for (const connection of this.#connections.values()) {
-      // It dials again and is rejected with the same reason.
+      // The peer will redial and be rejected for the same reason.
       if (this.#removed.has(connection.from)) connection.end(CloseCode.REMOVED, removedText(connection.from));
     }
   }
 
-  /** By member id. Unknown members are included only while they are connected. */
+  /** Keyed by member ID. Unknown members are included only while they are connected. */
   counters(): Map<bigint, Readonly<ReceivedCounters>> {
     return new Map(this.#counters);
   }
 
-  /** Number of open sockets, whatever their protocol. */
+  /** Number of open sockets, regardless of protocol. */
   get sockets(): number {
     return this.#sockets.size;
   }
 
-  /**
-   * Stops listening, tells the members that this one is stopping, and waits until all connections have ended, for at
-   * most `closeGraceMs`.
-   */
+  /** Stops listening, notifies peers of the shutdown, and waits up to `closeGraceMs` for all connections to close. */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
@@ -202,7 +200,7 @@ export class PeerServer {
     });
   }
 
-  /** Anyone can invent ids, so the counters of an unknown member are dropped when it disconnects. */
+  /** Anyone can make up an ID, so an unknown member's counters are dropped when it disconnects. */
   #forgetStranger(id: bigint): void {
     if (this.#members.has(id)) return;
     if ([...this.#connections.values()].every(({ from }) => from !== id)) this.#counters.delete(id);

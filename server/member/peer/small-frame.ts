@@ -1,17 +1,17 @@
 /**
- * WebSocket frames for small messages (RFC 6455 section 5.2). `ws` writes header and payload as two buffers and calls
- * back in another tick, which costs a calm member more than the rest of sending.
+ * Encodes WebSocket frames for small messages (RFC 6455 section 5.2). `ws` writes the header and payload as two buffers
+ * and calls back on a later tick, which on a lightly loaded member costs more than the rest of the send path.
  */
 
 export const SMALL_FRAME_BYTES_MAX = 4096;
 
 const FINAL_BINARY = 0x82;
 const MASKED = 0x80;
-/** From this length on, two more bytes hold it. */
+/** Payloads of this length or more use a two-byte extended length field. */
 const LONG = 126;
 const KEY_BYTES = 4;
 
-/** A binary frame of a client, masked with the zero key (see dial.ts). */
+/** Encodes a binary client frame, masked with the zero key (see dial.ts). */
 export function smallFrame(payload: Uint8Array): Buffer {
   const { length } = payload;
   const start = (length < LONG ? 2 : 4) + KEY_BYTES;

@@ -1,6 +1,6 @@
 /**
- * The sending side of the traffic between members: two connections to each member, one for snapshot data and one for
- * everything else. Messages to unknown members are dropped. server.ts is the receiving side.
+ * The sending side of peer traffic: two connections to each member, one for snapshot data and one for everything else.
+ * Messages to unknown members are dropped. server.ts is the receiving side.
  */
 import { laneOf, type PeerMessage } from '../../../core/node/peer-message.ts';
 import type { Pace, Transport } from '../../../core/node/world.ts';
@@ -20,35 +20,35 @@ export interface PeerTransportOptions {
   /** For https:// URLs. */
   readonly tls?: Tls | undefined;
   readonly log: Logger;
-  /** What this member currently announces about itself when it dials another one. */
+  /** Returns the information that this member announces when it dials a peer. */
   readonly introduction?: () => Introduction;
   /**
-   * Messages to the member have been lost, or will be, so Raft should probe it. Called at most once per connection and
-   * turn of the event loop, and never synchronously by `send`. Not called for snapshot data: the receiver requests lost
-   * chunks again.
+   * Called when messages to the member have been or will be lost, so Raft should probe it. Called at most once per
+   * connection per event loop turn, and never synchronously from `send`. Not called for snapshot data, because the
+   * receiver re-requests lost chunks.
    */
   readonly onUnreachable: (id: bigint) => void;
-  /** The cluster reports that this member has been removed: the server should stop with this text. Called once. */
+  /** Called once if the cluster reports that this member has been removed. The server should stop with this message. */
   readonly onRemoved: (text: string) => void;
-  /** The cluster reports that this member's data belongs to another cluster: the server should stop. Called once. */
+  /** Called once if the cluster reports that this member's data belongs to another cluster. The server should stop. */
   readonly onForeign?: () => void;
   /**
-   * True while this member leads or hears from its leader. Such reports are then ignored, because they come from a
-   * member that was started with --force-new-cluster.
+   * Whether this member is the leader or is in contact with the leader. While true, reports that this member is removed
+   * or foreign are ignored, because they come from a member that was started with --force-new-cluster.
    */
   readonly followsLiveLeader?: () => boolean;
   readonly limits?: Partial<PeerLimits>;
 }
 
-/** Totals for one member since it became known. */
+/** Per-member totals since the member was first seen. */
 export interface SentCounters {
-  /** Written to a socket. */
+  /** Messages and bytes written to a socket. */
   sentMessages: number;
   sentBytes: number;
   /** Messages dropped because there was no connection or the queue was full. */
   sendFailures: number;
   dialsFailed: number;
-  /** Lost connections, and how many of them carried everything but snapshot data. */
+  /** Number of lost connections, in total and on the stream lane. */
   disconnects: number;
   streamDisconnects: number;
   /** Messages and bytes in the queues. */
@@ -56,14 +56,14 @@ export interface SentCounters {
   waitingBytes: number;
   /** Open connections: 0 to 2. */
   connections: number;
-  /** Round trip time of the last answered ping; 0 before the first. */
+  /** Round-trip time of the last acknowledged ping, or 0 before the first pong. */
   roundTripMs: number;
   readonly roundTrips: DurationHistogram;
 }
 
 /**
- * A removed member may be told so before it notices that its leader is silent. Only after this time does the log report
- * the contradiction.
+ * A removed member may learn of its removal before it notices that its leader is unreachable, so the conflict is logged
+ * only after this delay.
  */
 const CONTRADICTION_MS = 10_000;
 
@@ -76,7 +76,7 @@ export class PeerTransport implements Transport {
   readonly #ending = new Set<Promise<unknown>>();
   readonly #ticker: NodeJS.Timeout;
   #excluded = false;
-  /** When a member first reported that this one does not belong to the cluster, on the clock of `performance.now()`. */
+  /** When a peer first reported that this member does not belong to the cluster, as a `performance.now()` timestamp. */
   #contradictedMs: number | undefined;
   #closed = false;
 
@@ -87,8 +87,8 @@ export class PeerTransport implements Transport {
   }
 
   /**
-   * Sets the members to send to. Dials new ones, reconnects to those with other URLs, and closes the connections to
-   * those that are gone. This member itself is skipped.
+   * Sets the members to send to. Dials new members, reconnects to members whose URLs changed, and disconnects from
+   * members that are no longer listed. Skips this member.
    */
   setMembers(members: readonly PeerAddress[]): void {
     if (this.#closed) return;
@@ -121,24 +121,24 @@ export class PeerTransport implements Transport {
   }
 
   /**
-   * Since when the member has been connected without interruption, on the clock of `performance.now()`; undefined if it
-   * is not connected.
+   * When the current connection to the member was opened, as a `performance.now()` timestamp, or undefined if it is not
+   * connected.
    */
   activeSince(id: bigint): number | undefined {
     return this.#peers.get(id)?.stream.openSinceMs;
   }
 
-  /** The URL at which the member is connected, if it is. */
+  /** Returns the URL of the open connection to the member, if any. */
   urlOf(id: bigint): string | undefined {
     return this.#peers.get(id)?.stream.openUrl;
   }
 
-  /** By member id. */
+  /** Keyed by member ID. */
   counters(): Map<bigint, SentCounters> {
     return new Map([...this.#peers].map(([id, peer]) => [id, countersOf(peer)]));
   }
 
-  /** Sends what the connections accept immediately, then closes them, with a time limit. */
+  /** Sends whatever the connections accept immediately, then closes them, subject to a timeout. */
   async close(): Promise<void> {
     this.#closed = true;
     clearInterval(this.#ticker);

@@ -1,25 +1,28 @@
-/** Certificates of a member that have ended, end soon, or cannot be replaced by the changed files. */
+/** Detects certificates that have expired or will expire soon, and updated TLS files that cannot be loaded. */
 import { X509Certificate } from 'node:crypto';
 import type { Credentials } from '../../transport/tls/credentials.ts';
 import type { Tls } from '../../transport/tls/tls.ts';
 import type { Problem } from './problem.ts';
 
 const DAY_MS = 24 * 60 * 60 * 1000;
-/** A certificate ends soon when less than this is left, or less than this part of its life. */
+/**
+ * A certificate is expiring soon once its remaining validity is below both this duration and this fraction of its
+ * lifetime.
+ */
 const SOON_MS = 14 * DAY_MS;
 const SOON_PART = 1 / 5;
 
 const RELOADED = 'The member reloads TLS files without a restart.';
 
-/** One certificate in use, or the authority that ends last. */
+/** The validity period of a certificate in use, or of the CA that expires last. */
 export interface CertificateLife {
-  /** The flag that names its file. */
+  /** The flag that specifies the certificate file. */
   readonly flag: string;
   readonly fromMs: number;
   readonly toMs: number;
 }
 
-/** `side`: of the connections to clients or to other members. */
+/** The TLS configuration for either client or peer connections. */
 export interface TlsSide {
   readonly side: 'client' | 'peer';
   readonly tls: Tls | undefined;
@@ -38,7 +41,7 @@ export function certificateLives({ side, tls }: TlsSide): readonly CertificateLi
     known = [
       ...(own === undefined ? [] : [lifeOf(`${prefix}cert-file`, own.cert)]),
       ...(dial === undefined ? [] : [lifeOf('peer-client-cert-file', dial.cert)]),
-      // Of several authorities, the older ones are there for certificates that are not renewed yet.
+      // With several CAs, the older ones remain only for certificates that have not been renewed yet.
       ...(authority === undefined ? [] : [authority]),
     ];
     lives.set(credentials, known);
@@ -58,7 +61,7 @@ export function certificateProblems(sides: readonly TlsSide[], nowMs: number): P
   ]);
 }
 
-/** Undefined: the certificate is valid for long enough. */
+/** Returns undefined if the certificate is valid and not expiring soon. */
 export function lifeProblem({ flag, fromMs, toMs }: CertificateLife, nowMs: number): Problem | undefined {
   const what = `the certificate in --${flag}`;
   const renew = `Renew the certificate. ${RELOADED}`;
@@ -88,7 +91,7 @@ function fileProblems({ side, tls }: TlsSide, nowMs: number): Problem[] {
   return found;
 }
 
-/** Such as `2027-01-31 12:00 UTC`. */
+/** Formats a timestamp as `2027-01-31 12:00 UTC`. */
 function dateOf(ms: number): string {
   return `${new Date(ms).toISOString().slice(0, 16).replace('T', ' ')} UTC`;
 }

@@ -1,4 +1,4 @@
-/** Detects a peer port that accepts the certificates of users. Peers have full access, whatever their user may do. */
+/** Detects a peer port that accepts client certificates. Peers have full access, regardless of user permissions. */
 import { X509Certificate } from 'node:crypto';
 import type { TlsSide } from './certificates.ts';
 import type { Problem } from './problem.ts';
@@ -28,7 +28,7 @@ export function peerTrustProblems(sides: readonly TlsSide[]): Problem[] {
   ];
 }
 
-/** Compares keys, so that a reissued CA certificate and an intermediate CA count, too. */
+/** Compares keys, so that reissued and intermediate CA certificates also match. */
 function isTrustedThrough(ca: X509Certificate, trusted: X509Certificate): boolean {
   return ca.publicKey.equals(trusted.publicKey) || (ca.issuer === trusted.subject && ca.verify(trusted.publicKey));
 }

@@ -1,13 +1,13 @@
 /**
- * What is wrong with a member at present, and lasts until somebody does something. `rosterctl doctor` and the metric
- * `roster_member_problem` show it, so a state that is only logged is one that nobody sees: add it to sources.ts.
+ * An ongoing member problem that requires operator action. `rosterctl doctor` and the `roster_member_problem` metric
+ * report these. Conditions that are only logged go unnoticed, so add new ones to sources.ts.
  */
 export interface Problem {
-  /** For alerts and programs. */
+  /** Machine-readable name, for alerts and scripts. */
   readonly name: string;
-  /** `wrong`: something does not work, or will not after the next failure. */
+  /** `wrong` means that something is broken, or will break after the next failure. */
   readonly severity: 'wrong' | 'warning';
-  /** Without a full stop. Must not contain anything that changes all the time, such as a number of seconds. */
+  /** No trailing period. Must not contain frequently changing values, such as a number of seconds. */
   readonly text: string;
   /** One or more sentences. */
   readonly remedy: string;

@@ -1,4 +1,4 @@
-/** Collects the problems of a member from its parts. */
+/** Collects a member's problems from its components. */
 import { shell } from '../../../core/util/shell-words.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import type { Logger } from '../../config/log.ts';
@@ -6,15 +6,15 @@ import { certificateProblems, type TlsSide } from './certificates.ts';
 import { peerTrustProblems } from './peer-trust.ts';
 import type { Problem } from './problem.ts';
 
-/** How often new problems are looked for, to log them. */
+/** Interval at which new problems are detected and logged. */
 const LOOK_MS = 60_000;
 
 export interface ProblemSources {
   readonly tls: readonly TlsSide[];
-  /** Whether a disk of this member has no room for writes. */
+  /** Whether any of this member's disks is full. */
   readonly isDiskFull: () => boolean;
   readonly members: () => readonly Member[];
-  /** The URL at which another member is connected at present, if it is. */
+  /** Returns the URL of the open connection to a peer, if any. */
   readonly urlOf: (id: bigint) => string | undefined;
   readonly isAuditFailing: () => boolean;
   /** Warnings about settings, each with its remedy. */
@@ -50,8 +50,8 @@ export function problemsOf(sources: ProblemSources, nowMs: number = Date.now()):
 }
 
 /**
- * A member that was started with another address tells it to those that it reaches, but the cluster does not keep it. If
- * these stop, or it leads, nobody finds it.
+ * A member restarted at a new address announces it to the peers that it reaches, but the cluster does not persist the
+ * address. If those peers stop, or the member becomes the leader, it can no longer be found.
  */
 function movedMembers({ members, urlOf }: ProblemSources): Problem[] {
   return members().flatMap(({ ID, name, peerURLs }) => {
@@ -63,10 +63,10 @@ function movedMembers({ members, urlOf }: ProblemSources): Problem[] {
   });
 }
 
-/** These are logged where they begin. */
+/** Problems that are already logged at their source. */
 const LOGGED: ReadonlySet<string> = new Set(['disk_full', 'audit_log_not_written', 'settings', 'tls_files_unusable']);
 
-/** Logs all other problems when they begin, until `signal` is aborted. */
+/** Logs every other problem when it first appears, until `signal` is aborted. */
 export function keepLogging(problems: () => readonly Problem[], log: Pick<Logger, 'warn'>, signal: AbortSignal): void {
   let known: ReadonlySet<string> = new Set();
   const look = () => {

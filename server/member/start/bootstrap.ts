@@ -1,6 +1,6 @@
 /**
- * Determines the identity of a member whose data directory is empty: a founder of a new cluster, or a member that was
- * added to an existing cluster. Makes etcd's checks that this is safe. Writes nothing.
+ * Determines the identity of a member with an empty data directory: either a founding member of a new cluster or a
+ * member that was added to an existing one. Runs the same safety checks as etcd. Writes nothing.
  */
 
 import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
@@ -11,25 +11,30 @@ import { clusterId } from '../../config/identity.ts';
 import { type InitialFlags, type InitialMember, initialMembers } from '../../config/initial-cluster.ts';
 import type { Logger } from '../../config/log.ts';
 
-/** What a running member returns for /members at its peer URL. */
+/** The response to /members on a running member's peer URL. */
 export interface RemoteCluster {
   readonly clusterId: bigint;
   readonly members: readonly Member[];
 }
 
-/** Asks the member at a peer URL for its cluster. Rejects if it does not answer within `timeoutMs`. */
+/** Fetches the cluster's ID and members from a peer URL. Rejects if the peer does not respond within `timeoutMs`. */
 export type AskCluster = (peerUrl: string, timeoutMs: number) => Promise<RemoteCluster>;
 
-/** For founders, which ask whether they were members before. The others are rarely running at that time. */
+/**
+ * Timeout for a founding member's check that it was not bootstrapped before. Short, because its peers are rarely up
+ * yet.
+ */
 const FOUNDER_TIMEOUT_MS = 1000;
-/** For joining members, which need an answer. */
+/** Timeout for a joining member, which cannot proceed without a response. */
 const JOIN_TIMEOUT_MS = 5000;
 
 export interface Bootstrap {
   readonly identity: Identity;
   /** Sorted by ID. In a new cluster, the same on every founder; otherwise as reported by the cluster. */
   readonly members: Member[];
-  /** All founders vote. A joining member has no configuration until it receives the leader's snapshot. */
+  /**
+   * Every founding member is a voter. A joining member has no configuration until it receives the leader's snapshot.
+   */
   readonly voters: bigint[];
 }
 
@@ -38,8 +43,8 @@ export interface BootstrapFlags extends InitialFlags {
 }
 
 /**
- * Throws a UsageError if the flags contradict each other, and a RosterError if the cluster has other members or is
- * unreachable.
+ * Throws a UsageError if the flags conflict, and a RosterError if the cluster is unreachable or its membership does not
+ * match the flags.
  */
 export async function bootstrap(flags: BootstrapFlags, ask: AskCluster, log: Logger): Promise<Bootstrap> {
   const { members, own } = initialMembers(flags);
@@ -47,8 +52,8 @@ export async function bootstrap(flags: BootstrapFlags, ask: AskCluster, log: Log
 }
 
 /**
- * Returns the founding members of the cluster of `identity`, or undefined if the flags no longer name them. The cluster
- * ID, which is a hash of their IDs, shows that.
+ * Returns the founding members of the cluster in `identity`, or undefined if the flags no longer list them. The cluster
+ * ID is a hash of their IDs, so it reveals a mismatch.
  */
 export function founders(identity: Identity, flags: InitialFlags): Bootstrap | undefined {
   if (clusterId([identity.memberId]) === identity.clusterId) {
@@ -85,7 +90,7 @@ async function found(
   const entries = answers
     .flatMap((answer) => (answer.status === 'fulfilled' && answer.value.clusterId === cluster ? [answer.value] : []))
     .map(({ members }) => members.find(({ ID }) => ID === own.id));
-  // The cluster has removed this founder, so the member can only be its replacement.
+  // The cluster has removed this founding member, so this process must be its replacement.
   if (entries.includes(undefined)) return join(initial, own, ask, log);
   // This member has voted before and has lost its log. With the same ID it could vote twice in one term.
   if (entries.some((entry) => entry!.clientURLs.length > 0)) {
@@ -108,7 +113,7 @@ async function join(
   }
   log.info({ 'peer-urls': urls }, "fetching the cluster's member list");
   const refusals: RosterError[] = [];
-  // A member that lags behind may not know this one yet, so one matching answer is enough.
+  // A lagging peer may not know about this member yet, so one matching response is enough.
   const answers = urls.map(async (url) => {
     const remote = await ask(url, JOIN_TIMEOUT_MS);
     const member = matchingMember(initial, own, remote.members);
@@ -128,7 +133,10 @@ async function join(
   };
 }
 
-/** Returns which member this one is, or why it is none (etcd membership.ValidateClusterAndAssignIDs). */
+/**
+ * Returns this member's entry in the cluster's member list, or an error that explains the mismatch (etcd:
+ * membership.ValidateClusterAndAssignIDs).
+ */
 function matchingMember(
   initial: readonly InitialMember[],
   own: InitialMember,

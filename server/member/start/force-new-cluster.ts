@@ -1,7 +1,7 @@
 /**
- * --force-new-cluster: makes this member the only one of its cluster, after the majority is lost for good. Keeps all
- * log entries, because some of them may have been acknowledged, and appends entries that remove all other members and
- * count as committed. This is one durable write, so a crash leaves either the old cluster or the new one.
+ * --force-new-cluster: makes this member the sole member of its cluster after a permanent loss of quorum. Keeps all log
+ * entries, because some may have been acknowledged, and appends already-committed entries that remove every other
+ * member. This is a single durable write, so a crash leaves either the old cluster or the new one.
  */
 import fs from 'node:fs';
 import { join } from 'node:path';
@@ -23,7 +23,8 @@ import type { Logger } from '../../config/log.ts';
 import { calledBack } from '../../storage/disk/called-back.ts';
 
 /**
- * Exists in the data directory while the flag stays set, so that the next start does not remove members added since.
+ * Marker file kept in the data directory while the flag stays set, so that a restart does not remove newly added
+ * members.
  */
 const MARKER = 'forced-new-cluster';
 
@@ -35,13 +36,13 @@ export interface ForceOptions {
   /** The data directory. */
   readonly directory: string;
   readonly log: Logger;
-  /** Returns a member whose cluster still works, if one of the members known to this one has one. */
+  /** Returns a known peer that still belongs to a healthy cluster, if there is one. */
   readonly findWorking: () => Promise<Member | undefined>;
 }
 
 /**
- * Forces a new cluster, unless an earlier start has done so and the flag was set ever since. Returns the log to
- * continue with. Throws a RosterError if it is not possible.
+ * Forces a new cluster, unless an earlier run already did and the flag has stayed set since. Returns the log to resume
+ * from. Throws a RosterError on failure.
  */
 export async function forceNewCluster(options: ForceOptions): Promise<RecoveredLog> {
   const { wal, recovered, applied, self, directory, log } = options;
@@ -61,7 +62,7 @@ export async function forceNewCluster(options: ForceOptions): Promise<RecoveredL
     log.warn({ removed }, 'FORCING A NEW CLUSTER: all other members are permanently removed and must not be restarted');
     await calledBack((done) => wal.append(entries, hardState, done));
   }
-  // If a crash prevents this, the next start finds a single voter and has nothing to do.
+  // If the process crashes before the marker is written, the next run finds a single voter and has nothing to do.
   writeMarker(marker);
   return { ...recovered, hardState, entries: [...recovered.entries, ...entries] };
 }
@@ -83,7 +84,7 @@ function writeMarker(path: string): void {
   }
 }
 
-/** Called by a start without the flag, so that the flag takes effect again the next time. */
+/** Called when the member starts without the flag, so that the flag takes effect the next time it is set. */
 export function forgetForced(directory: string): void {
   fs.rmSync(join(directory, MARKER), { force: true });
 }
@@ -102,8 +103,8 @@ export interface ForcedEntries {
 }
 
 /**
- * Returns the entries that make `self` the only voter, or undefined if it already is. FAILED_PRECONDITION if `self` is
- * not a member, because then it has no data to keep.
+ * Returns the entries that make `self` the only voter, or undefined if it already is. Returns FAILED_PRECONDITION if
+ * `self` is not a member, because it then has no data to keep.
  */
 export function forcedEntries(
   log: RecoveredLog,
@@ -115,7 +116,7 @@ export function forcedEntries(
     if (entry.index > applied.index && entry.type === EntryType.values.CONF_CHANGE) conf = confAfter(conf, entry);
   }
   const { vote } = log.hardState ?? { vote: 0n };
-  // A founder that never reached the other members is still in term 0, but no entry can have that term.
+  // A founding member that never reached its peers is still in term 0, which is not a valid term for an entry.
   const term = Math.max(1, log.hardState?.term ?? 0);
   const entries: Entry[] = [];
   const append = (change: ConfChange) => {

@@ -1,6 +1,6 @@
 /**
- * Writes the initial members to the database of a new member. This is durable before the log is created, so a log never
- * exists without them. Also removes what an interrupted first start has left.
+ * Writes the initial members to a new member's database. The write is durable before the log is created, so a log never
+ * exists without them. Also cleans up after an interrupted first startup.
  */
 import { readApplied } from '../../../core/apply/applied.ts';
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
@@ -11,9 +11,8 @@ import { calledBack } from '../../storage/disk/called-back.ts';
 import type { Bootstrap } from './bootstrap.ts';
 
 /**
- * Must be called for a database without a log, before it is read. Removes the rows of a first start that was
- * interrupted before it created the log. Keeps a state to which entries have been applied: recovery then reports that
- * the log is missing.
+ * Removes the rows left by a first startup that was interrupted before it created the log. Call this on a database that
+ * has no log, before reading it. A state with applied entries is left intact, so that recovery reports the missing log.
  */
 export function forgetUnfinishedStart(backend: Backend): void {
   if (readApplied(backend).index > 0) return;
@@ -27,7 +26,7 @@ export function forgetUnfinishedStart(backend: Backend): void {
   }
 }
 
-/** Makes `members`, of whom `voters` vote, part of the state of `machine`, durably. */
+/** Durably writes the initial `members` and `voters` to the state machine. */
 export function writeBootstrap(machine: StateMachine, { members, voters }: Bootstrap): Promise<void> {
   machine.bootstrap(members, confStateOf(voters));
   return calledBack((done) => machine.commit(done));

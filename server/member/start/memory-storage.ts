@@ -1,4 +1,4 @@
-/** The storage of a new member that keeps everything in memory, and loses it when it stops. */
+/** In-memory storage for a new member. All data is lost when the member stops. */
 import { randomBytes } from 'node:crypto';
 import { createStateMachine } from '../../../core/apply/create.ts';
 import { createWal } from '../../../core/log/open.ts';
@@ -23,7 +23,7 @@ export async function openMemoryStorage({
   const backend = new MemoryBackend(setImmediate, place.disk);
   const machine = createStateMachine({ backend, staging: new MemoryStaging(place, setImmediate), clock, limits });
   for (const _ of machine.restore()) {
-    // There is nothing to restore, but the machine must have looked.
+    // There is nothing to restore, but the state machine must still run its restore step.
   }
   const begin = await bootstrap();
   await writeBootstrap(machine, begin);

@@ -1,7 +1,7 @@
 /**
- * Opens a data directory: locks it, restores the state and recovers the log, in slices so that a large start does not
- * block the event loop. The state is restored first; then the log must continue it, or be reset to a state that came as
- * a snapshot.
+ * Opens a data directory: locks it, restores the state, and recovers the log. The work is time-sliced so that loading a
+ * large store does not block the event loop. The state is restored first; the log must then either continue from that
+ * state or, if the state came from a snapshot, be reset to it.
  */
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
@@ -31,9 +31,9 @@ import { forgetUnfinishedStart, writeBootstrap } from './founding.ts';
 import { refuseUnusable } from './rejoin.ts';
 import type { Storage } from './storage.ts';
 
-/** Start-up work yields after this time, for signals and timers. */
+/** Startup work yields after this long so that signal handlers and timers can run. */
 const SLICE_MS = 10;
-/** Interval of progress messages. */
+/** Interval between progress messages. */
 const PROGRESS_INTERVAL_MS = 2000;
 
 export interface StorageOptions {
@@ -43,29 +43,30 @@ export interface StorageOptions {
   /** See DataDirOptions. */
   wait?: AbortSignal | undefined;
   /**
-   * The identity of a new member. Called only if the directory is new; after that, the directory decides, as in etcd.
+   * Returns the identity of a new member. Called only for a new directory; afterward the stored identity wins, as in
+   * etcd.
    */
   bootstrap: () => Promise<Bootstrap>;
   /** The initial members of the cluster; undefined if unknown. */
   founders: (identity: Identity) => Bootstrap | undefined;
   /** See force-new-cluster.ts. */
   forceNewCluster: boolean;
-  /** Recorded if this start founds a cluster. */
+  /** Persisted if this run bootstraps a new cluster. */
   hasInitialRetention?: boolean;
-  /** A sole voter with a damaged or missing log continues from the database: see damaged-log.ts. */
+  /** Lets a sole voter with a corrupt or missing log resume from the database. See damaged-log.ts. */
   acceptLoss?: boolean;
-  /** Whether the member at these peer URLs belongs to a working cluster. */
+  /** Whether the member at these peer URLs belongs to a healthy cluster. */
   isHealthy?: (peerUrls: readonly string[]) => Promise<boolean>;
   limits: Partial<StateMachineLimits>;
   clock: { nowMs(): number };
   log: Logger;
-  /** Records the latency of the disk. */
+  /** Records disk latency. */
   measurements?: Measurements;
-  /** Called every few seconds while a large store is loaded. */
+  /** Called every few seconds while a large store is loading. */
   onProgress?: (status: string) => void;
 }
 
-/** Throws a RosterError if the directory is locked, foreign or damaged. */
+/** Throws a RosterError if the directory is locked, is corrupt, or does not belong to this member. */
 export async function openStorage(options: StorageOptions): Promise<Storage> {
   const { log, measurements } = options;
   const dataDir = await openDataDir(options.dataDir, {
@@ -96,7 +97,8 @@ export async function openStorage(options: StorageOptions): Promise<Storage> {
     });
     const opened = await openLog(disk, machine, dataDir, options);
     keepIdentity(dataDir, opened.identity, log);
-    // A joining member has no voters yet. As leader, it would delete history that its cluster was meant to keep.
+    // A joining member has no voters yet and must skip this: as leader, it would delete history that its cluster is
+    // meant to keep.
     if (options.hasInitialRetention && opened.isNew && machine.confState.voters.length > 0) {
       dataDir.mark({ hasInitialRetention: true });
     }
@@ -143,7 +145,7 @@ async function openLog(
   if (found.kind === 'damaged') {
     const { identity, completeAt } = marker;
     await replaceDamagedLog({ disk, damage: found, machine, identity, completeAt, acceptLoss, log });
-    // The new log begins after the state, wherever that came from.
+    // The new log starts right after the state, whether or not that state came from a snapshot.
     found = await read(undefined);
   }
   if (found.kind === 'damaged') throw damageError(found);
@@ -165,7 +167,7 @@ async function openLog(
   return { wal, recovered: start, identity, isNew: false };
 }
 
-/** The database is empty or missing, but the log goes back to the beginning. */
+/** Recovers the founding members when the database is empty or missing but the log still has the full history. */
 function foundersOf(identity: Identity, founders: StorageOptions['founders'], log: Logger): Bootstrap {
   const begin = founders(identity);
   if (begin === undefined)
@@ -174,7 +176,10 @@ function foundersOf(identity: Identity, founders: StorageOptions['founders'], lo
   return begin;
 }
 
-/** Stored so that a completely lost log can be replaced. The next entry may only be in the log. */
+/**
+ * Stores the identity so that a lost log can be recreated. Also clears `completeAt`, because the next entry may exist
+ * only in the log.
+ */
 function keepIdentity(dataDir: DataDir, { memberId, clusterId }: Identity, log: Logger): void {
   const { identity, completeAt } = dataDir.marker;
   if (identity?.memberId === memberId && identity.clusterId === clusterId && completeAt === undefined) return;
@@ -186,7 +191,10 @@ function keepIdentity(dataDir: DataDir, { memberId, clusterId }: Identity, log: 
   }
 }
 
-/** The log was deleted while the member was running: its content is still in memory, and is written to the database. */
+/**
+ * Handles a log that was deleted while the member was running: its entries are still in memory, so flush them to the
+ * database.
+ */
 async function complete(machine: StateMachine, dataDir: DataDir, log: Logger): Promise<void> {
   if (machine.snapshotMark !== undefined) return;
   try {
@@ -198,7 +206,7 @@ async function complete(machine: StateMachine, dataDir: DataDir, log: Logger): P
   }
 }
 
-/** The log to continue with after --force-new-cluster. */
+/** Applies --force-new-cluster if it is set, and returns the log to resume from. */
 async function forced(
   { wal, recovered, identity, isNew }: Pick<Storage, 'wal' | 'recovered' | 'identity' | 'isNew'>,
   machine: StateMachine,
@@ -219,7 +227,7 @@ async function forced(
   return forceNewCluster({ wal, recovered, applied, self, directory, log, findWorking });
 }
 
-/** Runs a generator to its end without blocking the event loop. */
+/** Runs a generator to completion without blocking the event loop. */
 async function inSlices<Progress, Result>(
   steps: Generator<Progress, Result>,
   report: (progress: Progress) => void,

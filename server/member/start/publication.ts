@@ -1,6 +1,6 @@
 /**
- * Publishes this member's name and client URLs through the log, as etcd does. Until then the member counts as not
- * started. Retries until it succeeds.
+ * Publishes this member's name and client URLs through the log, as etcd does. Until then the member is reported as
+ * unstarted. Retries until it succeeds.
  */
 
 import { RosterError } from '../../../core/errors.ts';
@@ -9,19 +9,19 @@ import type { Node } from '../../../core/node/node.ts';
 import type { MemberAttributes } from '../../../core/wire/stored.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 
-/** Time between two attempts. Without a leader, an attempt takes as long as any request. */
+/** Delay between attempts. Without a leader, each attempt runs until the normal request timeout. */
 const RETRY_MS = 500;
 
 export interface PublicationWorld {
   readonly node: Pick<Node, 'propose'>;
   membership(): Pick<Membership, 'member'>;
-  /** Called before each further attempt. */
+  /** Called before each retry. */
   onRetry(error: RosterError): void;
 }
 
 /**
- * Resolves when the cluster has the attributes, at once if they have not changed. Also resolves if the member has been
- * removed, or when `signal` is aborted.
+ * Resolves once the cluster has the attributes, or immediately if they are unchanged. Also resolves if the member has
+ * been removed or `signal` is aborted.
  */
 export async function publish(
   attributes: MemberAttributes,

@@ -1,7 +1,7 @@
 /**
- * Decides when a starting member may serve clients: when it has caught up, has published its name, and a cluster
- * version is agreed on (as in etcd). Without a leader it serves clients after a while anyway, so that probes and
- * operators can see the reason. Logs what it is waiting for.
+ * Decides when a starting member may serve clients: once it has caught up, has published its name, and the cluster
+ * version is set (as in etcd). If there is no leader, it starts serving after a timeout anyway, so that probes and
+ * operators can see the cause. Logs what it is waiting for.
  */
 
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
@@ -10,7 +10,7 @@ import type { Node } from '../../../core/node/node.ts';
 import { aborted, sleep } from '../../../lib/host/wait.ts';
 import type { Logger } from '../../config/log.ts';
 
-/** Interval of log messages about what the start is waiting for. */
+/** Interval between startup progress messages. */
 const REPORT_INTERVAL_MS = 3000;
 const CHECK_MS = 20;
 
@@ -18,15 +18,17 @@ export interface ReadinessOptions {
   readonly node: Pick<Node, 'linearizableRead' | 'status'>;
   readonly machine: Pick<StateMachine, 'confState' | 'membership'>;
   readonly log: Logger;
-  /** How long to wait for a leader: as long as a request would. */
+  /** How long to wait for a leader; the same as the request timeout. */
   readonly patienceMs: number;
-  /** Publishes the member, once it has caught up. */
+  /** Publishes the member's attributes once it has caught up. */
   readonly publish: () => Promise<void>;
-  /** Members that can be reached, for the log. */
+  /** Lists the reachable members, for logging. */
   readonly reachable: () => readonly string[];
-  /** Called when the member has caught up and is published, which may be after it began to serve clients. */
+  /**
+   * Called once the member has caught up and published its attributes, which may be after it started serving clients.
+   */
   readonly onJoined: () => void;
-  /** Called when further entries have been applied in the meantime. */
+  /** Called when more entries have been applied since the last report. */
   readonly onProgress: (status: string) => void;
 }
 
@@ -41,15 +43,15 @@ export async function whenReady(options: ReadinessOptions, signal: AbortSignal):
   }
 }
 
-/** The regular start. Continues in the background if clients are served earlier. */
+/** The normal startup sequence. Continues in the background if the member starts serving clients early. */
 async function inOrder({ node, machine, publish, onJoined }: ReadinessOptions, signal: AbortSignal): Promise<void> {
   for (;;) {
-    // Sends no request without a leader, because a pending request would delay a stop.
+    // Wait for a leader first, because a pending request would delay shutdown.
     while (node.status().leader === 0n && !signal.aborted) await sleep(CHECK_MS, signal);
     if (signal.aborted) return;
     const error = await new Promise<RosterError | undefined>((resolve) => node.linearizableRead(resolve));
     if (error === undefined) break;
-    // Requests time out after some seconds, but reading a long log or a snapshot can take longer.
+    // Retry: a request times out after a few seconds, but loading a long log or a snapshot can take longer.
     await sleep(CHECK_MS, signal);
   }
   await publish();

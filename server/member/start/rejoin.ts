@@ -1,6 +1,6 @@
 /**
- * Refuses data directories with which a member must not continue, and says what to do instead. Marks a directory that
- * has lost log entries, so that it is never started again: the member could vote as if it had not acknowledged them.
+ * Rejects data directories that are unsafe to start from and explains how to recover. A directory that has lost log
+ * entries is marked so that it is never used again, because the member could vote as if it had never acknowledged them.
  */
 
 import fs from 'node:fs';
@@ -14,14 +14,14 @@ import type { Storage } from './storage.ts';
 
 const MARKER = 'unusable';
 
-/** The commands that remove a member and add it again. */
+/** Returns instructions for removing and re-adding a member. */
 export function rejoinText({ ID, name, peerURLs }: Pick<Member, 'ID' | 'name' | 'peerURLs'>): string {
   const id = ID.toString(16);
   const add = shell`rosterctl member add ${name === '' ? 'NAME' : name} --peer-urls=${peerURLs.join(',')}`;
   return `Remove this member and add it again: run \`rosterctl member remove ${id}\` and \`${add}\`, then start it with an empty --data-dir and --initial-cluster-state existing`;
 }
 
-/** For a member and a cluster that were not restored from the same snapshot. */
+/** Returns the error for a member that was not restored from the same snapshot as its cluster. */
 export function foreignError(self: Pick<Member, 'ID' | 'name' | 'peerURLs'>, directory: string): RosterError {
   return otherError(
     GrpcStatus.FAILED_PRECONDITION,
@@ -30,8 +30,8 @@ export function foreignError(self: Pick<Member, 'ID' | 'name' | 'peerURLs'>, dir
 }
 
 /**
- * Throws if the flags belong to another member than the data directory: two processes with the same identity could vote
- * twice.
+ * Throws if the flags and the data directory identify different members, because two processes with the same identity
+ * could vote twice.
  */
 export function refuseDirectoryOfOther(
   { isNew, machine, identity }: Pick<Storage, 'isNew' | 'machine' | 'identity'>,
@@ -51,7 +51,7 @@ export function refuseDirectoryOfOther(
   );
 }
 
-/** Returns `error` with instructions added. Marks the directory if it must not be started again. */
+/** Returns `error` with recovery instructions appended. Marks the directory as unusable if necessary. */
 export function contradictionError(
   error: RosterError,
   { kind }: Contradiction,
@@ -79,8 +79,8 @@ function mark(directory: string, text: string): void {
 }
 
 /**
- * Throws the error that an earlier start has recorded in the directory. `force` (--force-new-cluster) makes the
- * directory usable again, because it needs no other member.
+ * Throws the error that an earlier run recorded in the directory, if any. `force` (--force-new-cluster) makes the
+ * directory usable again, because a forced cluster does not depend on other members.
  */
 export function refuseUnusable(directory: string, force: boolean): void {
   const marker = join(directory, MARKER);

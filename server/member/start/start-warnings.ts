@@ -1,4 +1,4 @@
-/** Warnings about settings that are valid but hardly ever intended. Each says what to do. */
+/** Warnings about settings that are valid but rarely intended. Each warning suggests a fix. */
 import type { Logger } from '../../config/log.ts';
 import { parseRetention } from '../../config/retention.ts';
 import type { ServeFlags } from '../../config/serve-flags.ts';
@@ -8,7 +8,7 @@ import type { Storage } from './storage.ts';
 const WILDCARD = /^https?:\/\/(?:0\.0\.0\.0|\[::\])(?::|$)/;
 const LOOPBACK = /^https?:\/\/(?:localhost|127(?:\.\d+){3}|\[::1\])(?::|$)/;
 
-/** The data directory and the log should be on disks of this machine. */
+/** Warns if the data directory or the WAL is not on a local disk. */
 export function folderWarnings(flags: ServeFlags): string[] {
   const folders = [flags['data-dir'], flags['wal-dir']].filter((path) => path !== '');
   return folders.flatMap((path) => remoteWarning(path) ?? []);
@@ -21,9 +21,9 @@ export function historyWarnings(flags: ServeFlags): string[] {
   ];
 }
 
-/** Wildcard addresses work for listening, but others cannot connect to them. */
+/** Wildcard addresses are valid for listening, but other hosts cannot connect to them. */
 export function wildcardWarnings(flags: ServeFlags, isNew: boolean): string[] {
-  // Later, the peer URLs come from the data directory.
+  // After the first startup, the peer URLs come from the data directory.
   const names = ['advertise-client-urls', ...(isNew ? (['initial-advertise-peer-urls'] as const) : [])] as const;
   return names.flatMap((name) =>
     flags[name]
@@ -35,7 +35,7 @@ export function wildcardWarnings(flags: ServeFlags, isNew: boolean): string[] {
   );
 }
 
-/** Whether only this machine can reach the URLs for clients. */
+/** Whether the client URLs are reachable only from this host. */
 export function listensLocally(flags: ServeFlags): boolean {
   return [...flags['listen-client-urls'], ...flags['listen-client-http-urls']].every((url) => !isReachable(url));
 }
@@ -44,7 +44,7 @@ export function isReachable(url: string): boolean {
   return /^https?:/.test(url) && !LOOPBACK.test(url);
 }
 
-/** For a store with authentication: connections between members have no users. */
+/** Applies when authentication is enabled, because user authentication does not cover peer connections. */
 export function peerWarnings(flags: ServeFlags): string[] {
   const certified = flags['peer-client-cert-auth'] || flags['peer-trusted-ca-file'] !== '';
   const open = flags['listen-peer-urls'].filter((url) => isReachable(url) && !(certified && url.startsWith('https:')));
@@ -54,7 +54,7 @@ export function peerWarnings(flags: ServeFlags): string[] {
   ];
 }
 
-/** For a store without authentication. */
+/** Applies when authentication is disabled. */
 export function openWarnings(flags: ServeFlags): string[] {
   const certified = flags['client-cert-auth'] || flags['trusted-ca-file'] !== '';
   const open = [...flags['listen-client-urls'], ...flags['listen-client-http-urls']].filter(

@@ -1,4 +1,4 @@
-/** Before a start: takes over a data directory of etcd, and says where etcd's files are now. */
+/** Converts an etcd data directory before startup and logs where the original files were moved. */
 import { takeOver } from '../../storage/etcd/take-over.ts';
 import type { StorageOptions } from './open-storage.ts';
 
@@ -7,10 +7,10 @@ export type TakeOverEtcdOptions = Pick<
   'dataDir' | 'walDir' | 'wait' | 'forceNewCluster' | 'log' | 'onProgress'
 >;
 
-/** Interval of progress messages. */
+/** Interval between progress messages. */
 const PROGRESS_INTERVAL_MS = 2000;
 
-/** Throws a RosterError if the directory belongs to etcd and cannot be taken over. */
+/** Throws a RosterError if the directory belongs to etcd and cannot be converted. */
 export async function takeOverEtcd(options: TakeOverEtcdOptions): Promise<void> {
   const { log, onProgress, walDir = '' } = options;
   let reportedMs = Number.NEGATIVE_INFINITY;

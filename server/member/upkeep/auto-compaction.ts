@@ -1,6 +1,6 @@
 /**
- * Auto-compaction: the leader proposes compactions according to --auto-compaction-retention, at the same times as etcd,
- * and earlier while the space quota is nearly used up. The removal happens in slices, on every member
+ * Auto-compaction: the leader proposes compactions according to --auto-compaction-retention, on the same schedule as
+ * etcd, or earlier when the space quota is nearly exhausted. Every member then removes the history incrementally
  * (core/mvcc/compaction.ts).
  */
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
@@ -11,26 +11,26 @@ import type { Retention } from '../../config/retention.ts';
 
 /** etcd: v3compactor.revInterval. */
 export const REVISION_INTERVAL_MS = 5 * 60_000;
-/** With a longer period, etcd compacts once an hour. */
+/** For longer periods, etcd compacts once an hour. */
 const PERIOD_INTERVAL_MS_MAX = 3_600_000;
 const SAMPLES_PER_INTERVAL = 10;
-/** Used part of the space quota above which history is removed earlier than the retention requires. */
+/** Fraction of the space quota above which history is compacted ahead of the retention schedule. */
 export const PRESSURE_PART = 0.6;
 /**
- * Minimum part of the quota that history must take. Below it, the live keys fill the quota, and compaction does not
- * help.
+ * Minimum fraction of the quota that history must occupy for an early compaction. Below it, live keys are filling the
+ * quota and compaction does not help.
  */
 const PRESSURE_HISTORY_PART = 0.05;
 
 /** Decides when to compact, and up to which revision. */
 export interface Schedule {
-  /** Called often. Returns the revision to compact now, if any. `leading`: whether this member will compact it. */
+  /** Polled frequently. Returns the revision to compact now, if any. Only the leader (`isLeader`) compacts. */
   due(nowMs: number, revision: number, leading: boolean): number | undefined;
-  /** Called when `revision`, which `due` returned, has been compacted. */
+  /** Called once the returned `revision` has been compacted. */
   done(nowMs: number, revision: number): void;
 }
 
-/** Samples the revision, and compacts up to that of one period ago (etcd: v3compactor.Periodic). */
+/** Samples the current revision and compacts up to the sample taken one period ago (etcd: v3compactor.Periodic). */
 export class PeriodicSchedule implements Schedule {
   readonly #periodMs: number;
   readonly #intervalMs: number;
@@ -55,7 +55,7 @@ export class PeriodicSchedule implements Schedule {
   due(nowMs: number, revision: number, leading: boolean): number | undefined {
     if (nowMs < this.#nextSampleMs) return undefined;
     const oldest = this.#samples[0];
-    // After a long suspension, takes one sample instead of all that were missed.
+    // After a long suspension, take one sample instead of making up for all the missed ones.
     this.#nextSampleMs = Math.max(this.#nextSampleMs + this.#sampleMs, nowMs);
     this.#samples.push(revision);
     if (this.#samples.length > this.#samplesMax) this.#samples.shift();
@@ -96,7 +96,10 @@ export class RevisionSchedule implements Schedule {
 
 export interface AutoCompactionOptions {
   readonly retention: Retention;
-  /** Number of newest revisions that are always kept; below 0: never compacts early. See --quota-compaction-floor. */
+  /**
+   * Number of recent revisions to always keep. A negative value disables early compaction. See
+   * --quota-compaction-floor.
+   */
   readonly floorRevisions: number;
   readonly machine: Pick<StateMachine, 'store' | 'compacting'>;
   readonly node: Pick<Node, 'propose' | 'status'>;
@@ -133,7 +136,7 @@ export class AutoCompaction {
     }
   }
 
-  /** Returns the revision to compact because space is short: half of the history, or all that the retention allows. */
+  /** Returns the revision to compact when space is low: half of the history, or as much as the retention allows. */
   #pressed(): number | undefined {
     const { retention, floorRevisions, machine, quota } = this.#options;
     const { store } = machine;
@@ -153,7 +156,7 @@ export class AutoCompaction {
     this.#busy = true;
     node.propose({ compaction: { revision, physical: false } }, (result) => {
       this.#busy = false;
-      // Compacted: another request has already compacted further.
+      // A Compacted error means that another request has already compacted past this revision.
       const failed = result instanceof RosterError && result.code !== 'Compacted';
       if (failed) log.warn({ error: result, revision }, `${what} failed; retrying`);
       else {

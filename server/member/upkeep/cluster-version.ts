@@ -1,7 +1,7 @@
 /**
- * Maintains what all members support, agreed on through the log: the lowest version of etcd's API (etcd's version
- * monitor), and the lowest release of Roster. The leader checks both after its election and then every 4 seconds. Clients
- * see them at /version.
+ * Maintains the versions that all members support, replicated through the log: the lowest etcd API version (like etcd's
+ * version monitor) and the lowest Roster version. The leader checks both on election and every 4 seconds after that.
+ * Clients can read them at /version.
  */
 
 import type { RosterError } from '../../../core/errors.ts';
@@ -16,25 +16,26 @@ import { sleep } from '../../../lib/host/wait.ts';
 const LOOK_INTERVAL_MS = 4000;
 /** Interval at which a member checks whether it has become the leader. */
 const LEADER_CHECK_MS = 100;
-/** The same while there is no cluster version yet, because no member serves clients before. */
+/** Shorter interval used until there is a cluster version, because no member serves clients before then. */
 const FOUNDING_CHECK_MS = 10;
 const ASK_TIMEOUT_MS = 1000;
 /**
- * Time that a founding leader gives the other members to start, so that the first version agreed on is not the minimum.
+ * How long the first leader waits for the other members to start, so that the initial cluster version does not fall
+ * back to the minimum.
  */
 const FOUNDING_PATIENCE_MS = 2000;
-/** Proposed if a member cannot be asked and there is no cluster version yet (etcd: MinClusterVersion). */
+/** Proposed if a member is unreachable and there is no cluster version yet (etcd: MinClusterVersion). */
 export const MIN_CLUSTER_VERSION = '3.0.0';
 
-/** What a member says of itself. */
+/** The versions that a member reports for itself. */
 export interface OwnVersion {
   readonly etcdserver: string;
-  /** '' before 0.2.0, which does not know what the cluster has agreed on either. */
+  /** Empty for members older than 0.2.0, which do not know the cluster-wide Roster version either. */
   readonly release: string;
 }
 
 export interface KnownVersion extends OwnVersion {
-  /** The agreed release as the member knows it. */
+  /** The cluster-wide Roster version, as known to this member. */
   readonly clusterRelease: string;
 }
 
@@ -45,7 +46,7 @@ export interface ClusterVersionWorld {
   readonly own: OwnVersion;
   membership(): Pick<Membership, 'members' | 'clusterVersion' | 'downgradeTarget'>;
   agreedRelease(): string;
-  /** Asks for a member's versions at its peer URL. Rejects if it does not answer in time. */
+  /** Fetches a member's versions from its peer URL. Rejects on timeout. */
   askVersion(peerUrl: string, timeoutMs: number): Promise<KnownVersion>;
 }
 
@@ -75,7 +76,7 @@ async function look(world: ClusterVersionWorld, signal: AbortSignal): Promise<vo
     versions.map((known) => known?.etcdserver),
   );
   const target = parseRelease(downgradeTarget);
-  // An error does not matter: this leader or the next one tries again.
+  // Errors are ignored, because this leader or the next will retry.
   const propose = (request: ProposedRequest) =>
     new Promise<object | RosterError>((resolve) => world.node.propose(request, resolve));
   if (target !== undefined && isDowngraded(target, versions)) {
@@ -87,7 +88,7 @@ async function look(world: ClusterVersionWorld, signal: AbortSignal): Promise<vo
   await propose({ cluster_version: { version: version ?? clusterVersion, release: release ?? agreed } });
 }
 
-/** Returns undefined if the member cannot be asked. */
+/** Returns undefined if the member is unreachable. */
 async function versionOf(member: Member, world: ClusterVersionWorld): Promise<KnownVersion | undefined> {
   if (member.ID === world.selfId) return { ...world.own, clusterRelease: world.agreedRelease() };
   const answers = member.peerURLs.map((url) => world.askVersion(url, ASK_TIMEOUT_MS));
@@ -108,9 +109,9 @@ export function decideClusterVersion(current: string, versions: readonly (string
 }
 
 /**
- * Returns the release to propose, or undefined if nothing has to change. Unlike the cluster version, it decreases when a
- * member goes back to an older release. A member that was away or older may have missed the agreement, so it is repeated
- * until all members know it. During a downgrade to release `target`, it does not rise above that.
+ * Returns the Roster version to propose, or undefined if no change is needed. Unlike the cluster version, it decreases
+ * when a member is downgraded. A member that was unreachable or on an older version may have missed the update, so the
+ * proposal is repeated until every member has it. During a downgrade, the result is capped at `target`.
  */
 export function decideRelease(
   agreed: string,
@@ -121,13 +122,16 @@ export function decideRelease(
   const [oldest] = known.map(({ release }) => release).sort(compareReleases);
   if (oldest === undefined) return undefined;
   const lowest = target === undefined ? oldest : lowerRelease(oldest, target);
-  // Members that cannot be asked may be older, so nothing rises without them.
+  // An unreachable member may be older, so never raise the version until every member responds.
   if (known.length < members.length && compareReleases(lowest, agreed) >= 0) return undefined;
   const isKnown = known.every(({ release, clusterRelease }) => release === '' || clusterRelease === lowest);
   return lowest === agreed && isKnown ? undefined : lowest;
 }
 
-/** Whether a downgrade is complete. Members of 0.1.0 do not name their release, so that one ends only by hand. */
+/**
+ * Whether a downgrade is complete. Members on 0.1.0 do not report their version, so a downgrade to 0.1.0 must be ended
+ * manually.
+ */
 function isDowngraded(target: string, members: readonly (KnownVersion | undefined)[]): boolean {
   return members.every((member) => member?.release && compareReleases(member.release, target) <= 0);
 }

@@ -1,7 +1,7 @@
 /**
- * Checks that all members hold the same data. The leader periodically compares hashes of the keys at one revision
- * (--corrupt-check-time), and a member can compare its data before it starts. The hash is in core/mvcc/kv-hash.ts, the
- * alarm in core/apply/alarms.ts.
+ * Checks that all members hold the same data. The leader periodically compares key hashes at a single revision
+ * (--corrupt-check-time), and a member can verify its data before it starts. See core/mvcc/kv-hash.ts for the hash and
+ * core/apply/alarms.ts for the alarm.
  */
 
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
@@ -12,14 +12,14 @@ import { AlarmAction, AlarmType, type Member } from '../../../core/wire/messages
 import { sleep } from '../../../lib/host/wait.ts';
 import type { Logger } from '../../config/log.ts';
 
-/** Long, because a member hashes all of its data in the background. */
+/** Generous, because the member hashes all of its data in the background. */
 const ASK_TIMEOUT_MS = 60_000;
 /** As in etcd, reported as the corrupt member if no majority agrees. */
 const UNKNOWN_MEMBER = 0n;
 
 /** The hash of a member's keys. */
 export interface MemberHash extends KvHashResult {
-  /** Revision of the member's store when it answered. */
+  /** The member's store revision when it responded. */
   readonly currentRevision: number;
 }
 
@@ -27,7 +27,7 @@ export interface CorruptionWorld {
   readonly selfId: bigint;
   readonly node: Pick<Node, 'propose' | 'status' | 'linearizableRead'>;
   readonly machine: Pick<StateMachine, 'hashKeys' | 'membership' | 'store' | 'alarms'>;
-  /** Asks for the hash at a revision, at a peer URL. Rejects if there is none. */
+  /** Fetches the hash at `revision` from a peer URL. Rejects if the hash is unavailable. */
   askHash(peerUrl: string, revision: number, timeoutMs: number): Promise<MemberHash>;
   readonly log: Pick<Logger, 'error' | 'info' | 'warn'>;
 }
@@ -50,7 +50,7 @@ export async function compareMembers(world: CorruptionWorld): Promise<bigint[]> 
   await read(world);
   const own = await hashOf(world.machine, 0);
   const others = await hashesOfOthers(world, own.revision);
-  // After this read, the member has every revision that the others can have had when they answered.
+  // After this read, the local store has every revision that the other members could have had when they responded.
   await read(world);
   const { revision } = world.machine.store;
   const corrupt = judge(new Map([[world.selfId, own], ...others]), revision);
@@ -59,8 +59,8 @@ export async function compareMembers(world: CorruptionWorld): Promise<bigint[]> 
 }
 
 /**
- * Throws a RosterError DATA_LOSS if this member's keys differ from those of at least half of the members it can be
- * compared with (etcd: InitialCorruptCheck).
+ * Throws a DATA_LOSS RosterError if this member's keys differ from at least half of the comparable members (etcd:
+ * InitialCorruptCheck).
  */
 export async function checkBeforeStart(world: CorruptionWorld): Promise<void> {
   const own = await hashOf(world.machine, 0);
@@ -79,13 +79,13 @@ export async function checkBeforeStart(world: CorruptionWorld): Promise<void> {
 }
 
 /**
- * Returns the members outside the majority of hashes, or {@link UNKNOWN_MEMBER} if there is no majority. Members ahead
- * of the leader's revision `current` are always included.
+ * Returns the members whose hash differs from the majority, or {@link UNKNOWN_MEMBER} if there is no majority. Members
+ * ahead of the leader's revision, `current`, are always included.
  */
 export function judge(hashes: ReadonlyMap<bigint, MemberHash>, current: number): bigint[] {
   const ahead = [...hashes].filter(([, { currentRevision }]) => currentRevision > current).map(([id]) => id);
-  // Hashes are comparable only at the same revision and compact revision. Members that differ in these are compared the
-  // next time.
+  // Hashes are comparable only at the same revision and compact revision. Members that differ in either are left for
+  // the next check.
   const groups = new Map<string, Map<number, bigint[]>>();
   for (const [id, { hash, revision, compactRevision }] of hashes) {
     if (ahead.includes(id)) continue;
@@ -127,7 +127,7 @@ export function hashOf(machine: Pick<StateMachine, 'hashKeys' | 'store'>, revisi
   });
 }
 
-/** Omits members that do not answer. */
+/** Omits members that do not respond. */
 async function hashesOfOthers(world: CorruptionWorld, revision: number): Promise<Map<bigint, MemberHash>> {
   const others = world.machine.membership.members.filter(({ ID }) => ID !== world.selfId);
   const answers = await Promise.all(others.map((member) => ask(world, member, revision)));

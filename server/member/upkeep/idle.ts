@@ -1,6 +1,6 @@
 /**
- * Schedules background work, which comes in slices of a few milliseconds: without pauses while the process is idle, and
- * for at most half of the time while requests or other processes need the processor.
+ * Schedules background work in slices of a few milliseconds. Slices run back to back while the process is idle, and
+ * take at most half of the time while requests or other processes need the CPU.
  */
 export interface IdleClock {
   nowMs(): number;
@@ -9,7 +9,7 @@ export interface IdleClock {
   later(task: () => void, ms: number): void;
 }
 
-/** Upper limit for a turn of the event loop in which nothing else happened. */
+/** An event loop turn shorter than this counts as idle. */
 export const QUIET_TURN_MS = 0.25;
 
 const REAL_CLOCK: IdleClock = { nowMs: () => performance.now(), immediate: setImmediate, later: setTimeout };
@@ -18,14 +18,14 @@ export class IdleTurns {
   readonly #clock: IdleClock;
   #tasks: (() => void)[] = [];
   #scheduled = false;
-  /** Time that the work has taken since its last pause. */
+  /** Time spent on background work since the last pause. */
   #heldMs = 0;
 
   constructor(clock = REAL_CLOCK) {
     this.#clock = clock;
   }
 
-  /** Calls `task` once, later, and not before `delayMs` have passed. */
+  /** Runs `task` once, asynchronously, after at least `delayMs`. */
   readonly schedule = (task: () => void, delayMs = 0): void => {
     if (delayMs > 0) {
       this.#clock.later(() => this.schedule(task), delayMs);

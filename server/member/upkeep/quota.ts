@@ -1,7 +1,7 @@
 /**
- * The quota of this member: raises the NOSPACE alarm when live and retained bytes reach the limit or the leader's disk
- * is full, and clears it when there is space again. The alarm itself is replicated (core/apply/alarms.ts). The size of
- * the file does not matter, because its free pages are reused.
+ * Enforces this member's space quota: raises the NOSPACE alarm when live and retained bytes reach the limit or the
+ * leader's disk is full, and clears it once space is available. The alarm itself is replicated (core/apply/alarms.ts).
+ * The file size is irrelevant, because free pages are reused.
  */
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import { RosterError } from '../../../core/errors.ts';
@@ -12,27 +12,29 @@ import type { DiskSpace } from '../../storage/disk/disk-space.ts';
 
 /** etcd's default, used for --quota-backend-bytes 0. */
 export const DEFAULT_QUOTA_BYTES = 2 * 1024 ** 3;
-/** An automatic alarm is cleared below this part of the quota, so that it does not toggle with every request. */
+/** An automatic alarm clears below this fraction of the quota, so that it does not flap with every request. */
 export const QUOTA_CLEAR_PART = 0.9;
-/** Parts of the quota at which a warning is logged. */
+/** Fractions of the quota at which a warning is logged. */
 const WARN_PARTS = [0.8, 0.9] as const;
-/** Minimum time between two leadership transfers because of a full disk: the disks of the others may be full, too. */
+/**
+ * Minimum interval between leadership transfers caused by a full disk, because the other members' disks may be full
+ * too.
+ */
 const HANDOVER_INTERVAL_MS = 60_000;
 
 const { ACTIVATE, DEACTIVATE } = AlarmAction.values;
 const { NOSPACE } = AlarmType.values;
 
-/** The space quota of this member. */
 export interface SpaceQuota {
   /** Limit in bytes; negative if there is none. */
   readonly bytesMax: number;
-  /** Whether this member refuses writes because one of its disks is full, whatever the quota is. */
+  /** Whether this member rejects writes because one of its disks is full, regardless of the quota. */
   readonly isDiskFull?: boolean;
-  /** Whether there is room for `costBytes` more. */
+  /** Whether another `costBytes` bytes fit. */
   fits(costBytes: number): boolean;
   /**
-   * Called when there is no room: raises the NOSPACE alarm unless it is raised already, then calls `done`, even if that
-   * failed.
+   * Called when space runs out. Raises the NOSPACE alarm unless it is already active, then calls `done`, even on
+   * failure.
    */
   raise(done: () => void): void;
 }
@@ -54,13 +56,13 @@ export class Quota implements SpaceQuota {
   readonly bytesMax: number;
   readonly #options: QuotaOptions;
   readonly #limit: number;
-  /** A proposal is pending. */
+  /** Whether a proposal is in flight. */
   #busy = false;
   #waiting: (() => void)[] = [];
   #handedOverMs = Number.NEGATIVE_INFINITY;
-  /** Whether the alarm was raised because of the disk and not the quota. */
+  /** Whether the alarm was raised for a full disk rather than for the quota. */
   #raisedForDisk = false;
-  /** Index in WARN_PARTS of the last warning; -1 for none. */
+  /** Index into WARN_RATIOS of the last warning; -1 for none. */
   #warned = -1;
 
   constructor(options: QuotaOptions) {
@@ -69,7 +71,7 @@ export class Quota implements SpaceQuota {
     this.#limit = this.bytesMax < 0 ? Number.POSITIVE_INFINITY : this.bytesMax;
   }
 
-  /** The used part of the quota; 0 without a quota. */
+  /** The fraction of the quota in use; 0 if there is no quota. */
   get usedPart(): number {
     return this.#options.machine.usedBytes / this.#limit;
   }
@@ -90,7 +92,10 @@ export class Quota implements SpaceQuota {
     }
   }
 
-  /** Must be called several times a second: raises the alarm, and clears the ones it has raised. */
+  /**
+   * Raises the alarm when needed and clears alarms that were raised automatically. Must be called several times a
+   * second.
+   */
   look(): void {
     this.#warn();
     const { manualDisarm, node } = this.#options;
@@ -113,7 +118,10 @@ export class Quota implements SpaceQuota {
     return this.#options.disk?.isFull === true;
   }
 
-  /** The cluster can continue with another leader. If no member takes over, it must reject writes. */
+  /**
+   * Transfers leadership so that the cluster can keep accepting writes. If no member takes over, raises the alarm
+   * instead.
+   */
   #handOver(): void {
     const { node } = this.#options;
     const nowMs = performance.now();
@@ -156,7 +164,8 @@ export class Quota implements SpaceQuota {
   #warn(): void {
     const part = this.usedPart;
     const reached = WARN_PARTS.findLastIndex((warnPart) => part >= warnPart);
-    // Must fall somewhat below the threshold first, so that a store at the threshold does not fill the log.
+    // Hysteresis: usage must drop clearly below the threshold first, so that a store hovering around it does not flood
+    // the log.
     if (reached < this.#warned && part >= WARN_PARTS[this.#warned]! - 0.05) return;
     if (reached > this.#warned) {
       this.#options.log.warn(

@@ -1,6 +1,6 @@
 /**
- * Schedules the turns of the node. A turn normally waits until all sockets have been read, so that the requests of many
- * clients share it. A frame of another member is a batch already, and its turn follows at once.
+ * Schedules the node's processing turns. A turn normally waits until all sockets have been read, so that it batches
+ * requests from many clients. A frame from a peer is already a batch, so its turn runs immediately.
  */
 export class TurnScheduler {
   #isCollecting = false;
@@ -12,7 +12,7 @@ export class TurnScheduler {
     else setImmediate(turn);
   };
 
-  /** Runs `work`, and then the turn that it has scheduled. A turn that was scheduled before keeps its place. */
+  /** Runs `work`, then any turn that it scheduled. A previously scheduled turn keeps its place in the queue. */
   readonly withTurn = (work: () => void): void => {
     this.#isCollecting = true;
     work();

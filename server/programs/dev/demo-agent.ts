@@ -1,4 +1,4 @@
-/** The agents of `roster dev`. The agent of this host also serves the Consul API. */
+/** Agents for `roster dev`. The local host's agent also serves the Consul API. */
 import { hostname } from 'node:os';
 import { Client } from '../../../client/etcd/client.ts';
 import { NodeReporter } from '../../../client/presence/node-reporter.ts';
@@ -11,16 +11,16 @@ import { openServers } from '../../../registrator/cli/startup/open-servers.ts';
 import { parseLayout } from '../../../registrator/layouts/layouts.ts';
 import type { ServiceChange } from '../../../registrator/service/service.ts';
 
-/** The first layout has tags and health, the second one is what the template reads. */
+/** The `json` layout carries tags and health; the template reads the `address` layout. */
 const LAYOUTS = ['json', 'address'];
-/** The keys that Consul's clients see as `kv/`. */
+/** The prefix that Consul clients see as `kv/`. */
 const CONSUL_KV = '/config';
 
 export interface DemoAgentOptions {
-  /** The store. */
+  /** The store's URL. */
   readonly url: string;
   readonly client: Client;
-  /** The folder with the definitions of the services. */
+  /** The directory of service definitions. */
   readonly files: string;
   readonly apiPort: number;
   readonly onChange: (change: ServiceChange) => void;
@@ -28,7 +28,7 @@ export interface DemoAgentOptions {
 
 type DemoAgent = Pick<RunningAgent, 'ready' | 'close'>;
 
-/** Starts the agent of a simulated host, which registers the services in the directory `files`. */
+/** Starts an agent for a simulated host and registers the services defined in the `files` directory. */
 export async function startSampleAgent(client: Client, host: string, files: string): Promise<DemoAgent> {
   const { agent, close } = await startWithOverrides(client, {
     hostname: host,
@@ -38,7 +38,7 @@ export async function startSampleAgent(client: Client, host: string, files: stri
   return { ready: agent.ready, close };
 }
 
-/** Overrides are how the console drains an instance or changes its weight. */
+/** Starts an agent that watches overrides, which the console uses to drain an instance or change its weight. */
 async function startWithOverrides(client: Client, settings: AgentOptions) {
   const reporter = new NodeReporter(client, {
     node: settings.hostname,
@@ -55,7 +55,7 @@ async function startWithOverrides(client: Client, settings: AgentOptions) {
   return { agent, close };
 }
 
-/** Rejects if the port of the API is in use. */
+/** Rejects if the API port is in use. */
 export async function startDemoAgent(options: DemoAgentOptions): Promise<DemoAgent> {
   const { url, client, files, apiPort, onChange } = options;
   const flags = {

@@ -1,4 +1,4 @@
-/** The configurations of the demo, each with a stable release, so that a canary can start right away. */
+/** The demo's configurations. Each has a stable release, so that a canary can start right away. */
 import { Client } from '../../../client/etcd/client.ts';
 import { ClientStore } from '../../../client/kv/model-store.ts';
 import { planEdits } from '../../../model/releases/plan.ts';

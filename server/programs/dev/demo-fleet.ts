@@ -35,7 +35,7 @@ const SAMPLE_SERVICES = {
 };
 const FIRST_PORT = 8001;
 
-/** Returns the service definitions of the host at `index` in {@link SAMPLE_HOSTS}. */
+/** Returns the service definitions for the host at `index` in {@link SAMPLE_HOSTS}. */
 export function formatSampleServices(index: number): string {
   const { ip, zone } = SAMPLE_HOSTS[index]!;
   const entries = Object.entries(SAMPLE_SERVICES).flatMap(([name, instances], i) => {

@@ -1,4 +1,4 @@
-/** A gRPC service of `roster dev` with two instances, and a program that finds them as `xds:///greeter`. */
+/** A demo gRPC service with two instances, and a client that discovers them as `xds:///greeter`. */
 import { writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { createServer } from 'node:net';
@@ -17,7 +17,7 @@ import { serveXds } from '../../../registrator/serve/xds/server.ts';
 import { isExecutable } from '../../config/package-files.ts';
 import type { Workspace } from './workspace.ts';
 
-/** The prefix of the layout `json`. */
+/** The key prefix of the `json` layout. */
 const ROOT = '/catalog/';
 const CONNECTIONS_MAX = 100;
 
@@ -35,7 +35,7 @@ export interface DemoGrpc {
   readonly close: () => Promise<void>;
 }
 
-/** Returns undefined if the gRPC packages are missing, as in an installed package. */
+/** Returns undefined if the gRPC packages are missing, as they are in a packaged install. */
 export async function startDemoGrpc(client: Client, { folder, servicesDir }: Workspace): Promise<DemoGrpc | undefined> {
   const packages = whereGrpcIs();
   if (packages === undefined) return undefined;
@@ -65,7 +65,7 @@ export async function startDemoGrpc(client: Client, { folder, servicesDir }: Wor
   };
 }
 
-/** Returns a file beside which the packages are found. */
+/** Returns a file path from which the gRPC packages can be resolved. */
 function whereGrpcIs(): string | undefined {
   if (isExecutable()) return undefined;
   try {
@@ -98,7 +98,7 @@ async function startGreeter(name: string): Promise<{ name: string; port: number;
   return { name, port, close };
 }
 
-/** The text of the program. People may read it, and take it as a beginning. */
+/** Returns the client script's source. Users may read it and use it as a starting point. */
 function callerOf(folder: string, packages: string): string {
   return `// Calls the greeter service. gRPC discovers its instances through the xDS server in xds.json.
 import { createRequire } from 'node:module';

@@ -1,12 +1,11 @@
 /**
- * One of the small HTTP services that `roster dev` starts, each as a process of its own. It follows a configuration, which
- * says how it greets.
+ * A small HTTP service that `roster dev` runs as a child process. It watches a configuration that sets its greeting.
  */
 import { createServer } from 'node:http';
 import { connect } from '../../../client/index.ts';
 import { CONFIGURATION, type DemoOptions } from './demo-config.ts';
 
-/** What a service tells `roster dev`. */
+/** An IPC message from a demo service to `roster dev`. */
 export type DemoMessage = { readonly port: number } | { readonly greeting: string | undefined };
 
 /** Reports the port to the parent process, and exits when the parent does. */

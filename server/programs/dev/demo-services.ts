@@ -12,9 +12,9 @@ export interface DemoService {
 }
 
 export interface DemoEvents {
-  /** A service has exited, for any reason. */
+  /** Called when a service exits for any reason. */
   onExit(name: string): void;
-  /** The configuration gives a service another greeting. */
+  /** Called when a configuration change gives a service a new greeting. */
   onGreeting(name: string, greeting: string | undefined): void;
 }
 
@@ -25,7 +25,7 @@ export class DemoServices {
   readonly #events: DemoEvents;
   #closing = false;
 
-  /** `tags`: the tag of each service. `store`: the URL of the store with their configuration. */
+  /** `tags` maps each service to its tag. `store` is the URL of the store that holds their configuration. */
   constructor(tags: Readonly<Record<string, string>>, store: string, events: DemoEvents) {
     this.#tags = tags;
     this.#store = store;
@@ -41,14 +41,14 @@ export class DemoServices {
     }));
   }
 
-  /** Starts a service, on its previous port if it has run before. Resolves when it listens. */
+  /** Starts a service, reusing its previous port if it has one. Resolves once the service is listening. */
   async start(name: string): Promise<void> {
     const before = this.#services.get(name);
     if (before?.child !== undefined) return;
     const [program, ...args] = rosterCommand();
     const child = spawn(program, [...args, 'demo-service'], {
       env: { ...process.env, DEMO_NAME: name, DEMO_PORT: String(before?.port ?? 0), DEMO_STORE: this.#store },
-      // `roster dev` itself reads the keys pressed.
+      // stdin stays with `roster dev`, which reads keypresses.
       stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
     });
     child.once('exit', () => {

@@ -7,7 +7,7 @@ import { CONFIGURATION } from './demo-config.ts';
 import type { DemoService } from './demo-services.ts';
 
 export interface StepOptions {
-  /** The store. */
+  /** The store's URL. */
   readonly url: string;
   readonly consulPort: number;
   /** The rendered upstream file. */
@@ -19,7 +19,7 @@ export interface StepOptions {
 
 type Step = readonly [title: string, ...commands: string[]];
 
-/** Explanations have their own lines, because interactive zsh does not accept comments. */
+/** Prints explanations on separate lines, because interactive zsh does not accept inline comments. */
 export function formatSteps({ url, consulPort, upstreams, services, grpcClient }: StepOptions): string {
   const [first, second] = services as readonly [DemoService, DemoService];
   const callBoth = `curl 127.0.0.1:${first.port} 127.0.0.1:${second.port}`;
@@ -58,7 +58,9 @@ export function formatSteps({ url, consulPort, upstreams, services, grpcClient }
   return `Try these steps in another terminal:\n\n${blocks.join('\n\n')}`;
 }
 
-/** Not `npx rosterctl`, which outside this package's directory would ask npm for a package of that name. */
+/**
+ * Avoids `npx rosterctl`, which would fetch a package of that name from npm when run outside this package's directory.
+ */
 function findRosterctl(): string[] {
   const [, main] = rosterCommand();
   return main === undefined ? ['rosterctl'] : ['node', join(main, '../../ctl/main.js')];

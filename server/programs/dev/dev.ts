@@ -1,6 +1,6 @@
 /**
- * `roster dev`: runs a store, agents and renderers in one process with demo services, and prints what happens. Stops
- * everything it started and removes its temporary directory.
+ * `roster dev`: runs a store, agents, and renderers in one process alongside demo services, and prints their activity.
+ * On exit, stops everything it started and removes its temporary directory.
  */
 
 import { readFile } from 'node:fs/promises';
@@ -27,7 +27,7 @@ import { formatSteps } from './demo-steps.ts';
 import { createWorkspace, type Workspace, writeDefinition } from './workspace.ts';
 
 const PREFERRED_PORT = 2379;
-/** Consul's port, on which its clients ask the agent. */
+/** Consul's default HTTP port, where Consul clients expect the agent. */
 const CONSUL_PORT = 8500;
 /** The demo services with their tags. */
 const SERVICES = { 'web-1': 'blue', 'web-2': 'green' } as const;
@@ -36,13 +36,13 @@ const RECONCILE_INTERVAL_MS = 10_000;
 
 export type Say = (line: string) => void;
 
-/** Runs until `signal` is aborted. If something cannot start, stops everything else and rejects. */
+/** Runs until `signal` is aborted. If a component fails to start, stops the rest and rejects. */
 export async function runDev(signal: AbortSignal, say: Say = console.log): Promise<void> {
   const closers: (() => Promise<unknown>)[] = [];
   try {
     await start(signal, say, closers);
   } finally {
-    // A terminal that is gone cannot be restored, and everything else must be closed all the same.
+    // Restoring a closed terminal fails, but the remaining closers must still run.
     const failures: unknown[] = [];
     for (const close of closers.reverse()) await close().catch((error: unknown) => failures.push(error));
     if (failures.length > 0 && !signal.aborted) say(`cannot clean up: ${failures.map(String).join('; ')}`);
@@ -71,7 +71,7 @@ async function start(signal: AbortSignal, say: Say, closers: (() => Promise<unkn
       // No other member will join.
       '--listen-peer-urls',
       'http://127.0.0.1:0',
-      // A browser is invited to this port. No page of another site can use it under a name of its own.
+      // Users open this port in a browser, so guard against DNS rebinding.
       '--host-whitelist',
       '127.0.0.1,localhost',
     ],
@@ -177,7 +177,7 @@ Press Ctrl-C to stop the demo and remove its files.
 
 const STATE_NAMES: Readonly<Record<string, string>> = { up: 'healthy', failing: 'unhealthy' };
 
-/** The changes are those of the `json` layout, which also has services that are not healthy. */
+/** Changes come from the `json` layout, which also includes unhealthy services. */
 function describe({ kind, service }: ServiceChange): string {
   const { name, id, state, tags } = service;
   const health = kind === 'down' ? 'removed' : (STATE_NAMES[state] ?? state);
@@ -213,7 +213,7 @@ function toggleByKeys(demo: DemoServices, tell: Say): () => Promise<void> {
   };
 }
 
-/** Returns the port if it is free, otherwise any free one. */
+/** Returns `preferred` if it is free, or any free port otherwise. */
 async function choosePort(preferred: number): Promise<number> {
   const host = '127.0.0.1';
   return (await tryPort({ host, port: preferred })) ?? (await tryPort({ host, port: 0 }))!;

@@ -1,4 +1,4 @@
-/** The temporary directory of `roster dev`: service definitions, templates, and the rendered files. */
+/** The temporary directory for `roster dev`, which holds service definitions, templates, and rendered files. */
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, parse } from 'node:path';
@@ -17,7 +17,7 @@ export interface Workspace {
   readonly renderers: readonly { readonly host: string; readonly confDir: string }[];
   readonly definition: string;
   readonly template: string;
-  /** The rendered file with the web instances. */
+  /** The rendered file that lists the web instances. */
   readonly upstreams: string;
   remove(): Promise<void>;
 }
@@ -97,7 +97,7 @@ ${hint}`;
   };
 }
 
-/** Writes the definition of the demo services, in the form that `roster registrator --files` reads. */
+/** Writes the demo service definitions in the format that `roster registrator --files` reads. */
 export async function writeDefinition(workspace: Workspace, services: readonly DemoService[]): Promise<void> {
   const entries = services.map(
     ({ name, port, tag }) => `[[service]]

@@ -1,6 +1,6 @@
 /**
- * `rosterd/embedded`: members inside another program, for its tests above all. A member listens on 127.0.0.1 only, so
- * that clients of every kind can use it.
+ * `rosterd/embedded`: runs members inside another application, mainly for its tests. Members listen on TCP so that any
+ * client can connect, but only on 127.0.0.1.
  */
 import { createServer } from 'node:net';
 import { namesCheck, wrong } from '../../../client/kv/call-options.ts';
@@ -12,18 +12,18 @@ import { startServer } from '../serve/serve.ts';
 /** Keeps everything in memory until the member stops. */
 const IN_MEMORY = ':memory:';
 const HOST = '127.0.0.1';
-/** Another program may take a port between its choice and its use. */
+/** Another process may grab a port after it is chosen but before it is bound. */
 const ATTEMPTS_MAX = 5;
-/** Short, because members of one process are busy at the same time, and so do not take each other for dead. */
+/** Short timeouts are safe here: members in one process stall together, so they do not mistake each other for dead. */
 const CLUSTER_TIMES: Flags = { 'heartbeat-interval': 20, 'election-timeout': 200 };
 
-/** Flags of `roster serve`, without the dashes: `{ 'max-txn-ops': 500 }`. */
+/** `roster serve` flags without the leading dashes, such as `{ 'max-txn-ops': 500 }`. */
 export type Flags = Readonly<Record<string, string | number | boolean>>;
 
 export interface NodeOptions {
-  /** The data directory, or `:memory:` (default) to keep nothing. */
+  /** The data directory, or `:memory:` (the default) to persist nothing. */
   dataDir?: string;
-  /** The port for clients; by default any free one. */
+  /** The client port. Defaults to any free port. */
   port?: number;
   flags?: Flags;
 }
@@ -37,24 +37,24 @@ export interface ClusterOptions {
 /** A running member. */
 export interface EmbeddedNode extends AsyncDisposable {
   readonly name: string;
-  /** `127.0.0.1:port`, for clients. */
+  /** The client endpoint, as `127.0.0.1:port`. */
   readonly endpoint: string;
-  /** Finishes the current calls and stops. What was in memory is lost. */
+  /** Finishes in-flight calls and stops the member. In-memory data is lost. */
   stop(): Promise<void>;
 }
 
-/** Running members of one cluster, all in memory. */
+/** A running in-memory cluster. */
 export interface EmbeddedCluster extends AsyncDisposable {
   readonly members: readonly EmbeddedNode[];
   readonly endpoints: readonly string[];
   stop(): Promise<void>;
 }
 
-/** A wrong name could mean another data directory. */
+/** Rejects unknown option names, because a typo could silently select a different data directory. */
 const checkNode = namesCheck<NodeOptions>({ dataDir: 'data', port: 'data', flags: 'data' }, { dataDir: ['path'] });
 const checkCluster = namesCheck<ClusterOptions>({ size: 'data', flags: 'data' }, { size: ['members', 'nodes'] });
 
-/** Starts a cluster of one member. Resolves when it serves clients. */
+/** Starts a single-member cluster. Resolves once it is serving clients. */
 export async function startNode(options: NodeOptions = {}): Promise<EmbeddedNode> {
   checkNode('startNode', options);
   const { dataDir = IN_MEMORY, port, flags = {} } = options;
@@ -66,7 +66,7 @@ export async function startNode(options: NodeOptions = {}): Promise<EmbeddedNode
   });
 }
 
-/** Starts a cluster in memory. Resolves when all members serve clients. */
+/** Starts an in-memory cluster. Resolves once all members are serving clients. */
 export async function startCluster(options: ClusterOptions = {}): Promise<EmbeddedCluster> {
   checkCluster('startCluster', options);
   const { size = 3, flags = {} } = options;
@@ -86,7 +86,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Embedd
     );
     const members = starts.flatMap((start) => (start.status === 'fulfilled' ? [start.value] : []));
     const stop = async () => {
-      // One after the other: a member waits for its pending requests, which need a majority.
+      // Stop sequentially: each member waits for its pending requests, which need a quorum.
       for (const member of members) await member.stop();
     };
     const failure = starts.find((start) => start.status === 'rejected');
@@ -119,7 +119,7 @@ async function startMember(name: string, port: number, dataDir: string, more: Fl
   return { name, endpoint, stop, [Symbol.asyncDispose]: stop };
 }
 
-/** Chooses free ports, and others if one of them is taken before `start` uses it. */
+/** Calls `start` with free ports, retrying with new ones if a port is taken before `start` binds it. */
 async function withFreePorts<T>(count: number, start: (ports: number[]) => Promise<T>): Promise<T> {
   for (let attempt = 1; ; attempt++) {
     try {
@@ -130,7 +130,7 @@ async function withFreePorts<T>(count: number, start: (ports: number[]) => Promi
   }
 }
 
-/** All are held until the last one is found, so that they differ. */
+/** Keeps every port bound until all have been allocated, so that they are distinct. */
 async function freePorts(count: number): Promise<number[]> {
   const servers = Array.from({ length: count }, () => createServer());
   const ports = await Promise.all(servers.map((server) => startListening(server, { host: HOST, port: 0 })));

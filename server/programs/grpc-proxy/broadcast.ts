@@ -1,34 +1,34 @@
 /**
- * One watch at the store and the client watches that share it: tracks their positions and distributes the events.
- * watch-hub.ts communicates with the store.
+ * An upstream watch and the client watches that share it. Tracks their positions and fans out events. watch-hub.ts
+ * handles communication with the store.
  */
 
 import type { ByteString } from '../../../core/util/bytes.ts';
 import { encodedEvent } from '../../../core/watch/responses.ts';
 import type { Event, ResponseHeader, WatchResponse } from '../../../core/wire/messages.ts';
 
-/** One watch of one client. */
+/** A single client watch. */
 export interface Receiver {
   readonly key: ByteString;
   readonly rangeEnd: ByteString;
   readonly prevKv: boolean;
-  /** The next revision to deliver; 0: start at the current revision, which is not known yet. */
+  /** The next revision to deliver. 0 means the current revision, which is not known yet. */
   next: number;
-  /** For a watch that starts now: the latest revision that its client may already have seen. */
+  /** For a watch that starts at the current revision, the latest revision that its client may already have seen. */
   readonly floor: number;
-  /** The shared watch; undefined while the client does not read. */
+  /** The shared watch; undefined while the client is not reading. */
   broadcast: Broadcast | undefined;
-  /** The client does not read, so the watch keeps its position. */
+  /** Whether the client has stopped reading, in which case the watch keeps its position. */
   readonly blocked: boolean;
-  /** The watch has been created. `header.revision` is the current revision. */
+  /** Called when the watch is created. `header.revision` is the current revision. */
   created(header: ResponseHeader): void;
-  /** Events of complete revisions, all at or after `next`. */
+  /** Delivers the events of whole revisions, all at or after `next`. */
   events(header: ResponseHeader, events: Event[]): void;
-  /** All events up to the header's revision have been delivered. */
+  /** Called when all events up to the header's revision have been delivered. */
   progress(header: ResponseHeader): void;
-  /** The store has cancelled or rejected the watch. */
+  /** Called when the store cancels or rejects the watch. */
   canceled(response: WatchResponse): void;
-  /** The watch was removed from the broadcast, because its client does not read. */
+  /** Called when the watch is removed from the broadcast because its client is not reading. */
   parked(): void;
 }
 
@@ -38,11 +38,11 @@ export class Broadcast {
   readonly key: ByteString;
   readonly rangeEnd: ByteString;
   readonly receivers = new Set<Receiver>();
-  /** The next revision expected from the store; 0: watching from the current revision, which is not known yet. */
+  /** The next revision expected from the store. 0 means the current revision, which is not known yet. */
   next: number;
-  /** Its id on the current stream to the store; undefined until the store has confirmed it. */
+  /** The watch ID on the current upstream stream; undefined until the store confirms the watch. */
   upstreamId: bigint | undefined;
-  /** It has caught up and receives current events. */
+  /** Whether the watch has caught up and is receiving live events. */
   live = false;
   header: ResponseHeader = NO_HEADER;
 
@@ -64,7 +64,7 @@ export class Broadcast {
     if (this.upstreamId !== undefined) this.#notifyCreated(receiver);
   }
 
-  /** The store has created the watch. */
+  /** Called when the store confirms the watch. */
   begun(upstreamId: bigint, header: ResponseHeader): void {
     this.upstreamId = upstreamId;
     this.header = header;
@@ -73,13 +73,13 @@ export class Broadcast {
     for (const receiver of [...this.receivers]) this.#notifyCreated(receiver);
   }
 
-  /** The stream to the store is lost. The watch will be created again at its current position. */
+  /** Called when the upstream stream breaks. The watch will be recreated at its current position. */
   interrupted(): void {
     this.upstreamId = undefined;
     this.live = false;
   }
 
-  /** Delivers events of complete revisions. Returns the number of receivers that were served. */
+  /** Delivers the events of whole revisions. Returns the number of receivers served. */
   deliver(header: ResponseHeader, events: readonly Event[]): number {
     this.header = header;
     const last = events.at(-1)!.kv!.mod_revision;
@@ -99,7 +99,7 @@ export class Broadcast {
     return served;
   }
 
-  /** The store has sent everything up to the header's revision. */
+  /** Called when the store has sent everything up to the header's revision. */
   progressed(header: ResponseHeader): void {
     this.header = header;
     this.live = true;
@@ -125,13 +125,13 @@ export class Broadcast {
   }
 }
 
-/** The variants of a list of events that the receivers need, each created once. */
+/** Caches an event list with and without previous values, so that each variant is built only once. */
 class EventVariants {
   readonly #events: readonly Event[];
   readonly #several: boolean;
   readonly #made = new Map<boolean, Event[]>();
 
-  /** `several`: the events are sent more than once, so encode them only once. */
+  /** If `isShared`, the events go to several receivers, so they are encoded once up front. */
   constructor(events: readonly Event[], several: boolean) {
     this.#events = events;
     this.#several = several;

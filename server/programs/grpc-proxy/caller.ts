@@ -1,6 +1,6 @@
 /**
- * The callers of the proxy: which metadata is forwarded to the store, and which callers may share responses. The store
- * authenticates each of them; the proxy verifies nothing.
+ * Proxy caller identity: which metadata is forwarded to the store, and which callers may share responses. The store
+ * authenticates every caller; the proxy verifies nothing.
  */
 import type { RequestMetadata } from '../../../client/transport/endpoint.ts';
 import { VERIFIES_HEADER } from '../../../client/watch/watch-hub.ts';
@@ -8,7 +8,7 @@ import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
 import { AUTHOR_HEADER, AUTHOR_TOKEN_HEADER, REASON_HEADER } from '../../../core/wire/history.ts';
 import type { CallContext, UnaryDone } from '../../../lib/grpc/call/service.ts';
 
-/** The metadata that etcd's servers and Roster read. Anything else is not forwarded. */
+/** The metadata keys that etcd and Roster servers read. All others are dropped. */
 const FORWARDED = [
   'token',
   'authorization',
@@ -29,7 +29,7 @@ export function metadataOf(call: CallContext): RequestMetadata {
   return metadata;
 }
 
-/** Callers with the same token, or without one, have the same id and may share responses. */
+/** Callers with the same token (or with none) have the same ID and may share responses. */
 export interface Caller {
   readonly id: string;
   /** Credentials for calls that the proxy makes on the caller's behalf. */
@@ -53,7 +53,7 @@ export function verifiesHistory(call: CallContext): boolean {
   return call.metadata(VERIFIES_HEADER) === 'true';
 }
 
-/** Fires when the caller disconnects or its deadline passes. */
+/** Returns a signal that aborts when the caller disconnects or its deadline passes. */
 export function signalOf(call: CallContext): AbortSignal {
   const controller = new AbortController();
   call.onCancel(() => controller.abort());
@@ -66,13 +66,13 @@ export function settle<Res>(work: Promise<Res>, done: UnaryDone<Res>): void {
   void run();
 }
 
-/** Returns operational errors and throws all others. */
+/** Returns an operational error, and rethrows any other. */
 export function operational(error: unknown): RosterError {
   if (error instanceof RosterError) return error;
   throw error;
 }
 
-/** The error for an exceeded limit of the proxy. */
+/** Creates the error for an exceeded proxy limit. */
 export function tooMany(what: string, limit: number): RosterError {
   return otherError(GrpcStatus.RESOURCE_EXHAUSTED, `grpc-proxy: too many ${what} (limit ${limit})`);
 }

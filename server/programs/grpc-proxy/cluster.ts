@@ -1,6 +1,6 @@
 /**
- * Cluster/MemberList through the proxy. With --advertise-client-url the list contains proxies instead of members, so
- * that clients that synchronize their endpoints keep using proxies.
+ * Proxies Cluster/MemberList. With --advertise-client-url, the list contains proxies instead of members, so that
+ * clients that auto-sync their endpoints keep using the proxies.
  */
 import { hostname } from 'node:os';
 import { rpcs } from '../../../core/rpc/table.ts';
@@ -12,7 +12,7 @@ import { proxyMember, type Registration } from './registration.ts';
 
 export interface ClusterWorld {
   readonly upstream: Upstream;
-  /** See --advertise-client-url; '': list the members. */
+  /** See --advertise-client-url. If empty, the real members are listed. */
   readonly advertised: string;
   readonly registration: Pick<Registration, 'members'> | undefined;
 }

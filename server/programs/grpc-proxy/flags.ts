@@ -1,4 +1,4 @@
-/** The flags of `roster grpc-proxy start`, with etcd's names and defaults, and the checks across them. */
+/** Flags for `roster grpc-proxy start`, with etcd's names and defaults, and cross-flag validation. */
 
 import { UsageError } from '../../../core/util/usage-error.ts';
 import { type Flag, type FlagTable, type FlagValues, parseFlags } from '../../../lib/flags/table.ts';
@@ -20,7 +20,7 @@ const UINT32_MAX = 0xffff_ffff;
 const MIB = 1024 * 1024;
 const YEARS_MAX = 100;
 
-/** A flag of etcd's that is rejected, because ignoring it silently would mislead the operator. */
+/** Defines an etcd flag that is rejected, because silently ignoring it would mislead the operator. */
 function unsupported(initial: string, reason: string): Flag<string> {
   return {
     initial,
@@ -110,7 +110,7 @@ const WITHOUT_EFFECT = Object.entries(proxyFlags)
   .filter(([, { help }]) => help.startsWith('has no effect'))
   .map(([name]) => name);
 
-/** Throws UsageError. `ignored` lists the given flags that have no effect. */
+/** Throws UsageError. `ignored` lists the flags that were set but have no effect. */
 export function readProxyFlags(args: readonly string[]): { flags: ProxyFlags; ignored: string[] } {
   const { values: flags, given } = parseFlags(proxyFlags, args, {});
   hostPort(flags['listen-addr'], 'listen-addr');

@@ -27,13 +27,13 @@ export function forwarded<Req extends object, Res extends object>(
   return unary(rpc, (call, request, done) => settle(callFor(upstream, rpc, call, request), done));
 }
 
-/** Changes requests and responses on their way. Returning a RosterError rejects the request. */
+/** Transforms requests and responses in transit. Returning a RosterError rejects the request. */
 export interface Mapping<Req, Res> {
   request(request: Req): Req | RosterError;
   response(response: Res): Res;
 }
 
-/** One request, a stream of responses. */
+/** Forwards a server-streaming RPC. */
 export function forwardedStream<Req extends object, Res extends object>(
   upstream: Upstream,
   rpc: Rpc<Req, Res>,

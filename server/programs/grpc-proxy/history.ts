@@ -1,4 +1,4 @@
-/** roster.History through the proxy: applies the namespace. */
+/** Proxies roster.History, applying the namespace. */
 import { rosterError } from '../../../core/errors.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { type Method, unary } from '../../../lib/grpc/call/service.ts';
@@ -9,7 +9,7 @@ import type { KvWorld } from './kv.ts';
 export function historyMethods({ upstream, namespace }: Pick<KvWorld, 'upstream' | 'namespace'>): Method[] {
   return [
     unary(rpcs.changes, (call, request, done) => {
-      // With a namespace, the store would not notice it.
+      // Check here, because the store would not see an empty key once the namespace is prepended.
       if (request.key === '') return done(rosterError('EmptyKey'));
       const work = callFor(upstream, rpcs.changes, call, namespace.changes(request));
       settle(

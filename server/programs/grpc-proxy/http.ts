@@ -1,11 +1,11 @@
-/** The proxy's HTTP endpoints: its metrics and its health. The JSON gateway is available at the members only. */
+/** The proxy's HTTP endpoints for metrics and health. Only members serve the JSON gateway. */
 import { Hono } from 'hono';
 import type { Registry } from 'prom-client';
 import type { ClientApps } from '../../api/listeners/client-listeners.ts';
 import { scrape } from '../../api/monitoring/scrape.ts';
 import { ETCD_VERSION } from '../../config/version.ts';
 
-/** `health` resolves with the reason why the store is unavailable, or ''. */
+/** `health` resolves to the reason the store is unavailable, or '' if it is healthy. */
 export function proxyApps(metrics: Registry, health: () => Promise<string>, onBug: (error: Error) => void): ClientApps {
   const app = new Hono();
   app.onError((error, c) => {

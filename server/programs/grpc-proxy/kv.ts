@@ -1,6 +1,6 @@
 /**
- * etcdserverpb.KV through the proxy: applies the namespace, answers serializable reads from the cache, and invalidates
- * the cache on writes.
+ * Proxies etcdserverpb.KV: applies the namespace, serves serializable reads from the cache, and invalidates the cache
+ * on writes.
  */
 
 import type { Namespace } from '../../../client/etcd/namespace.ts';

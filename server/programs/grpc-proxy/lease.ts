@@ -1,6 +1,6 @@
 /**
- * etcdserverpb.Lease through the proxy: keepalives of all callers with the same token use one stream to the store, and
- * concurrent renewals of a lease share one response. Responses are never cached.
+ * Proxies etcdserverpb.Lease. Keepalives from all callers with the same token share one upstream stream, and concurrent
+ * renewals of a lease share one response. Responses are never cached.
  */
 
 import type { Namespace } from '../../../client/etcd/namespace.ts';
@@ -20,7 +20,7 @@ import type { Upstream } from '../../transport/upstream/upstream.ts';
 import { type Caller, callerOf, settle, tooMany } from './caller.ts';
 import { callFor } from './forward.ts';
 
-/** Pending renewals of all callers with the same token. */
+/** Maximum number of pending renewals across all callers with the same token. */
 export const RENEWALS_MAX = 100_000;
 /** A renewal that has been pending for this long fails when the stream to the store breaks. */
 const RENEWAL_PATIENCE_MS = 5000;
@@ -60,7 +60,7 @@ export function leaseMethods(world: LeaseWorld): Method[] {
           if (open) renewals.closed();
           open = false;
         };
-        // Called when everything has been answered after the client's half-close, or with an error.
+        // Called on error, or once all responses have been sent after the client's half-close.
         const end = (error?: RosterError) => {
           close();
           responder.end(error);
@@ -86,7 +86,7 @@ interface Renewal {
 }
 
 class Renewals {
-  /** Open streams of clients. */
+  /** Number of open client streams. */
   calls = 0;
   readonly #world: LeaseWorld;
   readonly #stream: LastingStream<m.LeaseKeepAliveRequest, m.LeaseKeepAliveResponse>;
@@ -139,8 +139,8 @@ class Renewals {
   }
 
   /**
-   * A final error fails all pending renewals. If the store is unavailable, they are repeated on the next stream for a
-   * while.
+   * A permanent error fails all pending renewals. If the store is merely unavailable, recent renewals are retried on
+   * the next stream.
    */
   #broken(error: RosterError): void {
     const passing = error.status === GrpcStatus.UNAVAILABLE;

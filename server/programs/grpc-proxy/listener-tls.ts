@@ -1,4 +1,4 @@
-/** TLS between the proxy and its clients, from the flags. */
+/** Configures TLS between the proxy and its clients from the flags. */
 import { join } from 'node:path';
 import type { SecureVersion } from 'node:tls';
 import { openSslCiphers } from '../../config/cipher-suites.ts';
@@ -7,7 +7,7 @@ import { openTlsFiles, type TlsFiles } from '../../transport/tls/files.ts';
 import { selfSignedFiles } from '../../transport/tls/self-signed.ts';
 import type { ProxyFlags } from './flags.ts';
 
-/** Undefined if clients connect without TLS. Rejects with a RosterError that names the unusable file. */
+/** Returns undefined if clients connect without TLS. Rejects with a RosterError that names the unusable file. */
 export async function openListenerTls(flags: ProxyFlags, host: string, log: Logger): Promise<TlsFiles | undefined> {
   let own = { certFile: flags['cert-file'], keyFile: flags['key-file'] };
   if (own.certFile === '') {

@@ -1,4 +1,4 @@
-/** Prometheus metrics of the proxy. Those that etcd's proxy has too keep its names. */
+/** The proxy's Prometheus metrics. Metrics that also exist in etcd's proxy use the same names. */
 import { Registry } from 'prom-client';
 import type { RpcCounts } from '../../api/monitoring/call-counts.ts';
 import { plainMetrics } from '../../api/monitoring/plain-metrics.ts';

@@ -1,6 +1,4 @@
-/**
- * Starts one gRPC proxy from its flags, in the right order, and stops it. main.ts handles the process and its signals.
- */
+/** Starts and stops a gRPC proxy's components in the right order. main.ts handles the process and its signals. */
 import { X509Certificate } from 'node:crypto';
 import { hostname } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
@@ -42,20 +40,20 @@ import { watchMethods } from './watch.ts';
 import type { WatchCounts } from './watch-hub.ts';
 
 export interface RunningProxy {
-  /** The URL for clients, with its actual port. */
+  /** The client URL, with the port that was actually bound. */
   readonly url: string;
   readonly watches: Readonly<WatchCounts>;
   readonly leases: Readonly<LeaseCounts>;
   readonly cache: ReadCache;
-  /** Rejects new calls, ends the streams, and lets calls in progress finish. */
+  /** Rejects new calls, closes the streams, and lets in-flight calls finish. */
   close(): Promise<void>;
 }
 
 /** Maximum number of cached responses. */
 const CACHE_ENTRIES_MAX = 16_384;
-/** The part of Node's heap limit that large responses may take while they arrive. */
+/** Large in-flight responses may use up to Node's heap limit divided by this number. */
 const RESPONSE_HEAP_PART = 8;
-/** Time limit for a health check of the store. */
+/** Timeout for a store health check. */
 const HEALTH_TIMEOUT_MS = 1000;
 
 /** Throws UsageError or RosterError if flags, files or the port cannot be used. */
@@ -63,7 +61,7 @@ export async function startProxy(flags: ProxyFlags, log: Logger): Promise<Runnin
   const tls = storeTls(flags, log);
   const endpoints = await endpointsOf(flags);
   const client = { endpoints, ...(tls === undefined ? {} : { tls }) };
-  // The objects made of a response take several times its size.
+  // A decoded response takes several times its wire size.
   const responseBytesMax = Math.floor(getHeapStatistics().heap_size_limit / RESPONSE_HEAP_PART);
   const upstream = new Upstream({ ...client, dialTimeoutMs: flags['dial-timeout'], responseBytesMax });
   const at = hostPort(flags['listen-addr'], 'listen-addr');
@@ -143,7 +141,7 @@ function listenerFlags(flags: ProxyFlags, { host, port }: HostPort, secure: bool
   };
 }
 
-/** Adds to a forwarded method that the proxy records revisions and invalidates its cache. */
+/** Wraps a forwarded method so that it records revisions and, if `invalidatesAll` is set, clears the cache. */
 function tracked({ cache, revisions }: KvWorld, method: UnaryMethod, invalidatesAll: boolean): Method {
   return {
     ...method,
@@ -155,9 +153,7 @@ function tracked({ cache, revisions }: KvWorld, method: UnaryMethod, invalidates
   };
 }
 
-/**
- * A linearizable read, as in etcd's proxy. If the store rejects it for lack of permission, the store is healthy too.
- */
+/** Probes the store with a linearizable read, as etcd's proxy does. A permission error still counts as healthy. */
 async function health(upstream: Upstream): Promise<string> {
   try {
     const request = { ...defaults(RangeRequest), key: 'a' };
@@ -184,8 +180,8 @@ function storeTls(flags: ProxyFlags, log: Logger) {
 }
 
 /**
- * For calls without a token, the store uses the certificate's common name as the user. Here that would be every client
- * (CVE-2018-16886).
+ * For calls without a token, the store treats the certificate's common name as the user, so every proxy client would
+ * act as that user (CVE-2018-16886).
  */
 function rejectCommonName(file: string, pem: string | Uint8Array): void {
   let subject: string;

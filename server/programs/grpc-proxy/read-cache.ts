@@ -17,9 +17,9 @@ export interface ReadCacheLimits {
   readonly entriesMax: number;
 }
 
-/** The largest share of the cache that one response may fill. */
+/** The largest fraction of the cache that one response may occupy. */
 const SHARE_MAX = 1 / 16;
-/** Overhead of an entry, in addition to its bytes. */
+/** Fixed overhead per entry, on top of its payload. */
 const ENTRY_BYTES = 512;
 
 interface Entry {
@@ -30,15 +30,15 @@ interface Entry {
   /** Undefined until the response has arrived. */
   response: RangeResponse | undefined;
   bytes: number;
-  /** When the read was sent, on the clock of `performance.now()`. */
+  /** When the read was sent, from `performance.now()`. */
   readonly readAtMs: number;
 }
 
-/** A read in progress. Its response is cached unless a write invalidates it in the meantime. */
+/** An in-flight read. Its response is cached unless a write invalidates it first. */
 export interface PendingRead {
-  /** The response has arrived. */
+  /** Caches the response. */
   keep(response: RangeResponse): void;
-  /** The read has failed. */
+  /** Discards the read after a failure. */
   drop(): void;
 }
 
@@ -46,9 +46,9 @@ export class ReadCache {
   readonly #limits: ReadCacheLimits;
   /** Least recently used first. */
   readonly #entries = new Map<string, Entry>();
-  /** Entries and reads in progress, by range. */
+  /** Entries and in-flight reads, indexed by key range. */
   readonly #ranges = new IntervalTree<Entry>();
-  /** Reads in progress whose response must not be cached. */
+  /** In-flight reads whose responses must not be cached. */
   readonly #invalid = new WeakSet<Entry>();
   #bytes = 0;
   hits = 0;
@@ -66,7 +66,7 @@ export class ReadCache {
     return this.#bytes;
   }
 
-  /** A cached response for a serializable read of this caller, if there is one that is recent enough. */
+  /** Returns this caller's cached response to a serializable read, if it is fresh enough. */
   find(callerId: string, request: RangeRequest, nowMs: number): RangeResponse | undefined {
     const id = idOf(callerId, request);
     const entry = this.#entries.get(id);
@@ -81,7 +81,7 @@ export class ReadCache {
     return entry.response;
   }
 
-  /** To be called before the read is sent. */
+  /** Must be called before the read is sent. */
   begin(callerId: string, request: RangeRequest, nowMs: number): PendingRead {
     const { key, range_end: end, revision } = request;
     const [start, to] = end === '' ? [key, `${key}\0`] : [key, end];
@@ -112,7 +112,7 @@ export class ReadCache {
     return under;
   }
 
-  /** Invalidates `key`, or the range from it to `rangeEnd`, after a write that may have changed it. */
+  /** Invalidates `key`, or the range from `key` to `rangeEnd`, after a write that may have changed it. */
   changed(key: ByteString, rangeEnd: ByteString = ''): void {
     const found: Entry[] = [];
     if (rangeEnd === '') this.#ranges.match(key, found);
@@ -121,19 +121,19 @@ export class ReadCache {
     }
     for (const entry of found) {
       if (rangeEnd !== '' && !overlaps(entry, key, rangeEnd)) continue;
-      // A read at a fixed revision always returns the same.
+      // A read at a fixed revision always returns the same result.
       if (entry.atRevision === 0) this.#forget(entry);
     }
   }
 
-  /** Drops reads at revisions before this one, which the store now rejects. */
+  /** Evicts reads at revisions before `revision`, which the store now rejects. */
   compacted(revision: number): void {
     const found: Entry[] = [];
     this.#ranges.collectAll(found);
     for (const entry of found) if (entry.atRevision > 0 && entry.atRevision < revision) this.#forget(entry);
   }
 
-  /** Drops everything, after a change of permissions or of unknown keys. */
+  /** Evicts everything. Used when permissions change, or when it is unknown which keys changed. */
   clear(): void {
     const found: Entry[] = [];
     this.#ranges.collectAll(found);
@@ -173,7 +173,7 @@ function overlaps({ start, end }: Entry, key: ByteString, rangeEnd: ByteString):
   return (end === OPEN_END || key < end) && (rangeEnd === OPEN_END || start < rangeEnd);
 }
 
-/** The response of a linearizable read also serves serializable ones, so both have the same id. */
+/** Ignores the `serializable` flag, because the response to a linearizable read can also serve serializable reads. */
 function idOf(callerId: string, request: RangeRequest): string {
   return `${callerId}${toByteString(encode(RangeRequest, { ...request, serializable: true }))}`;
 }

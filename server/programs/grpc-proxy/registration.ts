@@ -1,6 +1,6 @@
 /**
- * `--resolver-prefix`: registers this proxy under a key prefix of the store while it runs, and lists the registered
- * proxies (etcd: clientv3/naming/endpoints). The registration has a lease of its own.
+ * `--resolver-prefix`: keeps this proxy registered under a key prefix while it runs, and lists the registered proxies
+ * (etcd: clientv3/naming/endpoints). The registration has its own lease.
  */
 import { Client, type ClientOptions } from '../../../client/etcd/client.ts';
 import { KeptKeys } from '../../../client/presence/kept-keys.ts';
@@ -13,7 +13,7 @@ import { objectOf } from '../../../model/json.ts';
 
 export interface RegistrationOptions {
   readonly client: ClientOptions;
-  /** Each proxy has its own key below this prefix. */
+  /** Each proxy has its own key under this prefix. */
   readonly prefix: string;
   /** The address at which clients reach this proxy. */
   readonly address: string;
@@ -65,7 +65,7 @@ export class Registration extends KeptKeys {
   }
 }
 
-/** Undefined if the value is not a registration. */
+/** Returns undefined if the value is not a registration. */
 function memberOf(kv: KeyValue): Member | undefined {
   const { Addr: address, Metadata: metadata } = objectOf(Buffer.from(kv.value).toString());
   if (typeof address !== 'string') return undefined;
@@ -73,7 +73,7 @@ function memberOf(kv: KeyValue): Member | undefined {
   return proxyMember(typeof name === 'string' ? name : byteStringToUtf8(kv.key), address);
 }
 
-/** A proxy as an entry of a member list: it has no id and no peer URLs. */
+/** Builds a member list entry for a proxy, which has no ID or peer URLs. */
 export function proxyMember(name: string, address: string): Member {
   return { ID: 0n, name, peerURLs: [], clientURLs: [address], isLearner: false };
 }

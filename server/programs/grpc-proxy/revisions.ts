@@ -8,7 +8,7 @@ export class Revisions {
     return this.#latest;
   }
 
-  /** The store was restored or rebuilt, and has only reached `revision`. */
+  /** Resets to `revision` after the store was restored or rebuilt. */
   rewind(revision: number): void {
     this.#latest = revision;
   }

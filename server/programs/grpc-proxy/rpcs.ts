@@ -1,4 +1,4 @@
-/** The RPCs that the proxy forwards unchanged. Their messages contain no keys and no addresses that it replaces. */
+/** RPCs that the proxy forwards unchanged, because their messages contain no keys or addresses to rewrite. */
 import type { Rpc } from '../../../core/rpc/rpc.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 
@@ -27,7 +27,7 @@ export const passedThrough: readonly AnyRpc[] = [
   rpcs.roleList,
 ];
 
-/** These change permissions, or keys that the request does not name, so nothing in the cache is valid afterwards. */
+/** These RPCs change permissions, or keys that the request does not name, so they invalidate the whole cache. */
 export const invalidating: readonly AnyRpc[] = [
   rpcs.leaseRevoke,
   rpcs.authEnable,

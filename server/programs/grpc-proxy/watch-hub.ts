@@ -1,6 +1,7 @@
 /**
- * All watches of callers with the same token, on one stream to the store. Equal watches share one; a watch of older
- * revisions joins a current one once it has caught up. After a reconnect, each watch resumes at its position.
+ * Multiplexes the watches of all callers with the same token over one upstream stream. Identical watches are coalesced,
+ * and a watch on older revisions merges into a live one once it catches up. After a reconnect, each watch resumes where
+ * it left off.
  */
 
 import type { Namespace } from '../../../client/etcd/namespace.ts';
@@ -31,27 +32,30 @@ export interface WatchWorld {
 
 /** Totals over all hubs. */
 export interface WatchCounts {
-  /** Watches of clients, and the watches at the store that serve them. */
+  /** The number of client watches, and of the upstream watches that serve them. */
   receivers: number;
   broadcasts: number;
-  /** Watches created at the store so far. */
+  /** Total upstream watches created so far. */
   created: number;
-  /** Events delivered from a shared watch, not counting the first client of each. */
+  /** Events delivered from shared watches, excluding the first client of each watch. */
   eventsShared: number;
 }
 
 /** The hub's view of a client's stream. */
 export interface HubMember {
   readonly wantsLeader: boolean;
-  /** The client must learn of every interruption, because the store may have been restored meanwhile. */
+  /**
+   * Whether the client must be notified of every interruption, because the store may have been restored in the
+   * meantime.
+   */
   readonly verifiesHistory: boolean;
-  /** The response to a progress request. */
+  /** Delivers the response to a progress request. */
   progress(header: ResponseHeader): void;
-  /** Ends the stream, because its watches cannot continue. */
+  /** Closes the stream because its watches cannot continue. */
   fail(error: RosterError): void;
 }
 
-/** Errors that a retry would not change. */
+/** Non-retryable status codes. */
 const FINAL: ReadonlySet<number> = new Set([
   GrpcStatus.UNIMPLEMENTED,
   GrpcStatus.PERMISSION_DENIED,
@@ -65,13 +69,13 @@ export class WatchHub {
   readonly #stream: LastingStream<WatchRequest, WatchResponse>;
   readonly #byRange = new Map<string, Set<Broadcast>>();
   /**
-   * Watches requested on the current stream and not confirmed yet; the store responds in order. Undefined: cancelled in
-   * the meantime.
+   * Watches requested on the current stream and awaiting confirmation; the store responds in order. An undefined slot
+   * marks a watch that has since been canceled.
    */
   #creating: (Broadcast | undefined)[] = [];
   readonly #byId = new Map<bigint, Broadcast>();
   #open = false;
-  /** Streams that wait for a progress response. */
+  /** Client streams waiting for a progress response. */
   readonly #waiting = new Set<HubMember>();
 
   constructor(world: WatchWorld, { metadata }: Caller) {
@@ -102,7 +106,7 @@ export class WatchHub {
     broadcast.add(receiver);
   }
 
-  /** Removes the receiver from its watch; no effect if it has none. */
+  /** Removes the receiver from its watch, if it has one. */
   leave(receiver: Receiver): void {
     const { broadcast } = receiver;
     if (broadcast === undefined) return;
@@ -111,7 +115,7 @@ export class WatchHub {
     this.#left(broadcast);
   }
 
-  /** A receiver was removed because its client does not read. */
+  /** Called after a receiver was removed because its client is not reading. */
   left(receiver: Receiver): void {
     this.#world.counts.receivers--;
     for (const broadcast of this.#byRange.get(rangeId(receiver)) ?? []) {
@@ -125,7 +129,7 @@ export class WatchHub {
     this.#stream.send({ progress_request: {} });
   }
 
-  /** A client's stream has ended, with all its watches. */
+  /** Called when a client's stream and all of its watches have closed. */
   remove(member: HubMember): void {
     this.members.delete(member);
     this.#waiting.delete(member);
@@ -164,7 +168,7 @@ export class WatchHub {
     this.#creating.push(broadcast);
     this.#world.counts.created++;
     const create = { ...defaults(WatchCreateRequest), key, range_end: rangeEnd, start_revision: next };
-    // Some clients want previous values or progress notifications; they are removed here for those that do not.
+    // Always request previous values and progress notifications; the proxy strips them for clients that did not ask.
     const create_request = this.#world.namespace.watch({ ...create, prev_kv: true, progress_notify: true });
     this.#stream.send({ create_request });
   }
@@ -212,8 +216,8 @@ export class WatchHub {
   #canceled(response: WatchResponse): void {
     const broadcast = this.#byId.get(response.watch_id);
     if (broadcast === undefined) return;
-    // After a compaction the store keeps counting the watch until it is cancelled. In all other cases it has removed
-    // it.
+    // After a compaction, the store keeps counting the watch until it is canceled explicitly. In every other case, the
+    // store has already removed it.
     if (response.compact_revision === 0) this.#byId.delete(response.watch_id);
     this.#refused(broadcast, response);
   }
@@ -231,7 +235,7 @@ export class WatchHub {
     for (const member of waiting) member.progress(header);
   }
 
-  /** Moves the receivers of watches that have caught up to a current watch of the same range. */
+  /** Moves receivers from watches that have caught up to a live watch on the same range. */
   #merge({ key, rangeEnd }: Broadcast): void {
     const same = this.#byRange.get(rangeId({ key, rangeEnd }));
     if (same === undefined || same.size < 2) return;

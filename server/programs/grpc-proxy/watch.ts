@@ -1,6 +1,6 @@
 /**
- * etcdserverpb.Watch through the proxy: one client's stream, with its own watch ids and its responses in order. Buffers
- * no events: while the client does not read, its watches keep their position and later continue from history.
+ * Proxies etcdserverpb.Watch. Each client stream has its own watch IDs and receives its responses in order. No events
+ * are buffered: while the client is not reading, its watches keep their position and later catch up from history.
  */
 
 import { GrpcStatus, otherError, type RosterError, rosterError } from '../../../core/errors.ts';
@@ -16,13 +16,13 @@ import type { Broadcast, Receiver } from './broadcast.ts';
 import { callerOf, verifiesHistory, wantsLeader } from './caller.ts';
 import { type HubMember, WatchHub, type WatchWorld } from './watch-hub.ts';
 
-/** Watches on one client's stream; the same limit as a member's. */
+/** Maximum number of watches per client stream; the same limit that a member enforces. */
 export const STREAM_WATCHES_MAX = 100_000;
-/** Requests that may wait for the response to an earlier one, on a transport without backpressure. */
+/** Maximum number of requests queued behind an earlier request on a transport without backpressure. */
 export const STREAM_REQUESTS_MAX = 10_000;
-/** Unread responses after which the stream of a client that does not read is ended. */
+/** Maximum number of unread responses before a stalled client's stream is closed. */
 export const UNREAD_ANSWERS_MAX = 1_000;
-/** Size at which a response is split, for clients that can join the fragments. */
+/** Size at which a response is fragmented, for clients that can reassemble it. */
 const FRAGMENT_BYTES = 2 * 1024 * 1024;
 
 const FIRST_KEY: ByteString = '\0';
@@ -93,7 +93,7 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubMember {
     this.#goOn();
   }
 
-  /** Events continue: a client may close its side after its last request. */
+  /** Keeps sending events, because a client may half-close after its last request. */
   halfClose(): void {}
 
   cancel(): void {
@@ -107,7 +107,7 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubMember {
     this.#onEnd();
   }
 
-  // ---- for the hub
+  // ---- called by the hub
 
   progress(header: ResponseHeader): void {
     if (this.#parked.size > 0 || this.#creating !== undefined) return;
@@ -121,7 +121,7 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubMember {
     this.#responder.end(error);
   }
 
-  // ---- for the watches
+  // ---- called by the watches
 
   send(response: m.WatchResponse): void {
     if (this.#over) return;
@@ -149,7 +149,7 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubMember {
     this.#hub.left(watch);
   }
 
-  // ---- inner
+  // ---- internals
 
   #goOn(): void {
     if (this.#going) return;
@@ -179,7 +179,7 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubMember {
     this.#hub.join(watch);
   }
 
-  /** Rejects a request for the same reasons as the store, and in its words. */
+  /** Applies the same validation as the store, with the same error messages. */
   #refusal({ start_revision: start, range_end: end, watch_id: id }: m.WatchCreateRequest, key: ByteString) {
     if (start < 0) return rosterError('Compacted').message;
     if (end !== '' && end !== OPEN_END && key >= end) return 'mvcc: watcher range is empty';
@@ -202,12 +202,12 @@ class WatchCall implements StreamHandler<m.WatchRequest>, HubMember {
     this.#answer({ ...watchResponse(this.#world.revisions.latest, id), canceled: true });
   }
 
-  /** As in etcd, there is no response without watches or while one of them is behind; the client asks again. */
+  /** As in etcd, sends no response if there are no watches or any watch is behind; the client retries. */
   #requestProgress(): void {
     if (this.#watches.size > 0 && this.#parked.size === 0) this.#hub.requestProgress(this);
   }
 
-  /** Sends a response even to a client that does not read, up to a limit. */
+  /** Sends a response even if the client is not reading, up to a limit. */
   #answer(response: m.WatchResponse): void {
     if (this.#over) return;
     if (this.blocked && ++this.#unread > UNREAD_ANSWERS_MAX) {
@@ -252,7 +252,7 @@ class ClientWatch implements Receiver {
     this.#progress = request.progress_notify;
     this.#fragment = request.fragment;
     const { NOPUT, NODELETE } = FilterType.values;
-    // The event types that the client does not want: 0 is a put, 1 a deletion.
+    // The event types that the client filters out: 0 is a put, 1 is a delete.
     this.#without = request.filters.flatMap((filter) => (filter === NOPUT ? [0] : filter === NODELETE ? [1] : []));
   }
 

@@ -1,4 +1,4 @@
-/** `roster init`: writes the settings of a service on this host. */
+/** `roster init`: writes the settings for a service on this host. */
 import { UsageError } from '../../../core/util/usage-error.ts';
 import { describeFlags } from '../../../lib/flags/help.ts';
 import { memberFlags } from '../setup/member-setup.ts';
@@ -37,7 +37,7 @@ Flags without a subcommand:
 ${describeFlags(ownUnitFlags)}
 `;
 
-/** Returns the text for standard output. Rejects with a UsageError or RosterError. */
+/** Returns the command's standard output. Rejects with a UsageError or RosterError. */
 export async function runInit(args: readonly string[], ask?: Ask): Promise<string> {
   if (args.some((arg) => /^--?(?:help|h)$/.test(arg))) return HELP;
   const [role = '-', ...rest] = args;

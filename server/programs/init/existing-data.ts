@@ -1,4 +1,7 @@
-/** A member with data ignores ETCD_INITIAL_CLUSTER, so settings for another cluster would silently have no effect. */
+/**
+ * A member with existing data ignores ETCD_INITIAL_CLUSTER, so settings for another cluster would silently have no
+ * effect.
+ */
 
 import { Membership } from '../../../core/membership/membership.ts';
 import { shell } from '../../../core/util/shell-words.ts';
@@ -16,7 +19,10 @@ interface Names {
   readonly members: readonly string[];
 }
 
-/** Rejects with a RosterError unless the data in `dataDir` fits `wanted`. `saved` contains the settings before the change. */
+/**
+ * Rejects with a RosterError unless the data in `dataDir` matches `expected`. `saved` holds the settings from before
+ * the change.
+ */
 export async function checkExistingData(dataDir: string, id: bigint, wanted: Names, saved: Environment): Promise<void> {
   const refusal = (problem: string, advice: string) =>
     setupError(`${problem}
@@ -27,7 +33,7 @@ To create a new cluster, stop the member and move its data aside:
   try {
     members = await readMembers(dataDir);
   } catch (error) {
-    // A running member locks its data, but can be reconfigured with the names that it already has.
+    // A running member locks its data directory, but reconfiguring it with its current names is safe.
     if (matches(configuredNames(saved), wanted)) return;
     throw refusal(
       `cannot check the existing membership: ${messageOf(error)}`,
@@ -56,7 +62,7 @@ function configuredNames({ ETCD_NAME: self = 'default', ETCD_INITIAL_CLUSTER: cl
 }
 
 async function readMembers(path: string): Promise<readonly Member[]> {
-  // The other uses of roster init do not need the native addon.
+  // Loaded lazily, because the rest of `roster init` does not need the native addon.
   const { LmdbBackend } = await import('../../storage/disk/lmdb-backend.ts');
   const dataDir = await openDataDir(path);
   try {

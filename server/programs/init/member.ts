@@ -33,7 +33,7 @@ export async function initMember(args: readonly string[]): Promise<string> {
   }
   await setup.save();
   const { unit } = SERVICES.member;
-  // The unit is not ready before a quorum has started.
+  // The unit does not become ready until a quorum of members has started.
   const startUnit = `systemctl ${isNew ? 'enable --now' : 'restart'} --no-block ${unit}`;
   const start = setup.isPackaged ? startUnit : shell`roster serve --env-file ${file.path}`;
   return `wrote ${file.path}\n${isNew ? '' : EXISTING_DATA}\nTo start this member:\n  ${start}\n`;

@@ -25,7 +25,7 @@ import { LOCAL_MEMBER_UNIT } from '../setup/services.ts';
 import { isInHome, unitText } from './unit.ts';
 
 const PACKAGED_UNIT = '/usr/lib/systemd/system/roster.service';
-/** Names of the members if the command asks. */
+/** Member names used in interactive mode. */
 const NAMES = ['a', 'b', 'c'];
 
 export const ownUnitFlags = {
@@ -41,10 +41,10 @@ const flags = {
   force: flag(false, 'overwrite existing files'),
 } as const satisfies FlagTable;
 
-/** Asks for a value; an empty answer means `initial`. */
+/** Prompts for a value. Empty input selects `initial`. */
 export type Ask = (question: string, initial: string) => Promise<string>;
 
-/** Returns the text for standard output. Rejects with a UsageError or RosterError. */
+/** Returns the command's standard output. Rejects with a UsageError or RosterError. */
 export async function initOwnUnit(
   args: readonly string[],
   ask: Ask | undefined = process.stdin.isTTY ? askOnTerminal : undefined,
@@ -59,7 +59,7 @@ export async function initOwnUnit(
     'initial-cluster': initialCluster(plan),
     'auto-compaction-retention': RETENTION,
   };
-  // Checks what the flags above leave open, such as the characters of a name.
+  // Validates what the flags above do not, such as the characters allowed in a name.
   readServeFlags(
     Object.entries(settings).map(([name, value]) => `--${name}=${value}`),
     {},
@@ -102,7 +102,7 @@ async function askForMembers(ask: Ask): Promise<Pick<Plan, 'name' | 'members'>> 
   return { name, members };
 }
 
-/** Ctrl-C and Ctrl-D end the command. */
+/** Ctrl-C and Ctrl-D cancel the command. */
 async function askOnTerminal(question: string, initial: string): Promise<string> {
   const terminal = createInterface({ input: process.stdin, output: process.stderr });
   const closed = new AbortController();
@@ -122,7 +122,7 @@ function configText(settings: Readonly<Record<string, string>>, path: string): s
   return `# Flags for roster serve. Validate with: roster config check --config-file ${shellWord(path)}\n${lines.join('\n')}\n`;
 }
 
-/** Writes all files, or none if one exists. */
+/** Writes all files, or none if any already exists and `force` is not set. */
 function writeFiles(files: ReadonlyMap<string, string>, force: boolean): void {
   const existing = [...files.keys()].filter((path) => !force && existsSync(path));
   if (existing.length > 0)

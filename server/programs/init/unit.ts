@@ -1,4 +1,4 @@
-/** Makes the systemd unit of a member from the one in packaging/systemd, for this installation. */
+/** Generates a member's systemd unit for this installation, based on the unit in packaging/systemd. */
 import { UsageError } from '../../../core/util/usage-error.ts';
 import { readPackageFile, rosterCommand } from '../../config/package-files.ts';
 import { DATA_DIR } from '../setup/addresses.ts';
@@ -12,7 +12,7 @@ export interface UnitOptions {
 }
 
 export async function unitText({ configFile, dataDir, user }: UnitOptions): Promise<string> {
-  // A unit has no way to escape a line break in most settings, so the rest would become a directive.
+  // Most unit settings cannot escape a newline, so anything after one would be parsed as a directive.
   for (const [flag, value] of Object.entries({ config: configFile, 'data-dir': dataDir })) {
     if (/\p{Cc}/u.test(value)) throw new UsageError(`--${flag} must not contain control characters`);
   }
@@ -21,19 +21,19 @@ export async function unitText({ configFile, dataDir, user }: UnitOptions): Prom
   const lines = (await readPackageFile(UNIT))
     .toString()
     .replace(/^User=.*$/m, () => `User=${user}`)
-    // The configuration file replaces variables.
+    // The configuration file takes the place of these environment variables.
     .replace(/^Environment=ETCD_.*\n/m, '')
     .replace(/^ExecStart=.*$/m, () => `ExecStart=${command}`);
   if (dataDir === DATA_DIR) return lines;
   return lines.replace(/^StateDirectory=.*\nStateDirectoryMode=.*$/m, () => `ReadWritePaths=${unitWord(dataDir)}`);
 }
 
-/** The folders that `ProtectHome=` hides from the service. */
+/** Whether Roster or Node.js is installed in a directory that `ProtectHome=` hides from the service. */
 export function isInHome(): boolean {
   return rosterCommand().some((file) => /^\/(?:home|root|run\/user)\//.test(file));
 }
 
-/** In a unit, `%` and `$` have a meaning, and spaces separate words. */
+/** Escapes a word for a unit file, where `%` and `$` are special and spaces separate words. */
 function unitWord(text: string): string {
   const escaped = text.replaceAll('%', '%%').replaceAll('$', '$$$$');
   return /[\s"'\\;]/.test(escaped) ? `"${escaped.replace(/["\\]/g, '\\$&')}"` : escaped;

@@ -1,6 +1,6 @@
 /**
- * The steps of `roster join`. The member is added as a learner, which does not count toward quorum, and requests its own
- * promotion (--auto-promote), so the cluster is safe wherever this process stops.
+ * Implements `roster join`. The member is added as a learner, which does not count toward quorum, and requests its own
+ * promotion (--auto-promote), so this process can be interrupted at any point without endangering the cluster.
  */
 
 import type { Client } from '../../../client/etcd/client.ts';
@@ -21,9 +21,9 @@ const RETRY_MS = 500;
 const NO_QUORUM = `no quorum
 None of the responding members has a leader. Restart or reconnect the others.
 If a majority is lost, see "Recover from quorum loss" in docs/recovery.md.`;
-/** Records --replace before the removal. */
+/** The variable that records the --replace target before that member is removed. */
 const REPLACED = 'ROSTER_REPLACED_MEMBER';
-/** Caused by a concurrent membership change, or by an earlier attempt whose response was lost. */
+/** Errors caused by a concurrent membership change, or by an earlier attempt whose response was lost. */
 const CONFLICTS = [
   'TooManyLearners',
   'MemberNotFound',
@@ -69,7 +69,7 @@ export class Join {
       return;
     }
     const { unit } = SERVICES.member;
-    // A member with data may already vote, so it is never restarted.
+    // A member with data may already be a voter, so never restart it.
     systemctl('--no-block', setup.readIdentity() === undefined ? 'restart' : 'start', unit);
     report(`waiting for ${this.#name} to catch up; for progress, run journalctl -u ${unit}`);
     const advice = `Run journalctl -u ${unit} to find the cause, then repeat the command.`;
@@ -77,7 +77,7 @@ export class Join {
     report(`${this.#name} is a voting member`);
   }
 
-  /** For an init container, which runs at every start: members that a quorum depends on must not wait for one. */
+  /** For an init container, which runs on every start. Members needed to form a quorum must not wait for one. */
   async runAtStartup(isFounder: boolean): Promise<void> {
     const { setup, report } = this.#options;
     const mustJoin = setup.readIdentity() === undefined && (!isFounder || (await this.#wasRemoved()));
@@ -87,7 +87,7 @@ export class Join {
     report(`wrote ${setup.file.path}`);
   }
 
-  /** False if unknown. `roster serve` asks its peers again before it bootstraps. */
+  /** Returns false if unknown. `roster serve` checks with its peers again before it bootstraps. */
   #wasRemoved(): Promise<boolean> {
     return this.#readCluster().then(
       ({ members }) => !members.some(({ peerURLs, isLearner }) => !isLearner && peerURLs.includes(this.#peerUrl)),

@@ -1,4 +1,4 @@
-/** Decides what remains of a join from the current membership, so that it can resume after any interruption. */
+/** Computes the remaining steps of a join from the current membership, so that it can resume after any interruption. */
 import type { Member } from '../../../core/wire/messages.ts';
 import type { Identity } from '../../config/identity.ts';
 import { findMembers } from '../../config/member-names.ts';
@@ -14,11 +14,11 @@ export interface Candidate {
   readonly name: string;
   readonly peerUrl: string;
   readonly dataDir: string;
-  /** From the data directory. */
+  /** The identity stored in the data directory, if any. */
   readonly identity: Identity | undefined;
   /** Name or ID of the member to replace, or ''. */
   readonly replace: string;
-  /** An earlier attempt found the member to replace, so its absence is not a typo. */
+  /** Whether an earlier attempt found the member to replace, in which case its absence is not due to a typo. */
   readonly isResumed: boolean;
 }
 
@@ -26,9 +26,9 @@ export interface JoinPlan {
   /** The candidate's entry, if it has been added. */
   readonly self: Member | undefined;
   readonly remove: Member | undefined;
-  /** The member to replace is the one in the data directory. */
+  /** Whether the member to replace is the one that owns the data directory. */
   readonly replacesSelf: boolean;
-  /** The other members that remain. */
+  /** The other members, excluding the one being replaced. */
   readonly peers: readonly Member[];
 }
 

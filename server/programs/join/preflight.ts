@@ -1,4 +1,4 @@
-/** Checks that need the network. They run before the membership changes. */
+/** Network preflight checks, which run before the membership is changed. */
 import type { Client } from '../../../client/etcd/client.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import { createLogger } from '../../config/log.ts';
@@ -10,7 +10,7 @@ import { labelOf } from './plan.ts';
 
 const TIMEOUT_MS = 5000;
 
-/** Connects as the new member will, which reveals a firewall or a certificate from another CA. */
+/** Connects the way the new member will, to detect a firewall or a certificate from a different CA. */
 export async function checkPeerAccess(flags: ServeFlags, peers: readonly Member[]): Promise<void> {
   const urls = peers.flatMap(({ peerURLs }) => peerURLs);
   if (flags['peer-cert-file'] === '' && urls.every((url) => url.startsWith('https:'))) {
@@ -35,7 +35,7 @@ export async function checkRemoval(client: Client, member: Member, remaining: re
   }
 }
 
-/** True only if at least one endpoint responds, and none of those has a leader. */
+/** Returns true only if at least one endpoint responds and no responding endpoint has a leader. */
 export async function lacksQuorum(client: Client, endpoints: readonly string[]): Promise<boolean> {
   const results = await Promise.allSettled(endpoints.map((url) => client.status(url, { timeoutMs: TIMEOUT_MS })));
   const responses = results.filter((result) => result.status === 'fulfilled');

@@ -1,4 +1,7 @@
-/** Gives a new member the cluster's history retention. The leader compacts, so a shorter one would delete history. */
+/**
+ * Copies the cluster's history retention to a new member. The leader drives compaction, so a member with a shorter
+ * retention would delete history once elected.
+ */
 import { httpGet } from '../../../client/transport/http-get.ts';
 import type { TlsOptions } from '../../../client/transport/tls.ts';
 import type { Member } from '../../../core/wire/messages.ts';
@@ -14,7 +17,7 @@ export interface ReportedRetention {
   readonly amount: number;
 }
 
-/** Changes `file` without saving it. Returns a line that states the choice. */
+/** Updates `file` without saving it. Returns a message that describes the chosen retention. */
 export async function inheritRetention(
   file: SettingsFile,
   peers: readonly Member[],
@@ -34,7 +37,7 @@ export async function inheritRetention(
   return `history retention: ${amount === 0 ? 'unlimited' : text}${mode === 'revision' ? ' revisions' : ''}, as in the cluster`;
 }
 
-/** Undefined if a member may keep more: its setting is unknown, or in another unit. */
+/** Returns undefined if some member might retain more, because its setting is unknown or uses a different unit. */
 export function findLongest(reported: readonly (ReportedRetention | undefined)[]): ReportedRetention | undefined {
   const known = reported.filter((each) => each !== undefined).sort((a, b) => b.amount - a.amount);
   const [longest] = known;
@@ -42,7 +45,7 @@ export function findLongest(reported: readonly (ReportedRetention | undefined)[]
   return reported.every((each) => each?.mode === longest?.mode) ? longest : undefined;
 }
 
-/** Undefined for a member that is unreachable, or runs etcd or a version before 0.4.0. */
+/** Returns undefined if the member is unreachable, runs etcd, or is older than version 0.4.0. */
 async function fetchRetention(
   { clientURLs }: Member,
   tls: TlsOptions | undefined,

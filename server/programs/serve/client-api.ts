@@ -1,4 +1,4 @@
-/** What a member offers to clients: the HTTP apps that are built on its RPCs, and the ports that serve both. */
+/** A member's client-facing API: the HTTP apps built on its RPCs, and the listeners that serve both. */
 import { ClientListeners } from '../../api/listeners/client-listeners.ts';
 import { HealthCounts } from '../../api/monitoring/health-counts.ts';
 import { createMetrics } from '../../api/monitoring/metrics.ts';
@@ -72,7 +72,7 @@ export function createClientApi(parts: ClientApiParts): ClientListeners {
       cors: flags.cors,
       hostWhitelist: flags['host-whitelist'],
       onRefused: (host) => log.warn({ host }, 'rejected an HTTP request to prevent DNS rebinding (--host-whitelist)'),
-      // Other machines cannot reach such a store, but every page that a browser on this one opens could.
+      // Other hosts cannot reach a loopback-only store, but any web page open in a local browser could.
       refusesOtherSites: () => flags.cors === ORIGINS_BY_DEFAULT && isLocal && !machine.auth.enabled,
       onOtherSite: (origin) =>
         log.warn(

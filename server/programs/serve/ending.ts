@@ -1,6 +1,7 @@
 /**
- * The end of a running member. Tells its owner when it must stop by itself: after a fatal error, when the cluster has
- * removed it, or when its data belongs to another cluster. Only the first reason counts.
+ * Coordinates a running member's shutdown. Notifies the owner when the member has to stop on its own: after a fatal
+ * error, after its removal from the cluster, or when its data belongs to another cluster. Only the first reason is
+ * reported.
  */
 import { setMaxListeners } from 'node:events';
 import type { RosterError } from '../../../core/errors.ts';
@@ -14,7 +15,7 @@ import type { Storage } from '../../member/start/storage.ts';
 export type EndReason = RosterError | 'removed';
 
 export class Ending {
-  /** Settles when the member must stop by itself. */
+  /** Resolves when the member has to stop on its own. */
   readonly reason: Promise<EndReason>;
   readonly #flags: ServeFlags;
   readonly #storage: Pick<Storage, 'machine' | 'identity'>;
@@ -24,7 +25,7 @@ export class Ending {
   #failure: RosterError | undefined;
 
   constructor(flags: ServeFlags, storage: Pick<Storage, 'machine' | 'identity'>, log: Logger) {
-    // Every part of the member listens; more than Node's default of 10 is no leak.
+    // Every component of the member listens, so exceeding Node's default of 10 listeners is not a leak.
     setMaxListeners(0, this.#over.signal);
     this.#flags = flags;
     this.#storage = storage;
@@ -44,14 +45,14 @@ export class Ending {
     return this.#failure;
   }
 
-  /** The node cannot continue. See World.onFatal. */
+  /** Called when the node cannot continue. See the node's `onFatal` callback. */
   fail(error: RosterError, contradiction?: Contradiction): void {
     const { 'data-dir': directory } = this.#flags;
-    // Marks a directory that must not be started again, during a stop as well.
+    // Marks the directory as unusable if necessary, even during shutdown.
     this.#fail(contradiction === undefined ? error : contradictionError(error, contradiction, this.#self, directory));
   }
 
-  /** The other members say that the data of this one does not belong to their cluster. */
+  /** Called when the other members report that this member's data does not belong to their cluster. */
   foreign(): void {
     this.#fail(foreignError(this.#self, this.#flags['data-dir']));
   }
@@ -65,7 +66,7 @@ export class Ending {
     this.#finish('removed');
   }
 
-  /** The owner stops the member. */
+  /** Called when the owner stops the member. */
   stop(): void {
     this.#over.abort();
   }
@@ -82,7 +83,7 @@ export class Ending {
     this.#over.abort();
   }
 
-  /** The entry of this member in the membership. */
+  /** This member's membership entry. */
   get #self(): Member {
     const { memberId: ID } = this.#storage.identity;
     const { name, 'initial-advertise-peer-urls': peerURLs } = this.#flags;

@@ -1,4 +1,4 @@
-/** The HTTP apps of a member, put together from their features. A new feature is added here. */
+/** Assembles a member's HTTP apps from their features. Register new features here. */
 import type { Hono } from 'hono';
 import { getPath } from 'hono/utils/url';
 import type { Method } from '../../../lib/grpc/call/service.ts';
@@ -38,25 +38,25 @@ export interface ClientAppOptions extends MonitoringOptions {
   gateway: boolean;
   /** See --config-strict-labels. */
   readonly hasStrictLabels?: boolean;
-  /** See --enable-v2; undefined: the v2 API is not served. */
+  /** See --enable-v2. If undefined, the v2 API is not served. */
   v2: V2Options['stats'] | undefined;
   maxRequestBytes: number;
   console: {
     /** See --console. */
     mode: 'on' | 'read-only' | 'off';
     cluster: ClusterState;
-    /** The URLs for clients, whose names the Host header may have. */
+    /** The client URLs, whose hostnames are accepted in the Host header. */
     urls: readonly string[];
   };
 }
 
-/** The app of --listen-client-urls. */
+/** Creates the app served on --listen-client-urls. */
 export function clientApp(options: ClientAppOptions): Hono {
   const { context, methods, maxRequestBytes, v2 } = options;
   const { machine } = context;
   const morePaths = { ...CONFIG_PATHS, ...(options.console.mode === 'off' ? {} : CONSOLE_PATHS) };
   const features: Feature[] = [
-    // First, because the CORS headers must not apply to anything that a cookie opens.
+    // Must come first, because the CORS headers must not apply to cookie-authenticated routes.
     webConsole(options),
     (app) => app.use(accessControl(options.access)),
     monitoring(options),
@@ -82,7 +82,7 @@ function webConsole({ console, access, ...options }: ClientAppOptions): Feature 
   return (app) => mountConsole(app, { ...options, mode, cluster, names, onRefused: access.onRefused ?? (() => {}) });
 }
 
-/** The app of --listen-metrics-urls: only probes and metrics. */
+/** Creates the app served on --listen-metrics-urls, which has only probes and metrics. */
 export function monitoringApp(options: MonitoringOptions): Hono {
   return createApp({ features: [monitoring(options)], onBug: options.onBug });
 }

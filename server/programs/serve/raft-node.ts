@@ -1,4 +1,4 @@
-/** The Raft node of a member, with its limits from the flags and its access to the machine's disk, clock and processor. */
+/** Creates a member's Raft node, with limits taken from the flags and access to the host's disk, clock, and CPU. */
 import { randomBytes } from 'node:crypto';
 import zlib from 'node:zlib';
 import { Node } from '../../../core/node/node.ts';
@@ -16,7 +16,7 @@ export interface RaftNodeParts
   readonly measurements: Measurements;
 }
 
-/** Throws a RosterError if log and state do not match. */
+/** Throws a RosterError if the log and the state do not match. */
 export function createRaftNode({ flags, storage, measurements, ...outside }: RaftNodeParts): Node {
   const { wal, machine, recovered, identity } = storage;
   const config = nodeConfig(identity.memberId, {

@@ -1,4 +1,4 @@
-/** The RPCs of a member, with their guards and counters, and its recent load. */
+/** Builds a member's RPCs, including their guards, counters, and recent load statistics. */
 import type { Node } from '../../../core/node/node.ts';
 import { type CountedMethods, counted, type SlowCall } from '../../api/monitoring/call-counts.ts';
 import { SlowReports } from '../../api/monitoring/slow-reports.ts';

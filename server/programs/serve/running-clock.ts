@@ -1,13 +1,13 @@
 /**
- * Measures the time for which this process has been running. Clients cannot renew their leases while a member is
- * frozen, for example during a VM migration, so that time must not count against them.
+ * Measures how long this process has actually been running. Clients cannot renew their leases while a member is frozen,
+ * for example during a VM migration, so that time must not count against them.
  */
 export class RunningClock {
   readonly #stepMsMax: number;
   #lastMs = performance.now();
   #runningMs = 0;
 
-  /** A longer interval between two readings counts as `stepMsMax`, so the clock must be read more often than that. */
+  /** Any longer gap between readings is capped at `stepMsMax`, so the clock must be read more often than that. */
   constructor(stepMsMax: number) {
     this.#stepMsMax = stepMsMax;
   }

@@ -1,10 +1,10 @@
-/** A running member as its owner sees it: the command, `roster dev` or a test. */
+/** The handle to a running member, held by `roster serve`, `roster dev`, or a test. */
 import type { AuditSink } from '../../config/audit-log.ts';
 import type { FirstAccess } from '../../config/image-variables.ts';
 import type { EndReason } from './ending.ts';
 
 export interface RunningServer {
-  /** The URLs for clients, with the actual ports. Empty if the member has never served. */
+  /** The client URLs, with the ports that were actually bound. Empty if the member never started serving. */
   readonly clientUrls: readonly string[];
   /** Settles when the server must be stopped, because of a fatal error or its removal from the cluster. */
   readonly ended: Promise<EndReason>;
@@ -14,28 +14,27 @@ export interface RunningServer {
    */
   readonly joined: Promise<void>;
   /**
-   * Must be called regularly: returns false if committed entries have been waiting since the last call and none was
-   * applied.
+   * Liveness check; must be called regularly. Returns false if committed entries have been pending since the last call
+   * and none has been applied.
    */
   isAlive(): boolean;
-  /**
-   * Transfers leadership, rejects new calls, completes current ones, and makes everything durable. Can be called
-   * repeatedly.
-   */
+  /** Transfers leadership, rejects new calls, finishes in-flight calls, and flushes everything to disk. Idempotent. */
   stop(): Promise<void>;
 }
 
 export interface ServeOptions {
   /** See image-variables.ts. */
   readonly access?: FirstAccess;
-  /** Keep everything in memory, and ignore the data directory. Only for new members, which cannot be started again. */
+  /**
+   * Keeps everything in memory and ignores the data directory. Only for new members, which then cannot be restarted.
+   */
   readonly inMemory?: boolean;
-  /** Warn if nothing compacts the history. */
+  /** Whether to warn if auto-compaction is not configured. */
   readonly expectsRetention?: boolean;
   /** See --audit-log. */
   readonly audit?: AuditSink;
-  /** Called during long work at the start, with a status for people. */
+  /** Called with a human-readable status during long-running startup work. */
   readonly onProgress?: (status: string) => void;
-  /** Called when the state of the member changes, with a status for people. */
+  /** Called with a human-readable status when the member's state changes. */
   readonly onStatus?: (status: string) => void;
 }

@@ -1,4 +1,7 @@
-/** Starts one member from its flags: certificates, data directory, then everything else (server.ts). */
+/**
+ * Starts a member from its flags: loads certificates, opens the data directory, then starts everything else
+ * (server.ts).
+ */
 import { getHeapStatistics } from 'node:v8';
 import { readAuthToken } from '../../api/security/auth-token.ts';
 import type { Logger } from '../../config/log.ts';
@@ -20,12 +23,12 @@ import { Server } from './server.ts';
 export type { RunningServer } from './running-server.ts';
 
 const NEVER = new AbortController().signal;
-/** Time limit for asking the other members before --force-new-cluster. */
+/** Timeout for checking the other members' health before --force-new-cluster. */
 const HEALTH_TIMEOUT_MS = 3000;
 
 /**
- * Resolves when the member serves clients, or when it never will because `signal` has fired or the cluster has removed
- * it. Throws a RosterError or UsageError if flags, data directory or ports cannot be used.
+ * Resolves once the member is serving clients, or once it never will because `signal` was aborted or the cluster
+ * removed it. Throws a RosterError or UsageError if the flags, data directory, or ports are unusable.
  */
 export async function startServer(
   flags: ServeFlags,
@@ -33,7 +36,7 @@ export async function startServer(
   signal: AbortSignal = NEVER,
   options: ServeOptions = {},
 ): Promise<RunningServer> {
-  // Problems with its files must show before anything is created.
+  // Surface problems with the --auth-token files before anything is created.
   readAuthToken(flags['auth-token']);
   const tls = await openMemberTls(flags, log);
   try {
@@ -89,8 +92,8 @@ function storageOptions(flags: ServeFlags, tls: MemberTls, log: Logger, signal: 
   return {
     dataDir: flags['data-dir'],
     walDir: flags['wal-dir'],
-    // A rolling deployment starts the next process before it stops the last one. A repair must not wait and then start
-    // at an unexpected time.
+    // A rolling deployment starts the new process before it stops the old one, so wait for the lock. A repair must not
+    // wait, or it could start at an unexpected time.
     wait: flags['force-new-cluster'] ? undefined : signal,
     bootstrap: async () => bootstrap(await discovered(flags, log, signal), ask, log),
     founders: (identity) => founders(identity, flags),
@@ -105,7 +108,7 @@ function storageOptions(flags: ServeFlags, tls: MemberTls, log: Logger, signal: 
       strictReconfigCheck: flags['strict-reconfig-check'],
       maxLearners: flags['max-learners'],
     },
-    // The watch hub reads it at every heartbeat, which is at least five times per election timeout.
+    // The watch hub reads this clock on every heartbeat, which is at least five times per election timeout.
     clock: new RunningClock(flags['election-timeout'] / 2),
     log,
   };

@@ -1,6 +1,6 @@
 /**
- * A running member. Start order: peers, node, clients. Stop order: transfer leadership, drain clients, node, peers,
- * storage.
+ * A running member. Startup order: peers, node, clients. Shutdown order: transfer leadership, drain clients, then stop
+ * the node, peers, and storage.
  */
 
 import type { Node } from '../../../core/node/node.ts';
@@ -75,11 +75,11 @@ export class Server implements RunningServer {
   readonly #upkeep: Upkeep;
   readonly #listeners: ClientListeners;
   readonly #comparison: CorruptionWorld;
-  /** They were logged when the folders were opened. */
+  /** These warnings were already logged when the directories were opened. */
   readonly #folderWarnings: readonly string[];
   readonly #weakSecret: string | undefined;
   #join!: () => void;
-  /** The applied index at the last call of {@link isAlive}. */
+  /** The applied index at the last call to {@link isAlive}. */
   #seenIndex = -1;
   #ticker: NodeJS.Timeout | undefined;
   #stopping: Promise<void> | undefined;
@@ -102,7 +102,7 @@ export class Server implements RunningServer {
     const ending = this.#ending;
     const outgoing = new Outgoing();
     const { schedule, withTurn } = new TurnScheduler();
-    // First, because it throws if log and state do not match, when nothing else needs to be closed yet.
+    // Create the node first: it throws if the log and the state do not match, and nothing else needs closing yet.
     const node = createRaftNode({
       flags,
       storage,
@@ -233,13 +233,13 @@ export class Server implements RunningServer {
     await this.#listeners.listen();
     this.#announce();
     for (const warning of this.#accessWarnings) this.#log.warn(warning);
-    // Last, because a voter that then failed to start could cost the cluster its quorum.
+    // Promote last, because a voter that then failed to start could cost the cluster its quorum.
     if (this.#flags['auto-promote']) void this.#promote(end);
   }
 
   isAlive(): boolean {
     const { appliedIndex, commitIndex } = this.#node.status();
-    // A snapshot replaces the whole state, which may take long.
+    // Installing a snapshot replaces the whole state, which can take a long time.
     const waits =
       appliedIndex < commitIndex && this.#node.snapshotCounts.installing === 0 && !this.#storage.space.isFull;
     const moves = appliedIndex !== this.#seenIndex;
@@ -256,7 +256,7 @@ export class Server implements RunningServer {
     this.#ending.stop();
     this.#upkeep.stop();
     this.#measurements.close();
-    // First, while everything still works, so that the others need no election.
+    // Transfer leadership first, while everything is still running, so that the other members avoid an election.
     await new Promise<void>((resolve) => {
       this.#node.transferToSuccessor((error) => {
         if (error !== undefined)
@@ -280,7 +280,7 @@ export class Server implements RunningServer {
     this.#log.info('stopped');
   }
 
-  /** Starts the node and everything that works in the background. */
+  /** Starts the node and all background tasks. */
   #run(): void {
     const node = this.#node;
     const { machine, identity } = this.#storage;
@@ -290,7 +290,7 @@ export class Server implements RunningServer {
     node.start();
     this.#ticker = setInterval(() => {
       this.#measurements.ticked(heartbeatMs, node.status().isLeader);
-      // Waiting for them would only prolong a restart of the whole cluster.
+      // Without quorum, waiting for pending requests would only prolong a full-cluster restart.
       if (this.#stopping !== undefined && !this.#mayHaveQuorum()) node.abandonRequests();
       node.tick();
       machine.hub.tick();
@@ -313,12 +313,12 @@ export class Server implements RunningServer {
     if (compareMs > 0) void keepComparing(this.#comparison, compareMs, over);
   }
 
-  /** Resolves when clients may be served, or when `end` is aborted. */
+  /** Resolves when clients may be served, or when `signal` is aborted. */
   async #ready(end: AbortSignal): Promise<void> {
     const { machine } = this.#storage;
     const node = this.#node;
     const password = this.#options.access?.rootPassword;
-    // A joining member knows no voters yet, whatever its flags say.
+    // A joining member knows of no voters yet, regardless of its flags.
     const founds = this.#flags['initial-cluster-state'] === 'new' && machine.confState.voters.length > 0;
     const access = { machine, node, passwords: this.#security.passwords, log: this.#log };
     const protect = await firstAccess(password, founds, access);
@@ -374,7 +374,7 @@ export class Server implements RunningServer {
     );
   }
 
-  /** `leader` is known from now on; 0n: there is none. */
+  /** Called when the known leader changes. `leader` is 0n if there is none. */
   #led(leader: bigint, term: number): void {
     const { machine, identity } = this.#storage;
     this.#leaders.known(leader);
@@ -409,7 +409,7 @@ export class Server implements RunningServer {
     return 2 * voters.filter(({ ID }) => ID === identity.memberId || this.#peers.reaches(ID)).length > voters.length;
   }
 
-  /** The other members to which there is a connection. */
+  /** Returns the peers that this member is connected to. */
   #reachable(): Member[] {
     return this.#storage.machine.membership.members.filter(({ ID }) => this.#peers.reaches(ID));
   }

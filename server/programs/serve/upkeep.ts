@@ -1,4 +1,4 @@
-/** What a member checks several times a second: free space on its disks, its quota, and history that can be removed. */
+/** Periodic maintenance. Checks free disk space, the quota, and compactable history several times a second. */
 import type { Node } from '../../../core/node/node.ts';
 import type { Logger } from '../../config/log.ts';
 import { parseRetention } from '../../config/retention.ts';

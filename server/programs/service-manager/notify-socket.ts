@@ -1,18 +1,18 @@
 /**
- * Sends messages to the socket of a service manager (sd_notify(3)). Node.js has no unix datagram sockets, and systemd
- * accepts messages only from the process that it has started, so this calls libc through koffi. Where koffi has no
- * binary, the program systemd-notify sends the messages.
+ * Sends messages to the service manager's socket (sd_notify(3)). Node.js has no Unix datagram sockets, and systemd
+ * accepts messages only from the process that it started, so this module calls libc through koffi. On platforms without
+ * a koffi binary, it falls back to systemd-notify.
  */
 import { execFile } from 'node:child_process';
 import { endianness } from 'node:os';
 import { promisify } from 'node:util';
 
 export interface NotifySocket {
-  /** Sends lines of `NAME=value`. Returns at once; a failure is reported once, as a warning. */
+  /** Sends `NAME=value` lines without blocking. Only the first failure is reported, as a warning. */
   send(lines: readonly string[]): void;
 }
 
-/** The same on every Linux that koffi supports. */
+/** These values are the same on every Linux platform that koffi supports. */
 const AF_UNIX = 1;
 const SOCK_DGRAM = 2;
 const SOCK_CLOEXEC = 0o2000000;
@@ -20,12 +20,12 @@ const MSG_DONTWAIT = 0x40;
 const MSG_NOSIGNAL = 0x4000;
 /** Size of the path in `sockaddr_un`. */
 const PATH_BYTES_MAX = 108;
-/** Time until the next attempt if the queue of the service manager is full. */
+/** Retry delay when the service manager's queue is full. */
 const RETRY_MS = 100;
-/** Time limit for one run of systemd-notify. */
+/** Timeout for one systemd-notify invocation. */
 const HELPER_TIMEOUT_MS = 10_000;
 
-/** `address` is a path, or `@name` of an abstract socket. Warns if the messages may not be accepted. */
+/** `address` is a path, or `@name` for an abstract socket. Warns if systemd might not accept the messages. */
 export async function openNotifySocket(address: string, warn: (message: string) => void): Promise<NotifySocket> {
   let told = false;
   const failed = (reason: string) => {
@@ -37,11 +37,11 @@ export async function openNotifySocket(address: string, warn: (message: string) 
     if (socket !== undefined) return socket;
   }
   warn('using systemd-notify to notify the service manager; the unit must set NotifyAccess=all');
-  // The variable may no longer be in the environment of this process.
+  // NOTIFY_SOCKET may have been removed from this process's environment.
   const env = { ...process.env, NOTIFY_SOCKET: address };
   let last = Promise.resolve();
   return {
-    // One after the other, because the last state counts.
+    // Sends sequentially, because the last state reported wins.
     send(lines) {
       last = last
         .then(() => promisify(execFile)('systemd-notify', [...lines], { env, timeout: HELPER_TIMEOUT_MS }))
@@ -53,7 +53,7 @@ export async function openNotifySocket(address: string, warn: (message: string) 
   };
 }
 
-/** Returns undefined if koffi is not installed, or has no binary for this machine. */
+/** Returns undefined if koffi is not installed or has no binary for this platform. */
 async function libcSocket(address: string, failed: (reason: string) => void): Promise<NotifySocket | undefined> {
   const koffi = process.platform === 'linux' ? await import('koffi').catch(() => undefined) : undefined;
   if (koffi === undefined) return undefined;

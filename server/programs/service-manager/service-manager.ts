@@ -5,14 +5,14 @@
 import { type NotifySocket, openNotifySocket } from './notify-socket.ts';
 
 /**
- * Limit on the time between two reports during a long start; while they arrive, systemd waits longer than
+ * Maximum time between progress reports during a slow startup. As long as reports keep arriving, systemd waits beyond
  * TimeoutStartSec.
  */
 const EXTENSION_USEC = 60_000_000;
 
 export class ServiceManager {
   readonly #socket: NotifySocket | undefined;
-  /** Interval of watchdog pings; 0: there is no watchdog. */
+  /** Watchdog ping interval; 0 if there is no watchdog. */
   readonly #pingMs: number;
   #state: 'starting' | 'ready' | 'stopping' = 'starting';
   #status = '';
@@ -28,11 +28,11 @@ export class ServiceManager {
     const { NOTIFY_SOCKET: address = '', WATCHDOG_USEC: period, WATCHDOG_PID: pid = '' } = environment;
     const socket = address === '' ? undefined : await openNotifySocket(address, warn);
     const watched = pid === '' || pid === String(process.pid);
-    // Half of the time that systemd allows, as sd_watchdog_enabled(3) recommends.
+    // Ping at half the watchdog timeout, as sd_watchdog_enabled(3) recommends.
     return new ServiceManager(socket, watched ? Number(period ?? 0) / 2000 : 0);
   }
 
-  /** Reports that a long start makes progress. Must be called repeatedly. */
+  /** Reports progress during a slow startup. Must be called repeatedly. */
   working(status: string): void {
     if (this.#state === 'starting') this.#send([`EXTEND_TIMEOUT_USEC=${EXTENSION_USEC}`], status);
   }
@@ -49,10 +49,13 @@ export class ServiceManager {
     this.#pings.unref();
   }
 
-  /** Runs a reload of the settings and reports it, because `systemctl reload` waits for that with `Type=notify-reload`. */
+  /**
+   * Runs a configuration reload and reports its start and end, which `systemctl reload` waits for under
+   * `Type=notify-reload`.
+   */
   async reload(run: () => Promise<void> | void): Promise<void> {
     const wasReady = this.#state === 'ready';
-    // systemd ignores a report with a time before its request.
+    // systemd ignores a notification whose timestamp predates its reload request.
     if (wasReady) this.#send(['RELOADING=1', `MONOTONIC_USEC=${process.hrtime.bigint() / 1000n}`]);
     try {
       await run();
@@ -66,7 +69,7 @@ export class ServiceManager {
     if (this.#state !== 'stopping') this.#send([], status);
   }
 
-  /** Also ends the pings of the watchdog: systemd limits the time of a stop separately. */
+  /** Reports shutdown and stops the watchdog pings, because systemd has a separate stop timeout. */
   stopping(): void {
     if (this.#state === 'stopping') return;
     this.#state = 'stopping';

@@ -1,4 +1,4 @@
-/** Derives the URLs of members from their names and addresses. */
+/** Derives member URLs from member names and addresses. */
 import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { UsageError } from '../../../core/util/usage-error.ts';
@@ -20,7 +20,7 @@ export const addressFlags = {
 
 export interface Plan {
   readonly name: string;
-  /** IP address or host name of every member, by name. */
+  /** Maps each member's name to its IP address or hostname. */
   readonly members: ReadonlyMap<string, string>;
   readonly dataDir: string;
   readonly clientPort: number;
@@ -28,7 +28,7 @@ export interface Plan {
   readonly scheme: 'http' | 'https';
 }
 
-/** The members of a new cluster, from --members or --address. Throws a UsageError. */
+/** Returns the members of a new cluster, from --members or --address. Throws a UsageError. */
 export function membersOf(
   name: string,
   flags: { address: string; members: readonly string[] },
@@ -46,7 +46,7 @@ export function checkAddress(address: string): string {
   throw new UsageError(`invalid --address ${JSON.stringify(address)}: expected an IP address or a hostname`);
 }
 
-/** Parses `a=10.0.0.1`. Throws a UsageError. */
+/** Parses entries such as `a=10.0.0.1`. Throws a UsageError. */
 export function parseMembers(words: readonly string[]): Map<string, string> {
   const members = new Map<string, string>();
   for (const word of words) {
@@ -65,7 +65,7 @@ export function isHost(address: string): boolean {
   return isWellFormed && URL.canParse(url('http', address, CLIENT_PORT));
 }
 
-/** The flags of `roster serve` that contain this member's URLs. */
+/** Returns the `roster serve` flags that hold this member's URLs. */
 export function urlSettings({ name, members, clientPort, peerPort, scheme }: Plan): Record<string, string> {
   const address = members.get(name)!;
   const clientUrl = (host: string) => url(scheme, host, clientPort);
@@ -82,7 +82,7 @@ export function initialCluster({ members, peerPort, scheme }: Plan): string {
   return [...members].map(([name, host]) => `${name}=${url(scheme, host, peerPort)}`).join(',');
 }
 
-/** Completes `host` or `host:port` to a client URL. Throws a UsageError. */
+/** Expands `host` or `host:port` into a client URL. Throws a UsageError. */
 export function endpointUrl(endpoint: string, hasTls: boolean): string {
   const scheme = hasTls ? 'https' : 'http';
   if (isHost(endpoint)) return url(scheme, endpoint, CLIENT_PORT);
@@ -91,8 +91,8 @@ export function endpointUrl(endpoint: string, hasTls: boolean): string {
 }
 
 /**
- * The member listens on its address, and for clients on this machine also on 127.0.0.1. A host name, or an address that
- * a router translates, belongs to no interface: then it listens on all.
+ * The member listens on its own address, plus 127.0.0.1 for local clients. A hostname or a NAT address does not match
+ * any interface, so in that case it listens on all interfaces.
  */
 function listenHosts(address: string, forClients: boolean): string[] {
   if (isLoopback(address)) return [address];

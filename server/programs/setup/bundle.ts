@@ -1,11 +1,13 @@
-/** A bundle is the directory with the TLS files of one member or user. `roster tls` writes it, and services read it. */
+/**
+ * A bundle is a directory that holds the TLS files of one member or user. `roster tls` writes it, and services read it.
+ */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { isIP, SocketAddress } from 'node:net';
 import { resolve } from 'node:path';
 import { readParsed, setupError } from './files.ts';
 
-/** The client port and the peer port have separate CAs. These prefixes begin the names of their files and flags. */
+/** The client port and the peer port have separate CAs. These are the prefixes of their file and flag names. */
 export const SIDES = ['', 'peer-'] as const;
 export type Side = (typeof SIDES)[number];
 

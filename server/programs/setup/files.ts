@@ -1,4 +1,4 @@
-/** File access for the commands that set up a host, with errors for operators. */
+/** File access for the host setup commands, with operator-friendly errors. */
 import { existsSync, mkdirSync, readFileSync, realpathSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
@@ -26,7 +26,7 @@ export function readParsed<T>(path: string, parse: (text: string) => T): T {
   }
 }
 
-/** Atomically writes a file that only its owner can read. Keeps a symlink, and replaces its target. */
+/** Atomically writes a file that only its owner can read. If `path` is a symlink, replaces its target instead. */
 export async function writePrivate(path: string, text: string): Promise<void> {
   try {
     mkdirSync(dirname(path), { recursive: true });

@@ -1,4 +1,4 @@
-/** The settings of the member on this host, for `roster init member` and `roster join`. */
+/** Settings for this host's member, shared by `roster init member` and `roster join`. */
 import { hostname } from 'node:os';
 import { join, resolve } from 'node:path';
 import { RosterError } from '../../../core/errors.ts';
@@ -73,7 +73,7 @@ export class MemberSetup {
     }
   }
 
-  /** Makes this member one of those that bootstrap a new cluster. */
+  /** Configures this member as a founding member of a new cluster. */
   setFounders(options: { force: boolean }): void {
     if (new Set(this.#plan.members.values()).size < this.#plan.members.size) {
       throw new UsageError('two members have the same address');

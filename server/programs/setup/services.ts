@@ -33,7 +33,7 @@ export const serviceFlags = {
   force: flag(false, 'replace conflicting settings'),
 } as const satisfies FlagTable;
 
-/** What `ProtectHome=` and `PrivateTmp=` hide. */
+/** Paths hidden by `ProtectHome=` and `PrivateTmp=`. */
 const HIDDEN = /^\/(?:home|root|run\/user|tmp|var\/tmp)\//;
 
 /** Makes the service user the owner of `files`. Throws a RosterError if the service still could not read them. */
@@ -54,7 +54,7 @@ export function grantFiles({ unit, user }: Service, files: readonly string[]): v
   }
 }
 
-/** Throws a RosterError if giving `files` to `user` would lock out one of `services`. */
+/** Throws a RosterError if making `user` the owner of `files` would lock out one of `services`. */
 export function checkUnshared(user: string, files: readonly string[], services: readonly Service[]): void {
   const restricted = files.filter((file) => (statSync(file).mode & 0o004) === 0).map((file) => realpathSync(file));
   for (const other of services) {
@@ -70,7 +70,7 @@ export function checkUnshared(user: string, files: readonly string[], services: 
 
 /** Throws a RosterError unless the member's unit, including its drop-ins, can write to `directory`. */
 export function checkDataDir(directory: string, property = memberUnitProperty): void {
-  // systemd creates this one and sets its owner.
+  // systemd creates the default directory and sets its owner.
   if (directory === DATA_DIR) return;
   const { unit } = SERVICES.member;
   const user = property('User') || 'root';
@@ -119,7 +119,7 @@ function checkSearchable(directory: string, user: string, uid: number): void {
   if (directory !== dirname(directory)) checkSearchable(dirname(directory), user, uid);
 }
 
-/** A configuration file overrides all environment variables. */
+/** Rejects a local unit that uses --config-file, because a configuration file overrides all environment variables. */
 export function checkMemberUnit(): void {
   if (!existsSync(LOCAL_MEMBER_UNIT) || !/^ExecStart=.*-config-file/m.test(readParsed(LOCAL_MEMBER_UNIT, String)))
     return;

@@ -22,7 +22,7 @@ export class SettingsFile {
     return Object.fromEntries(variables.map(({ name, value }) => [name, value || undefined]));
   }
 
-  /** Without `force`, throws a RosterError if a variable already has another value. */
+  /** Without `force`, throws a RosterError if a variable already has a different value. */
   set(changes: Environment, { force }: { force: boolean }): void {
     const current = this.variables;
     const changed = Object.entries(changes).filter(([name, value]) => current[name] !== value);
@@ -33,7 +33,7 @@ export class SettingsFile {
     this.#content = updateEnvironmentFile(this.#content, this.path, Object.fromEntries(changed));
   }
 
-  /** For a command without --tls: not even --force may turn TLS off. */
+  /** Called when --tls is not set. Throws if the file uses TLS, because not even --force may turn TLS off. */
   refuseTlsRemoval(): void {
     const { variables } = this;
     const names = Object.keys(variables).filter((name) => TLS_FILE.test(name) && variables[name] !== undefined);

@@ -1,5 +1,5 @@
 /**
- * `roster snapshot status FILE` and `roster snapshot restore FILE`, with the flags and the output of etcdutl. Returns
+ * `roster snapshot status FILE` and `roster snapshot restore FILE`, with the same flags and output as etcdutl. Returns
  * the output instead of printing it.
  */
 import { UsageError } from '../../../core/util/usage-error.ts';
@@ -68,8 +68,8 @@ ${describeFlags(restoreFlags)}
 `;
 
 /**
- * Runs one command line and returns the text for standard output. `onNote` receives lines for standard error. Throws
- * UsageError or RosterError.
+ * Runs the command and returns its standard output. `onNote` receives lines for standard error. Throws UsageError or
+ * RosterError.
  */
 export async function runSnapshotCommand(
   args: readonly string[],
@@ -121,7 +121,7 @@ async function restore(
     onRead,
   });
   const hex = (id: bigint) => id.toString(16);
-  // Snapshots made by etcd do not contain the ID of their cluster.
+  // etcd snapshots do not contain the cluster ID.
   const from = facts.cluster_id === 0n ? '' : `cluster ${hex(facts.cluster_id)}, `;
   return (
     `${source.notes.map((note) => `${note}\n`).join('')}restored ${source.file} (${from}entry ${facts.index}) into ${dataDir}: ` +
@@ -129,7 +129,7 @@ async function restore(
   );
 }
 
-/** A single snapshot file is used as it is. */
+/** Resolves a backup directory to the snapshot to restore. A single snapshot file is used as is. */
 async function sourceOf(path: string, until: string): Promise<BackupSource> {
   const untilMs = until === '' ? Number.POSITIVE_INFINITY : Date.parse(until);
   if (Number.isNaN(untilMs))

@@ -1,19 +1,21 @@
-/** Commands whose only word is `start`, and which run until they are stopped: `roster gateway` and `roster grpc-proxy`. */
+/**
+ * Shared runner for long-running commands whose only subcommand is `start`: `roster gateway` and `roster grpc-proxy`.
+ */
 
 import { UsageError } from '../../../core/util/usage-error.ts';
 import { aborted } from '../../../lib/host/wait.ts';
 
 export interface StartCommand {
-  /** The word after `roster`. */
+  /** The command name that follows `roster`. */
   readonly name: string;
   readonly help: string;
-  /** Resolves when connections are accepted, with a function that stops everything. */
+  /** Resolves to a stop function once connections are being accepted. */
   start(flags: readonly string[]): Promise<() => Promise<void>>;
 }
 
 /**
- * Resolves with the exit code once `signal` has fired and everything is closed. Throws UsageError or RosterError. Calls
- * `onReady` when connections are accepted.
+ * Resolves to the exit code once `signal` is aborted and everything is closed. Throws UsageError or RosterError. Calls
+ * `onReady` once connections are being accepted.
  */
 export async function runStartCommand(
   { name, help, start }: StartCommand,

@@ -1,6 +1,6 @@
 /**
- * `roster gateway start`: a TCP gateway for programs that support only one address. Starts the gateway that the flags
- * describe; main.ts handles the process and its signals.
+ * `roster gateway start`: a TCP gateway for applications that support only one address. Starts the gateway from its
+ * flags; main.ts handles the process and its signals.
  */
 import { readFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
@@ -85,7 +85,7 @@ function endpointOf(value: string): HostPort {
   return address;
 }
 
-/** Endpoints found by DNS must present a certificate for the domain that was queried, as in etcd. */
+/** As in etcd, endpoints discovered through DNS must present a certificate for the queried domain. */
 function proofOf(flags: GatewayFlags): Proof | undefined {
   const file = flags['trusted-ca-file'];
   const domain = flags['discovery-srv'];
@@ -101,7 +101,7 @@ function proofOf(flags: GatewayFlags): Proof | undefined {
   return { ca, serverName: discovered ? domain : undefined };
 }
 
-/** A gateway among its own endpoints would connect to itself until no sockets are left (CVE-2020-15114). */
+/** A gateway that lists itself as an endpoint would connect to itself until it runs out of sockets (CVE-2020-15114). */
 async function rejectOwnAddress(dns: Dns, listen: HostPort, endpoint: HostPort): Promise<void> {
   if (listen.port === 0 || listen.port !== endpoint.port) return;
   const own = /^(?:|0\.0\.0\.0|::)$/.test(listen.host) ? localAddresses() : await dns.addresses(listen.host);

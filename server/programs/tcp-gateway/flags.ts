@@ -1,4 +1,4 @@
-/** The flags of `roster gateway start`, with etcd's names and defaults. */
+/** Flags for `roster gateway start`, with etcd's names and defaults. */
 
 import { UsageError } from '../../../core/util/usage-error.ts';
 import type { FlagTable, FlagValues } from '../../../lib/flags/table.ts';
@@ -30,7 +30,7 @@ export const gatewayFlags = {
 export type GatewayFlags = FlagValues<typeof gatewayFlags>;
 
 export interface HostPort {
-  /** Without brackets. */
+  /** IPv6 addresses are stored without brackets. */
   readonly host: string;
   readonly port: number;
 }

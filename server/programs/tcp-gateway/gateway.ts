@@ -1,6 +1,6 @@
 /**
- * The TCP gateway: connects each client to one remote and forwards bytes in both directions, whatever the protocol.
- * remotes.ts chooses the remote.
+ * The TCP gateway: connects each client to one remote and forwards bytes in both directions, regardless of protocol.
+ * remotes.ts selects the remote.
  */
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 import { GrpcStatus, otherError } from '../../../core/errors.ts';
@@ -12,11 +12,13 @@ export interface GatewayOptions {
   readonly log: Logger;
   /** Interval between attempts to reach unavailable remotes. */
   readonly retryDelayMs: number;
-  /** Concurrent client connections; further ones are closed as soon as they are accepted. */
+  /**
+   * Maximum number of concurrent client connections. Additional connections are closed as soon as they are accepted.
+   */
   readonly connectionsMax: number;
 }
 
-/** Minimum interval between log messages about refused connections. */
+/** Minimum interval between log messages about rejected connections. */
 const REFUSALS_INTERVAL_MS = 60_000;
 
 export class Gateway {
@@ -37,7 +39,7 @@ export class Gateway {
     this.#server.on('drop', () => this.#dropped());
   }
 
-  /** Number of open sockets, of clients and of remotes. */
+  /** Number of open sockets, both client and upstream. */
   get sockets(): number {
     return this.#sockets.size;
   }
@@ -48,7 +50,7 @@ export class Gateway {
   async listen(host: string, port: number): Promise<AddressInfo> {
     await this.#options.remotes.revive();
     await new Promise<void>((resolve, reject) => {
-      // Stays, because a connection that cannot be accepted (too many open files) must not end the process.
+      // The listener stays attached, because an accept error (such as too many open files) must not crash the process.
       this.#server.on('error', (error) => {
         reject(otherError(GrpcStatus.UNAVAILABLE, `cannot listen on ${host}:${port}: ${error.message}`));
       });
@@ -58,7 +60,7 @@ export class Gateway {
     return this.#server.address() as AddressInfo;
   }
 
-  /** Cuts all connections: a gateway cannot know when the protocol on them is finished. */
+  /** Drops all connections, because the gateway cannot tell when the proxied protocol has finished. */
   async close(): Promise<void> {
     clearInterval(this.#retry);
     const closed = new Promise<void>((resolve) => void this.#server.close(() => resolve()));
@@ -107,7 +109,7 @@ export class Gateway {
   }
 }
 
-/** A connected socket, or the error. */
+/** Resolves to a connected socket, or to the connection error. */
 function dial({ host, port }: Remote): Promise<Socket | Error> {
   return new Promise((resolve) => {
     const socket = connect({ host, port, allowHalfOpen: true, noDelay: true });

@@ -1,6 +1,6 @@
 /**
- * The remotes of the gateway. Selects the next one: available, with the lowest priority, in turn by weight. Probes the
- * unavailable ones.
+ * The gateway's upstream endpoints. Selects among the available remotes with the lowest priority value by weighted
+ * round robin, and probes the unavailable ones.
  */
 import { connect as connectTcp, isIP } from 'node:net';
 import { connect as connectTls } from 'node:tls';
@@ -11,16 +11,19 @@ export interface RemoteAddress {
   readonly port: number;
   /** Remotes with the lowest value are used as long as one of them is available. */
   readonly priority: number;
-  /** Share of the connections among remotes of the same priority. 0: almost none if others have a weight. */
+  /**
+   * Relative share of connections among remotes with the same priority. A weight of 0 gets almost none if other remotes
+   * have a weight.
+   */
   readonly weight: number;
 }
 
 /**
- * What a remote must present before it is used: a certificate for `serverName`, or for its own host, that `ca` has
- * signed.
+ * TLS requirements that a remote must meet before it is used: a certificate signed by `ca` for `serverName`, or for its
+ * own host.
  */
 export interface Proof {
-  /** PEM; undefined: the system's authorities. */
+  /** PEM-encoded; undefined to use the system CAs. */
   readonly ca: string | undefined;
   readonly serverName: string | undefined;
 }
@@ -32,9 +35,9 @@ export interface Remote extends RemoteAddress {
   credit: number;
 }
 
-/** Time limit for one connection attempt. */
+/** Timeout for one connection attempt. */
 export const DIAL_TIMEOUT_MS = 5000;
-/** Ratio of a weight of 1 to a weight of 0. */
+/** A remote with weight 1 gets this many times the share of a remote with weight 0. */
 const WEIGHT_UNIT = 100;
 
 export class Remotes {
@@ -42,7 +45,7 @@ export class Remotes {
   readonly #proof: Proof | undefined;
   readonly #onChange: (remote: Remote, error: Error | undefined) => void;
 
-  /** With `proof`, no remote is used before it has been verified. */
+  /** If `verification` is set, no remote is used until it has been verified. */
   constructor(
     addresses: readonly RemoteAddress[],
     proof: Proof | undefined,
@@ -58,7 +61,10 @@ export class Remotes {
     this.#onChange = onChange;
   }
 
-  /** The next remote that has not been tried. Unavailable ones come last; with `proof`, they are never used. */
+  /**
+   * Returns the next untried remote. Unavailable remotes are a last resort, and are never used if TLS verification is
+   * enabled.
+   */
   next(tried: ReadonlySet<Remote>): Remote | undefined {
     const left = this.all.filter((remote) => !tried.has(remote));
     const alive = left.filter((remote) => remote.alive);

@@ -25,7 +25,7 @@ export class Authority {
     return existsSync(this.certFile) || existsSync(this.keyFile);
   }
 
-  /** The content of a trust file. */
+  /** The trusted certificates, formatted as the contents of a trust file. */
   get trusted(): string {
     return readCertificates(this.certFile).join('');
   }
@@ -36,7 +36,7 @@ export class Authority {
   }
 
   async create(days: number, stillTrusted = ''): Promise<void> {
-    // Some TLS libraries look up an issuer by name alone, so each generation has its own.
+    // Some TLS libraries look up an issuer by name alone, so each CA generation gets a unique name.
     const subject = { CN: `${this.#label} ${randomBytes(4).toString('hex')}` };
     const { cert, key } = await issueCertificate({ subject, usage: 'ca', days });
     await writePrivate(this.certFile, stillTrusted + cert);

@@ -34,7 +34,7 @@ subdirectory to its host after each of the three steps.
 ${describeFlags(flags)}
 `;
 
-/** Returns the text for standard output. Rejects with a UsageError or RosterError. */
+/** Returns the command's standard output. Rejects with a UsageError or RosterError. */
 export async function runTls(args: readonly string[]): Promise<string> {
   if (args.some((arg) => /^--?(?:help|h)$/.test(arg))) return HELP;
   const { operands, flagArgs } = splitOperands(flags, args);
@@ -68,7 +68,7 @@ function parseHolders(kind: Holder['kind'], words: readonly string[]): Holder[] 
   const holders = words.map((word) => (kind === 'member' ? parseMember(word) : { kind, name: word, hosts: [] }));
   const seen = new Set<string>();
   for (const { name } of holders) {
-    // The name is a directory name and a common name, which RFC 5280 limits to 64 characters.
+    // The name serves as both a directory name and a common name, which RFC 5280 limits to 64 characters.
     if (!/^\w[\w.@-]{0,63}$/.test(name)) {
       throw new UsageError(`invalid name ${JSON.stringify(name)}: use up to 64 letters, digits and . _ @ -`);
     }

@@ -1,4 +1,4 @@
-/** The directory of `roster tls`: both CAs, and a bundle for each member and user. */
+/** The directory managed by `roster tls`, which holds both CAs and a bundle for each member and user. */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { CertificateRequest } from '../../transport/tls/issue.ts';
@@ -56,7 +56,7 @@ export class Pki {
       if (existing !== kind) throw setupError(`${name} already has a ${existing} certificate; choose another name`);
     }
     for (const holder of holders) {
-      // The peer side comes first, so that half of a member's bundle never looks like a client's.
+      // Write the peer files first, so that a partially written member bundle never looks like a client bundle.
       for (const side of sidesOf(holder.kind).toReversed()) {
         const authority = this.#authority(side);
         const { cert, key } = await authority.issue({ subject: { CN: holder.name }, days, ...profile(holder, side) });
@@ -101,6 +101,6 @@ export class Pki {
 function profile({ kind, hosts }: Holder, side: Side): Pick<CertificateRequest, 'usage' | 'hosts'> {
   if (kind === 'client') return { usage: ['clientAuth'] };
   if (side === 'peer-') return { usage: ['serverAuth', 'clientAuth'], hosts };
-  // With clientAuth, a member's name would also be a user name.
+  // Omit clientAuth, which would let a member's name act as a username.
   return { usage: ['serverAuth'], hosts: [...new Set([...hosts, 'localhost', '127.0.0.1'])] };
 }

@@ -7,10 +7,10 @@ import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.t
 export const PAGE_HEADER_BYTES = 16;
 /** Size of the header that describes each element of a leaf or branch. */
 export const ELEMENT_HEADER_BYTES = 16;
-/** Size of a bucket's value: the page of its root, and a sequence number. */
+/** Size of a bucket's value: its root page number and a sequence number. */
 export const BUCKET_HEADER_BYTES = 16;
 export const PageType = { BRANCH: 1, LEAF: 2, META: 4, FREE_LIST: 16 } as const;
-/** Flag of a leaf element whose value is a bucket. */
+/** Marks a leaf element whose value is a bucket. */
 export const BUCKET_FLAG = 1;
 export const KEY_BYTES_MAX = 32768;
 /** The first two pages are the meta pages. */
@@ -19,7 +19,7 @@ export const FIRST_PAGE = 2;
 const MAGIC = 0xed0cdaed;
 const VERSION = 2;
 const CHECKED_BYTES = 56;
-/** Bytes of a meta page that are used; the rest is empty. */
+/** Number of bytes used in a meta page; the rest is empty. */
 export const META_PAGE_BYTES = PAGE_HEADER_BYTES + CHECKED_BYTES + 8;
 /** Marks the free list as not stored; readers find free pages by scanning the others. */
 const NO_FREE_LIST = 0xffffffffffffffffn;
@@ -29,7 +29,7 @@ const TWO_32 = 2 ** 32;
 
 export interface Meta {
   readonly pageBytes: number;
-  /** Page of the root bucket, which contains the other buckets. */
+  /** Page number of the root bucket, which contains the other buckets. */
   readonly root: number;
   /** Number of pages, used and free. */
   readonly pages: number;
@@ -70,7 +70,7 @@ export function encodeMetaPage(id: number, { pageBytes, root, pages, transaction
   return page;
 }
 
-/** Decodes the meta page at the beginning of `page`; undefined if it is missing or damaged. */
+/** Decodes the meta page at the start of `page`. Returns undefined if it is missing or corrupt. */
 export function decodeMetaPage(page: Buffer): Meta | undefined {
   if (page.length < META_PAGE_BYTES) return undefined;
   const meta = page.subarray(PAGE_HEADER_BYTES);
@@ -81,7 +81,7 @@ export function decodeMetaPage(page: Buffer): Meta | undefined {
   return { pageBytes, root: readUint64(meta, 16), pages: readUint64(meta, 40), transaction: readUint64(meta, 48) };
 }
 
-/** 64-bit FNV-1a hash of the bytes before it. */
+/** Computes the 64-bit FNV-1a hash of the bytes that precede the checksum field. */
 function checksum(meta: Buffer): bigint {
   let hash = 0xcbf29ce484222325n;
   for (let at = 0; at < CHECKED_BYTES; at++) {
@@ -90,7 +90,7 @@ function checksum(meta: Buffer): bigint {
   return hash;
 }
 
-/** The error for an unusable file. `how` says what is wrong, without the name of the file. */
+/** Creates the error for an unusable file. `problem` describes the defect and omits the file name. */
 export function pageError(how: string): RosterError {
   return otherError(GrpcStatus.DATA_LOSS, how);
 }

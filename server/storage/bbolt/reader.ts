@@ -1,6 +1,6 @@
 /**
- * Reads a bbolt file: its buckets, and the rows of each in order. Checks every page it reads; errors name the damaged
- * page. Keeps one page per level in memory.
+ * Reads a bbolt file's buckets and their rows in key order. Validates every page that it reads, and errors identify the
+ * corrupt page. Keeps one page per tree level in memory.
  */
 import {
   BUCKET_FLAG,
@@ -16,31 +16,32 @@ import {
   readUint64,
 } from './format.ts';
 
-/** Reads the bytes of a file. */
+/** Random access to a file's bytes. */
 export interface PageSource {
   /** Size of the file. */
   readonly bytes: number;
   /**
-   * Returns exactly `length` bytes, which lie within the file, in memory that the caller owns. Throws a RosterError.
+   * Returns exactly `length` bytes in a buffer that the caller owns. The range must lie within the file. Throws a
+   * RosterError.
    */
   read(offset: number, length: number): Buffer;
 }
 
 /**
- * Limit on a page with its overflow pages. A leaf holds at least two rows, however large, but etcd's largest request is
- * far smaller.
+ * Maximum size of a page, including its overflow pages. A leaf holds at least two rows regardless of their size, but
+ * etcd's largest request is far smaller than this.
  */
 export const BLOCK_BYTES_MAX = 256 * 1024 * 1024;
-/** Limit on the depth of a tree. A file that exceeds it contains a loop. */
+/** Maximum tree depth. A deeper tree indicates a cycle. */
 const DEPTH_MAX = 64;
-/** Possible positions of the second meta page. The first one gives the exact position, unless it is damaged. */
+/** Possible offsets of the second meta page. The first meta page gives the exact offset unless it is corrupt. */
 const PAGE_SIZES = Array.from({ length: 12 }, (_, i) => 512 << i);
 
 const EMPTY = Buffer.alloc(0);
 
 export interface BucketRef {
   readonly name: string;
-  /** Page of the root; 0 if the bucket is small enough to be stored in its own row. */
+  /** Root page number; 0 if the bucket is small enough to be stored inline. */
   readonly root: number;
   readonly inline: Buffer;
 }
@@ -105,8 +106,8 @@ export class BboltReader {
 }
 
 /**
- * The current meta page. The first one gives the position of the second; if it is damaged, all possible positions are
- * tried.
+ * Returns the current meta page. The first meta page gives the offset of the second; if it is corrupt, all possible
+ * offsets are tried.
  */
 function newestMeta(source: PageSource): Meta | undefined {
   const first = metaAt(source, 0);
@@ -121,7 +122,7 @@ function metaAt(source: PageSource, offset: number): Meta | undefined {
   return length < META_PAGE_BYTES ? undefined : decodeMetaPage(source.read(offset, length));
 }
 
-/** A leaf or branch page, whose elements can be read. */
+/** A leaf or branch page, with access to its elements. */
 class Page {
   /** For error messages. */
   readonly name: string;
@@ -143,7 +144,7 @@ class Page {
     }
   }
 
-  /** `length` bytes of element `index`, starting `skip` bytes after the beginning of its key. */
+  /** Returns `length` bytes of element `index`, starting `skip` bytes after the start of its key. */
   data(index: number, position: number, skip: number, length: number): Buffer {
     const start = PAGE_HEADER_BYTES + index * ELEMENT_HEADER_BYTES + position + skip;
     const headersEnd = PAGE_HEADER_BYTES + this.count * ELEMENT_HEADER_BYTES;
@@ -170,7 +171,7 @@ export class BucketRows {
   readonly #branches: Branch[] = [];
   #leaf: Page;
   #index = 0;
-  /** The keys of the current leaf must not be lower. */
+  /** Lower bound for the keys in the current leaf. */
   #lowest: Buffer = EMPTY;
 
   constructor(reader: BboltReader, root: number, inline: Buffer, what: string, holdsBuckets: boolean) {
@@ -216,8 +217,8 @@ export class BucketRows {
   }
 
   /**
-   * The first leaf below page `id`. Only a root may be empty, so a loop is detected by keys out of order or by its
-   * depth.
+   * Returns the leftmost leaf under page `id`. Only a root may be empty, so a cycle shows up as out-of-order keys or
+   * excessive depth.
    */
   #descend(id: number): Page {
     for (let page = this.#reader.page(id); ; page = this.#reader.page(this.#child(this.#branches.at(-1)!))) {

@@ -20,19 +20,19 @@ import {
 } from './format.ts';
 
 export const PAGE_BYTES = 4096;
-/** A page counts its elements in 16 bits, and the highest value is reserved. */
+/** A page's element count is 16 bits wide, and the highest value is reserved. */
 const ELEMENTS_MAX = 65534;
 
-/** The values that the meta pages contain. */
+/** The values stored in the meta pages. */
 export interface Layout {
   readonly root: number;
   readonly pages: number;
 }
 
-/** Receives the encoded pages, in order. Their memory is reused for the next ones. */
+/** Receives the encoded pages in order. The buffer is reused for the next page. */
 export type Emit = (bytes: Buffer) => void;
 
-/** The two meta pages at the beginning of a file with this layout. */
+/** Encodes the two meta pages that start a file with this layout. */
 export function metaPages(layout: Layout): Buffer {
   const meta = { ...layout, pageBytes: PAGE_BYTES };
   // Both have the same content; the higher transaction number makes the first one current.
@@ -54,20 +54,20 @@ export class BboltWriter {
     this.#emit = emit;
   }
 
-  /** Starts bucket `name`. Buckets must be added in the order of their names. */
+  /** Starts bucket `name`. Buckets must be added in name order. */
   begin(name: ByteString): void {
     this.#end();
     assert(name > (this.#buckets.at(-1)?.name ?? ''), 'buckets come in order');
     this.#bucket = { name, tree: this.#tree(0) };
   }
 
-  /** Copies a row to the current bucket. Rows must be added in the order of their keys. */
+  /** Copies a row into the current bucket. Rows must be added in key order. */
   add(key: ByteString, value: Uint8Array): void {
     assert(this.#bucket !== undefined, 'a row belongs to a bucket');
     this.#bucket.tree.add(key, value);
   }
 
-  /** Like {@link add}, for the many rows of a scan: their order is checked only from page to page. */
+  /** Like {@link add}, but optimized for scans: key order is checked only between pages. */
   addLent(row: LentRow): void {
     assert(this.#bucket !== undefined, 'a row belongs to a bucket');
     this.#bucket.tree.addLent(row);
@@ -95,7 +95,7 @@ export class BboltWriter {
     this.#bucket = undefined;
   }
 
-  /** Numbers a page of `bytes` bytes with its overflow pages, and encodes it unless the rows are only measured. */
+  /** Allocates a page of `bytes` bytes, including overflow pages, and encodes it unless this is the measuring pass. */
   readonly #page: MakePage = (type, count, bytes, fill) => {
     const id = this.#nextPage;
     const pages = Math.ceil(bytes / PAGE_BYTES);
@@ -111,11 +111,11 @@ export class BboltWriter {
   };
 }
 
-/** Returns the number of the page. `fill` writes everything but the header. */
+/** Returns the page number. `fill` writes everything but the header. */
 type MakePage = (type: number, count: number, bytes: number, fill: (page: Buffer) => void) => number;
 
 interface Child {
-  /** The first key of the page. */
+  /** The page's first key. */
   readonly key: ByteString;
   readonly page: number;
 }
@@ -148,7 +148,7 @@ class Tree {
     this.#last = key;
   }
 
-  /** Returns whether the row is the first of its leaf. */
+  /** Returns whether the row is the first in its leaf. */
   #append(row: LentRow): boolean {
     const leaf = this.#leaf;
     const bytes = ELEMENT_HEADER_BYTES + row.keyEnd - row.keyStart + row.valueEnd;
@@ -157,7 +157,7 @@ class Tree {
     return leaf.rows === 1;
   }
 
-  /** Returns the page of the root. */
+  /** Returns the root page number. */
   finish(): number {
     let top = this.#endLeaf();
     for (let height = 0; height < this.#levels.length; height++) {
@@ -216,11 +216,11 @@ class Level {
   }
 }
 
-/** The open leaf. Keys and values follow the headers of all rows, so their place is known only when it is full. */
+/** The open leaf. Keys and values follow all the row headers, so their offsets are known only once the leaf is full. */
 class Leaf {
   rows = 0;
   firstKey: ByteString = '';
-  /** Flags of every row. */
+  /** The flags applied to every row. */
   readonly #flags: number;
   readonly #keyBytes: number[] = [];
   readonly #valueBytes: number[] = [];

@@ -1,6 +1,6 @@
 /**
- * Handles a damaged or missing log at start: replaces it if the other members can refill it, or if the database is
- * known to be complete. Otherwise the start is refused with a remedy, and nothing is changed.
+ * Handles a corrupt or missing log at startup. Replaces the log if the other members can refill it, or if the database
+ * is known to be complete. Otherwise, fails startup with recovery instructions and changes nothing.
  */
 import { randomBytes } from 'node:crypto';
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
@@ -18,16 +18,19 @@ export interface DamagedLog {
   readonly disk: LogDisk;
   readonly damage: LogDamage;
   readonly machine: StateMachine;
-  /** The owner of the log, for when none of its files shows it. */
+  /** The log's owner, used when none of the log files identifies it. */
   readonly identity: Identity | undefined;
-  /** The database is known to have everything up to this entry. */
+  /** The index up to which the database is known to be complete. */
   readonly completeAt: number | undefined;
-  /** Whether the operator accepts that a sole voter loses what only the log had. */
+  /** Whether the operator accepts that a sole voter loses entries that existed only in the log. */
   readonly acceptLoss: boolean;
   readonly log: Logger;
 }
 
-/** Resolves when the log has been replaced by an empty one. Rejects with the damage and its remedy. */
+/**
+ * Resolves once the log has been replaced with an empty one. Rejects with an error that describes the damage and how to
+ * recover.
+ */
 export async function replaceDamagedLog(options: DamagedLog): Promise<void> {
   const { disk, damage, machine, log } = options;
   const identity = readIdentity(disk) ?? options.identity ?? soleIdentity(machine);
@@ -68,7 +71,7 @@ function replaced(
   return calledBack((done) => setAside(disk, { identity: { ...identity, nonce }, ...place, alone }, {}, done));
 }
 
-/** The identity of a sole member, which has usually created its cluster alone. */
+/** Infers the identity of a sole member, assuming that it bootstrapped its cluster alone, as is usually the case. */
 function soleIdentity({ confState: { voters } }: StateMachine): Identity | undefined {
   const memberId = voters.length === 1 ? voters[0] : undefined;
   return memberId === undefined ? undefined : { memberId, clusterId: clusterId([memberId]) };
@@ -85,7 +88,7 @@ function refusal({ damage, machine }: DamagedLog, memberId: bigint | undefined):
   return new RosterError(error.code, error.status, `${error.message}. ${remedy(machine, memberId)}`);
 }
 
-/** The commands that bring the member back. */
+/** Returns instructions for recovering the member. */
 function remedy({ appliedIndex, confState, membership }: StateMachine, memberId: bigint | undefined): string {
   const { voters } = confState;
   if (voters.length === 0) {

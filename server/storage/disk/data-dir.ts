@@ -1,6 +1,6 @@
 /**
- * Creates, checks and locks the data directory: `roster.json`, `member/wal`, and `member/db` or its successor
- * (db-folder.ts).
+ * Creates, validates, and locks the data directory, which contains `roster.json`, `member/wal`, and `member/db` or its
+ * successor (db-directory.ts).
  */
 
 import fs from 'node:fs';
@@ -19,33 +19,39 @@ const DIRECTORY_MODE = 0o700;
 
 export interface DataDir {
   readonly path: string;
-  /** Folder of the write-ahead log. */
+  /** The write-ahead log directory. */
   readonly walPath: string;
   /** The location of the database. */
   readonly db: DbFolder;
-  /** Folder of the current database. */
+  /** The current database directory. */
   readonly dbPath: string;
   /** The content of `roster.json`. */
   readonly marker: Marker;
   /** Updates `roster.json` durably. Throws a RosterError. */
   mark(changes: Partial<Marker>): void;
-  /** Gives the files that root has created to the directory's owner, and releases the lock. */
+  /** Changes any root-created files to the directory's owner, and releases the lock. */
   close(): void;
 }
 
 export interface DataDirOptions {
-  /** Called with problems that the operator should solve, but that do not prevent a start. */
+  /** Called with problems that the operator should fix but that do not prevent startup. */
   readonly warn?: (message: string) => void;
-  /** Folder for the log; by default in the data directory, which otherwise gets a link to it. */
+  /**
+   * The WAL directory. Defaults to a subdirectory of the data directory; if set, the data directory gets a symlink to
+   * it.
+   */
   readonly walDir?: string;
-  /** Waits for the current owner of the directory until this fires. Without it, a directory in use is refused. */
+  /**
+   * If set, waits for the current owner to release the directory until this signal aborts. Otherwise, a directory in
+   * use is rejected.
+   */
   readonly wait?: AbortSignal | undefined;
   readonly onWait?: () => void;
 }
 
 /**
- * Opens the data directory at `path`, and creates it if necessary. Rejects with a RosterError if another process owns
- * it, it is not a data directory of Roster or from a newer version, or the system refuses access.
+ * Opens the data directory at `path`, creating it if necessary. Rejects with a RosterError if another process owns it,
+ * if it is not a Roster data directory or was written by a newer version, or if access is denied.
  */
 export async function openDataDir(path: string, options: DataDirOptions = {}): Promise<DataDir> {
   requireSupportedPlatform('a member');
@@ -66,12 +72,12 @@ async function open(root: string, { warn = () => {}, walDir, wait, onWait }: Dat
   const locks = [await lockFolder(root, { what: 'data directory', warn, wait, onWait })];
   const walPath = join(root, 'member', 'wal');
   const release = () => {
-    // The log may be a link to a directory with an owner of its own.
+    // The log may be a symlink to a directory with a different owner.
     for (const directory of [root, walPath]) restoreOwner(directory, warn);
     for (const lock of locks.splice(0).reverse()) lock.release();
   };
   try {
-    // The previous owner may have created it during the wait.
+    // The previous owner may have created the marker during the wait.
     let marker = readMarker(markerPath);
     if (isPresent(walPath) && !fs.existsSync(walPath)) {
       throw refusal(
@@ -124,7 +130,9 @@ function restoreOwner(directory: string, warn: (message: string) => void): void 
   }
 }
 
-/** Locks a log outside of the data directory, because another data directory, for example a copy, may point to it. */
+/**
+ * Locks a log that is outside the data directory, because another data directory, such as a copy, may also point to it.
+ */
 function lockLog(root: string, path: string, options: Omit<LockOptions, 'what'>): Promise<FolderLock | undefined> {
   const folder = fs.realpathSync(path);
   if (folder.startsWith(`${fs.realpathSync(root)}/`)) return Promise.resolve(undefined);
@@ -133,7 +141,7 @@ function lockLog(root: string, path: string, options: Omit<LockOptions, 'what'>)
   return lockFolder(folder, { what: 'WAL directory', ...options });
 }
 
-/** Refuses a --wal-dir that differs from where the log is. */
+/** Rejects a --wal-dir that differs from the log's actual location. */
 function checkPlace(walPath: string, walDir: string): void {
   if (!isPresent(walPath)) return;
   const actual = fs.realpathSync(walPath);
@@ -143,7 +151,7 @@ function checkPlace(walPath: string, walDir: string): void {
   );
 }
 
-/** Puts the log in `walDir` and makes `walPath` a link to it, so that later starts and tools find it without a flag. */
+/** Makes `walPath` a symlink to `walDir`, so that later runs and tools find the log without the flag. */
 function placeLog(walPath: string, walDir: string): void {
   if (isPresent(walPath)) return;
   // Two members writing to one log would destroy each other's entries.
@@ -155,12 +163,12 @@ function placeLog(walPath: string, walDir: string): void {
   syncFolder(dirname(walPath));
 }
 
-/** Also true for a broken link. */
+/** Also true for a dangling symlink. */
 function isPresent(path: string): boolean {
   return fs.lstatSync(path, { throwIfNoEntry: false }) !== undefined;
 }
 
-/** Creates `path` and its missing parents, durably. */
+/** Durably creates `path` and any missing parents. */
 function makeFolder(path: string): void {
   const parent = dirname(path);
   if (fs.existsSync(path) || parent === path) return;
@@ -178,7 +186,7 @@ function checkMode(root: string, warn: (message: string) => void): void {
   const stat = fs.statSync(root);
   if (!stat.isDirectory()) throw refusal(`${root} is not a directory`);
   const mode = stat.mode & 0o777;
-  // With fsGroup, Kubernetes sets the setgid bit and gives the pod's group access again at every mount.
+  // With fsGroup, Kubernetes sets the setgid bit and restores the pod's group access on every mount.
   const isPodGroup = (stat.mode & 0o2000) !== 0 && process.getgroups?.().includes(stat.gid) === true;
   if ((mode & (isPodGroup ? 0o007 : 0o077)) === 0) return;
   warn(
@@ -186,14 +194,14 @@ function checkMode(root: string, warn: (message: string) => void): void {
   );
 }
 
-/** A directory without `roster.json` must be empty, except for what an interrupted first start leaves. */
+/** A directory without `roster.json` must be empty, apart from leftovers of an interrupted first startup. */
 function refuseForeign(root: string): void {
   const member = join(root, 'member');
   const inMember = fs.existsSync(member) ? fs.readdirSync(member) : [];
   if (inMember.includes('snap')) {
     throw refusal(`${root} is an etcd data directory; convert it with roster convert or roster serve`);
   }
-  // --auto-tls creates the folder fixtures.
+  // --auto-tls creates the `fixtures` directory.
   const expected = ['member', 'fixtures', `${MARKER}.tmp`, 'lost+found'];
   const known = (name: string) => expected.includes(name) || isFolderLockName(name);
   const used = ['wal', 'db'].some((name) => inMember.includes(name) && fs.readdirSync(join(member, name)).length > 0);

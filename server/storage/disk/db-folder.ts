@@ -1,13 +1,13 @@
 /**
- * The folder of the database: `db` or, after a snapshot was installed, the one named in the file `db.current`.
- * Switching to another folder is a single rename.
+ * The database directory: `db`, or the directory named in `db.current` once a snapshot has been installed. Switching
+ * directories is a single rename.
  */
 import fs from 'node:fs';
 import { basename, join } from 'node:path';
 import { GrpcStatus, RosterError } from '../../../core/errors.ts';
 import { systemCode } from './disk-error.ts';
 
-/** The first folder, which needs no pointer. */
+/** The initial directory, which needs no pointer file. */
 const FIRST = 'db';
 const POINTER = 'db.current';
 const TEMPORARY = `${POINTER}.tmp`;
@@ -20,8 +20,8 @@ export class DbFolder {
   #highest: number;
 
   /**
-   * Finds the database in folder `parent`, which must be locked, and removes the remains of interrupted installations.
-   * Throws a RosterError if the pointer does not lead to a database.
+   * Finds the database in the `parent` directory, which must be locked, and removes leftovers from interrupted snapshot
+   * installs. Throws a RosterError if the pointer file does not point to a database.
    */
   constructor(parent: string) {
     this.#parent = parent;
@@ -35,19 +35,19 @@ export class DbFolder {
     }
   }
 
-  /** The folder of the current database; in a new data directory it does not exist yet. */
+  /** The current database directory. In a new data directory, it does not exist yet. */
   get path(): string {
     return join(this.#parent, this.#current);
   }
 
-  /** A new folder name for the next database. */
+  /** Returns an unused directory path for the next database. */
   next(): string {
     return join(this.#parent, `${FIRST}.${++this.#highest}`);
   }
 
   /**
-   * Makes the durable database in `path`, a result of {@link next}, the current one. If this rejects, it is unknown
-   * which one the next start will find.
+   * Switches to the durable database at `path`, which must come from {@link next}. If this rejects, the next startup
+   * may find either database.
    */
   async switchTo(path: string): Promise<void> {
     await syncFolder(path);

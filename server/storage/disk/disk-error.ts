@@ -3,7 +3,7 @@ import { GrpcStatus, RosterError } from '../../../core/errors.ts';
 
 const FULL = new Set(['ENOSPC', 'EDQUOT']);
 
-/** The `code` of a system error, '' for any other value. */
+/** Returns the `code` of a system error, or '' for any other value. */
 export function systemCode(error: unknown): string {
   return error instanceof Error && 'code' in error && typeof error.code === 'string' ? error.code : '';
 }
@@ -13,8 +13,8 @@ export function isFullDisk(error: unknown): boolean {
 }
 
 /**
- * A RosterError for a failed `action` ("write", "create") on `path`, with code NoSpace if the disk or its quota is
- * full.
+ * Creates a RosterError for a failed `action` (such as "write" or "create") on `path`. The code is NoSpace if the disk
+ * is full or its quota is exceeded.
  */
 export function diskError(action: string, path: string, error: unknown): RosterError {
   const code = systemCode(error);

@@ -1,6 +1,6 @@
 /**
- * Watches the free space on this member's disks. While one is nearly full, requests that add data are rejected, so that
- * the remaining space can be used for deletes and compactions.
+ * Monitors free space on this member's disks. While a disk is nearly full, requests that add data are rejected, leaving
+ * the remaining space for deletes and compactions.
  */
 import type { Wal } from '../../../core/log/wal.ts';
 import type { Logger } from '../../config/log.ts';
@@ -8,16 +8,16 @@ import type { LmdbStaging } from './lmdb-staging.ts';
 import { NO_LIMIT, type Room, roomOn } from './room.ts';
 
 const MIB = 1024 * 1024;
-/** Space reserved for commits of the database: this part of its disk, up to a maximum. */
+/** Fraction of the database's disk reserved for commits, capped at RESERVE_BYTES_MAX. */
 const RESERVE_PART = 1 / 16;
 const RESERVE_BYTES_MAX = 32 * MIB;
-/** Space reserved in the log's files while there is no room for another one. */
+/** Space kept free in the existing log segments while the disk has no room for a new segment. */
 const LOG_RESERVE_BYTES = 16 * MIB;
-/** Rows need more space in the database than their bytes. */
+/** Rows take more space in the database than their raw size. */
 const ROW_OVERHEAD = 1.25;
 
 export interface DiskSpaceOptions {
-  /** Folder of the current database. */
+  /** The current database directory. */
   readonly databasePath: () => string;
   readonly databases: Pick<LmdbStaging, 'pendingBytes' | 'reusableBytes' | 'isCommitting' | 'lacksRoom'>;
   readonly logPath: string;
@@ -40,12 +40,12 @@ export class DiskSpace {
     return this.#fullPath !== undefined;
   }
 
-  /** Free space on the disk of the database. */
+  /** Free space on the database's disk. */
   get availableBytes(): number {
     return this.#room.availableBytes;
   }
 
-  /** Whether there is room for `costBytes` more. */
+  /** Whether another `costBytes` bytes fit. */
   fits(costBytes: number): boolean {
     if (!this.isFull) this.#change(this.#pathWithout(costBytes));
     return !this.isFull;
@@ -57,7 +57,7 @@ export class DiskSpace {
     this.#looking = true;
     const { databasePath, databases, wal } = this.#options;
     if (wal.lacksSpace) wal.retrySpace();
-    // A pending commit has already used some of the space, while its rows still count as pending.
+    // Skip measuring during a commit: it has already used some space while its rows still count as pending.
     if (!databases.isCommitting) {
       const room = await roomOn(databasePath()).catch(() => NO_LIMIT);
       if (!databases.isCommitting) {
@@ -66,7 +66,7 @@ export class DiskSpace {
       }
     }
     this.#looking = false;
-    // Requires more than the minimum before writes are accepted again, to avoid switching back and forth.
+    // Require extra headroom before accepting writes again, to avoid flapping.
     this.#change(this.#pathWithout(this.isFull ? this.#reserveBytes : 0));
   }
 
@@ -74,7 +74,7 @@ export class DiskSpace {
     return Math.min(this.#room.totalBytes * RESERVE_PART, RESERVE_BYTES_MAX);
   }
 
-  /** The folder on a disk without room for `bytes` more, if any. */
+  /** Returns the directory whose disk cannot fit another `bytes` bytes, if any. */
   #pathWithout(bytes: number): string | undefined {
     const { databasePath, databases, logPath, wal } = this.#options;
     if (wal.lacksSpace && wal.roomBytes < LOG_RESERVE_BYTES + bytes) return logPath;

@@ -4,7 +4,7 @@
  */
 import fs from 'node:fs';
 
-/** statfs(2), f_type. */
+/** Remote file systems by statfs(2) f_type. */
 const REMOTE: ReadonlyMap<number, string> = new Map([
   [0x6969, 'NFS'],
   [0xff534d42, 'CIFS'],
@@ -20,13 +20,13 @@ const REMOTE: ReadonlyMap<number, string> = new Map([
   [0x786f4256, 'a VirtualBox shared folder'],
 ]);
 
-/** The name of the remote file system with this type; undefined for a local or unknown one. */
+/** Returns the name of the remote file system with this type, or undefined for a local or unknown type. */
 export function remoteFileSystem(type: number): string | undefined {
   // Some systems return the type as a signed 32-bit number.
   return REMOTE.get(type >>> 0);
 }
 
-/** A warning about the file system of `path`; undefined if it is local. */
+/** Returns a warning if `path` is on a remote file system. */
 export function remoteWarning(path: string): string | undefined {
   let name: string | undefined;
   try {

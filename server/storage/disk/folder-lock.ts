@@ -1,5 +1,5 @@
 /**
- * The lock on a data directory or on a separate log folder: one owner at a time, while others wait or are refused.
+ * An exclusive lock on a data directory or a separate WAL directory. Other processes either wait or are rejected.
  * Ownership is determined in owner-socket.ts, and in process-lock.ts for version 0.1.
  */
 import { hostname } from 'node:os';
@@ -8,9 +8,9 @@ import { sleep } from '../../../lib/host/wait.ts';
 import { claimFolder, type Holder, isOwnerName } from './owner-socket.ts';
 import { isLockName, lockByPid } from './process-lock.ts';
 
-/** Interval at which a waiting process checks for the owner. */
+/** How often a waiting process retries the lock. */
 const WAIT_POLL_MS = 200;
-/** Interval at which a long wait is logged again. */
+/** How often the message about a long wait is repeated. */
 const WAIT_REPORT_MS = 60_000;
 
 export interface FolderLock {
@@ -18,23 +18,23 @@ export interface FolderLock {
 }
 
 export interface LockOptions {
-  /** Description of the folder for messages. */
+  /** Describes the directory in messages. */
   readonly what: string;
   readonly warn: (message: string) => void;
-  /** Waits until the owner has ended or this fires. Without it, a folder in use is refused. */
+  /** If set, waits until the owner exits or this signal aborts. Otherwise, a directory in use is rejected. */
   readonly wait?: AbortSignal | undefined;
   /** Called several times a second during the wait. */
   readonly onWait?: (() => void) | undefined;
 }
 
-/** Whether a file belongs to the lock of its folder. */
+/** Whether `name` is one of the directory's lock files. */
 export function isFolderLockName(name: string): boolean {
   return isOwnerName(name) || isLockName(name);
 }
 
 /**
- * Locks the existing `folder`. Rejects with a RosterError: FAILED_PRECONDITION names the owner, CANCELLED means that
- * the wait was aborted.
+ * Locks `directory`, which must exist. Rejects with a RosterError: FAILED_PRECONDITION names the owner, and CANCELLED
+ * means that the wait was aborted.
  */
 export async function lockFolder(folder: string, options: LockOptions): Promise<FolderLock> {
   const { what, wait, warn } = options;

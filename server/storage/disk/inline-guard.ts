@@ -1,33 +1,36 @@
 /**
- * Decides whether a single durable write runs on the calling thread. Two thread switches take as long as a write to a
- * fast disk, so for one client inline writes are twice as fast. But they block the event loop, so they are used only
- * while the disk is fast.
+ * Decides whether a single durable write runs inline on the calling thread. Two thread switches take as long as a write
+ * to a fast disk, so inline writes are twice as fast for a single client. They block the event loop, however, so they
+ * are used only while the disk is fast.
  */
 
-/** Inline writes that take longer on average delay other requests too much. */
+/** Maximum average duration of inline writes. Anything slower delays other requests too much. */
 export const INLINE_MILLISECONDS_MAX = 1;
 /**
- * Time that faster writes can save up for slower ones. On a busy machine, single writes wait for the processor, and
- * would wait twice in the pool.
+ * Maximum credit that fast writes can accumulate to offset slow ones. On a busy host, an occasional write waits for the
+ * CPU, and it would wait twice in the thread pool.
  */
 export const CREDIT_MILLISECONDS_MAX = 4;
 /** Larger writes use the thread pool, where the overhead of switching does not matter. */
 export const INLINE_BYTES_MAX = 64 * 1024;
-/** Single writes sent to the pool after a slow inline write. Doubled each time the next attempt is slow, too. */
+/**
+ * Number of writes sent to the thread pool after a slow inline write. Doubles each time the next inline attempt is also
+ * slow.
+ */
 export const PAUSE_WRITES_MIN = 16;
 export const PAUSE_WRITES_MAX = 4096;
 
-/** Fast inline writes in a row that halve the next pause. */
+/** Number of consecutive fast inline writes needed to halve the next pause. */
 export const FORGIVEN_WRITES = 16;
 
 export class InlineGuard {
-  /** Single writes left before inline is tried again. */
+  /** Writes remaining until inline writing is tried again. */
   #pauseWrites = 0;
   #nextPauseWrites = PAUSE_WRITES_MIN;
   #fastWrites = 0;
   #creditMs = 0;
 
-  /** Whether to do this single write of `bytes` inline. Must be called once per write. */
+  /** Whether to perform this write of `bytes` bytes inline. Must be called once per write. */
   allows(bytes: number): boolean {
     if (bytes > INLINE_BYTES_MAX) return false;
     if (this.#pauseWrites === 0) return true;

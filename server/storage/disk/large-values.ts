@@ -1,21 +1,21 @@
 /**
- * Reused memory for large values that wait for a commit. In memory of their own they would outlive the young
- * generation, and V8 would collect the whole heap for every 32 MiB of them.
+ * A buffer pool for large values that are awaiting a commit. If allocated individually, they would outlive the young
+ * generation, and V8 would run a full collection for every 32 MiB of them.
  */
 import { CACHED_WRITE_BYTES_MAX } from '../../../core/mvcc/pairs.ts';
 
 export const BLOCK_BYTES = 4 * 1024 * 1024;
-/** Limit on the blocks, in use or free. Past it, values stay in their own memory. */
+/** Maximum number of blocks, in use or free. Beyond this, values stay in their own buffers. */
 export const BLOCKS_MAX = 16;
 
 export class LargeValues {
   readonly #blocks = new Set<ArrayBufferLike>();
   readonly #free: ArrayBufferLike[] = [];
-  /** The blocks with values since the last `seal`; the last one is filled up to `#used`. */
+  /** The blocks written since the last `seal`. The last block is filled up to `#used`. */
   #open: ArrayBufferLike[] = [];
   #used = BLOCK_BYTES;
 
-  /** Returns the bytes of `value`, in a block if it is large. Smaller values stay in the cache of pairs anyway. */
+  /** Returns `value`, copied into a block if it is large. Smaller values stay in the key-value cache anyway. */
   hold(value: Uint8Array): Uint8Array {
     const { length } = value;
     if (length <= CACHED_WRITE_BYTES_MAX || length > BLOCK_BYTES) return value;
@@ -26,17 +26,17 @@ export class LargeValues {
     return held;
   }
 
-  /** Returns the bytes of `value` in memory that is never reused. */
+  /** Returns `value` in memory that is never reused, copying it out of the pool if necessary. */
   lasting(value: Uint8Array): Uint8Array {
     return value.length > CACHED_WRITE_BYTES_MAX && this.#blocks.has(value.buffer) ? Buffer.from(value) : value;
   }
 
-  /** Returns the function that frees the values held since the last call. */
+  /** Returns a function that frees the values stored since the last call. */
   seal(): () => void {
     const sealed = this.#open;
     this.#open = [];
     this.#used = BLOCK_BYTES;
-    // One block stays, for stores that get a large value now and then.
+    // Keep one block for stores that receive an occasional large value.
     if (sealed.length === 0) for (const block of this.#free.splice(1)) this.#blocks.delete(block);
     return () => void this.#free.push(...sealed);
   }

@@ -1,7 +1,7 @@
 /**
- * The backend on LMDB: one LMDB environment (data.mdb and lock.mdb in a directory), and the writes that are not in it
- * yet. Each commit is one LMDB transaction that is synced before `done`. The event loop never waits for the disk. Other
- * processes are locked out by the data directory's lock.
+ * The LMDB backend: one LMDB environment (data.mdb and lock.mdb in a directory) plus an overlay of uncommitted writes.
+ * Each commit is one LMDB transaction, synced before `done` is called. The event loop never waits for the disk. The
+ * data directory lock keeps other processes out.
  */
 import { join } from 'node:path';
 import { open, type RootDatabase } from 'lmdb';
@@ -27,15 +27,15 @@ export interface LmdbBackendOptions {
   mapBytesInitial?: number;
   /** Called after each commit with its duration. */
   onCommit?: (ms: number) => void;
-  /** A commit waits until the disk has room for it, instead of failing. */
+  /** Whether a commit waits for disk space instead of failing. */
   waitsForRoom?: boolean;
 }
 
-/** Interval of checks for free space. */
+/** Polling interval for free space. */
 const ROOM_INTERVAL_MS = 250;
 /**
- * Minimum space for a commit: rows need more than their bytes, and each may change a page, which is then written
- * elsewhere.
+ * Minimum space for a commit. Rows take more than their raw size, and each may dirty a page, which is then copied on
+ * write.
  */
 const COMMIT_BYTES_MIN = 1024 * 1024;
 const ROW_OVERHEAD = 1.25;
@@ -43,7 +43,7 @@ const PAGE_BYTES = 4096;
 
 interface Commit {
   generation: Generation;
-  /** Frees the large values of the generation. */
+  /** Frees the generation's large values. */
   free: () => void;
   done: (error?: Error) => void;
 }
@@ -195,7 +195,7 @@ export class LmdbBackend implements Backend {
     if (!this.#running) void this.#closeRoot(done);
   }
 
-  /** Writes queued generations until there are none, merging those of several pending commits. */
+  /** Writes queued generations until the queue is empty, merging pending commits into one transaction. */
   async #run(): Promise<void> {
     this.#running = true;
     while (this.#queue.length > 0) {
@@ -219,8 +219,8 @@ export class LmdbBackend implements Backend {
   }
 
   /**
-   * lmdb 3.5 crashes the process on a full disk, because the error message of a failed write overruns a buffer. So a
-   * commit starts only when there is room for everything it may write.
+   * lmdb 3.5 crashes the process on a full disk, because the error message for a failed write overruns a buffer. A
+   * commit therefore starts only once there is space for everything it may write.
    */
   async #makeRoom(generations: readonly Generation[]): Promise<Error | undefined> {
     let rows = 0;
@@ -256,7 +256,7 @@ export class LmdbBackend implements Backend {
     done(error);
   }
 
-  /** Pages in use: those of the tables, of the table of tables, of LMDB's free list, and the two headers. */
+  /** Pages in use include the tables, the root table that lists them, LMDB's free list, and the two header pages. */
   #measure(): BackendSize {
     const environment = this.#root.getStats() as EnvironmentStats;
     let pages = 2 + pagesOf(environment.root) + pagesOf(environment.free);

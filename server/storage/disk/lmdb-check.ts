@@ -1,6 +1,6 @@
 /**
- * Checks a store's directory before LMDB opens it, and says what to do about problems, because the library crashes on
- * files that it cannot open.
+ * Validates a store directory before LMDB opens it, because the library crashes on files that it cannot open. Errors
+ * explain how to fix the problem.
  */
 import { accessSync, closeSync, constants, mkdirSync, openSync, readSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,8 +8,8 @@ import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.t
 import { requireRoomSync } from './room.ts';
 
 /**
- * LMDB's two headers are in the first two pages. Each begins with a page header of this size, then magic number and
- * version.
+ * LMDB's two headers occupy the first two pages. Each starts with a page header of this size, followed by the magic
+ * number and version.
  */
 const PAGE_HEADER_BYTES = 24;
 const MAGIC = 0xbeefc0de;
@@ -17,7 +17,7 @@ const DATA_VERSION = 2;
 /** Offset of the page size in the header. */
 const PAGE_SIZE_AT = PAGE_HEADER_BYTES + 24;
 
-/** Space for the two files of a new store. */
+/** Space required for a new store's two files. */
 const NEW_STORE_BYTES = 1024 * 1024;
 
 /** LMDB's file in the store's directory. */
@@ -46,14 +46,14 @@ export function checkStoreDirectory(directory: string): void {
   }
 }
 
-/** An error that names the directory, the problem and its remedy. */
+/** Creates an error that names the directory, the problem, and the fix. */
 export function openError(directory: string, cause: Error): RosterError {
   return otherError(GrpcStatus.FAILED_PRECONDITION, `cannot open the store in ${directory}: ${explain(cause)}`, {
     cause,
   });
 }
 
-/** An empty file comes from an interrupted creation: LMDB initializes it again. */
+/** An empty file is left over from an interrupted creation, and LMDB reinitializes it. */
 function checkHeader(file: string, size: number): void {
   if (size === 0) return;
   const advice = 'restore the file from a backup, or rename it to start with an empty store';

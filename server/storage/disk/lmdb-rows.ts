@@ -10,12 +10,12 @@ import type { ByteString } from '../../../core/util/bytes.ts';
 import type { Table } from './lmdb-table.ts';
 
 /**
- * Limit on the rows passed to LMDB's write thread at once, which costs about 0.4 µs per row on the event loop and
- * copies no values. More rows are written in slices within a transaction that stays open over several turns, at 1.3 µs
- * per row.
+ * Maximum number of rows passed to LMDB's write thread in one batch, which costs about 0.4 µs per row on the event loop
+ * and copies no values. Larger commits are written in slices, at 1.3 µs per row, within a transaction that stays open
+ * across several event loop turns.
  */
 export const BATCH_ROWS_MAX = 4000;
-/** Limits of a slice in rows and bytes: well below a millisecond. */
+/** Row and byte limits that keep a slice well under a millisecond. */
 const SLICE_ROWS = 400;
 const SLICE_BYTES = 1 << 18;
 
@@ -33,14 +33,17 @@ export class RowWriter {
     this.#tables = tables;
   }
 
-  /** Writes all rows of `generations`, oldest first, or none. Resolves when they are on disk, or with the error. */
+  /**
+   * Atomically writes all rows in `generations`, oldest first. Resolves once they are on disk, or resolves to the
+   * error.
+   */
   async write(generations: readonly Generation[]): Promise<Error | undefined> {
     let rows = 0;
     for (const generation of generations) for (const bucket of BUCKETS) rows += generation.rows[bucket].size;
     try {
       if (rows === 0) await nextTurn();
       else if (rows <= BATCH_ROWS_MAX) await this.#root.batch(() => this.#putAll(generations));
-      // A child transaction, because lmdb commits a plain one even if its callback fails.
+      // Use a child transaction, because lmdb commits a plain transaction even if its callback fails.
       else await this.#root.childTransaction(() => this.#putSliced(generations));
       return undefined;
     } catch (error) {

@@ -1,6 +1,6 @@
 /**
- * Receives states into separate folders beside the database, and switches to them. Tracks the open backends of this
- * process, and removes folders that are no longer needed.
+ * Stages incoming states in separate directories next to the database, and switches over to them. Tracks this process's
+ * open backends, and removes directories that are no longer needed.
  */
 import fs from 'node:fs';
 import type { Backend } from '../../../core/mvcc/backend.ts';
@@ -13,19 +13,19 @@ import { LmdbBackend } from './lmdb-backend.ts';
 
 export interface LmdbStagingOptions {
   folder: DbFolder;
-  /** Called when a folder could not be removed; the next start will do it. */
+  /** Called when a directory cannot be removed. The next startup removes it. */
   warn: (error: Error) => void;
-  /** Called after a commit of any backend. */
+  /** Called after a commit on any backend. */
   onCommit?: (ms: number) => void;
 }
 
 export class LmdbStaging implements Staging {
-  /** The backend that is current at first. */
+  /** The backend that is current at startup. */
   readonly first: Backend;
   readonly #folder: DbFolder;
   readonly #warn: (error: Error) => void;
   readonly #onCommit: ((ms: number) => void) | undefined;
-  /** Every open backend and its folder. */
+  /** Every open backend and its directory. */
   readonly #open = new Map<Backend, { readonly path: string; readonly lmdb: LmdbBackend }>();
   #staged: Backend | undefined;
   /** Pending switches and removals. */
@@ -39,7 +39,7 @@ export class LmdbStaging implements Staging {
     this.first = this.#openIn(folder.path);
   }
 
-  /** Bytes that are not on disk yet, over all databases. */
+  /** Bytes that are not on disk yet, across all databases. */
   get pendingBytes(): number {
     return this.#sum((lmdb) => lmdb.pendingBytes);
   }
@@ -62,7 +62,8 @@ export class LmdbStaging implements Staging {
   }
 
   /**
-   * Called before a stop: a commit without enough space then fails. The next start recovers its content from the log.
+   * Called before shutdown, so that a commit without enough space fails instead of waiting. The next startup recovers
+   * its contents from the log.
    */
   stopWaitingForRoom(): void {
     for (const { lmdb } of this.#open.values()) lmdb.stopWaitingForRoom();
@@ -98,7 +99,7 @@ export class LmdbStaging implements Staging {
     );
   }
 
-  /** Closes every backend. A received state that was not adopted is lost; the next start removes it. */
+  /** Closes every backend. A staged state that was not adopted is abandoned, and the next startup removes it. */
   async close(): Promise<void> {
     // A completed switch retires the previous database.
     while (this.#underWay.size > 0) await Promise.all(this.#underWay);

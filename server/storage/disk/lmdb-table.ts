@@ -1,4 +1,4 @@
-/** Reads the tables of LMDB: the form of keys and values, copied and borrowed rows, and views of one moment. */
+/** Read access to LMDB tables: key and value encodings, copied and borrowed rows, and point-in-time views. */
 import type { Database, RangeOptions, Transaction } from 'lmdb';
 import type { BackendView, Bucket } from '../../../core/mvcc/backend.ts';
 import type { Row, RowSource } from '../../../core/mvcc/overlay.ts';
@@ -13,11 +13,14 @@ export class LmdbRow implements LentRow {
   keyEnd = 0;
   valueBytes: Uint8Array = EMPTY_BYTES;
   valueEnd = 0;
-  /** The buffer of lmdb of which `valueBytes` is a view. */
+  /** The lmdb buffer that `valueBytes` is a view into. */
   scratch: Uint8Array | undefined;
 }
 
-/** Set while a borrowed row is read: lmdb then stores its position here instead of creating key and value. */
+/**
+ * Set while a borrowed row is being read. The decoders then record the row's position here instead of allocating a key
+ * and value.
+ */
 let lending: LmdbRow | undefined;
 
 /** Keys are byte strings, read and written as latin1 without an intermediate copy. */
@@ -33,8 +36,8 @@ const latin1Keys = {
 };
 
 /**
- * Values are copied from LMDB's scratch buffer to Node's pool, because separate memory for each would cost far more
- * than the copy.
+ * Values are copied from LMDB's scratch buffer into Node's buffer pool, because allocating each separately would cost
+ * far more than the copy.
  */
 const pooledValues = {
   encode: (value: Uint8Array): Uint8Array => value,
@@ -60,7 +63,7 @@ export const ROW_OPTIONS = { encoding: 'binary', encoder: pooledValues, keyEncod
 
 export type Table = Database<Buffer, ByteString>;
 
-/** The value of `key`, in the memory of `row`. */
+/** Returns the value of `key`, borrowed through `row` without copying. */
 export function getLent(table: Table, key: ByteString, row: LmdbRow): Uint8Array | undefined {
   lending = row;
   try {
@@ -71,7 +74,7 @@ export function getLent(table: Table, key: ByteString, row: LmdbRow): Uint8Array
   return row.valueBytes.subarray(0, row.valueEnd);
 }
 
-/** See Backend.scanLent. Reads the current state, or that of `transaction`. */
+/** Scans borrowed rows (see Backend). Reads from `transaction` if given, or else from the current state. */
 export function scanLent(
   table: Table,
   from: ByteString,
@@ -90,8 +93,8 @@ export function scanLent(
 }
 
 /**
- * A read transaction of LMDB: the state at its start. It blocks nothing, but the pages it can see are not reused while
- * it is open, so the file grows with every write.
+ * An LMDB read transaction, which sees the state as of its start. It blocks nothing, but the pages it can see are not
+ * reused while it is open, so the file grows with every write.
  */
 export class LmdbView implements BackendView {
   readonly #tables: Readonly<Record<Bucket, Table>>;
@@ -105,7 +108,7 @@ export class LmdbView implements BackendView {
   }
 
   get(bucket: Bucket, key: ByteString): Uint8Array | undefined {
-    // lmdb's own `get` would read from an open write transaction, whichever transaction it is given.
+    // lmdb's own `get` would read from an open write transaction, regardless of the transaction passed to it.
     let found: Uint8Array | undefined;
     this.scan(bucket, key, `${key}\0`, (_key, value) => {
       found = value;
@@ -151,7 +154,7 @@ function rowsOf(
   to: ByteString | undefined,
   transaction: Transaction | undefined,
 ): Rows {
-  // LMDB does not allow an empty key: nothing sorts before "\0".
+  // LMDB does not allow an empty key, so start at "\0", the lowest valid key.
   const range: RangeOptions = { start: from === '' ? '\0' : from };
   if (to !== undefined) range.end = to;
   if (transaction !== undefined) range.transaction = transaction;
@@ -168,13 +171,13 @@ function lent(rows: Iterator<unknown>, row: LmdbRow): boolean {
   }
 }
 
-/** Rows in LMDB. Keys and values are copies that remain valid after the read transaction. */
+/** A cursor over LMDB rows. Keys and values are copies that remain valid after the read transaction ends. */
 export class TableCursor implements RowSource {
   key: ByteString | undefined;
   value: Row = null;
   readonly #rows: Rows;
 
-  /** Reads the current state, or that of `transaction`. */
+  /** Reads from `transaction` if given, or else from the current state. */
   constructor(table: Table, from: ByteString, to: ByteString | undefined, transaction: Transaction | undefined) {
     this.#rows = rowsOf(table, from, to, transaction);
     this.advance();

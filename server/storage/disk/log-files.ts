@@ -1,11 +1,15 @@
 /**
- * The files of the write-ahead log: descriptors, and the order of write, sync and rename. Segments are written with
- * O_DSYNC into allocated blocks, so that a single system call makes an append durable without updating metadata.
+ * Manages the write-ahead log files: their descriptors and the ordering of writes, syncs, and renames. Segments are
+ * written with O_DSYNC into preallocated blocks, so that one system call makes an append durable without a metadata
+ * update.
  *
- * Measured on a 2-core VM (ext4, virtio disk), 400 bytes, microseconds p50 / p99: write + fdatasync, both through the
- * thread pool 195 / 350; one O_DSYNC write through the pool 140-170 / 290; the same on the calling thread 85-125 / 220;
- * writeSync + fdatasync in the pool 155-170 / 290. Hence O_DSYNC, and inline writes for single appends
- * (inline-guard.ts).
+ * Latency of a 400-byte append on a 2-core VM (ext4, virtio disk), p50 / p99 in microseconds:
+ * - write + fdatasync, both in the thread pool: 195 / 350
+ * - one O_DSYNC write in the pool: 140-170 / 290
+ * - one O_DSYNC write on the calling thread: 85-125 / 220
+ * - writeSync + fdatasync in the pool: 155-170 / 290
+ *
+ * Hence O_DSYNC, with inline writes for single appends (inline-guard.ts).
  */
 import fs from 'node:fs';
 import { join } from 'node:path';
@@ -21,14 +25,14 @@ import { inodeOf, OpenLogFile } from './open-log-file.ts';
 import { requireRoom } from './room.ts';
 
 /**
- * The log alternates between two files. Another one is created only if as much space remains free, because the database
- * needs space, too.
+ * The log alternates between two files. An additional file is created only if the same amount of space remains free
+ * afterward, because the database needs space too.
  */
 const FILES_NEEDED = 2;
-/** Always kept free, so that the zeros of a new file never fill the disk. */
+/** Always kept free, so that zero-filling a new file never fills the disk. */
 const SPARED_BYTES = 8 * 1024 * 1024;
 const TEMPORARY_SUFFIX = '.tmp';
-/** Interval of checks that the log and its companion can still be found. */
+/** How often to verify that the log and its companion file still exist at their paths. */
 const FOUND_INTERVAL_MS = 100;
 /** The current segment and the one being prepared. */
 const DESCRIPTORS_MAX = 2;
@@ -38,7 +42,7 @@ export interface LogFilesOptions {
   readonly inline?: boolean;
   /** Called after each durable write. */
   readonly onWrite?: (ms: number, bytes: number) => void;
-  /** Path of a file that must exist for writes to be confirmed; checked regularly. */
+  /** Returns the path of a file that must exist for writes to be acknowledged. Checked periodically. */
   readonly companion?: () => string;
 }
 
@@ -49,14 +53,14 @@ export class LogFiles implements LogDisk {
   readonly #onWrite: ((ms: number, bytes: number) => void) | undefined;
   readonly #guard = new InlineGuard();
   readonly #companion: (() => string) | undefined;
-  /** Open for durable writes, in the order in which they were opened. */
+  /** Files open for durable writes, oldest first. */
   readonly #descriptors = new Map<string, OpenLogFile>();
   #foundMs = 0;
   #lostFile: string | undefined;
   #underWay = 0;
   #closing: Done | undefined;
 
-  /** `folder` must exist and be locked. */
+  /** `directory` must exist and be locked. */
   constructor(folder: string, options: LogFilesOptions = {}) {
     this.#folder = folder;
     this.#inline = options.inline ?? true;
@@ -64,7 +68,7 @@ export class LogFiles implements LogDisk {
     this.#companion = options.companion;
   }
 
-  /** The file whose disappearance has made a write fail. Earlier confirmed writes may be lost with it. */
+  /** The file whose disappearance caused a write to fail. Previously acknowledged writes may have been lost with it. */
   get lostFile(): string | undefined {
     return this.#lostFile;
   }
@@ -102,7 +106,7 @@ export class LogFiles implements LogDisk {
       this.#forget(name);
       fs.rename(temporary, path, (error) => (error === null ? this.#syncFolder(finish) : discard(error)));
     };
-    // A file for later takes its time, which nobody should wait for.
+    // Preallocating a spare file is slow, so abandon it on close instead of waiting for it.
     const wanted = room === undefined ? () => 0 : () => (this.#closing === undefined ? room() : undefined);
     void this.#requireRoom(sizeBytes)
       .then(() => writeNewLogFile(temporary, sizeBytes, content, wanted))
@@ -128,7 +132,7 @@ export class LogFiles implements LogDisk {
   write(name: string, offset: number, bytes: Uint8Array, hint: WriteHint, done: Done): void {
     const finish = this.#begin('write', name, done);
     if (hint.alone && this.#inline && this.#guard.allows(bytes.length)) {
-      // Runs after the messages of this turn have been sent, because the other members can then write in parallel.
+      // Deferred until this turn's messages have been sent, so that the other members can write in parallel.
       process.nextTick(() => finish(this.#writeInline(name, offset, bytes)));
       return;
     }
@@ -162,7 +166,9 @@ export class LogFiles implements LogDisk {
     return join(this.#folder, name);
   }
 
-  /** Counts the operation as pending until its callback is called, and names it in its error. */
+  /**
+   * Tracks the operation as pending until the returned callback is called, and adds its action and path to any error.
+   */
   #begin(action: string, name: string, done: Done): (error?: unknown) => void {
     this.#underWay++;
     return (error) => {
@@ -183,8 +189,8 @@ export class LogFiles implements LogDisk {
   }
 
   /**
-   * A file that was deleted, or moved with its folder, still accepts writes that no start would find. So this is checked
-   * after each write, and less often what takes longer.
+   * A file that was deleted, or moved with its directory, still accepts writes that a restart would never find. The
+   * cheap check for this runs after every write, and the more expensive checks run periodically.
    */
   #removed(file: OpenLogFile): Error | undefined {
     if (!file.isInPlace) return this.#lost(file.path);
@@ -221,7 +227,7 @@ export class LogFiles implements LogDisk {
     }
   }
 
-  /** Makes the names in the folder durable. */
+  /** Makes the directory entries durable. */
   #syncFolder(finish: (error?: unknown) => void): void {
     fs.open(this.#folder, 'r', (openError, descriptor) => {
       if (openError !== null) return finish(openError);

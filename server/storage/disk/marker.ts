@@ -1,6 +1,6 @@
 /**
- * `roster.json`: identifies a data directory, its format and its member, which otherwise only the log knows, and
- * records whether the database is complete without the log.
+ * `roster.json` marks a data directory. It records the data format, the member's identity (otherwise stored only in the
+ * log), and whether the database is complete without the log.
  */
 import fs from 'node:fs';
 import { dirname } from 'node:path';
@@ -8,24 +8,27 @@ import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import type { Identity } from '../../config/identity.ts';
 import { systemCode } from './disk-error.ts';
 
-/** Version of the data format. Directories with a higher one were written by a newer Roster and are not touched. */
+/** The data format version. A directory with a higher version was written by a newer Roster and is never modified. */
 export const DATA_FORMAT = 1;
 export const MARKER = 'roster.json';
 
 export interface Marker {
   readonly format: number;
-  /** Absent until the first start of a version that writes it. */
+  /** Absent until the member is first started with a version that records it. */
   readonly identity?: Identity | undefined;
   /**
-   * Set when the log was lost while the member was running, and the member then wrote everything it had acknowledged to
-   * the database, which ends with this entry.
+   * Set if the log was lost while the member was running and the member then flushed all acknowledged writes to the
+   * database. The value is the index of the database's last entry.
    */
   readonly completeAt?: number | undefined;
-  /** The member founded its cluster with --initial-auto-compaction-retention. */
+  /** Set if the member bootstrapped its cluster with --initial-auto-compaction-retention. */
   readonly hasInitialRetention?: true | undefined;
 }
 
-/** Returns undefined if the directory has no marker. Throws a RosterError if it is damaged or from a newer version. */
+/**
+ * Returns undefined if the directory has no marker. Throws a RosterError if the marker is corrupt or from a newer
+ * version.
+ */
 export function readMarker(path: string): Marker | undefined {
   let text: string;
   try {

@@ -1,6 +1,6 @@
 /**
- * Writes a new file of the log: its content, then zeros, each piece synced before the next. A file for later is written
- * slowly, because every append beside it waits for the same disk.
+ * Writes a new log file: its content, then zeros, syncing each chunk before the next. A spare file is written slowly,
+ * because concurrent appends compete for the same disk.
  */
 import fs from 'node:fs';
 import { performance } from 'node:perf_hooks';
@@ -13,21 +13,21 @@ const { O_CREAT, O_TRUNC, O_WRONLY } = fs.constants;
 export const O_DURABLE: number = fs.constants.O_DSYNC ?? fs.constants.O_SYNC;
 
 /**
- * With a stream of appends beside a file that is needed soon, their p50 was 2-3 ms with one sync at the end, 0.9 with
- * pieces of 1 MiB, 0.4 with this size; 64 MiB still take 0.2 s. (Deleting such a file delays appends by 100 ms, which
- * is why segments are reused.)
+ * Chunk size for a file that is needed soon. The p50 latency of concurrent appends was 2-3 ms with a single sync at the
+ * end, 0.9 ms with 1 MiB chunks, and 0.4 ms with this size, which still writes 64 MiB in 0.2 s. (Deleting such a file
+ * delays appends by 100 ms, which is why segments are reused.)
  */
 const HASTY_PIECE_BYTES = 256 * 1024;
 const ZEROS = new Uint8Array(HASTY_PIECE_BYTES);
-/** Small, so that an append beside it waits for little. */
+/** Small, so that a concurrent append waits only briefly. */
 const PIECE_BYTES = 64 * 1024;
-/** Length of the pause after a piece, in multiples of the time that it took. 64 MiB take about 20 s. */
+/** Pause after each chunk, as a multiple of the time that it took to write. Writing 64 MiB takes about 20 s. */
 const PAUSE_FACTOR = 20;
 const PAUSE_MS_MAX = 100;
 
 /**
- * `room` tells how many bytes can be appended before this file is needed. Returns false if it is no longer wanted; it is
- * then incomplete.
+ * `remainingSpace` returns how many bytes can be appended before this file is needed. Resolves to false, leaving the
+ * file incomplete, if it is no longer needed.
  */
 export async function writeNewLogFile(
   path: string,
@@ -53,7 +53,7 @@ export async function writeNewLogFile(
       offset += piece.length;
       if (!isHasty) await sleep(Math.min(PAUSE_FACTOR * (performance.now() - beganMs), PAUSE_MS_MAX));
     }
-    // O_DSYNC has written the data; this adds the remaining metadata.
+    // O_DSYNC has already made the data durable; this flushes the remaining metadata.
     await file.sync();
     return true;
   } finally {
@@ -62,7 +62,7 @@ export async function writeNewLogFile(
 }
 
 async function writeAll(file: fs.promises.FileHandle, bytes: Uint8Array, offset: number): Promise<void> {
-  // A disk that fills up accepts a part first; writing the rest returns the reason.
+  // A disk that fills up first accepts a partial write; writing the remainder surfaces the error.
   for (let at = 0; at < bytes.length; ) {
     at += (await file.write(bytes, at, bytes.length - at, offset + at)).bytesWritten;
   }

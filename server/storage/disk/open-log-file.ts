@@ -1,4 +1,4 @@
-/** A file of the log that is open for durable writes. */
+/** A log file that is open for durable writes. */
 import fs from 'node:fs';
 import { O_DURABLE } from './new-log-file.ts';
 
@@ -7,7 +7,7 @@ export class OpenLogFile {
   readonly descriptor: number;
   readonly #inode: number;
   readonly #link: string;
-  /** Where the system says that the open file is; undefined where it does not. */
+  /** The open file's path according to /proc; undefined where /proc is unavailable. */
   readonly #place: string | undefined;
 
   constructor(path: string) {
@@ -19,19 +19,19 @@ export class OpenLogFile {
   }
 
   /**
-   * Whether the file has neither been deleted nor moved. On Linux, asking for its status instead would make the next
-   * write update its timestamps in the journal of the file system: 240 us for a write and this check, not 200.
+   * Whether the file has been neither deleted nor moved. On Linux, calling stat instead would make the next write
+   * journal its timestamps, raising the cost of a write plus this check from 200 µs to 240 µs.
    */
   get isInPlace(): boolean {
     return this.#place === undefined ? this.isFound : placeOf(this.#link) === this.#place;
   }
 
-  /** Whether the next start would find this file. Also notices a file system that was mounted over its folder. */
+  /** Whether a restart would find this file at its path. Also detects a file system mounted over its directory. */
   get isFound(): boolean {
     return inodeOf(this.path) === this.#inode;
   }
 
-  /** Its writes were durable when they were confirmed, so an error does not matter. */
+  /** Ignores errors, because every acknowledged write is already durable. */
   close(): void {
     fs.close(this.descriptor, () => {});
   }
@@ -45,7 +45,7 @@ function placeOf(link: string): string | undefined {
   }
 }
 
-/** undefined if the file cannot be accessed. */
+/** Returns undefined if the file cannot be accessed. */
 export function inodeOf(path: string): number | undefined {
   try {
     return fs.statSync(path, { throwIfNoEntry: false })?.ino;

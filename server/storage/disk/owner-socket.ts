@@ -1,12 +1,12 @@
 /**
- * Ensures that a folder has one owner across pid, network and mount namespaces. Node has no flock, so a listening Unix
- * socket is used, which also disappears with its process. Every process that wants the folder listens there under a
- * random name and asks all other sockets in the folder. A socket that refuses the connection belongs to a dead process.
- * Names appear by rename when the socket is already listening, so a refusal is final and any process may remove the
- * file.
+ * Ensures that a directory has a single owner across PID, network, and mount namespaces. Node has no flock, so this
+ * uses a listening Unix socket, which likewise dies with its process. Each process that wants the directory listens
+ * there under a random name and queries every other socket in it. A socket that refuses connections belongs to a dead
+ * process. A socket is renamed into place only once it is listening, so a refused connection is conclusive and any
+ * process may remove the file.
  *
- * Of two processes at least one sees the other, since each listens before it looks, so there are never two owners.
- * Processes on different machines (NFS) cannot see each other's sockets.
+ * Because each process listens before it scans, at least one of any two processes sees the other, so there are never
+ * two owners. Processes on different hosts (NFS) cannot see each other's sockets.
  */
 import { randomBytes } from 'node:crypto';
 import fs from 'node:fs';
@@ -18,31 +18,29 @@ import { systemCode } from './disk-error.ts';
 
 const NAME = /^owner\.[0-9a-f]{16}(?:\.tmp)?$/;
 const TEMPORARY = '.tmp';
-/** A process that does not answer in this time, because its event loop is busy, counts as the owner. */
+/** A process that does not respond within this time, because its event loop is busy, is treated as the owner. */
 const ANSWER_TIMEOUT_MS = 1000;
 const ANSWER_BYTES_MAX = 1024;
-/** Processes that claim the folder at the same moment need a few of these pauses to decide. */
+/** Delay between rounds. Simultaneous claims take a few rounds to resolve. */
 const CLAIM_PAUSE_MS = 10;
 const CLAIM_TIMEOUT_MS = 2000;
 const TRIES = 5;
-/**
- * Limit on the processes that ask at the same time. Further ones are disconnected and treat this process as the owner.
- */
+/** Maximum number of concurrent queries. Additional processes are disconnected and treat this process as the owner. */
 const CONNECTIONS_MAX = 64;
-/** sockaddr_un has room for 107 bytes; 103 on other systems. */
+/** sockaddr_un holds 107 bytes on Linux and 103 on other systems. */
 const PATH_BYTES_MAX = 100;
-/** The errors of file systems without sockets (FAT, some FUSE and 9p mounts). */
+/** Error codes from file systems without socket support (FAT, and some FUSE and 9p mounts). */
 const UNSUPPORTED = new Set(['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EINVAL']);
 
-/** The owner of a folder, as it describes itself. */
+/** A directory's owner, as reported by that process. */
 export interface Holder {
-  /** In its own pid namespace; undefined if it does not answer. */
+  /** The PID in the owner's own namespace; undefined if the owner does not respond. */
   readonly pid?: number;
   readonly host?: string;
 }
 
 interface Answer extends Holder {
-  /** False while it still checks for others. */
+  /** False while the process is still checking for competing claims. */
   readonly owns: boolean;
 }
 
@@ -50,17 +48,18 @@ export interface OwnerSocket {
   release(): void;
 }
 
-/** Whether a file in the folder is one of these sockets. */
+/** Whether `name` is the file name of an owner socket. */
 export function isOwnerName(name: string): boolean {
   return NAME.test(name);
 }
 
 /**
- * Claims the existing `folder`. Resolves to the claim, which is valid until it is released or the process ends, to the
- * current owner, or to undefined if the file system has no sockets. Rejects with a system error.
+ * Claims `directory`, which must exist. Resolves to one of: the claim, which is valid until it is released or the
+ * process exits; the current owner; or undefined if the file system does not support sockets. Rejects with a system
+ * error.
  */
 export async function claimFolder(folder: string): Promise<OwnerSocket | { readonly holder: Holder } | undefined> {
-  // Checked before creating a claim, because a waiting process asks often.
+  // Check before creating a claim, because a waiting process polls frequently.
   const before = (await answers(folder, '')).find(({ owns }) => owns);
   if (before !== undefined) return { holder: before };
   const claim = await listeningClaim(folder);
@@ -76,7 +75,7 @@ export async function claimFolder(folder: string): Promise<OwnerSocket | { reado
   }
 }
 
-/** Returns undefined if the file system has no sockets. */
+/** Returns undefined if the file system does not support sockets. */
 async function listeningClaim(folder: string): Promise<Claim | undefined> {
   for (let tries = 1; ; tries++) {
     const claim = new Claim(folder);
@@ -86,7 +85,7 @@ async function listeningClaim(folder: string): Promise<Claim | undefined> {
     } catch (error) {
       const code = systemCode(error);
       if (UNSUPPORTED.has(code)) return undefined;
-      // Another process has reused the temporary name of a dead one.
+      // ENOENT means that another process removed the temporary socket, mistaking it for a dead one.
       if (code !== 'ENOENT' || tries === TRIES) throw error;
     }
   }
@@ -113,7 +112,7 @@ class Claim implements OwnerSocket {
     const path = join(this.#folder, this.#name);
     await atShortPath(path + TEMPORARY, (short) => {
       return new Promise<void>((resolve, reject) => {
-        // Writable for everyone, so that a process that runs as another user can still ask.
+        // World-writable, so that processes running as other users can still connect.
         this.#server.once('error', reject).listen({ path: short, exclusive: true, writableAll: true }, () => {
           this.#server.off('error', reject).on('error', () => {});
           resolve();
@@ -128,7 +127,9 @@ class Claim implements OwnerSocket {
     }
   }
 
-  /** Checks for others. Resolves to undefined if this process becomes the owner, else to the owner. */
+  /**
+   * Checks for competing claims. Resolves to undefined if this process becomes the owner, or to the owner otherwise.
+   */
   async settle(): Promise<Holder | undefined> {
     for (const began = performance.now(); ; await sleep(CLAIM_PAUSE_MS)) {
       const others = await answers(this.#folder, this.#name);
@@ -136,7 +137,7 @@ class Claim implements OwnerSocket {
         this.#owns = true;
         return undefined;
       }
-      // If several claim the folder at the same moment, the first by name wins.
+      // If several processes claim the directory simultaneously, the lowest name wins.
       const stronger = others.find(({ owns, name }) => owns || name < this.#name);
       if (stronger !== undefined) return stronger;
       if (performance.now() - began > CLAIM_TIMEOUT_MS) return others[0];
@@ -149,20 +150,20 @@ class Claim implements OwnerSocket {
   }
 }
 
-/** The answers of all living processes with a claim on `folder`, except `own`. Removes the sockets of dead ones. */
+/** Queries every live process with a claim on `directory`, except `ownName`. Removes the sockets of dead processes. */
 async function answers(folder: string, own: string): Promise<(Answer & { name: string })[]> {
   const names = fs.readdirSync(folder).filter((name) => name !== own && isOwnerName(name));
   const asked = names.map(async (name) => {
     const path = join(folder, name);
     const answer = await atShortPath(path, askUntilAnswered);
     if (answer === 'dead') fs.rmSync(path, { force: true });
-    // It may not listen yet, or not be visible to others.
+    // Ignore temporary sockets, which may not be listening or visible to other processes yet.
     return answer === 'dead' || name.endsWith(TEMPORARY) ? [] : [{ ...answer, name }];
   });
   return (await Promise.all(asked)).flat();
 }
 
-/** A process that closes the connection without an answer may be about to end. */
+/** Retries because a process that closes the connection without responding may be about to exit. */
 async function askUntilAnswered(path: string): Promise<Answer | 'dead'> {
   for (let tries = 1; tries < TRIES; tries++) {
     const answer = await ask(path);
@@ -203,12 +204,12 @@ function parseAnswer(text: string): Answer {
     const { owns, pid, host } = JSON.parse(text) as Record<string, unknown>;
     if (typeof pid === 'number' && typeof host === 'string') return { owns: owns !== false, pid, host };
   } catch {
-    // Not one of ours, or from a version with another format.
+    // Not a Roster process, or a version that uses a different format.
   }
   return { owns: true };
 }
 
-/** Calls `use` with a path to the file that is short enough for a socket. */
+/** Calls `use` with an equivalent path that is short enough for a socket address. */
 async function atShortPath<T>(path: string, use: (path: string) => Promise<T>): Promise<T> {
   if (Buffer.byteLength(path) <= PATH_BYTES_MAX) return use(path);
   if (!fs.existsSync('/proc/self/fd')) return throughLink(path, use);
@@ -221,7 +222,7 @@ async function atShortPath<T>(path: string, use: (path: string) => Promise<T>): 
 }
 
 async function throughLink<T>(path: string, use: (path: string) => Promise<T>): Promise<T> {
-  // Not TMPDIR, which can itself be too long.
+  // Avoid TMPDIR, which may itself be too long.
   const directory = fs.mkdtempSync('/tmp/roster-');
   const link = join(directory, 'link');
   try {

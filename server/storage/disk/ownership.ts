@@ -1,8 +1,8 @@
-/** Root restores, converts and repairs data directories, but their owner runs the member. */
+/** Restores, conversions, and repairs may run as root, but the member runs as the data directory's owner. */
 import fs from 'node:fs';
 import { join } from 'node:path';
 
-/** If this process runs as root, gives root's files in `directory` to the owner of `reference`. */
+/** When running as root, changes root-owned files in `directory` to the owner of `reference`. */
 export function inheritOwner(directory: string, reference: string = directory): void {
   if (process.geteuid?.() !== 0) return;
   const owner = fs.statSync(reference, { throwIfNoEntry: false });

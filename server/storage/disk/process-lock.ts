@@ -1,6 +1,6 @@
 /**
- * The lock files of Roster 0.1: one per process, named after boot, pid and start time. They prevent that version and
- * this one from sharing a data directory within one pid namespace. A process of another namespace looks dead.
+ * Roster 0.1 lock files: one per process, named after its boot ID, PID, and start time. They keep 0.1 and this version
+ * from sharing a data directory within one PID namespace. A process in another namespace appears dead.
  */
 import fs from 'node:fs';
 import { join } from 'node:path';
@@ -13,7 +13,7 @@ export interface ProcessLock {
   release(): void;
 }
 
-/** Locks the existing `folder`, or returns the pid of its owner. Throws system errors. */
+/** Locks `directory`, which must exist, or returns the PID of its owner. Throws system errors. */
 export function lockByPid(folder: string): ProcessLock | number {
   const own = `lock.${process.pid}.${startTime(process.pid) ?? 0}.${bootId()}`;
   const path = join(folder, own);
@@ -55,8 +55,8 @@ function isAlive(pid: number, started: number, boot: string): boolean {
 }
 
 /**
- * The start time of a process in clock ticks since boot (proc_pid_stat(5), field 22); undefined if it does not exist or
- * is a zombie.
+ * Returns a process's start time in clock ticks since boot (proc_pid_stat(5), field 22), or undefined if the process
+ * does not exist or is a zombie.
  */
 function startTime(pid: number): number | undefined {
   try {
@@ -69,7 +69,7 @@ function startTime(pid: number): number | undefined {
   }
 }
 
-/** Changes with every boot, so that pid and start time identify a process. '0' if the system has none. */
+/** Returns the boot ID, or '0' if the system has none. PID and start time identify a process only within one boot. */
 function bootId(): string {
   return readBootId() || '0';
 }

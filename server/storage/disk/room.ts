@@ -1,27 +1,26 @@
-/** Checks and reserves free space on a disk before a write that must not fail half-way. */
+/** Checks and reserves free disk space before a write that must not fail halfway. */
 import fs from 'node:fs';
 
 const ZEROS = new Uint8Array(1024 * 1024);
-/** With this much more than needed, no other program can fill the disk before a write is complete. */
+/** With this much headroom, no other process can fill the disk before a write completes. */
 const PLENTY_BYTES = 1024 * 1024 * 1024;
-/** Left free by {@link reserveUpTo}, for holes in the file and the file system's own data. */
+/** Left free by {@link reserveUpTo}, for holes in the file and for file system metadata. */
 const MARGIN_BYTES = 1024 * 1024;
 
-/** Infinite if the file system reports no limit. */
+/** Both values are infinite if the file system reports no limit. */
 export interface Room {
-  /** The space that can still be written. */
   readonly availableBytes: number;
   readonly totalBytes: number;
 }
 
 export const NO_LIMIT: Room = { availableBytes: Number.POSITIVE_INFINITY, totalBytes: Number.POSITIVE_INFINITY };
 
-/** The space on the disk of `path`. */
+/** Returns the capacity of the disk that holds `path`. */
 export async function roomOn(path: string): Promise<Room> {
   return roomOf(await fs.promises.statfs(path));
 }
 
-/** Rejects like a write to a full disk, unless `bytes` can be written below `path`. */
+/** Rejects with ENOSPC unless `bytes` bytes can be written under `path`. */
 export async function requireRoom(path: string, bytes: number): Promise<void> {
   check((await roomOn(path)).availableBytes, bytes);
 }
@@ -31,8 +30,8 @@ export function requireRoomSync(path: string, bytes: number): void {
 }
 
 /**
- * Ensures that the file at `path` can grow to `bytes`: while space is scarce, it is reserved with zeros at the end of
- * the file. Rejects with a system error. Nothing else may extend the file in the meantime.
+ * Ensures that the file at `path` can grow to `bytes`. When space is scarce, reserves it by appending zeros. Rejects
+ * with a system error. Nothing else may extend the file in the meantime.
  */
 export async function reserveUpTo(path: string, bytes: number): Promise<void> {
   const { size } = await fs.promises.stat(path);

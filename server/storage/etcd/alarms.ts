@@ -1,4 +1,4 @@
-/** The alarms of an etcd cluster during the replay, and the requests that etcd rejects because of them. */
+/** Tracks an etcd cluster's alarms during replay, and determines which requests etcd rejects because of them. */
 import { decode } from '../../../core/wire/binary.ts';
 import {
   AlarmAction,

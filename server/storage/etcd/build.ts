@@ -1,6 +1,6 @@
 /**
  * Builds a Roster data directory from etcd's database and log. Keys keep their revisions, and the log continues after
- * etcd's last entry. Only reads etcd's files.
+ * etcd's last entry. Never modifies etcd's files.
  */
 import fs from 'node:fs';
 import { join } from 'node:path';
@@ -34,22 +34,22 @@ export interface BuildOptions extends V2Options {
   readonly source: { readonly wal: string; readonly snap: string };
   /** See --etcd-version. */
   readonly etcdVersion?: ExactVersion | undefined;
-  /** Throws a RosterError if the directory of this member cannot become a cluster of its own. */
+  /** Throws a RosterError if this member's directory cannot become a standalone cluster. */
   readonly check: (found: EtcdMember) => Promise<void>;
-  /** Called with the bytes of the database that were read. */
+  /** Progress callback, called with the number of database bytes read so far. */
   readonly onRead: (bytes: number, total: number) => void;
 }
 
 export interface Built extends Added {
   readonly member: EtcdMember;
   readonly identity: Identity;
-  /** Entries of the log that the database did not have. */
+  /** Number of log entries that the database did not include. */
   readonly unapplied: number;
 }
 
 interface Added extends AddedV2Keys, ReplayCounts {
   readonly revision: number;
-  /** v3 keys and leases, without those that represent v2 keys. */
+  /** Number of v3 keys and leases, excluding those that represent v2 keys. */
   readonly keys: number;
   readonly leases: number;
   readonly users: number;
@@ -59,7 +59,7 @@ interface Added extends AddedV2Keys, ReplayCounts {
   readonly isCorrupt: boolean;
 }
 
-/** What was read from etcd's directory. */
+/** The state read from etcd's directory. */
 interface Source {
   readonly file: SnapshotFile;
   readonly log: LogEntries;
@@ -112,7 +112,7 @@ async function build(path: string, file: SnapshotFile, head: LogHead, options: B
   };
   await options.check(member);
   checkV2Store(cluster.v2, options);
-  // A member of a larger cluster begins another one, which must not be taken for the old one.
+  // A member of a larger cluster starts a new cluster, which needs a new ID so that it is not mistaken for the old one.
   const isSame = member.others.length === 0 && !member.removed;
   const identity = { memberId, clusterId: isSame ? head.clusterId : clusterId([memberId]) };
   const dataDir = await openDataDir(path);

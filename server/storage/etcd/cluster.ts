@@ -1,6 +1,6 @@
 /**
- * Rebuilds the state that etcd does not take from its database at startup: before 3.6, the members and the v2 store,
- * from the last snapshot and the log after it.
+ * Rebuilds the state that etcd does not load from its database at startup. Before 3.6, that is the membership and the
+ * v2 store, which come from the last snapshot and the log after it.
  */
 import fs from 'node:fs';
 import { byteStringToUtf8 } from '../../../core/util/bytes.ts';
@@ -19,7 +19,7 @@ const ATTRIBUTES_PATH = /^\/0\/members\/([0-9a-f]{1,16})\/attributes$/;
 
 export interface ClusterSource {
   readonly file: SnapshotFile;
-  /** The directory `member/snap`. */
+  /** The `member/snap` directory. */
   readonly snap: string;
   readonly snapshot: EntryId;
   readonly entries: readonly WalEntry[];
@@ -30,7 +30,7 @@ export interface EtcdCluster {
   readonly members: EtcdMembers;
   /** Empty for etcd 3.6 and later. */
   readonly v2: V2Store;
-  /** The v2 requests and membership changes that were replayed, and how many of them etcd rejected. */
+  /** Number of v2 requests and membership changes replayed, and how many of them etcd rejected. */
   readonly replayed: number;
   readonly rejected: number;
 }
@@ -41,7 +41,7 @@ export function replayCluster(source: ClusterSource, exact: ExactVersion | undef
   const v2 = new V2Store(version);
   const members = new EtcdMembers();
   const path = v2SnapshotPath(source.snap, snapshot);
-  // `etcdctl snapshot restore` of 3.4 leaves the old members in the database, whichever version wrote it.
+  // In 3.4, `etcdctl snapshot restore` leaves the old members in the database, regardless of which version wrote it.
   const mayBeRestored = file.facts.index === snapshot.index && fs.existsSync(path);
   const fromDatabase = !version.hasV2Store && !mayBeRestored;
   if (fromDatabase) loadFromDatabase(members, file);
@@ -89,7 +89,7 @@ function versionIn({ type, data }: WalEntry): string | undefined {
   return request.method === 'PUT' && request.path === VERSION_PATH ? request.value : undefined;
 }
 
-/** The name and client URLs that a member publishes at startup. */
+/** Extracts the name and client URLs that a member publishes at startup. */
 function attributesIn({ data }: WalEntry): { id: bigint; json: string } | undefined {
   const request = v2RequestOf(data);
   if (request !== undefined) {

@@ -1,10 +1,10 @@
-/** The members of an etcd cluster, changed by log entries under etcd's rules. */
+/** An etcd cluster's membership, updated by log entries according to etcd's rules. */
 import { decode } from '../../../core/wire/binary.ts';
 import type { Member } from '../../../core/wire/messages.ts';
 import { ConfChangeType, WalConfChange } from './messages.ts';
 import { damaged } from './wal-records.ts';
 
-/** The fields of etcd's JSON for a member. Its `id` exceeds the precision of JSON.parse. */
+/** etcd's JSON representation of a member. Omits `id`, which exceeds the precision of JSON.parse. */
 interface MemberJson extends Partial<Omit<Member, 'ID'>> {
   readonly isPromote?: boolean;
 }
@@ -14,7 +14,7 @@ export class EtcdMembers {
   readonly current = new Map<bigint, Member>();
   readonly removed = new Set<bigint>();
 
-  /** Adds a member, or replaces those of its fields that `json` has. */
+  /** Adds a member, or updates the fields that are present in `json`. */
   merge(ID: bigint, json: string): void {
     const { name, peerURLs, clientURLs, isLearner } = parseMember(json);
     const known = this.current.get(ID);
@@ -27,7 +27,10 @@ export class EtcdMembers {
     });
   }
 
-  /** Applies a configuration change. Returns how often etcd writes to its v2 store for it: 0 if it rejects it. */
+  /**
+   * Applies a configuration change. Returns the number of v2 store writes that etcd makes for it, or 0 if etcd rejects
+   * it.
+   */
   change(data: Uint8Array, learnersMax: number): number {
     const { type, node_id: id, context } = decode(WalConfChange, data);
     const known = this.current.get(id);

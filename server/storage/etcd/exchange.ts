@@ -1,6 +1,6 @@
 /**
- * Puts a new data directory in the place of etcd's, in steps that the next start can finish. etcd's files move to
- * `member.etcd` beside the new ones, and are not changed.
+ * Swaps a new data directory in for etcd's, in steps that the next startup can finish after a crash. etcd's files move,
+ * unmodified, to `member.etcd` next to the new files.
  */
 import fs from 'node:fs';
 import { join } from 'node:path';
@@ -8,35 +8,35 @@ import { MARKER, syncFolder } from '../disk/marker.ts';
 import { inheritOwner } from '../disk/ownership.ts';
 import { refusal } from './refusal.ts';
 
-/** Where the files of etcd are afterwards. */
+/** The directory that holds etcd's files after the swap. */
 export const KEPT = 'member.etcd';
-/** The new directory while it is made, and when it is complete. */
+/** Names of the new directory while it is being built and once it is complete. */
 export const UNFINISHED = 'roster.tmp';
 const COMPLETE = 'roster.new';
 
-/** Whether etcd's files are in the directory, and Roster's are not. */
+/** Whether the directory contains etcd's files and not Roster's. */
 export function holdsEtcd(root: string): boolean {
   return fs.existsSync(join(root, 'member', 'snap')) && !fs.existsSync(join(root, MARKER));
 }
 
-/** Whether a crash has interrupted {@link exchange} after etcd's files had moved. */
+/** Whether a crash interrupted {@link exchange} after etcd's files were moved. */
 export function isHalfExchanged(root: string): boolean {
   return fs.existsSync(join(root, COMPLETE)) && fs.existsSync(join(root, KEPT)) && !holdsEtcd(root);
 }
 
-/** Throws a RosterError if the files of an earlier conversion are in the way. */
+/** Throws a RosterError if files from an earlier conversion are in the way. */
 export function refuseKept(root: string): void {
   const kept = join(root, KEPT);
   if (!fs.existsSync(kept)) return;
   throw refusal(`${kept} contains etcd files from an earlier conversion; move or remove that directory first`);
 }
 
-/** Removes what an interrupted conversion has left. */
+/** Removes leftovers from an interrupted conversion. */
 export function clear(root: string): void {
   for (const name of [UNFINISHED, COMPLETE]) fs.rmSync(join(root, name), { recursive: true, force: true });
 }
 
-/** Moves the new directory, which is in UNFINISHED, to the place of etcd's. */
+/** Replaces etcd's files with the new ones in UNFINISHED_DIR. */
 export function exchange(root: string): void {
   inheritOwner(join(root, UNFINISHED), root);
   fs.renameSync(join(root, UNFINISHED), join(root, COMPLETE));
@@ -46,7 +46,7 @@ export function exchange(root: string): void {
   finishExchange(root);
 }
 
-/** The marker comes last, because without it the directory is not one of Roster. */
+/** Moves the marker last, because without it the directory is not recognized as a Roster data directory. */
 export function finishExchange(root: string): void {
   const complete = join(root, COMPLETE);
   for (const name of ['member', MARKER]) {

@@ -1,11 +1,11 @@
-/** Detects an etcd that is still running on a directory. */
+/** Detects whether etcd is still running on a directory. */
 import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { systemCode } from '../disk/disk-error.ts';
 import { refusal } from './refusal.ts';
 
-/** The same on Linux, macOS and the BSDs. */
+/** These values are the same on Linux, macOS, and the BSDs. */
 const LOCK_SH = 1;
 const LOCK_NB = 4;
 
@@ -45,7 +45,7 @@ async function lockWithLibc(fd: number): Promise<LockResult | undefined> {
   return { failed: `flock failed with errno ${code}; stop etcd and copy the directory to a local file system` };
 }
 
-/** The lock belongs to the inherited open file, so it outlives flock(1). */
+/** The lock belongs to the inherited open file description, so it outlives flock(1). */
 function lockWithProgram(fd: number): LockResult {
   const { status, error, stderr } = spawnSync('flock', ['-n', '-s', '3'], { stdio: ['ignore', 'ignore', 'pipe', fd] });
   if (error !== undefined) return { failed: 'install the flock program (util-linux) or the npm package koffi' };
@@ -54,7 +54,10 @@ function lockWithProgram(fd: number): LockResult {
   return status === 1 && message === '' ? 'in use' : { failed: message || `flock exited with status ${status}` };
 }
 
-/** Sizes and modification times of the files in `folders`. A defragmenting etcd replaces the file that it locks. */
+/**
+ * Fingerprints the files in `directories` by size and modification time. The lock alone is not enough, because
+ * defragmentation replaces the file that etcd locks.
+ */
 export function traces(folders: readonly string[]): string {
   const files = folders.flatMap((folder) => fs.readdirSync(folder).map((name) => join(folder, name)));
   return files

@@ -9,7 +9,7 @@ import { EntryType, RecordType, WalEntry, WalHardState, WalMetadata, WalSnapshot
 import { isClusterRequest } from './requests.ts';
 import { damaged, type WalFile, walFiles, walRecords } from './wal-records.ts';
 
-/** Records between two turns of the event loop. */
+/** Number of records to read before yielding to the event loop. */
 const RECORDS_PER_TURN = 5000;
 
 export interface EntryId {
@@ -22,12 +22,12 @@ export interface LogHead {
   readonly clusterId: bigint;
   /** The snapshot that etcd would start from; index 0 if there is none. */
   readonly snapshot: EntryId;
-  /** Failed elections raise this term too, so it does not show how complete the log is. */
+  /** Failed elections also raise this term, so it does not indicate how complete the log is. */
   readonly highestTerm: number;
 }
 
 export interface LogEntries {
-  /** All entries after the database's index. Before those, the cluster requests since the snapshot. */
+  /** All entries after the database's index, preceded by the cluster requests since the snapshot. */
   readonly entries: readonly WalEntry[];
   /** The last entry, or the snapshot if no entry follows it. */
   readonly last: EntryId;
@@ -56,7 +56,9 @@ export async function readLogHead(folder: string): Promise<LogHead> {
   return { memberId: metadata.NodeID, clusterId: metadata.ClusterID, snapshot, highestTerm };
 }
 
-/** `applied`: the database's index, not below the snapshot's. Throws a RosterError if the log is damaged. */
+/**
+ * `applied` is the database's index, which must be at least the snapshot's. Throws a RosterError if the log is corrupt.
+ */
 export async function readLogEntries(folder: string, snapshot: EntryId, applied: number): Promise<LogEntries> {
   const files = walFiles(folder);
   const first = files.findLastIndex(({ index }) => index <= snapshot.index);
@@ -64,7 +66,7 @@ export async function readLogEntries(folder: string, snapshot: EntryId, applied:
   /** The terms of the entries after the snapshot. */
   const terms: number[] = [];
   let termAtSnapshot = snapshot.term;
-  /** An entry replaces the uncommitted ones from its index on. */
+  /** An entry overwrites any uncommitted entries at or after its index. */
   const truncate = (from: number) => {
     while ((entries.at(-1)?.index ?? -1) >= from) entries.pop();
     terms.length = Math.min(terms.length, Math.max(0, from - snapshot.index - 1));
@@ -85,7 +87,7 @@ export async function readLogEntries(folder: string, snapshot: EntryId, applied:
     if (index !== previous + 1) throw damaged(folder, `entry ${index} follows entry ${previous}`);
     terms.push(term);
     if (index > applied || entry.type !== EntryType.NORMAL || isClusterRequest(entry.data)) {
-      // The record is a view into its whole file.
+      // Copy the data, because the record is a view into the whole file's buffer.
       entries.push({ ...entry, data: Uint8Array.from(entry.data) });
     }
   });

@@ -1,4 +1,4 @@
-/** The messages of etcd's write-ahead log and of the head of its snapshot files, as far as Roster reads them. */
+/** The subset of etcd's write-ahead log messages and snapshot file headers that Roster reads. */
 import {
   AlarmRequest,
   AuthDisableRequest,
@@ -56,14 +56,14 @@ export const ConfChangeType = { ADD: 0, REMOVE: 1, UPDATE: 2, ADD_LEARNER: 3 } a
 export const WalConfChange = message('raftpb.ConfChange', {
   type: counter(2),
   node_id: uint64(3),
-  /** JSON of the member. */
+  /** The member, as JSON. */
   context: bytes(4),
 });
 
-/** A file `snap/*.snap`: a checksum, and a SnapshotContent. */
+/** A `snap/*.snap` file: a checksum and a SnapshotContent. */
 export const SnapshotEnvelope = message('snappb.snapshot', { crc: uint32(1), data: bytes(2) });
 export const SnapshotContent = message('raftpb.Snapshot', {
-  /** The store of the v2 API, as JSON. */
+  /** The v2 store, as JSON. */
   data: bytes(1),
 });
 
@@ -73,7 +73,7 @@ const RequestHeader = message('etcdserverpb.RequestHeader', {
   auth_revision: counter(3),
 });
 
-/** The requests of an entry that change keys, leases, users or roles. */
+/** The entry's request fields that change keys, leases, users, or roles. */
 export const RaftRequest = message('etcdserverpb.InternalRaftRequest', {
   put: sub(4, () => PutRequest),
   delete_range: sub(5, () => DeleteRangeRequest),
@@ -104,7 +104,7 @@ const MemberAttrSet = message('membershippb.ClusterMemberAttrSetRequest', {
   attributes: sub(2, () => Attributes),
 });
 
-/** The other requests of the same message, which are cheap to decode for every entry. */
+/** The remaining fields of the same message, which are cheap enough to decode for every entry. */
 export const ClusterRequest = message('etcdserverpb.InternalRaftRequest.Cluster', {
   alarm: sub(10, () => AlarmRequest),
   cluster_version_set: sub(1300, () => ClusterVersionSet),
@@ -112,7 +112,7 @@ export const ClusterRequest = message('etcdserverpb.InternalRaftRequest.Cluster'
 });
 export type ClusterRequest = Decoded<typeof ClusterRequest>;
 
-/** A request of the v2 API, before etcd 3.6. Older versions also publish the names of members with it. */
+/** A v2 API request, before etcd 3.6. Older versions also use it to publish member names. */
 export const V2RaftRequest = message('etcdserverpb.Request', {
   ID: uint64(1),
   method: key(2),

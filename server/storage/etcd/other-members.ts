@@ -1,4 +1,4 @@
-/** Decides whether one member of an etcd cluster may start a new cluster. */
+/** Decides whether a member of an etcd cluster may start a new cluster. */
 import { connect } from 'node:net';
 import type { Member } from '../../../core/wire/messages.ts';
 import { systemCode } from '../disk/disk-error.ts';
@@ -11,7 +11,7 @@ export interface EtcdMember {
   readonly self: Member;
   /** The other members of its cluster. */
   readonly others: readonly Member[];
-  /** Whether its cluster has removed it. */
+  /** Whether the member was removed from its cluster. */
   readonly removed: boolean;
   readonly wasLearner: boolean;
   /** Index and term of its last log entry. Raft compares these to find the most complete log. */
@@ -20,9 +20,9 @@ export interface EtcdMember {
 }
 
 export interface NewClusterOptions {
-  /** Accepts the directory of one of several members, and makes it the only member. */
+  /** Accepts a directory from a multi-member cluster, and makes its member the only one. */
   readonly forceNewCluster: boolean;
-  /** Names or hexadecimal IDs of the members that are not probed. */
+  /** Names or hexadecimal IDs of members to skip when probing. */
   readonly assumeStopped?: readonly string[];
 }
 
@@ -47,7 +47,7 @@ export async function checkOtherMembers(root: string, member: EtcdMember, option
   );
 }
 
-/** Only a refused connection shows that a member is stopped. Plain TCP needs no peer certificate. */
+/** Only a refused connection proves that a member is stopped. A plain TCP probe needs no peer certificate. */
 async function problemWith(member: Member, url: string): Promise<string | undefined> {
   const result = await probe(url);
   if (result === 'ECONNREFUSED') return undefined;
@@ -71,7 +71,7 @@ function probe(url: string): Promise<string> {
     socket.once('connect', () => finish('connected'));
     socket.once('timeout', () => finish('timeout'));
     socket.once('error', (error) => {
-      // A host name with several addresses has one error for each.
+      // A hostname with several addresses produces one error per address.
       const codes = (error instanceof AggregateError ? error.errors : [error]).map(systemCode);
       finish(codes.find((code) => code !== 'ECONNREFUSED') ?? 'ECONNREFUSED');
     });

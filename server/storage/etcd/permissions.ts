@@ -1,11 +1,14 @@
-/** The permission checks that etcd makes when it applies a log entry. Roster's own checks (core/auth) are stricter. */
+/** The permission checks that etcd runs when it applies a log entry. Roster's own checks (core/auth) are stricter. */
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import type { ByteString } from '../../../core/util/bytes.ts';
 import type { DeleteRangeRequest, PutRequest, RequestOp, TxnRequest } from '../../../core/wire/messages.ts';
 import type { RaftRequest } from './messages.ts';
 import type { Rule } from './version.ts';
 
-/** `has` throws if the answer is unknown, so it is called last, and only if a check that it controls has failed. */
+/**
+ * `has` throws if the etcd version leaves a rule undetermined, so it is called last, and only after a check that the
+ * rule governs has failed.
+ */
 export function isPermitted(machine: StateMachine, request: RaftRequest, has: (rule: Rule) => boolean): boolean {
   const { auth, lessor } = machine;
   if (!auth.enabled) return true;

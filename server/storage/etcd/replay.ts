@@ -1,6 +1,6 @@
 /**
- * Applies the v3 log entries that etcd's database lacks. etcd's rules decide on permissions and alarms; Roster's state
- * machine makes the checks that both share.
+ * Applies the v3 log entries that are missing from etcd's database. Permissions and alarms follow etcd's rules;
+ * Roster's state machine runs the checks that the two have in common.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
@@ -18,7 +18,7 @@ import { LET_ETCD_APPLY, refusal } from './refusal.ts';
 import { changesState, clusterRequestOf, toRosterRequest, v2RequestOf } from './requests.ts';
 import type { EtcdVersion, Rule } from './version.ts';
 
-/** Limits the memory for changes that are not in the new database yet. */
+/** Bounds the memory used by changes that are not yet committed to the new database. */
 const PENDING_WRITES_MAX = 10_000;
 const ENTRIES_PER_TURN = 200;
 
@@ -27,7 +27,7 @@ export const INTERNAL: Requester = { user: '', auth_revision: 0, internal: true 
 
 export interface ReplayCounts {
   readonly replayed: number;
-  /** The replayed requests that etcd rejected. */
+  /** Number of replayed requests that etcd rejected. */
   readonly rejected: number;
 }
 
@@ -43,7 +43,8 @@ export async function replayV3(
   for (const entry of entries) {
     const { index, term, type, data } = entry;
     const isV3 = type === EntryType.NORMAL && v2RequestOf(data) === undefined;
-    // Also those that the database includes: etcd 3.4 saves an alarm without advancing the database's index.
+    // Apply alarms even from entries that the database includes: etcd 3.4 saves an alarm without advancing the
+    // database's index.
     const alarm = isV3 ? clusterRequestOf(data)?.alarm : undefined;
     if (alarm !== undefined) alarms.apply(alarm);
     if (index <= machine.appliedIndex) continue;
@@ -75,8 +76,9 @@ const FAILED_READ =
   'it is a transaction with an invalid read; the member that received the request rejected it, but this member may have applied it';
 
 /**
- * Members that did not receive a transaction may remove its reads before they check and apply it. Returns that form, or
- * undefined if it does not apply. A request ID begins with the low 16 bits of the receiving member's ID.
+ * Members other than the one that received a transaction may strip its reads before checking and applying it. Returns
+ * the stripped request, or undefined if that does not apply. A request ID starts with the low 16 bits of the receiving
+ * member's ID.
  */
 function withoutReads(request: RaftRequest, memberId: bigint): RaftRequest | undefined {
   const { header, txn } = request;
@@ -105,7 +107,7 @@ function apply(
   if (grant !== undefined) return grantPermission(machine, grant, has);
   const result = machine.apply(index, term, { ...toRosterRequest(request, has), requester: INTERNAL });
   if (!(result instanceof RosterError)) return true;
-  // Every error that etcd also returns has a code of its own.
+  // Every error that etcd can also return has a specific code.
   if (result.code === 'Other') throw cannotReplay(index, result.message);
   const isFailedRead = result.code === 'Compacted' || result.code === 'FutureRev';
   if (isFailedRead && writes !== undefined) throw cannotReplay(index, FAILED_READ);

@@ -1,4 +1,4 @@
-/** Decodes the requests in etcd's log entries, and translates them to Roster's. */
+/** Decodes the requests in etcd's log entries and translates them into Roster requests. */
 import { hashSync } from 'bcryptjs';
 import { isReadOnly } from '../../../core/apply/txn.ts';
 import { RosterError } from '../../../core/errors.ts';
@@ -12,16 +12,16 @@ import type { Rule } from './version.ts';
 
 const V2_METHODS: readonly ByteString[] = ['GET', 'PUT', 'POST', 'DELETE', 'QGET', 'SYNC'];
 
-/** The tag of its first field, which is always written. Other requests have it rarely. */
+/** The tag of a v2 request's first field, which is always written. Other requests rarely start with it. */
 const V2_FIRST_BYTE = 0x08;
 
-/** A request of the v2 API, or undefined if the entry is not one. */
+/** Decodes a v2 API request. Returns undefined if the entry is not one. */
 export function v2RequestOf(data: Uint8Array): V2RaftRequest | undefined {
   const request = data[0] === V2_FIRST_BYTE ? tryDecode(V2RaftRequest, data) : undefined;
   return request !== undefined && V2_METHODS.includes(request.method) ? request : undefined;
 }
 
-/** For an entry that is not a v2 request. */
+/** Call only for an entry that is not a v2 request. */
 export function clusterRequestOf(data: Uint8Array): ClusterRequest | undefined {
   return tryDecode(ClusterRequest, data);
 }
@@ -37,7 +37,7 @@ export function changesState(request: RaftRequest): boolean {
   return kinds.txn === undefined ? Object.values(kinds).some(Boolean) : !isReadOnly(kinds.txn);
 }
 
-/** `request` has passed {@link changesState}. */
+/** `request` must satisfy {@link changesState}. */
 export function toRosterRequest(request: RaftRequest, has: (rule: Rule) => boolean): InternalRequest {
   const { header: _, auth_user_add: user, auth_user_change_password: change, ...same } = request;
   const all: InternalRequest = { ...defaults(InternalRequest), ...same };
@@ -52,14 +52,14 @@ export function toRosterRequest(request: RaftRequest, has: (rule: Rule) => boole
   return all;
 }
 
-/** etcd 3.4 writes the password itself to the log. */
+/** etcd 3.4 writes the plaintext password to the log, so it may need hashing here. */
 function hashOf(user: { password: string; hashedPassword: string }, has: (rule: Rule) => boolean): Uint8Array {
   const { password, hashedPassword } = user;
   const isHashed = hashedPassword !== '' || (password === '' && has('treats an empty password as no password'));
   return isHashed ? Buffer.from(hashedPassword, 'base64') : Buffer.from(hashSync(password, BCRYPT_COST));
 }
 
-/** v2 and v3 requests give the same field numbers different types. */
+/** Decoding can fail, because v2 and v3 requests use the same field numbers with different types. */
 function tryDecode<T extends object>(type: MessageType<T>, data: Uint8Array): T | undefined {
   try {
     return decode(type, data);

@@ -1,4 +1,4 @@
-/** The files in etcd's `member/snap`: databases, and snapshots of the v2 store. */
+/** The files in etcd's `member/snap`: databases and v2 store snapshots. */
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { RosterError } from '../../../core/errors.ts';
@@ -8,7 +8,7 @@ import type { EntryId } from './log.ts';
 import { SnapshotContent, SnapshotEnvelope } from './messages.ts';
 import { damaged } from './wal-records.ts';
 
-/** etcd renames a database that it has received from the leader to `db`, unless it stops before that. */
+/** Returns the path of a database received from the leader. etcd renames it to `db`, unless it stops first. */
 export function receivedDatabasePath(folder: string, { index }: EntryId): string {
   return join(folder, `${hex(index)}.snap.db`);
 }

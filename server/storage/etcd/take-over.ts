@@ -1,4 +1,7 @@
-/** Makes a data directory of etcd one of Roster, at its place. The member keeps its id, keys, leases and users. */
+/**
+ * Converts an etcd data directory to a Roster data directory in place. The member keeps its ID, keys, leases, and
+ * users.
+ */
 import fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -29,13 +32,13 @@ export interface TakeOverOptions extends NewClusterOptions, Omit<BuildOptions, '
 }
 
 export interface TakenOver extends Built {
-  /** The folder with etcd's files. */
+  /** The directory that holds etcd's original files. */
   readonly kept: string;
 }
 
 /**
- * Returns undefined if the directory does not belong to etcd. Throws a RosterError, without a change to the directory, if
- * it cannot be taken over.
+ * Returns undefined if the directory does not belong to etcd. Throws a RosterError, leaving the directory unchanged, if
+ * it cannot be converted.
  */
 export async function takeOver(options: TakeOverOptions): Promise<TakenOver | undefined> {
   const root = resolve(options.dataDir);
@@ -46,14 +49,14 @@ export async function takeOver(options: TakeOverOptions): Promise<TakenOver | un
       finishExchange(root);
       return undefined;
     }
-    // Another process may have been faster.
+    // Another process may have converted the directory first.
     return holdsEtcd(root) ? await convert(root, options) : undefined;
   } finally {
     lock.release();
   }
 }
 
-/** Makes the same checks and the same conversion as {@link takeOver}, but in a temporary directory that it removes. */
+/** Runs the same checks and conversion as {@link takeOver}, but in a temporary directory that is removed afterward. */
 export async function dryRun(options: TakeOverOptions): Promise<Built | undefined> {
   const root = resolve(options.dataDir);
   if (isHalfExchanged(root))

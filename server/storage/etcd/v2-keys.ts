@@ -14,10 +14,10 @@ import { refusal } from './refusal.ts';
 import { INTERNAL, pause } from './replay.ts';
 import type { V2Leaf, V2Store } from './v2-store.ts';
 
-/** Names in one message. */
+/** Maximum number of names to list in one message. */
 const NAMES_MAX = 10;
 
-/** The operator's consent to leave v2 data behind. See the flags of `roster convert`. */
+/** The operator's consent to drop v2 data. See the `roster convert` flags. */
 export interface V2Options {
   readonly dropV2Auth?: boolean;
   readonly dropV2Conflicts?: boolean;
@@ -25,9 +25,9 @@ export interface V2Options {
 }
 
 export interface AddedV2Keys {
-  /** Files, and directories that are empty or have a TTL. */
+  /** Number of files, plus directories that are empty or have a TTL. */
   readonly v2Keys: number;
-  /** The paths that --drop-v2-conflicts has left out. */
+  /** The paths omitted because of --drop-v2-conflicts. */
   readonly v2Missing: readonly string[];
 }
 
@@ -48,14 +48,14 @@ export function checkV2Store(v2: V2Store, options: V2Options): void {
 }
 
 /**
- * Raises the revision of a closed store. The revision is that of the newest row, so this adds the tombstone of a key
- * that never exists. Unlike a compaction, it keeps the history for v3 watches.
+ * Raises the revision of a closed store. The store's revision comes from its newest row, so this adds a tombstone for a
+ * key that never exists. Unlike a compaction, this preserves history for v3 watches.
  */
 export function raiseRevision(backend: Backend, revision: number): void {
   backend.put('key', tombstoneKey(revision, 0), encode(KeyValue, tombstonePair(`${RESERVED}index`, 0)));
 }
 
-/** Throws a RosterError if keys cannot be added, unless the options allow that. */
+/** Throws a RosterError if some keys cannot be added, unless the options allow dropping them. */
 export async function addV2Keys(machine: StateMachine, v2: V2Store, options: V2Options): Promise<AddedV2Keys> {
   const v2Missing: string[] = [];
   let v2Keys = 0;
@@ -73,7 +73,7 @@ export async function addV2Keys(machine: StateMachine, v2: V2Store, options: V2O
   return { v2Keys, v2Missing };
 }
 
-/** Returns whether the store now has the leaf. */
+/** Returns whether the store now contains the leaf. */
 function add(machine: StateMachine, { path, dir, value, expiresMs }: V2Leaf, nowMs: number): boolean {
   const v2: V2Request = {
     ...defaults(V2Request),
@@ -85,7 +85,7 @@ function add(machine: StateMachine, { path, dir, value, expiresMs }: V2Leaf, now
     has_ttl: expiresMs !== undefined,
     time_ms: nowMs,
   };
-  // The lease ID is derived from it.
+  // The lease ID is derived from the request ID.
   const id = randomBytes(8).readBigUInt64BE();
   const request = { ...defaults(InternalRequest), id, requester: INTERNAL, v2 };
   const result = machine.apply(machine.appliedIndex + 1, machine.appliedTerm, request);

@@ -1,7 +1,7 @@
 /**
- * The store of etcd's v2 API, which was separate from the v3 keys until etcd 3.6: loaded from a snapshot, and changed by
- * log entries under etcd's rules. Comparisons with an index need etcd's own indexes, so the result is written to Roster
- * only at the end.
+ * A model of etcd's v2 store, which was separate from the v3 keyspace until etcd 3.6. It is loaded from a snapshot and
+ * updated by log entries according to etcd's rules. Index comparisons need etcd's own indexes, so the result is written
+ * to Roster only at the end.
  */
 import { type ByteString, utf8ToByteString } from '../../../core/util/bytes.ts';
 import { isUtf8 } from '../../../core/v2/paths.ts';
@@ -14,11 +14,11 @@ const KEYS = '1';
 const READ_ONLY: readonly ByteString[] = ['', '0', KEYS];
 const IN_ORDER_DIGITS = 20;
 const NS_PER_MS = 1_000_000n;
-/** Later than any time that fits into etcd's 64 bits. */
+/** Later than any time that fits in etcd's 64-bit timestamps. */
 const NEVER = 2n ** 63n;
 /** etcd creates a permanent node if the expiration is before the year 2000, which means that the TTL overflowed. */
 const EXPIRATION_MIN = 946_684_800_000n * NS_PER_MS;
-/** A snapshot is JSON, which has this character in place of each byte that is not UTF-8. */
+/** Snapshots are JSON, so each byte that is not valid UTF-8 is replaced with this character. */
 const REPLACEMENT = utf8ToByteString('\ufffd');
 
 interface Node {
@@ -54,15 +54,15 @@ interface StoredStore {
 export class V2Store {
   /** etcd's index: the number of writes so far. */
   index = 0;
-  /** Whether clients have written keys, and so may remember an index. */
+  /** Whether clients have written keys, and so may have saved an index. */
   used = false;
-  /** The first entry whose outcome depends on bytes that the snapshot has lost. */
+  /** The first entry whose outcome depends on bytes that were lost in the snapshot. */
   uncertainEntry: number | undefined;
   readonly #version: EtcdVersion;
   #root = directory(0);
   #snapshotIndex = 0;
   #lostNames = false;
-  /** No node expires before this time. Saves a walk through the tree for most SYNC entries. */
+  /** No node expires before this time. Avoids a tree walk for most SYNC entries. */
   #nextExpiry = 0n;
 
   constructor(version: EtcdVersion) {
@@ -70,7 +70,7 @@ export class V2Store {
     this.#root.children!.set(KEYS, directory(0));
   }
 
-  /** `json`: the content of the snapshot file at `path`. */
+  /** Loads `json`, the contents of the snapshot file at `path`. */
   load(json: string, path: string): void {
     try {
       const store = JSON.parse(json) as StoredStore;
@@ -85,7 +85,7 @@ export class V2Store {
     }
   }
 
-  /** Applies log entry `entry`. Returns false, without a change, if etcd rejects it. */
+  /** Applies the request at log index `entry`. Returns false and changes nothing if etcd rejects it. */
   apply(request: V2RaftRequest, entry: number): boolean {
     const { method, path, time } = request;
     if (method === 'SYNC' && time >= this.#nextExpiry) {
@@ -108,17 +108,17 @@ export class V2Store {
     return true;
   }
 
-  /** Counts writes of cluster data, which this class does not store. */
+  /** Advances the index for writes of cluster data, which this class does not store. */
   skip(writes: number): void {
     this.index += writes;
   }
 
-  /** The names and values in a directory, by its path in etcd's store. */
+  /** Returns the names and values in the directory at `path` in etcd's store. */
   list(path: ByteString): Map<ByteString, ByteString> {
     return new Map([...(this.#find(partsOf(path))?.children ?? [])].map(([name, { value }]) => [name, value]));
   }
 
-  /** The client keys that have not expired at `nowMs`, parents first. */
+  /** Yields the client keys that have not expired as of `nowMs`, parents first. */
   *leaves(nowMs: number): Generator<V2Leaf, void> {
     const keys = this.#find([KEYS]);
     if (keys !== undefined) yield* leavesOf(keys, '', BigInt(nowMs) * NS_PER_MS);
@@ -179,7 +179,10 @@ export class V2Store {
     return node;
   }
 
-  /** Nodes expire in order of time, one index each. A directory removes its remaining content at no extra index. */
+  /**
+   * Nodes expire in time order, each consuming one index. An expiring directory removes its remaining children without
+   * consuming more.
+   */
   #expire(node: Node, cutoff: bigint): void {
     for (const [name, child] of node.children ?? []) {
       const expired = child.expires <= cutoff;

@@ -1,12 +1,12 @@
 /**
- * The rules that changed between etcd versions. etcd logs a request before it validates it, so the log alone does not
- * say whether the request was accepted. A data directory records the minor version, but not the patch version.
+ * Behavior that changed between etcd versions. etcd logs a request before validating it, so the log alone does not show
+ * whether the request was accepted. A data directory records the minor version but not the patch version.
  */
 import { refusal } from './refusal.ts';
 
 const NEVER = Number.POSITIVE_INFINITY;
 const OLDEST_MINOR = 4;
-/** From this minor version on, etcd has no v2 API and its database is the authority on membership. */
+/** From this minor version on, etcd has no v2 API and its database is the source of truth for membership. */
 const V3_ONLY_MINOR = 6;
 
 /** The first patch version with each rule, for 3.4, 3.5, and so on. Later minor versions always have it. */
@@ -28,7 +28,7 @@ export interface ExactVersion {
   readonly patch: number;
 }
 
-/** Parses `3.MINOR.PATCH`. A pre-release comes before its patch version. */
+/** Parses `3.MINOR.PATCH`. A prerelease sorts before its patch version. */
 export function parseVersion(text: string): ExactVersion | undefined {
   const [, minor, patch, pre] = /^v?3\.(\d+)\.(\d+)(-(?:alpha|beta|rc).*)?$/.exec(text) ?? [];
   return minor === undefined ? undefined : { minor: Number(minor), patch: Number(patch) - (pre === undefined ? 0 : 1) };
@@ -39,7 +39,7 @@ export class EtcdVersion {
   readonly #minor: number;
   readonly #exact: ExactVersion | undefined;
 
-  /** `recorded`: the cluster version in the directory. `exact`: see --etcd-version. */
+  /** `recorded` is the cluster version stored in the directory. `exact` comes from --etcd-version. */
   constructor(recorded: string, exact: ExactVersion | undefined) {
     this.#minor = parseVersion(recorded)?.minor ?? 0;
     this.#exact = exact;
@@ -56,7 +56,10 @@ export class EtcdVersion {
     return this.#minor < V3_ONLY_MINOR;
   }
 
-  /** Throws a RosterError if the answer is unknown, so call it only when it decides the outcome of entry `index`. */
+  /**
+   * Whether etcd follows `rule`. Throws a RosterError if that cannot be determined, so call this only when it decides
+   * the outcome of entry `index`.
+   */
   has(rule: Rule, index: number): boolean {
     const minor = this.#exact?.minor ?? this.#minor;
     const patches: readonly number[] = FIRST_PATCH[rule];

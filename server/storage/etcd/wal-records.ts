@@ -1,6 +1,7 @@
 /**
- * Reads the records of etcd's write-ahead log, file by file, as etcd does: a length with the padding in its highest
- * byte, the record, and zeros up to a multiple of 8. Each checksum covers all records since the first file.
+ * Reads etcd's write-ahead log records file by file, as etcd does. Each frame is a length with the padding size in its
+ * highest byte, the record, and zero padding to a multiple of 8 bytes. Each checksum covers all records since the first
+ * file.
  */
 import fs from 'node:fs';
 import { join } from 'node:path';
@@ -10,24 +11,24 @@ import { decode } from '../../../core/wire/binary.ts';
 import type { Decoded } from '../../../core/wire/schema.ts';
 import { RecordType, WalRecord } from './messages.ts';
 
-/** etcd begins a new file at 64 MB. A larger one is not from etcd. */
+/** etcd starts a new file at 64 MB, so a file above this limit cannot be from etcd. */
 const FILE_BYTES_MAX = 1024 * 1024 * 1024;
-/** Far more than etcd's largest request. A higher length is damaged. */
+/** Far larger than etcd's largest request. A greater length indicates corruption. */
 const RECORD_BYTES_MAX = 64 * 1024 * 1024;
 const LENGTH_BYTES = 8;
-/** Disks write whole sectors, so an interrupted write leaves one of zeros. */
+/** Disks write whole sectors, so an interrupted write leaves a sector of zeros. */
 const SECTOR_BYTES = 512;
 const NAME = /^([0-9a-f]{16})-([0-9a-f]{16})\.wal$/;
 
 export interface WalFile {
   readonly path: string;
-  /** Place in the order of the files. */
+  /** The file's position in the log. */
   readonly sequence: number;
   /** Index of the first entry. */
   readonly index: number;
 }
 
-/** The files of a log, in order. Throws a RosterError if one is missing between others. */
+/** Lists the log's files in order. Throws a RosterError if there is a gap in the sequence. */
 export function walFiles(folder: string): WalFile[] {
   const files = fs
     .readdirSync(folder)
@@ -47,8 +48,8 @@ export function walFiles(folder: string): WalFile[] {
 }
 
 /**
- * Yields the records of `files` up to the end of the log. The data is a view into the whole file: copy what you keep.
- * Throws a RosterError that names the file and the place of any damage, except for a last write that was interrupted.
+ * Yields the records in `files` up to the end of the log. The data is a view into the whole file, so copy anything that
+ * you keep. Throws a RosterError that names the file and offset of any corruption, except for a torn final write.
  */
 export function* walRecords(files: readonly WalFile[]): Generator<Decoded<typeof WalRecord>, void> {
   let crc = 0;
@@ -62,7 +63,7 @@ export function* walRecords(files: readonly WalFile[]): Generator<Decoded<typeof
       const start = at + LENGTH_BYTES;
       const end = start + length + (flags & 0x80 ? flags & 7 : 0);
       if (bytes[at + 6] !== 0 || end > bytes.length) {
-        // A write that was interrupted while it made the file longer. Unused space at the end would be zeros.
+        // Tolerate a write that was interrupted while extending the file. Unused space at the end would be zeros.
         const tail = bytes.length - (bytes.length % SECTOR_BYTES || SECTOR_BYTES);
         if (isLast && length <= RECORD_BYTES_MAX && !isTorn(bytes, Math.max(start, tail), bytes.length)) return;
         throw damaged(path, `the record at byte ${at} claims ${length} bytes, but the file ends at ${bytes.length}`);
@@ -105,7 +106,7 @@ function recordAt(bytes: Buffer, start: number, end: number): Decoded<typeof Wal
   }
 }
 
-/** Whether a sector of the record holds only zeros, so that it was never written completely or acknowledged. */
+/** Whether any sector of the record is all zeros, which means that it was never fully written or acknowledged. */
 function isTorn(bytes: Buffer, start: number, end: number): boolean {
   for (let at = start; at < end; ) {
     const next = Math.min(end, at - (at % SECTOR_BYTES) + SECTOR_BYTES);

@@ -1,6 +1,6 @@
 /**
- * A backend without a disk, for embedded members, the simulator and tests. The data that survives a simulated crash is in the
- * MemoryDisk, on which a new MemoryBackend can be opened.
+ * An in-memory backend for embedded members, the simulator, and tests. Data that survives a simulated crash lives in
+ * the MemoryDisk, on which a new MemoryBackend can be opened.
  */
 
 import { type Backend, type BackendSize, type BackendView, BUCKETS, type Bucket } from '../../../core/mvcc/backend.ts';
@@ -17,7 +17,7 @@ export class MemoryDisk {
   bytes = 0;
   /** The number of commits. */
   commits = 0;
-  /** The open views of the running process. */
+  /** The views that the current process has open. */
   readonly views = new Set<MemoryView>();
 
   constructor() {
@@ -25,7 +25,7 @@ export class MemoryDisk {
     this.rows = Object.fromEntries(entries) as Record<Bucket, BTree<Uint8Array>>;
   }
 
-  /** Writes one generation as a whole. */
+  /** Writes one generation atomically. */
   write(generation: Generation): void {
     for (const bucket of BUCKETS) {
       const tree = this.rows[bucket];
@@ -46,8 +46,8 @@ export class MemoryDisk {
 }
 
 /**
- * A view of the disk at one moment: keeps the old version of each row changed since, and reads the others from the
- * disk.
+ * A point-in-time view of the disk. Keeps the old version of each row that has changed since, and reads all other rows
+ * from the disk.
  */
 class MemoryView implements BackendView {
   readonly #disk: MemoryDisk;
@@ -59,7 +59,7 @@ class MemoryView implements BackendView {
     disk.views.add(this);
   }
 
-  /** Called before `row` changes; null if it is created. */
+  /** Called with a row's old value before it changes; `row` is null if the row is being created. */
   keep(bucket: Bucket, key: ByteString, row: Row): void {
     if (this.#kept.get(bucket, key) === undefined) this.#kept.set(bucket, key, row);
   }
@@ -102,13 +102,13 @@ export class MemoryBackend implements Backend {
   #closed = false;
 
   /**
-   * `defer` runs a task later and in order, never at once (the queue of a simulator; `queueMicrotask` in tests). A
-   * commit reaches the disk when its task runs; tasks that never run are lost in the crash.
+   * `defer` must run tasks asynchronously and in order (the simulator's queue, or `queueMicrotask` in tests). A commit
+   * reaches the disk when its task runs; tasks that never run are lost in the crash.
    */
   constructor(defer: (task: () => void) => void, disk: MemoryDisk = new MemoryDisk()) {
     this.#defer = defer;
     this.disk = disk;
-    // They belonged to the previous process.
+    // Any open views belonged to the previous process.
     disk.views.clear();
   }
 

@@ -1,4 +1,4 @@
-/** The files of a write-ahead log in memory, for embedded members that keep nothing. */
+/** In-memory write-ahead log files, for embedded members that persist nothing. */
 import zlib from 'node:zlib';
 import type { Done, LogDisk, WriteHint } from '../../../core/log/disk.ts';
 import { assert } from '../../../core/util/assert.ts';

@@ -1,5 +1,6 @@
 /**
- * Staging without a disk, for embedded members, the simulator and tests. What survives a simulated crash is in {@link MemoryPlace}.
+ * In-memory staging for embedded members, the simulator, and tests. State that survives a simulated crash lives in
+ * {@link MemoryLocation}.
  */
 
 import type { Backend } from '../../../core/mvcc/backend.ts';
@@ -7,7 +8,7 @@ import type { Staging } from '../../../core/mvcc/staging.ts';
 import { assert } from '../../../core/util/assert.ts';
 import { MemoryBackend, MemoryDisk } from './memory-backend.ts';
 
-/** The location of a member's state, which the next start opens. */
+/** Holds the disk that a member opens on its next startup. */
 export class MemoryPlace {
   disk: MemoryDisk;
 
@@ -23,8 +24,8 @@ export class MemoryStaging implements Staging {
   #staged: MemoryBackend | undefined;
 
   /**
-   * `defer` as in MemoryBackend: an adoption is complete when its task has run. `makeDisk` creates the disk of a new
-   * state.
+   * `defer` works as in MemoryBackend: an adoption completes when its task runs. `makeDisk` creates the disk for a
+   * newly staged state.
    */
   constructor(place: MemoryPlace, defer: (task: () => void) => void, makeDisk = (): MemoryDisk => new MemoryDisk()) {
     this.#place = place;

@@ -1,5 +1,5 @@
 /**
- * Reads users, roles and the auth status from a snapshot file, the only place from which etcd gives out password
+ * Reads users, roles, and the auth status from a snapshot file, which is the only place where etcd exposes password
  * hashes.
  */
 import { BUCKETS } from '../../../core/mvcc/backend.ts';

@@ -1,6 +1,6 @@
 /**
- * The folder that `rosterctl backup` fills: snapshots, and files with the changes between them. Names tell time and
- * revision, so that they sort by age.
+ * The directory that `rosterctl backup` writes to: snapshots, and files with the changes between them. File names
+ * contain the time and revision, so that they sort by age.
  */
 import { mkdir, readdir, rename } from 'node:fs/promises';
 import { basename, join } from 'node:path';
@@ -9,9 +9,9 @@ import { SnapshotFile } from './file.ts';
 
 export interface BackupFile {
   path: string;
-  /** When the file was completed or, for changes, begun. */
+  /** When a snapshot was completed, or when a changes file was started. */
   timeMs: number;
-  /** The last revision in a snapshot, or the last one before the changes of the file. */
+  /** For a snapshot, its last revision. For a changes file, the revision just before its first change. */
   revision: number;
 }
 
@@ -30,22 +30,22 @@ export function backupPath(folder: string, kind: Kind, timeMs: number, revision:
 const formatTime = (timeMs: number): string => new Date(timeMs).toISOString().replace(/[-:]|\.\d+/g, '');
 
 /**
- * Moves all changes, and the snapshots that were complete at `untilMs`, into a new subdirectory, which is a backup folder
- * itself. Returns its path.
+ * Moves all changes files, and the snapshots completed by `untilMs`, into a new subdirectory that is itself a backup
+ * directory. Returns its path.
  */
 export async function setAsideBackups(folder: string, untilMs = Date.now()): Promise<string> {
   const target = join(folder, `before-reset-${formatTime(Date.now())}`);
   await mkdir(target, { recursive: true, mode: 0o700 });
-  // The times in the names are rounded up to whole seconds.
+  // Timestamps in file names are rounded up to whole seconds.
   const snapshots = (await backupFiles(folder, 'snapshot')).filter(({ timeMs }) => timeMs < untilMs + 1_000);
-  // The changes go last: after a crash, they reveal the reset again.
+  // Move the changes files last, so that the reset is detected again after a crash.
   for (const { path } of [...snapshots, ...(await backupFiles(folder, 'changes'))]) {
     await rename(path, join(target, basename(path)));
   }
   return target;
 }
 
-/** The files of one kind, the oldest first. */
+/** Lists the files of one kind, oldest first. */
 export async function backupFiles(folder: string, kind: Kind): Promise<BackupFile[]> {
   const files = (await readdir(folder)).flatMap((name): BackupFile[] => {
     const parts = NAMES[kind].exec(name);
@@ -58,8 +58,8 @@ export async function backupFiles(folder: string, kind: Kind): Promise<BackupFil
 }
 
 /**
- * The newest snapshot that was complete at `untilMs` and whose hash is right. `onDamaged` is called for each one that
- * is passed over. Throws a RosterError if there is none.
+ * Returns the newest snapshot completed by `untilMs` that has a valid hash. Calls `onDamaged` for each corrupt snapshot
+ * that it skips. Throws a RosterError if there is no valid snapshot.
  */
 export async function newestGood(
   folder: string,

@@ -1,15 +1,18 @@
-/** Chooses what to restore from a folder of `rosterctl backup`: a snapshot, and the changes after it. */
+/** Selects what to restore from a `rosterctl backup` directory: a snapshot and the changes after it. */
 import { stat } from 'node:fs/promises';
 import { backupFiles, newestGood } from './backup-folder.ts';
 import { archivedChanges } from './change-archive.ts';
 import type { RestoreOptions } from './restore.ts';
 
 export interface BackupSource extends Pick<RestoreOptions, 'file' | 'changesAfter'> {
-  /** What people should know; complete after the restore. */
+  /** Messages for the operator. The list is complete only after the restore. */
   readonly notes: string[];
 }
 
-/** Undefined if `path` is not a folder. Throws a RosterError if the folder has no good snapshot from before `untilMs`. */
+/**
+ * Returns undefined if `path` is not a directory. Throws a RosterError if the directory has no valid snapshot from
+ * before `untilMs`.
+ */
 export async function backupSource(path: string, untilMs: number): Promise<BackupSource | undefined> {
   const found = await stat(path).catch(() => undefined);
   if (found?.isDirectory() !== true) return undefined;

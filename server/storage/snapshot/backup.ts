@@ -1,6 +1,7 @@
 /**
- * `rosterctl backup`: copies the data directory of a stopped member. Refuses a directory that is in use, and overwrites
- * nothing. The copy belongs to a member of the old cluster, so it has to be started with --force-new-cluster.
+ * `rosterctl backup`: copies a stopped member's data directory. Rejects a directory that is in use, and never
+ * overwrites anything. The copy still belongs to a member of the old cluster, so it must be started with
+ * --force-new-cluster.
  */
 import fs from 'node:fs';
 import { basename, join, resolve } from 'node:path';
@@ -20,7 +21,7 @@ export async function backupDataDir(from: string, to: string): Promise<void> {
   const dataDir = await openDataDir(source);
   try {
     fs.mkdirSync(target, { recursive: true, mode: 0o700 });
-    // Follows links, so that the backup includes a log in another directory.
+    // Follow symlinks, so that the backup includes a log stored in another directory.
     const filter = (path: string) => !isFolderLockName(basename(path));
     fs.cpSync(source, target, { recursive: true, dereference: true, filter });
     inheritOwner(target);

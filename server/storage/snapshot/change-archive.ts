@@ -1,6 +1,6 @@
 /**
- * The changes between two snapshots, as `rosterctl backup --archive` writes them. A file is a sequence of records, each
- * with length and checksum; it ends at the first one that is incomplete, because the writer may have been killed.
+ * The changes between two snapshots, as written by `rosterctl backup --archive`. A file is a sequence of records, each
+ * with a length and checksum. Reading stops at the first incomplete record, because the writer may have been killed.
  */
 import { createReadStream } from 'node:fs';
 import { crc32 } from 'node:zlib';
@@ -11,13 +11,15 @@ import { Event } from '../../../core/wire/messages.ts';
 import { counter, type Decoded, message, repeated, revision, sub } from '../../../core/wire/schema.ts';
 import { backupFiles } from './backup-folder.ts';
 
-/** All changes of one revision; or none, to say that there were no others up to it. */
+/**
+ * All changes in one revision. A record without events confirms that there were no other changes up to that revision.
+ */
 export const ArchivedChanges = message('roster.ArchivedChanges', {
-  /** Wall-clock time at which the writer received them. */
+  /** Wall-clock time at which the writer received the changes. */
   time_ms: counter(1),
   revision: revision(2),
   events: repeated(sub(3, () => Event)),
-  /** Absent if it is not known. */
+  /** Absent if unknown. */
   author: sub(4, () => Author),
 });
 export type ArchivedChanges = Decoded<typeof ArchivedChanges>;
@@ -55,8 +57,8 @@ export async function* readArchiveFile(path: string): AsyncGenerator<ArchivedCha
 }
 
 /**
- * The changes after revision `after` up to the time `untilMs`, from all files of a folder. Throws a RosterError if some
- * are missing in between.
+ * Yields the changes after revision `after` and up to `untilMs` from all files in a directory. Throws a RosterError if
+ * there is a gap.
  */
 export async function* archivedChanges(
   folder: string,
@@ -67,9 +69,9 @@ export async function* archivedChanges(
   let reached = after;
   let timeMs = 0;
   for (const [i, { path, revision }] of files.entries()) {
-    // The next file begins before the first revision that is needed.
+    // Skip this file if the next one starts before the first revision needed.
     if ((files[i + 1]?.revision ?? Number.POSITIVE_INFINITY) <= after) continue;
-    // The first record only tells when the file was begun.
+    // The first record only marks when the file was started.
     for await (const changes of readArchiveFile(path)) {
       if (changes.time_ms > untilMs) return;
       if (revision > reached) throw missing(folder, reached, revision, timeMs);
@@ -81,7 +83,7 @@ export async function* archivedChanges(
   }
 }
 
-/** `reachedMs`: the time of the last change before the gap; 0 if there is none. */
+/** `reachedMs` is the time of the last change before the gap, or 0 if there is none. */
 function missing(folder: string, reached: number, next: number, reachedMs: number): Error {
   const remedy =
     reachedMs === 0

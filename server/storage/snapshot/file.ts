@@ -1,6 +1,6 @@
 /**
- * Reads snapshot files piece by piece: checks that a file is complete, and returns its rows in order. Supports etcd's
- * format, which members send to clients, and that of Roster 0.1.
+ * Reads snapshot files incrementally: verifies that a file is complete, and returns its rows in order. Supports both
+ * etcd's format, which members send to clients, and the Roster 0.1 format.
  */
 import { createHash } from 'node:crypto';
 import { readSync } from 'node:fs';
@@ -19,27 +19,27 @@ const READ_BYTES = 1024 * 1024;
 const BLOCK_BYTES = 512;
 
 export interface SnapshotFileOptions {
-  /** For files that were copied from a data directory or have lost their hash. The content is checked in any case. */
+  /** For files that were copied from a data directory or have lost their hash. The content is still validated. */
   readonly skipHashCheck?: boolean;
-  /** Also accepts a database from a data directory of etcd, which has no hash. If there is a hash, it is checked. */
+  /** Also accepts a database from an etcd data directory, which has no hash. A hash is still verified if present. */
   readonly allowDatabase?: boolean;
-  /** Called with the number of bytes read and the total, whenever the number has grown. */
+  /** Progress callback, called with the number of bytes read so far and the total. */
   readonly onRead?: ((bytes: number, total: number) => void) | undefined;
 }
 
-/** What differs between the two formats. */
+/** The format-specific part of a snapshot file. */
 interface Content {
   readonly facts: SnapshotFacts;
   readonly database: BboltReader | undefined;
   rows(): Promise<StateRow[] | undefined>;
 }
 
-/** An open file whose hash has been checked. Must be closed. */
+/** An open snapshot file whose hash has been verified. Must be closed. */
 export class SnapshotFile {
   readonly facts: SnapshotFacts;
   /** Size of the file. */
   readonly bytes: number;
-  /** The unconverted buckets, if the file has etcd's format. */
+  /** The raw buckets, if the file is in etcd's format. */
   readonly database: BboltReader | undefined;
   readonly #handle: FileHandle;
   readonly #content: Content;
@@ -136,7 +136,7 @@ async function etcdForm(
   const database = inSnapshot(() => new BboltReader({ bytes: fileBytes, read }));
   const pieces = etcdRows(database);
   const rows = async () => {
-    // Pages are read on the calling thread: since the hash was checked, the system has them in memory.
+    // Pages are read on the calling thread, because the hash check has already loaded them into the page cache.
     await nextTurn();
     const piece = inSnapshot(() => pieces.next());
     onRead?.(piece.done === true ? fileBytes : Math.min(bytes, fileBytes), fileBytes);
@@ -145,7 +145,7 @@ async function etcdForm(
   return { facts: inSnapshot(() => etcdFacts(database)), rows, database };
 }
 
-/** Converts an error about a page to an error about the snapshot. */
+/** Runs `read`, converting any page error into a snapshot error. */
 export function inSnapshot<T>(read: () => T): T {
   try {
     return read();

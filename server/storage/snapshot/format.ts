@@ -1,7 +1,7 @@
 /**
- * Reads snapshots in the format of Roster 0.1: the origin, then the rows in pieces, each with the checksum of
- * everything up to its end, then the number of pieces. As in etcd, the file is padded to 512 bytes and followed by its
- * SHA-256. New snapshots are written in etcd's format (to-etcd.ts).
+ * Reads snapshots in the Roster 0.1 format: the origin, then the rows in chunks, each with a running checksum, then the
+ * chunk count. As in etcd, the file is padded to a multiple of 512 bytes and followed by its SHA-256 hash. New
+ * snapshots are written in etcd's format (to-etcd.ts).
  */
 import { crc32 } from 'node:zlib';
 import { GrpcStatus, otherError, RosterError } from '../../../core/errors.ts';
@@ -9,19 +9,19 @@ import { assert } from '../../../core/util/assert.ts';
 import { decode } from '../../../core/wire/binary.ts';
 import { counter, type Decoded, message, string, uint64 } from '../../../core/wire/schema.ts';
 
-/** Contains a byte that occurs in no text, and a newline that a copy in text mode would change. */
+/** Contains a non-ASCII byte, and a newline that a text-mode copy would alter. */
 const MAGIC = Buffer.from('\x89ROSTER\n', 'latin1');
 const SNAPSHOT_FORMAT = 1;
 const HEADER_BYTES_MAX = 64 * 1024;
-/** A piece has at least one row, whose value may be as large as a request. */
+/** A chunk holds at least one row, whose value may be as large as a request. */
 const PIECE_BYTES_MAX = 128 * 1024 * 1024;
-/** Length and checksum of a piece. */
+/** Size of a chunk's length and checksum fields. */
 const PIECE_PREFIX_BYTES = 8;
 /** etcd's tools consider a file complete if its size is a multiple of this, plus a hash. */
 const BLOCK_BYTES = 512;
 export const HASH_BYTES = 32;
 
-/** Whether a file that begins with `start` has the format of Roster 0.1. */
+/** Whether a file that begins with `start` is in the Roster 0.1 format. */
 export function isFormat1(start: Buffer): boolean {
   return start.subarray(0, MAGIC.length).equals(MAGIC);
 }
@@ -33,9 +33,9 @@ export const SnapshotFacts = message('roster.SnapshotFacts', {
   /** The last log entry that the state includes, and its term. */
   index: counter(3),
   term: counter(4),
-  /** Version of Roster. */
+  /** The Roster version. */
   server_version: string(5),
-  /** Storage version, in etcd's terms. */
+  /** The etcd storage version. */
   storage_version: string(6),
 });
 export type SnapshotFacts = Decoded<typeof SnapshotFacts>;
@@ -44,7 +44,8 @@ export type SnapshotFacts = Decoded<typeof SnapshotFacts>;
 export type ReadExactly = (length: number) => Promise<Buffer>;
 
 /**
- * Decodes a file of `fileBytes` (without its hash) from its beginning. Reports any damage as a RosterError DATA_LOSS.
+ * Sequentially decodes a file of `fileBytes` bytes, excluding its hash. Reports any corruption as a DATA_LOSS
+ * RosterError.
  */
 export class SnapshotDecoder {
   readonly #read: ReadExactly;
@@ -79,7 +80,7 @@ export class SnapshotDecoder {
     }
   }
 
-  /** Returns the rows of the next piece, or undefined at the end, when the whole file has been checked. */
+  /** Returns the rows of the next chunk, or undefined once the whole file has been read and verified. */
   async piece(): Promise<Buffer | undefined> {
     const at = this.#offset;
     const prefix = await this.#take(PIECE_PREFIX_BYTES, `chunk ${this.#pieces + 1}`);
@@ -117,7 +118,7 @@ export class SnapshotDecoder {
   }
 }
 
-/** `how` completes the text "the snapshot cannot be used: ". */
+/** The message prefix of every error from {@link corruptSnapshotError}. */
 export const UNUSABLE = 'the snapshot cannot be used: ';
 
 export function damaged(how: string): RosterError {

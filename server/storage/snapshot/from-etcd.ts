@@ -1,6 +1,6 @@
 /**
- * Reads the rows of an etcd database in Roster's form and order, a page at a time. Omits what belongs to the old
- * cluster: members, alarms and versions. The reverse of to-etcd.ts.
+ * Reads an etcd database a page at a time, and converts its rows to Roster's format and order. Omits state that belongs
+ * to the old cluster: members, alarms, and versions. The inverse of to-etcd.ts.
  */
 import type { StateRow } from '../../../core/apply/state-rows.ts';
 import { RosterError } from '../../../core/errors.ts';
@@ -15,18 +15,18 @@ import type { BboltReader, BucketRows } from '../bbolt/reader.ts';
 import { SnapshotFacts } from './format.ts';
 import { FACTS_KEY, META_PREFIX, PAIR_PREFIX, ROSTER_BUCKET } from './roster-bucket.ts';
 
-/** Bytes of rows that are returned at once. */
+/** Target size of each chunk of rows. */
 const PIECE_BYTES = 256 * 1024;
 const ROW_BYTES = 64;
-/** All other rows belong to the old cluster, or have a meaning only within etcd. */
+/** All other rows belong to the old cluster or are meaningful only to etcd. */
 const META_KEPT: readonly ByteString[] = ['consistent_index', 'term', 'finishedCompactRev', 'scheduledCompactRev'];
 const AUTH_KEPT: readonly ByteString[] = ['authEnabled', 'authRevision'];
 
 type Row = [key: ByteString, value: Uint8Array];
 
 /**
- * Yields pieces of rows, in the order in which members send them to each other. Throws a RosterError if the file is
- * damaged.
+ * Yields chunks of rows in the order in which members send them to each other. Throws a RosterError if the file is
+ * corrupt.
  */
 export function* etcdRows(reader: BboltReader): Generator<StateRow[], void> {
   yield* pieces('key', pairs(reader));
@@ -37,7 +37,7 @@ export function* etcdRows(reader: BboltReader): Generator<StateRow[], void> {
   yield* pieces('authRoles', rowsOf(reader, 'authRoles'));
 }
 
-/** Returns the origin of the snapshot; files made by etcd say little about it. */
+/** Returns the snapshot's origin. Files written by etcd record very little of it. */
 export function etcdFacts(reader: BboltReader): SnapshotFacts {
   const facts = defaults(SnapshotFacts);
   for (const [key, value] of rowsOf(reader, ROSTER_BUCKET)) {
@@ -70,7 +70,7 @@ function* pieces(bucket: Bucket, rows: Iterable<Row>): Generator<StateRow[], voi
   if (piece.length > 0) yield piece;
 }
 
-/** The rows of one bucket; none if the database does not have it. */
+/** Yields the rows of one bucket, or nothing if the bucket does not exist. */
 export function* rowsOf(reader: BboltReader, name: string): Generator<Row, void> {
   const rows = open(reader, name);
   while (rows?.next()) yield [toByteString(rows.key), rows.value];
@@ -91,14 +91,14 @@ function withoutUnusableHash(row: Uint8Array): Uint8Array {
     const isUnusable = user.options?.no_password === true && user.password.length > 0;
     return isUnusable ? encode(User, { ...user, password: new Uint8Array(0) }) : row;
   } catch (error) {
-    // Loading the auth store reports a damaged row.
+    // A corrupt row is reported later, when the auth store is loaded.
     if (error instanceof RosterError) return row;
     throw error;
   }
 }
 
 function* metaRows(reader: BboltReader): Generator<Row, void> {
-  // They sort before the others.
+  // Author rows sort before the other meta rows.
   for (const [key, value] of rowsOf(reader, ROSTER_BUCKET)) {
     const name = key.slice(META_PREFIX.length);
     if (key.startsWith(META_PREFIX) && isAuthorsRow(name)) yield [name, value];
@@ -106,7 +106,7 @@ function* metaRows(reader: BboltReader): Generator<Row, void> {
   yield* kept(reader, 'meta', META_KEPT);
 }
 
-/** Yields the rows of bucket `key`, with the pairs of the reserved range at their places. */
+/** Yields the rows of the `key` bucket, merged in revision order with the key-value pairs from the reserved range. */
 function* pairs(reader: BboltReader): Generator<Row, void> {
   const reserved = reservedPairs(reader);
   let next = reserved.next().value;
@@ -116,7 +116,7 @@ function* pairs(reader: BboltReader): Generator<Row, void> {
       yield next;
       next = reserved.next().value;
     }
-    // An empty row is only a placeholder for the reserved pair at its revision.
+    // An empty row is only a placeholder for the reserved key at the same revision.
     if (row[1].length > 0 || next === undefined || revisionOf(next[0]) !== revision) yield row;
   }
   if (next !== undefined) yield next;
@@ -129,7 +129,7 @@ function* reservedPairs(reader: BboltReader): Generator<Row, undefined> {
   }
 }
 
-/** Removes the mark of a tombstone. */
+/** Returns the revision part of a row key, without the tombstone marker. */
 function revisionOf(key: ByteString): ByteString {
   if (revisionIn(Buffer.from(key, 'latin1')) === undefined) throw pageError('a row in bucket "key" has no revision');
   return key.length > REVISION_BYTES ? key.slice(0, REVISION_BYTES) : key;
@@ -149,7 +149,7 @@ function readFacts(value: Uint8Array): SnapshotFacts {
   }
 }
 
-/** Reads 8 bytes, big endian. Returns 0 if the number is not a safe integer. */
+/** Reads a big-endian 64-bit integer. Returns 0 if it is not a safe integer. */
 function numberIn(value: Uint8Array): number {
   const number = value.length === 8 ? Number(Buffer.from(value).readBigUInt64BE()) : 0;
   return Number.isSafeInteger(number) ? number : 0;

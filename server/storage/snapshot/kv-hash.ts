@@ -20,8 +20,8 @@ export interface SnapshotKvHash {
 }
 
 /**
- * Hashes the file at `path` up to `revision`; 0 means the last one. Throws a RosterError: Compacted, FutureRev, or that
- * the file is damaged.
+ * Hashes the file at `path` up to `revision`, where 0 means the latest. Throws a RosterError if the revision is
+ * compacted (Compacted) or in the future (FutureRev), or if the file is corrupt.
  */
 export async function snapshotKvHash(path: string, revision: number): Promise<SnapshotKvHash> {
   const { compactRevision, last } = await survey(path);
@@ -39,7 +39,7 @@ export async function snapshotKvHash(path: string, revision: number): Promise<Sn
   return { hash, hashRevision, compactRevision };
 }
 
-/** The first pass, which also checks the hash of the file. */
+/** The first pass. Finds the compact and latest revisions, and verifies the file's hash. */
 async function survey(path: string): Promise<{ compactRevision: number; last: number }> {
   let compactRevision = 0;
   let last = 1;
@@ -51,7 +51,7 @@ async function survey(path: string): Promise<{ compactRevision: number; last: nu
   return { compactRevision, last: Math.max(last, compactRevision) };
 }
 
-/** Returns the row of each key that exists at `revision`. */
+/** Maps each key that exists at `revision` to its row key. */
 async function livingAt(path: string, revision: number): Promise<Map<ByteString, ByteString>> {
   const living = new Map<ByteString, ByteString>();
   await eachPair(path, ({ main, isTombstone, key, row }) => {

@@ -1,4 +1,7 @@
-/** Fills a new data directory: the rows of a snapshot or of etcd's database, and a log that continues after them. */
+/**
+ * Populates a new data directory with the rows from a snapshot or an etcd database, and a log that continues after
+ * them.
+ */
 import { randomBytes } from 'node:crypto';
 import { createWal } from '../../../core/log/open.ts';
 import { type EmptyLog, recover } from '../../../core/log/recover.ts';
@@ -13,14 +16,14 @@ import { calledBack } from '../disk/called-back.ts';
 import { LogFiles } from '../disk/log-files.ts';
 import type { SnapshotFile } from './file.ts';
 
-/** Bytes of rows in one commit. */
+/** Bytes of row data per commit. */
 export const COMMIT_BYTES = 8 * 1024 * 1024;
-/** Buckets that belong to the old cluster, not to its data. */
+/** Buckets that describe the old cluster rather than its data. */
 const DROPPED: readonly Bucket[] = ['members', 'members_removed', 'cluster', 'alarm'];
-/** Rows of `meta` that belong to the data, besides the authors of changes: the progress of compaction. */
+/** The `meta` rows that track compaction progress. Apart from author rows, these are the only `meta` rows copied. */
 const PROGRESS: readonly ByteString[] = ['scheduledCompactRev', 'finishedCompactRev'];
 
-/** Returns the revision of the snapshot. */
+/** Returns the snapshot's revision. */
 export async function copyRows(file: SnapshotFile, backend: Backend): Promise<number> {
   let revision = 1;
   let bytes = 0;
@@ -42,7 +45,7 @@ export async function copyRows(file: SnapshotFile, backend: Backend): Promise<nu
   return revision;
 }
 
-/** Creates a log that continues after an entry. */
+/** Creates a log that continues after the given entry. */
 export async function createLog(
   walPath: string,
   identity: Identity,

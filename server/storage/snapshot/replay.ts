@@ -8,12 +8,12 @@ import { EventType, KeyValue } from '../../../core/wire/messages.ts';
 import type { ArchivedChanges } from './change-archive.ts';
 
 /**
- * TTL of leases that are younger than the snapshot, whose own TTL is not archived. Clients that are still there renew
- * them.
+ * TTL for leases granted after the snapshot, because their real TTL is not archived. Clients that are still running
+ * will renew them.
  */
 const LEASE_SECONDS = 60;
 
-/** Returns the size of the rows. `authors` must be flushed before a commit. */
+/** Returns the number of row bytes written. `authors` must be flushed before a commit. */
 export function replay(backend: Backend, authors: Authors, { revision, events, author }: ArchivedChanges): number {
   let bytes = 0;
   if (author !== undefined && events.length > 0) authors.add(revision, author, events.length > 1);

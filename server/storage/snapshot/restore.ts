@@ -1,7 +1,7 @@
 /**
- * Restores a snapshot into the data directory of a member of a new cluster. Keys, leases, users and roles come from the
- * snapshot; members, IDs and the log are new. An interrupted restore leaves nothing that could be taken for a data
- * directory. Needs no running server.
+ * Restores a snapshot into a data directory for a member of a new cluster. Keys, leases, users, and roles come from the
+ * snapshot; the members, IDs, and log are new. An interrupted restore leaves nothing that could be mistaken for a data
+ * directory. Does not need a running server.
  */
 import fs from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -31,15 +31,16 @@ export interface RestoreOptions extends InitialFlags {
   readonly file: string;
   /** Created if it does not exist; otherwise it must be empty. */
   readonly dataDir: string;
-  /** Directory for the log, under the same condition; default: in the data directory. */
+  /** The WAL directory, which must also be new or empty. Defaults to a subdirectory of the data directory. */
   readonly walDir?: string | undefined;
   readonly skipHashCheck: boolean;
   /**
-   * Added to the revision; all revisions before the result are compacted. Clients may know later revisions of the old
-   * cluster than the snapshot has, from watches and caches, and must never see them again. 0: the revision continues.
+   * Amount to add to the revision; all earlier revisions are then compacted. Through watches and caches, clients may
+   * have seen revisions newer than the snapshot, and those numbers must never be reused. 0 continues from the
+   * snapshot's revision.
    */
   readonly bumpRevision: number;
-  /** Returns changes to add, all of revisions after `revision`, which is that of the snapshot. */
+  /** Returns the changes to apply on top of the snapshot, all after its `revision`. */
   readonly changesAfter?: (revision: number) => AsyncIterable<ArchivedChanges>;
   /** See SnapshotFileOptions. */
   readonly onRead?: ((bytes: number, total: number) => void) | undefined;
@@ -52,15 +53,10 @@ export interface Restored {
   readonly facts: SnapshotFacts;
 }
 
-/**
- * Position of the restored state in its log: after one entry, which no member will ask for, because all start with it.
- */
+/** The restored state's log position. No member will ever request this entry, because all members start with it. */
 const START = { index: 1, term: 1, release: '' } as const;
 const TEMPORARY = 'restore.tmp';
-/**
- * Throws a RosterError if the snapshot or the directory cannot be used, and a UsageError if the flags contradict each
- * other.
- */
+/** Throws a RosterError if the snapshot or directory is unusable, and a UsageError if the flags conflict. */
 export async function restoreSnapshot(options: RestoreOptions): Promise<Restored> {
   const { members, own } = initialMembers(options);
   const identity = { memberId: own.id, clusterId: clusterId(members.map(({ id }) => id)) };
@@ -85,8 +81,8 @@ export async function restoreSnapshot(options: RestoreOptions): Promise<Restored
 }
 
 /**
- * Creates the directory, or checks that it is empty apart from `lost+found`. Returns a function that restores that
- * state.
+ * Creates the directory, or checks that it is empty apart from `lost+found`. Returns a function that reverts it to its
+ * original state.
  */
 function claim(path: string, flag: string): () => void {
   if (!fs.existsSync(path)) {
@@ -129,7 +125,7 @@ async function build(path: string, file: SnapshotFile, options: RestoreOptions, 
   }
 }
 
-/** Returns the last revision that was added; 0 for none. */
+/** Returns the last revision added, or 0 if there were none. */
 async function addChanges(backend: Backend, all: AsyncIterable<ArchivedChanges> | undefined): Promise<number> {
   const authors = new Authors(backend);
   let revision = 0;
@@ -162,13 +158,16 @@ function writeCluster(backend: Backend, flags: InitialFlags, origin: string): vo
   writeApplied(backend, { ...START, conf: confStateOf(sorted.map(({ ID }) => ID)) });
 }
 
-/** See {@link Membership.origin}: it reveals that a member restored alone does not belong to the running cluster. */
+/**
+ * Builds the {@link Membership.origin} value, which reveals that a member restored on its own does not belong to the
+ * running cluster.
+ */
 function originOf({ cluster_id, index, term }: SnapshotFacts, bumpRevision: number, added: number): string {
   return `${cluster_id.toString(16)}-${term}-${index}-${bumpRevision}${added === 0 ? '' : `-${added}`}`;
 }
 
 /**
- * Reads the whole state as a start does, and returns its revision. Throws a RosterError if the state is inconsistent.
+ * Loads the whole state as startup would, and returns its revision. Throws a RosterError if the state is inconsistent.
  */
 async function check(backend: Backend): Promise<number> {
   const machine = createStateMachine({ backend, clock: { nowMs: () => 0 } });
@@ -176,7 +175,7 @@ async function check(backend: Backend): Promise<number> {
   return machine.store.revision;
 }
 
-/** Moves the marker of a data directory last, because without it the directory is not recognized as one. */
+/** Moves the marker file last, because without it the directory is not recognized as a data directory. */
 function moveUp(temporary: string, target: string): void {
   const names = fs.readdirSync(temporary).sort((a, b) => Number(a.endsWith('.json')) - Number(b.endsWith('.json')));
   for (const name of names) fs.renameSync(join(temporary, name), join(target, name));

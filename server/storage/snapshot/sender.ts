@@ -1,6 +1,6 @@
 /**
- * Writes a snapshot for a client, as a file in etcd's format: measures the state, then cuts it into blobs as fast as
- * they are taken. Works in slices, so that the event loop stays free. Owns the reader of the state until it is closed.
+ * Streams a snapshot to a client in etcd's file format. Measures the state first, then splits it into blobs as fast as
+ * they are consumed. Works in slices to avoid blocking the event loop. Owns the state reader until it is closed.
  */
 import { createHash } from 'node:crypto';
 import type { ViewReader } from '../../../core/apply/state-reader.ts';
@@ -14,9 +14,12 @@ import { writeState } from './to-etcd.ts';
 export const BLOB_BYTES = 32 * 1024;
 
 export interface Blob {
-  /** Valid until the next blob is taken: new memory for each would cause full garbage collections. */
+  /**
+   * Valid only until the next blob is requested, because allocating a buffer per blob would trigger full garbage
+   * collections.
+   */
   readonly bytes: Buffer;
-  /** Bytes of the file after this blob, without the hash at its end. */
+  /** Bytes remaining after this blob, excluding the trailing hash. */
   readonly remainingBytes: number;
 }
 
@@ -24,7 +27,7 @@ export class SnapshotSender {
   readonly #reader: ViewReader;
   readonly #facts: SnapshotFacts;
   readonly #hash = createHash('sha256');
-  /** `#pages[#start..#end]` is written, but not yet cut into blobs. */
+  /** `#pages[#start..#end]` has been written but not yet split into blobs. */
   #pages = Buffer.alloc(8 * BLOB_BYTES);
   #start = 0;
   #end = 0;
@@ -33,7 +36,7 @@ export class SnapshotSender {
   #remainingBytes = 0;
   #state: 'measuring' | 'cutting' | 'hashed' = 'measuring';
 
-  /** The sender closes the reader. */
+  /** Takes ownership of `reader`. */
   constructor(reader: ViewReader, clusterId: bigint, serverVersion: string) {
     this.#reader = reader;
     const { index, term } = reader.point;
@@ -57,7 +60,7 @@ export class SnapshotSender {
     return true;
   }
 
-  /** Returns the next blob, with the hash as the last one; then undefined. */
+  /** Returns the next blob, or undefined when done. The last blob is the hash. */
   next(): Blob | undefined {
     assert(this.#state !== 'measuring', 'the snapshot has not been measured');
     if (this.#state === 'hashed') return undefined;

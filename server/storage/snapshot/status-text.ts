@@ -1,4 +1,4 @@
-/** Prints the status of a snapshot in the formats of etcdutl, for `roster snapshot` and `rosterctl snapshot`. */
+/** Formats a snapshot's status like etcdutl, for `roster snapshot` and `rosterctl snapshot`. */
 import { humanBytes } from '../../../core/util/human-bytes.ts';
 import { tableLines } from '../../../core/util/text-table.ts';
 import type { SnapshotStatus } from './status.ts';
@@ -6,7 +6,6 @@ import type { SnapshotStatus } from './status.ts';
 export const STATUS_FORMATS = ['simple', 'json', 'table', 'fields'] as const;
 export type StatusFormat = (typeof STATUS_FORMATS)[number];
 
-/** The lines of the output. */
 export function statusLines(status: SnapshotStatus, format: StatusFormat): string[] {
   const { hash, revision, totalKeys, totalBytes, version } = status;
   if (format === 'json') {

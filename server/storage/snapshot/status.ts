@@ -1,4 +1,7 @@
-/** Describes a snapshot without restoring it, with the numbers of etcd's `snapshot status`. Reads the whole file. */
+/**
+ * Describes a snapshot without restoring it, reporting the same values as etcd's `snapshot status`. Reads the whole
+ * file.
+ */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { StateRow } from '../../../core/apply/state-rows.ts';
 import { BUCKETS } from '../../../core/mvcc/backend.ts';
@@ -14,11 +17,11 @@ export interface SnapshotStatus {
   readonly hash: number;
   /** Revision of the newest row. */
   readonly revision: number;
-  /** Number of rows in all buckets, as etcd up to 3.5 counts them. */
+  /** Number of rows in all buckets, as counted by etcd 3.5 and earlier. */
   readonly totalKeys: number;
-  /** Size of the file without the SHA-256 at its end. */
+  /** File size, excluding the trailing SHA-256 hash. */
   readonly totalBytes: number;
-  /** Storage version, in etcd's terms; '' if the file has none. */
+  /** The etcd storage version; '' if the file has none. */
   readonly version: string;
   readonly facts: SnapshotFacts;
 }
@@ -28,7 +31,7 @@ type Counts = Pick<SnapshotStatus, 'hash' | 'revision' | 'totalKeys' | 'totalByt
 /** Number of rows read in one turn of the event loop. */
 const TURN_ROWS = 5000;
 
-/** Also accepts a database of etcd without a hash. Throws a RosterError if the file is damaged. */
+/** Also accepts an etcd database without a hash. Throws a RosterError if the file is corrupt. */
 export async function snapshotStatus(path: string, onRead?: SnapshotFileOptions['onRead']): Promise<SnapshotStatus> {
   const file = await SnapshotFile.open(path, { allowDatabase: true, onRead });
   try {
@@ -67,7 +70,7 @@ function mainRevision({ key }: BucketRows): number {
   return revisionIn(key)?.main ?? 0;
 }
 
-/** The result equals the hash that the member returned for Maintenance.Hash. */
+/** The resulting hash matches what the member returned for Maintenance.Hash. */
 async function countFormat1(file: SnapshotFile): Promise<Counts> {
   const hash = new RowHash();
   let totalKeys = 0;

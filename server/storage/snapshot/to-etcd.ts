@@ -1,8 +1,8 @@
 /**
- * Writes Roster's state as the rows of an etcd database, in etcd's order and form. Differences in content:
- * - no versions of cluster and storage: etcd refuses to start with later ones, and each server writes its own
- * - no login tokens: they belong to the cluster that issued them, and ended ones must not become valid again
- * - pairs of the reserved key range, and the authors of changes, are in a bucket of Roster's own
+ * Writes Roster's state as the rows of an etcd database, in etcd's order and format. The content differs as follows:
+ * - No cluster or storage version: etcd will not start with a newer version, and each server writes its own.
+ * - No auth tokens: they belong to the cluster that issued them, and expired tokens must not become valid again.
+ * - Keys in the reserved range and change authors are stored in a Roster-specific bucket.
  */
 import type { ViewReader } from '../../../core/apply/state-reader.ts';
 import { AUTHORS_ROWS } from '../../../core/mvcc/authors.ts';
@@ -17,18 +17,18 @@ import type { BboltWriter, Layout } from '../bbolt/writer.ts';
 import { SnapshotFacts } from './format.ts';
 import { FACTS_KEY, isReservedPair, META_PREFIX, PAIR_PREFIX, ROSTER_BUCKET } from './roster-bucket.ts';
 
-/** Bytes of rows read between two pauses. */
+/** Number of row bytes to read between yields. */
 const SLICE_BYTES = 128 * 1024;
-/** Estimated cost of a row beyond its bytes. */
+/** Estimated per-row overhead. */
 const ROW_BYTES = 64;
 const META_KEPT: readonly ByteString[] = ['consistent_index', 'finishedCompactRev', 'scheduledCompactRev'];
 const AUTH_KEPT: readonly ByteString[] = ['authEnabled', 'authRevision'];
 
-/** `value` is valid until the function returns. */
+/** `value` is only valid during the call. */
 type Visit = (key: ByteString, value: Uint8Array) => void;
 type Row = [key: ByteString, value: Uint8Array];
 
-/** Passes all of `state` to `writer`, and yields after each slice. Equal states result in equal rows. */
+/** Writes all of `state` to `writer`, yielding after each slice. Identical states produce identical rows. */
 export function* writeState(state: ViewReader, facts: SnapshotFacts, writer: BboltWriter): Generator<void, Layout> {
   const same: Visit = (key, value) => writer.add(key, value);
   writer.begin('alarm');
@@ -70,7 +70,7 @@ export function* writeState(state: ViewReader, facts: SnapshotFacts, writer: Bbo
   return writer.finish();
 }
 
-/** Writes all pairs except the reserved ones. Returns the first and the last row with a reserved pair. */
+/** Writes all key-value pairs outside the reserved range. Returns the first and last row keys of the skipped pairs. */
 function* writePairs(
   state: ViewReader,
   writer: BboltWriter,
@@ -89,13 +89,13 @@ function* writePairs(
   });
   if (first === undefined) return undefined;
   const { main, sub } = parseRevision(last);
-  // etcd continues after the revision of its last row, and revisions must not be reused. If the last one has a reserved
-  // pair, a tombstone without a key takes its place.
+  // etcd resumes from the revision of its last row, and revisions must not be reused. If the last row holds a reserved
+  // key, write a keyless tombstone in its place.
   if (main > lastMain) writer.add(tombstoneKey(main, sub), EMPTY_BYTES);
   return { first, last };
 }
 
-/** Visits the rows of `bucket` from `from` to `last`, both included, or to the end. */
+/** Visits the rows of `bucket` from `from` through `last` (inclusive), or to the end if `last` is omitted. */
 function rows(state: ViewReader, bucket: Bucket, visit: Visit, from?: ByteString, last?: ByteString): Generator<void> {
   return lentRows(state, bucket, (row) => visit(keyOf(row), row.valueBytes.subarray(0, row.valueEnd)), from, last);
 }
@@ -129,7 +129,7 @@ function* lentRows(
   }
 }
 
-/** For small buckets, whose order differs in etcd. */
+/** Transforms and re-sorts a bucket whose key order differs in etcd. Only suitable for small buckets. */
 function* sorted(
   state: ViewReader,
   bucket: Bucket,
@@ -146,7 +146,9 @@ function alarmRow(_key: ByteString, value: Uint8Array): Row {
   return [Buffer.from(encode(AlarmMember, { memberID, alarm })).toString('latin1'), EMPTY_BYTES];
 }
 
-/** Formats a member as JSON like etcd, which omits empty fields. The ID exceeds JavaScript's safe integers. */
+/**
+ * Formats a member as JSON the way etcd does, omitting empty fields. The ID can exceed JavaScript's safe integer range.
+ */
 function memberRow(_key: ByteString, value: Uint8Array): Row {
   const { ID, name, peerURLs, clientURLs, isLearner } = decode(Member, value);
   const rest = {
@@ -158,7 +160,7 @@ function memberRow(_key: ByteString, value: Uint8Array): Row {
   return [memberKey(ID), Buffer.from(`{"id":${ID},${JSON.stringify(rest).slice(1)}`)];
 }
 
-/** The key in etcd: hexadecimal, without leading zeros. */
+/** etcd's member key: the ID in hexadecimal, without leading zeros. */
 function memberKey(id: bigint): ByteString {
   return id.toString(16);
 }

@@ -1,19 +1,21 @@
 /**
- * Orders the TLS handshakes of a connection storm. Node accepts one connection per turn of the event loop, so on a busy
- * member the kernel's backlog would outlast its clients' patience, and every handshake would be for one that has left.
+ * Schedules TLS handshakes during a connection storm. Node accepts one connection per event loop iteration, so on a
+ * busy member clients would time out in the kernel's backlog, and every handshake would be wasted on a client that has
+ * already disconnected.
  *
- * Connections are therefore accepted first, which is cheap. Handshakes begin one at a time and behind queued requests,
- * so that connected clients finish their work. The newest goes first, because its client will wait the longest.
+ * Connections are therefore accepted first, which is cheap. Handshakes start one at a time, behind queued requests, so
+ * that connected clients can finish their work. The newest connection goes first because its client is furthest from
+ * timing out.
  */
 import type { Socket } from 'node:net';
 
 /** gRPC clients give up after 20 s. */
 export const WAIT_MS_MAX = 25_000;
-/** A steady stream of connections still leaves one handshake for this many. */
+/** Under a steady stream of connections, at least one handshake starts per this many accepts. */
 export const ACCEPTS_PER_HANDSHAKE_MAX = 8;
 /** Health probes and operators must get through any backlog of requests. */
 export const YIELD_MS_MAX = 250;
-/** A socket is no longer read after this much, which is more than any ClientHello. */
+/** Reading pauses after this many bytes, which is more than any ClientHello needs. */
 const EARLY_BYTES_MAX = 16 * 1024;
 
 /** See lib/grpc/call/request-queue.ts. */
@@ -25,14 +27,14 @@ export interface RequestBacklog {
 export class HandshakeQueue {
   readonly #begin: (socket: Socket) => void;
   readonly #requests: RequestBacklog | undefined;
-  /** Oldest first. The listener's connection limit bounds it. */
+  /** Oldest first. Bounded by the listener's connection limit. */
   readonly #waiting: (() => void)[] = [];
   #isScheduled = false;
-  /** Since the latest handshake began: in all, and up to the previous turn. */
+  /** Accepts since the last handshake started: the total, and the count as of the previous event loop iteration. */
   #accepts = 0;
   #earlierAccepts = 0;
 
-  /** `begin` gets each socket with all of its bytes unread. */
+  /** `begin` receives each socket with all of its bytes unread. */
   constructor(begin: (socket: Socket) => void, requests?: RequestBacklog) {
     this.#begin = begin;
     this.#requests = requests;
@@ -42,10 +44,11 @@ export class HandshakeQueue {
   add(socket: Socket, silenceMs: number): void {
     if (socket.destroyed) return;
     let timer = setTimeout(() => socket.destroy(), silenceMs);
-    // Only a socket that is being read reports that its client has left.
+    // A socket only reports a client disconnect while it is being read.
     let early = Buffer.alloc(0);
     const onData = (chunk: Buffer): void => {
-      // A handshake that began before its ClientHello would do its work later, together with any number of others.
+      // Wait for the ClientHello. A handshake started earlier would do its work later, concurrently with an unbounded
+      // number of others.
       if (early.length === 0) {
         clearTimeout(timer);
         timer = setTimeout(() => socket.destroy(), WAIT_MS_MAX);

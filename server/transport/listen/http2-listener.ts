@@ -1,6 +1,6 @@
 /**
- * One port for HTTP/2 and HTTP/1.1, with or without TLS. ALPN or the first bytes determine the protocol of a
- * connection, which is then passed to an {@link Http2Connection} or to `onHttp1`.
+ * Serves HTTP/2 and HTTP/1.1 on one port, with or without TLS. ALPN or the first bytes determine a connection's
+ * protocol, and the connection is then passed to an {@link Http2Connection} or to `onHttp1`.
  */
 
 import { type AddressInfo, createServer as createNetServer, type Server, type Socket } from 'node:net';
@@ -15,16 +15,17 @@ import { createTlsServer } from '../tls/tls-server.ts';
 import { HandshakeQueue, type RequestBacklog } from './handshake-queue.ts';
 
 export interface ListenerLimits {
-  /** Open sockets of any kind; further ones are closed as soon as they are accepted. */
+  /** Maximum number of open sockets of any kind. Additional sockets are closed as soon as they are accepted. */
   readonly connectionsMax: number;
   /**
-   * From accepting the connection (with TLS: from the end of the handshake) to the bytes that determine the protocol.
+   * Timeout for the bytes that identify the protocol, measured from the accept or, with TLS, from the end of the
+   * handshake.
    */
   readonly firstBytesTimeoutMs: number;
   readonly tlsHandshakeTimeoutMs: number;
   /**
-   * Concurrent TLS handshakes. At the limit, a new one replaces the oldest if that has lasted `tlsHandshakePatienceMs`,
-   * and is dropped otherwise.
+   * Maximum number of concurrent TLS handshakes. At the limit, a new handshake evicts the oldest if that has run for
+   * `tlsHandshakePatienceMs`. Otherwise the new handshake is dropped.
    */
   readonly tlsHandshakesMax: number;
   readonly tlsHandshakePatienceMs: number;
@@ -44,32 +45,35 @@ export const LISTENER_DEFAULTS: ListenerLimits = Object.freeze({
 export interface ListenerOptions {
   /** If set, the port accepts TLS only. The listener selects the protocol by ALPN. */
   readonly tls?: Tls | undefined;
-  /** With TLS: called when a client is refused. */
+  /** TLS only: called when a client is rejected. */
   readonly onRefused?: (refusal: Refusal) => void;
-  /** With TLS: handshakes wait behind these requests. */
+  /** TLS only: handshakes queue behind these requests. */
   readonly requests?: RequestBacklog;
   readonly http2: Http2Options;
-  /** Called for each HTTP/1.1 connection, with all of its bytes unread: for `httpServer.emit('connection', socket)`. */
+  /**
+   * Called for each HTTP/1.1 connection with all of its bytes unread, ready for `httpServer.emit('connection',
+   * socket)`.
+   */
   readonly onHttp1: (socket: Duplex) => void;
   readonly limits?: Partial<ListenerLimits>;
-  /** Called when an HTTP/2 connection has ended. */
+  /** Called when an HTTP/2 connection closes. */
   readonly onEnd?: (remote: string, end: ConnectionEnd) => void;
 }
 
 export interface Listener {
   /**
-   * Accepts the connections. A server that does not listen itself takes connections accepted elsewhere, as 'connection'
+   * The underlying server. If it is not listening, connections accepted elsewhere can be passed to it as 'connection'
    * events.
    */
   readonly server: Server;
-  /** Resolves once connections are accepted; rejects with the system's error, such as EADDRINUSE. */
+  /** Resolves once the server is accepting connections. Rejects with the system error, such as EADDRINUSE. */
   listen(port: number, host: string): Promise<AddressInfo>;
   /**
-   * Stops accepting, sends GOAWAY on every HTTP/2 connection, and waits for open streams to end and for the owner of
-   * the HTTP/1.1 sockets to close them. Destroys what is left after `closeGraceMs`.
+   * Stops accepting connections, sends GOAWAY on every HTTP/2 connection, and waits for open streams to finish and for
+   * the owner of the HTTP/1.1 sockets to close them. Destroys any remaining sockets after `closeGraceMs`.
    */
   close(): Promise<void>;
-  /** Stops accepting and destroys every socket. A call of `close`, earlier or later, still resolves. */
+  /** Stops accepting connections and destroys every socket. An earlier or later `close` call still resolves. */
   destroy(): void;
   /** Number of open sockets. */
   readonly connections: number;
@@ -88,7 +92,7 @@ class PortListener implements Listener {
   readonly #sockets = new Set<Socket>();
   readonly #http2 = new Set<Http2Connection>();
   #closing: Promise<void> | undefined;
-  /** Bytes transferred on sockets that are closed. */
+  /** Bytes transferred on closed sockets. */
   #receivedBytes = 0;
   #sentBytes = 0;
 
@@ -119,7 +123,7 @@ class PortListener implements Listener {
       );
       this.server.once('close', () => secure.close());
     }
-    // The raw sockets: with TLS they exist before the handshake ends, and even if it fails.
+    // Track the raw sockets, which exist before the TLS handshake completes and even if it fails.
     this.server.prependListener('connection', (socket: Socket) => this.#accepted(socket));
   }
 
@@ -139,7 +143,7 @@ class PortListener implements Listener {
 
   listen(port: number, host: string): Promise<AddressInfo> {
     return new Promise((resolve, reject) => {
-      // Stays, because a connection that cannot be accepted (too many open files) must not end the process.
+      // This listener stays attached so that a failed accept (too many open files) does not crash the process.
       this.server.on('error', reject);
       this.server.listen(port, host, () => resolve(this.server.address() as AddressInfo));
     });
@@ -176,7 +180,7 @@ class PortListener implements Listener {
       this.#receivedBytes += socket.bytesRead;
       this.#sentBytes += socket.bytesWritten;
     });
-    // Until an owner adds its listener, an error here (such as a reset while sniffing) would end the process.
+    // Until the socket's owner adds a listener, an error (such as a reset while sniffing) would crash the process.
     socket.on('error', () => socket.destroy());
   }
 
@@ -186,7 +190,7 @@ class PortListener implements Listener {
     else this.#sniff(socket);
   }
 
-  /** Reads until the bytes either match HTTP/2's preface or differ from it, and puts them back. */
+  /** Reads until the bytes either match or diverge from the HTTP/2 preface, then pushes them back onto the socket. */
   #sniff(socket: Socket): void {
     let seen: Buffer = Buffer.alloc(0);
     const timer = setTimeout(() => socket.destroy(), this.#limits.firstBytesTimeoutMs);

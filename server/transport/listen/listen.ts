@@ -1,17 +1,17 @@
 /**
- * Opens listening sockets: TCP ports and unix sockets. As in etcd, an http:// and an https:// URL may have the same
- * address; then one socket serves both servers.
+ * Opens listening sockets on TCP ports and Unix sockets. As in etcd, an http:// and an https:// URL may share an
+ * address, in which case one socket feeds both servers.
  */
 import { lstatSync, rmSync } from 'node:fs';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { startListening } from '../../../lib/host/listen.ts';
 import { isSecureUrl, socketAddress } from '../../config/socket-address.ts';
 
-/** Maximum length of a socket's path, in bytes (sockaddr_un). */
+/** Maximum length of a Unix socket path, in bytes (sockaddr_un). */
 const PATH_BYTES_MAX = 107;
-/** From accepting a connection to its first byte, which shows whether it uses TLS. */
+/** Timeout for a connection's first byte, which shows whether it uses TLS. */
 const FIRST_BYTE_TIMEOUT_MS = 10_000;
-/** Connections that have not sent a byte yet; further ones are closed. */
+/** Maximum number of connections that have not sent a byte yet. Additional connections are closed. */
 const UNDECIDED_MAX = 1000;
 /** The first byte of a TLS connection: a handshake record. */
 const TLS_HANDSHAKE = 0x16;
@@ -19,19 +19,19 @@ const TLS_HANDSHAKE = 0x16;
 /** A server and the URL on which it should listen. */
 export interface Binding {
   readonly url: string;
-  /** Receives 'connection' events; listens itself unless it shares its address. */
+  /** Receives 'connection' events. Listens directly unless it shares its address. */
   readonly server: Server;
   /** Two servers may share an address only if this value is the same. */
   readonly serves: unknown;
 }
 
 export class Listening {
-  /** Sockets shared by two servers. The others are closed with their server. */
+  /** Sockets shared by two servers. Unshared sockets close along with their server. */
   readonly #shared: Server[] = [];
 
   /**
-   * Resolves once connections are accepted, with the URLs and their actual ports. Rejects with the error that `failed`
-   * makes of the URL and the reason; {@link close} must still be called then.
+   * Resolves with the URLs, including their actual ports, once all servers are accepting connections. On failure,
+   * rejects with the error returned by `wrapError`, and the caller must still call {@link close}.
    */
   async open(bindings: readonly Binding[], failed: (url: string, error: Error) => Error): Promise<string[]> {
     const urls: string[] = [];
@@ -64,8 +64,8 @@ export class Listening {
 }
 
 /**
- * True if both URLs have the same address and only one uses TLS. Port 0 is never shared, because each server gets
- * another port.
+ * Returns true if both URLs have the same address and exactly one uses TLS. Port 0 is never shared because each server
+ * gets a different port.
  */
 function mayShare(a: Binding, b: Binding): boolean {
   const [one, other] = [socketAddress(a.url), socketAddress(b.url)];
@@ -86,10 +86,10 @@ async function listen(server: Server, url: string): Promise<string> {
   return `${protocol}//${hostname}:${port}`;
 }
 
-/** A server that passes connections that begin with a TLS handshake to `secure`, and others to `plain`. */
+/** Creates a server that routes connections starting with a TLS handshake to `secure` and all others to `plain`. */
 function splitByTls(plain: Server, secure: Server): Server {
   const undecided = new Set<Socket>();
-  // Node's HTTP server keeps track of its connections only after this event.
+  // Node's HTTP server only starts tracking its connections after this event.
   for (const server of [plain, secure]) server.emit('listening');
   return createServer({ noDelay: true }, (socket) => {
     if (undecided.size >= UNDECIDED_MAX) {
@@ -113,13 +113,13 @@ function splitByTls(plain: Server, secure: Server): Server {
       const isTls = chunk[0] === TLS_HANDSHAKE;
       (isTls ? secure : plain).emit('connection', socket);
       socket.off('error', drop);
-      // The TLS socket reads from this one by itself, including the bytes that were put back.
+      // The TLS socket reads from the raw socket on its own, including the unshifted bytes.
       if (!isTls) socket.resume();
     });
   });
 }
 
-/** Removes the socket file that a killed process has left behind. Throws if it is another kind of file, or in use. */
+/** Removes a socket file left behind by a killed process. Throws if the file is in use or is not a socket. */
 async function removeStaleSocket(path: string): Promise<void> {
   const bytes = Buffer.byteLength(path);
   if (bytes > PATH_BYTES_MAX) {

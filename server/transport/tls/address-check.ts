@@ -1,20 +1,19 @@
 /**
- * Checks that a member connects from an address that its certificate names: etcd's check of the SAN field between
- * members, which --peer-skip-client-san-verification turns off. Uses the system's resolver, with a limit on lookups and
- * their duration.
+ * Checks that a member connects from an address listed in its certificate. This is etcd's peer SAN check, which
+ * --peer-skip-client-san-verification disables. Uses the system resolver and limits the number and duration of lookups.
  */
 import { lookup, reverse } from 'node:dns/promises';
 import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import { addressBytes, plainAddress } from './ip-address.ts';
 
-/** Names of a certificate that are looked up; further ones are ignored. */
+/** Maximum number of certificate hostnames to resolve. Additional names are ignored. */
 export const NAMES_LOOKED_UP_MAX = 32;
 export const LOOKUP_TIMEOUT_MS = 5000;
 
 export interface Resolver {
-  /** The addresses of a name; rejects when there are none. */
+  /** Forward lookup. Rejects if the name has no addresses. */
   addressesOf(name: string): Promise<readonly string[]>;
-  /** The names of an address; rejects when there are none. */
+  /** Reverse lookup. Rejects if the address has no names. */
   namesOf(address: string): Promise<readonly string[]>;
 }
 
@@ -24,7 +23,10 @@ const system: Resolver = {
   namesOf: (address) => reverse(address),
 };
 
-/** The reason to reject the connection; undefined if the certificate names its address, or names no address at all. */
+/**
+ * Returns the reason to reject the connection, or undefined if the certificate lists the remote address or no hosts at
+ * all.
+ */
 export async function addressRejection(
   remoteAddress: string,
   certificate: PeerCertificate,
@@ -56,7 +58,7 @@ function isOneLabelBefore(name: string, suffix: string): boolean {
   return name.replace(/\.$/, '').endsWith(suffix) && label !== '' && !label.includes('.');
 }
 
-/** Lookups may take minutes; those that exceed the timeout count as false. */
+/** Lookups can take minutes, so any lookup that exceeds the timeout counts as false. */
 function firstTrue(checks: readonly Promise<boolean>[]): Promise<boolean> {
   return new Promise((resolve) => {
     const timer = setTimeout(() => settle(false), LOOKUP_TIMEOUT_MS);

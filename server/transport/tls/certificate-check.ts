@@ -7,10 +7,13 @@ import { checkServerIdentity, type DetailedPeerCertificate, type PeerCertificate
 import { allowsPurpose } from '../../../lib/host/trust-anchors.ts';
 import type { TlsSettings } from './policy.ts';
 
-/** Certificates of a chain that are checked for revocation; real chains are shorter. */
+/** Maximum chain depth checked for revocation. Real chains are shorter. */
 const CHAIN_LENGTH_MAX = 16;
 
-/** Undefined if none is required. Node parses each certificate of a chain again, and only revocation needs them. */
+/**
+ * Returns undefined if client certificates are not required. The full chain is only fetched for revocation checks,
+ * because Node reparses every certificate in it.
+ */
 export function readClientCertificate(
   socket: TLSSocket,
   { policy, credentials }: TlsSettings,
@@ -18,7 +21,7 @@ export function readClientCertificate(
   return policy.demandCertificate ? socket.getPeerCertificate(credentials.revoked !== undefined) : undefined;
 }
 
-/** The reason to reject the client of a finished handshake; undefined if it may connect. */
+/** Returns the reason to reject a client after the handshake, or undefined if it may connect. */
 export function clientRejection(
   socket: TLSSocket,
   certificate: PeerCertificate | undefined,
@@ -39,7 +42,7 @@ function isPinned({ raw }: PeerCertificate, { credentials: { ca = [] } }: TlsSet
   return ca.includes(certificate.toString()) && isCurrent && allowsPurpose(certificate, 'client');
 }
 
-/** The reason why the certificate does not belong to the dialed server; undefined if it does. */
+/** Returns an error if the certificate is not valid for the dialed server, or undefined if it is. */
 export function serverRejection(host: string, certificate: PeerCertificate, tls: TlsSettings): Error | undefined {
   const wrong = checkServerIdentity(host, certificate);
   if (wrong !== undefined) return wrong;
@@ -47,7 +50,7 @@ export function serverRejection(host: string, certificate: PeerCertificate, tls:
   return reason === undefined ? undefined : new Error(reason);
 }
 
-/** Describes OpenSSL's codes (X509_V_ERR_*) for a chain that could not be verified. */
+/** Describes an OpenSSL chain verification error code (X509_V_ERR_*). */
 function chainReason(code: string, certificate: PeerCertificate): string {
   switch (code) {
     case 'CERT_HAS_EXPIRED':
@@ -75,7 +78,7 @@ function revokedReason(certificate: DetailedPeerCertificate, tls: TlsSettings): 
   let current: DetailedPeerCertificate | undefined = certificate;
   for (let depth = 0; depth < CHAIN_LENGTH_MAX && current?.raw !== undefined; depth++) {
     if (revoked.has(current.raw)) return `the certificate with serial number ${current.serialNumber} is revoked`;
-    // The root authority is its own issuer.
+    // The root CA is its own issuer.
     if (current.issuerCertificate === current) return undefined;
     current = current.issuerCertificate;
   }
@@ -83,8 +86,8 @@ function revokedReason(certificate: DetailedPeerCertificate, tls: TlsSettings): 
 }
 
 /**
- * Checks etcd's --peer-cert-allowed-* and --client-cert-allowed-hostname. They apply in both directions: a dialed
- * member needs an allowed name too.
+ * Enforces etcd's --peer-cert-allowed-* and --client-cert-allowed-hostname flags. They apply in both directions, so a
+ * dialed member also needs an allowed name.
  */
 function nameReason(certificate: PeerCertificate, { policy }: TlsSettings): string | undefined {
   const { allowedCn, allowedHostname } = policy;

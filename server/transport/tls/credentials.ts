@@ -1,6 +1,6 @@
 /**
- * Reads the files that the TLS flags name: certificates and keys, authorities, revocation lists. The result is used
- * only if all of them are valid. Errors name the file.
+ * Reads the files named by the TLS flags: certificates, keys, CAs and revocation lists. The result is used only if
+ * every file is valid. Errors include the file name.
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
@@ -8,11 +8,11 @@ import { GrpcStatus, otherError } from '../../../core/errors.ts';
 import { pemBlocks } from './pem.ts';
 import { type Revocations, readRevocations } from './revocation.ts';
 
-/** Paths; '' if not configured. */
+/** File paths. An empty string means not configured. */
 export interface TlsPaths {
   readonly certFile: string;
   readonly keyFile: string;
-  /** The client certificate for dialing; if '', the one above is used for that too. */
+  /** The client certificate for outgoing connections. If empty, `certFile` is used. */
   readonly dialCertFile: string;
   readonly dialKeyFile: string;
   readonly caFile: string;
@@ -20,7 +20,7 @@ export interface TlsPaths {
 }
 
 export interface Pair {
-  /** PEM. */
+  /** PEM-encoded. */
   readonly cert: string;
   readonly key: string;
 }
@@ -28,18 +28,15 @@ export interface Pair {
 export interface Credentials {
   readonly own?: Pair;
   readonly dial?: Pair;
-  /**
-   * PEM of each trusted authority, at least one. If absent, dialed servers are verified against the system's
-   * authorities.
-   */
+  /** The trusted CAs in PEM format; never empty. If absent, dialed servers are verified against the system CAs. */
   readonly ca?: readonly string[];
   readonly revoked?: Revocations;
 }
 
-/** Limit on the size of a TLS file. */
+/** Maximum size of a TLS file. */
 export const TLS_FILE_BYTES_MAX = 16 * 1024 * 1024;
 
-/** Reads all files. Throws a RosterError with file and reason. */
+/** Reads all TLS files. Throws a RosterError that includes the file name and the reason. */
 export async function readCredentials(paths: TlsPaths): Promise<Credentials> {
   const own = await readPair(paths.certFile, paths.keyFile);
   const dial = await readPair(paths.dialCertFile, paths.dialKeyFile);
@@ -69,7 +66,7 @@ async function readAuthorities(file: string): Promise<string[] | undefined> {
   const text = await read(file);
   return about(file, () => {
     const blocks = pemBlocks(text, 'CERTIFICATE').map((block) => new X509Certificate(block).toString());
-    // Without any, OpenSSL would use the system's authorities and accept almost every public certificate.
+    // With an empty list, OpenSSL would fall back to the system CAs and accept almost any public certificate.
     if (blocks.length === 0) throw new Error('no certificate found');
     return blocks;
   });

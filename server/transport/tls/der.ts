@@ -1,4 +1,4 @@
-/** Reads the part of ASN.1 DER (X.690) that revocation lists need. Throws a plain Error for invalid input. */
+/** Parses the subset of ASN.1 DER (X.690) needed for revocation lists. Throws a plain Error on invalid input. */
 
 export const Tag = {
   INTEGER: 0x02,
@@ -10,14 +10,14 @@ export const Tag = {
 
 export interface Element {
   readonly tag: number;
-  /** The content, and the whole element with tag and length. */
+  /** `body` is the content alone, and `whole` also includes the tag and length. */
   readonly body: Buffer;
   readonly whole: Buffer;
 }
 
 const LENGTH_BYTES_MAX = 4;
 
-/** The elements that follow each other in `bytes`. */
+/** Reads the consecutive elements in `bytes`. */
 export function elements(bytes: Buffer): Element[] {
   const found: Element[] = [];
   for (let at = 0; at < bytes.length; ) {
@@ -28,7 +28,7 @@ export function elements(bytes: Buffer): Element[] {
   return found;
 }
 
-/** The element at `start`. */
+/** Reads the element at offset `start`. */
 export function readElement(bytes: Buffer, start = 0): Element {
   const tag = bytes[start];
   const first = bytes[start + 1];
@@ -45,7 +45,7 @@ export function readElement(bytes: Buffer, start = 0): Element {
   return { tag, body: bytes.subarray(at, at + length), whole: bytes.subarray(start, at + length) };
 }
 
-/** Milliseconds since 1970, from either type of time. */
+/** Parses a UTCTime or GeneralizedTime into milliseconds since the Unix epoch. */
 export function readTime({ tag, body }: Element): number {
   const text = body.toString('latin1');
   const digits = tag === Tag.UTC_TIME ? `${Number(text.slice(0, 2)) < 50 ? '20' : '19'}${text}` : text;

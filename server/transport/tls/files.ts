@@ -1,6 +1,6 @@
 /**
- * Reloads TLS files without a restart. Checks them every half second and uses a change once the files are no longer
- * being written and are all valid. Until then it keeps the previous credentials and logs the reason once.
+ * Reloads TLS files without a restart. Polls them every half second and applies a change once the files have stopped
+ * changing and are all valid. If they are invalid, it keeps the previous credentials and logs the reason once.
  */
 import { X509Certificate } from 'node:crypto';
 import { stat } from 'node:fs/promises';
@@ -9,7 +9,7 @@ import { type Credentials, readCredentials, type TlsPaths } from './credentials.
 import type { TlsPolicy } from './policy.ts';
 import { Tls } from './tls.ts';
 
-/** Interval between checks. A change takes effect after two to three of them. */
+/** Polling interval. A change takes effect after two to three intervals. */
 export const CHECK_INTERVAL_MS = 500;
 
 export interface TlsFiles {
@@ -26,7 +26,7 @@ export async function openTlsFiles(
   intervalMs: number = CHECK_INTERVAL_MS,
 ): Promise<TlsFiles> {
   const files = [...new Set(Object.values(paths))].filter((path) => path !== '');
-  // Determined before the files are read, so that a change during the read is noticed.
+  // Computed before reading the files so that a change during the read is detected.
   const seen = await signatureOf(files);
   const tls = new Tls(policy, await readCredentials(paths));
   warnOfDates(tls.credentials, paths, log);
@@ -47,9 +47,8 @@ class Watch {
   readonly #paths: TlsPaths;
   readonly #files: readonly string[];
   readonly #log: Logger;
-  /** Signature of the files when they were last read, usable or not. */
+  /** Signature of the files when they were last read, whether or not they were valid. */
   #read: string;
-  /** Signature at the last check. */
   #seen: string;
   #checking = false;
   #reported = '';
@@ -67,7 +66,7 @@ class Watch {
     if (this.#checking) return;
     this.#checking = true;
     const now = await signatureOf(this.#files);
-    // A file may still be being written: read the files only if nothing has changed for one interval.
+    // A write may still be in progress, so only read the files once they have been stable for a full interval.
     const quiet = now === this.#seen;
     this.#seen = now;
     if (quiet && now !== this.#read) await this.#reload(now);
@@ -94,7 +93,7 @@ class Watch {
   }
 }
 
-/** Changes whenever a file is modified or replaced, or a link points to another file. */
+/** The signature changes whenever a file is modified or replaced, or a symlink is retargeted. */
 async function signatureOf(files: readonly string[]): Promise<string> {
   const parts = files.map(async (file) => {
     try {
@@ -115,7 +114,7 @@ function about({ own, ca }: Credentials): Record<string, unknown> {
   };
 }
 
-/** Warns about usable credentials that have expired, are not valid yet or are out of date. */
+/** Warns if the certificate is expired or not yet valid, or if the revocation list is out of date. */
 function warnOfDates({ own, revoked }: Credentials, { certFile, crlFile }: TlsPaths, log: Logger): void {
   const nowMs = Date.now();
   if (own !== undefined) {

@@ -1,7 +1,7 @@
 /** Converts IP addresses to bytes, and IPv4-mapped IPv6 addresses to IPv4. */
 import { isIP } from 'node:net';
 
-/** 4 or 16 bytes. The text must be a valid address, without a zone. */
+/** Returns 4 or 16 bytes. `text` must be a valid IP address without a zone. */
 export function addressBytes(text: string): Buffer {
   if (isIP(text) === 4) return Buffer.from(text.split('.').map(Number));
   // The URL parser normalizes the address, so no dotted quad remains.

@@ -6,7 +6,7 @@ import * as x509 from '@peculiar/x509';
 import { addressBytes } from './ip-address.ts';
 
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
-/** Tolerates hosts whose clocks are behind. */
+/** Certificates are backdated to tolerate clock skew. */
 const BACKDATED_MS = 3_600_000;
 const DAY_MS = 86_400_000;
 
@@ -24,7 +24,7 @@ export interface CertificateRequest {
   readonly days: number;
 }
 
-/** The certificate never outlives its issuer. Without an issuer, it is self-signed. */
+/** Issues a certificate that never outlives its issuer. Without an issuer, the certificate is self-signed. */
 export async function issueCertificate(
   { subject, usage, hosts = [], days }: CertificateRequest,
   issuer?: KeyPair,

@@ -1,6 +1,6 @@
 /**
- * TLS of one member, from its flags: for clients and for other members, each reloaded when its files change. Creates
- * the certificates for --auto-tls and --peer-auto-tls.
+ * Builds a member's client and peer TLS configuration from its flags, and reloads each when its files change. Also
+ * creates the certificates for --auto-tls and --peer-auto-tls.
  */
 import { join } from 'node:path';
 import type { SecureVersion } from 'node:tls';
@@ -58,7 +58,7 @@ async function openSide(flags: MemberTlsFlags, prefix: '' | 'peer-', log: Logger
     return openTlsFiles({ ...paths, ...made }, { ...policyOf(flags, prefix), selfSigned: true }, log);
   }
   if (Object.values(paths).every((path) => path === '')) return undefined;
-  // Without a client URL that uses TLS, these flags have no effect: members are dialed with the peer flags.
+  // These flags have no effect unless a client URL uses TLS, because members are dialed with the peer flags.
   if (prefix === '' && !secure) return undefined;
   return openTlsFiles(paths, policyOf(flags, prefix), log);
 }

@@ -1,6 +1,9 @@
 /** Reads the blocks of a PEM file (RFC 7468). A truncated block or invalid base64 is an error; no block is skipped. */
 
-/** The contents of all blocks with `label`, in order. Throws a plain Error that names the invalid block. */
+/**
+ * Returns the decoded contents of all blocks with `label`, in order. Throws a plain Error that identifies the invalid
+ * block.
+ */
 export function pemBlocks(text: string, label: string): Buffer[] {
   const begin = `-----BEGIN ${label}-----`;
   const end = `-----END ${label}-----`;

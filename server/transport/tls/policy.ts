@@ -2,26 +2,24 @@ import type { SecureVersion } from 'node:tls';
 import type { Credentials } from './credentials.ts';
 
 export interface TlsPolicy {
-  /** Clients must present a certificate that a trusted authority has signed. */
+  /** Clients must present a certificate signed by a trusted CA. */
   readonly demandCertificate: boolean;
-  /** The common name of the client's certificate is the user name. */
+  /** The client certificate's common name is used as the username. */
   readonly nameIsUser: boolean;
-  /**
-   * If not empty, the other side's certificate must have one of these common names, or be valid for one of these hosts.
-   */
+  /** If non-empty, the remote certificate must have one of these common names or be valid for one of these hosts. */
   readonly allowedCn: readonly string[];
   readonly allowedHostname: readonly string[];
-  /** If the client's certificate names hosts, the client must connect from one of them. */
+  /** If the client certificate lists hosts, the client must connect from one of them. */
   readonly checkAddress: boolean;
   /** Certificates are self-signed on both sides, so a dialed server cannot be verified. */
   readonly selfSigned: boolean;
   readonly minVersion: SecureVersion;
   readonly maxVersion: SecureVersion;
-  /** OpenSSL's names; undefined: its default. */
+  /** OpenSSL cipher names, or undefined for the OpenSSL default. */
   readonly ciphers: string | undefined;
 }
 
-/** What the other side's certificate is verified against. */
+/** The policy and credentials used to verify the remote certificate. */
 export interface TlsSettings {
   readonly policy: TlsPolicy;
   readonly credentials: Credentials;

@@ -1,6 +1,6 @@
 /**
- * Logs rejected connections. The same reason and address are logged at most once a minute, with a count. Memory and
- * number of lines are bounded, so that unknown clients can fill neither memory nor disk.
+ * Logs rejected connections. Each combination of reason and address is logged at most once a minute, with a count.
+ * Memory use and log volume are bounded so that unknown clients cannot exhaust memory or disk.
  */
 import type { Logger } from '../../config/log.ts';
 
@@ -10,22 +10,25 @@ export interface Refusal {
   /** From the client's certificate, if it presented one. */
   readonly subject?: string;
   readonly issuer?: string;
-  /** Not an error, for example a port scan or a health check. Logged at level debug. */
+  /** True for benign disconnects, such as port scans and health checks, which are logged at debug level. */
   readonly harmless?: boolean;
 }
 
 /** Minimum interval between lines for the same reason and address. */
 export const REPEAT_INTERVAL_MS = 60_000;
-/** Remembered pairs of reason and address; the oldest is dropped. */
+/** Maximum number of reason and address pairs to track. The oldest is evicted first. */
 export const PAIRS_MAX = 256;
-/** Lines in one interval, for all reasons together. Further ones are counted, and the next line includes the count. */
+/**
+ * Maximum number of log lines per interval, across all reasons. Additional lines are suppressed, and the next line
+ * reports how many.
+ */
 export const LINES_MAX = 100;
 
 export class RefusalLog {
   readonly #log: Logger;
   readonly #message: string;
   readonly #nowMs: () => number;
-  /** By reason and address: when it was last logged, and how often it has occurred since. */
+  /** Last log time and number of occurrences since then, keyed by reason and address. */
   readonly #pairs = new Map<string, { loggedMs: number; since: number }>();
   #intervalMs = Number.NEGATIVE_INFINITY;
   #lines = 0;
@@ -33,7 +36,7 @@ export class RefusalLog {
 
   constructor(log: Logger, endpoint: 'client' | 'peer', nowMs: () => number = () => performance.now()) {
     this.#log = log;
-    // etcd's message.
+    // Matches etcd's log message.
     this.#message = `rejected connection on ${endpoint} endpoint`;
     this.#nowMs = nowMs;
   }

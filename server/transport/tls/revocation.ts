@@ -1,21 +1,23 @@
 /**
  * Certificate revocation lists (RFC 5280 section 5). As in etcd, the file is trusted and its signature is not checked.
- * An outdated list stays in force, because without it revoked certificates would be accepted.
+ * An outdated list is still enforced, because revoked certificates would otherwise be accepted.
  */
 import { type Element, elements, readElement, readTime, Tag } from './der.ts';
 import { pemBlocks } from './pem.ts';
 
 export interface Revocations {
-  /** True if the certificate (DER) is on a list of its issuer. */
+  /** Returns true if the DER-encoded certificate is on one of its issuer's lists. */
   has(certificate: Buffer): boolean;
-  /** When the next list is due, in milliseconds since 1970; Infinity if no list gives a date. */
+  /** When the next list is due, in milliseconds since the Unix epoch. Infinity if no list specifies a date. */
   readonly nextUpdateMs: number;
 }
 
-/** Tag of the version, an optional field before the others. */
+/** Tag of the optional leading version field. */
 const VERSION_TAG = 0xa0;
 
-/** `bytes` is one list in DER, or any number of lists in PEM. Throws a plain Error without the name of the file. */
+/**
+ * `bytes` holds a single DER list or any number of PEM lists. Throws a plain Error that does not include the file name.
+ */
 export function readRevocations(bytes: Buffer): Revocations {
   const text = bytes.toString('latin1');
   const lists = text.includes('-----BEGIN ') ? pemBlocks(text, 'X509 CRL') : [bytes];
@@ -55,8 +57,8 @@ function key(issuer: string, serial: Element): string {
 }
 
 /**
- * Serial numbers are unique only per issuer. Certificate and list may encode the issuer's name differently, so the text
- * is compared, without regard to case and repeated spaces (RFC 5280 section 7.1).
+ * Serial numbers are only unique per issuer. The certificate and the list may encode the issuer name differently, so
+ * names are compared as text, ignoring case and repeated spaces (RFC 5280 section 7.1).
  */
 function nameKey(name: Element): string {
   const parts: string[] = [];

@@ -17,7 +17,7 @@ const RENEW_BEFORE_MS = 86_400_000;
 export interface SelfSignedFiles {
   readonly certFile: string;
   readonly keyFile: string;
-  /** When the new certificate expires; undefined if an existing one is used. */
+  /** Expiration date of the new certificate, or undefined if an existing certificate was reused. */
   readonly madeUntil?: Date;
 }
 
@@ -29,8 +29,8 @@ export async function makeSelfSigned(hosts: readonly string[], validityYears: nu
 }
 
 /**
- * The certificate and key in `folder`, created if there are none or they are unusable. Throws a RosterError if they
- * cannot be written.
+ * Returns the certificate and key files in `directory`, creating them if they are missing or unusable. Throws a
+ * RosterError if they cannot be written.
  */
 export async function selfSignedFiles(
   folder: string,

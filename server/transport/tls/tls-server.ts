@@ -1,6 +1,6 @@
 /**
- * A TLS server that passes on only permitted connections. It limits the duration and number of handshakes, checks
- * client certificates after them, and uses new credentials as soon as they are replaced.
+ * A TLS server that only hands off authorized connections. It limits the duration and number of handshakes, checks the
+ * client certificate after each handshake, and picks up new credentials immediately.
  */
 import { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
@@ -11,11 +11,11 @@ import type { Refusal } from './refusals.ts';
 import type { Tls } from './tls.ts';
 
 export interface HandshakeLimits {
-  /** From accepting the connection to the end of the handshake. */
+  /** Measured from accepting the connection to completing the handshake. */
   readonly handshakeTimeoutMs: number;
   /**
-   * Concurrent handshakes. At the limit, a new one replaces the oldest if that has lasted `handshakePatienceMs`, and is
-   * dropped otherwise.
+   * Maximum number of concurrent handshakes. At the limit, a new handshake evicts the oldest if that has run for
+   * `handshakePatienceMs`. Otherwise the new handshake is dropped.
    */
   readonly handshakesMax: number;
   readonly handshakePatienceMs: number;
@@ -24,14 +24,14 @@ export interface HandshakeLimits {
 export interface TlsServerOptions {
   readonly tls: Tls;
   readonly limits: HandshakeLimits;
-  /** In order of preference; no ALPN if absent. */
+  /** In order of preference. If omitted, ALPN is disabled. */
   readonly alpnProtocols?: string[];
   /** Called after the handshake if the client may connect. */
   readonly onSecure: (socket: TLSSocket) => void;
   readonly onRefused: (refusal: Refusal) => void;
 }
 
-/** Creates the server, which does not listen yet. Throws Node's error if the certificate cannot be used. */
+/** Creates the server without starting to listen. Throws Node's error if the certificate is unusable. */
 export function createTlsServer(options: TlsServerOptions): Server {
   const { tls, limits, alpnProtocols } = options;
   const handshakes = new Handshakes(limits);
@@ -43,12 +43,12 @@ export function createTlsServer(options: TlsServerOptions): Server {
       noDelay: true,
     },
     (socket) => {
-      // Without a listener, an error from here on (such as a reset) would end the process.
+      // Without a listener, any later error (such as a reset) would crash the process.
       socket.on('error', () => socket.destroy());
       checkClient(socket, options, () => handshakes.over(socket));
     },
   );
-  // The raw sockets, before their handshake begins.
+  // This event delivers raw sockets, before the handshake starts.
   server.prependListener('connection', (socket: Socket) => {
     const remote = addressOf(socket);
     if (!handshakes.begin(socket)) options.onRefused({ remote, reason: 'too many concurrent TLS handshakes' });
@@ -95,7 +95,7 @@ function addressOf(socket: Socket): string {
   return socket.remoteAddress ?? 'unknown';
 }
 
-/** Describes OpenSSL's and Node's codes for a handshake that did not complete. */
+/** Describes an OpenSSL or Node error code for a failed handshake. */
 function handshakeReason(
   error: NodeJS.ErrnoException,
   limits: HandshakeLimits,
@@ -118,7 +118,7 @@ function handshakeReason(
       return { reason: 'the client supports none of the allowed cipher suites (--cipher-suites)' };
     case 'ERR_SSL_TLSV1_ALERT_UNKNOWN_CA':
       return { reason: "the client does not trust the CA that signed this member's certificate" };
-    // Programs in Go give this reason for everything that is wrong with a certificate.
+    // Go clients send this alert for every kind of certificate problem.
     case 'ERR_SSL_SSLV3_ALERT_BAD_CERTIFICATE':
     case 'ERR_SSL_SSLV3_ALERT_CERTIFICATE_EXPIRED':
       return { reason: `the client rejected this member's certificate: ${certificateFault(tls, code)}` };
@@ -139,8 +139,8 @@ function certificateFault({ credentials: { own } }: Tls, code: string): string {
 }
 
 /**
- * The handshakes in progress, oldest first. A TLS socket and the raw socket below it share a remote address, which
- * identifies them.
+ * Tracks handshakes in progress, oldest first. They are keyed by remote address, which a TLS socket shares with its
+ * underlying raw socket.
  */
 class Handshakes {
   readonly #limits: HandshakeLimits;
@@ -150,7 +150,7 @@ class Handshakes {
     this.#limits = limits;
   }
 
-  /** False if there are too many handshakes and `socket` was closed. */
+  /** Returns false and closes `socket` if too many handshakes are in progress. */
   begin(socket: Socket): boolean {
     if (socket.destroyed) return true;
     const nowMs = performance.now();

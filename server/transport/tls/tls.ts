@@ -1,6 +1,6 @@
 /**
- * TLS for one kind of connection, to clients or to members: the policy for the other side and the current credentials,
- * which files.ts replaces when the files change. Provides the options for listening and dialing.
+ * TLS configuration for either client or peer connections: the verification policy and the current credentials, which
+ * files.ts replaces when the files change. Provides the options for listening and dialing.
  */
 import { constants } from 'node:crypto';
 import type { ConnectionOptions, PeerCertificate, TlsOptions } from 'node:tls';
@@ -13,7 +13,7 @@ export class Tls {
   readonly policy: TlsPolicy;
   #credentials: Credentials;
   readonly #listeners = new Set<() => void>();
-  /** Why the changed files cannot be used; undefined: the files are in use. */
+  /** The reason the changed files could not be loaded, or undefined if the current files are in use. */
   unusable: string | undefined;
 
   constructor(policy: Partial<TlsPolicy>, credentials: Credentials) {
@@ -26,8 +26,8 @@ export class Tls {
   }
 
   /**
-   * Replaces the credentials for new connections. Open connections stay, and handshakes in progress finish with the old
-   * ones.
+   * Replaces the credentials for new connections. Open connections are unaffected, and handshakes in progress finish
+   * with the old credentials.
    */
   replace(credentials: Credentials): void {
     this.#credentials = credentials;
@@ -49,8 +49,8 @@ export class Tls {
       requestCert: this.policy.demandCertificate,
       // Node would drop the connection without logging a reason; tls-server.ts rejects unauthorized clients.
       rejectUnauthorized: false,
-      // A resumed session would not be verified again, against new authorities or for an expired certificate.
-      // Renegotiation is forbidden in HTTP/2.
+      // A resumed session would skip verification and miss a changed CA or an expired certificate. HTTP/2 forbids
+      // renegotiation.
       secureOptions: constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION,
     };
   }
@@ -79,7 +79,7 @@ export class Tls {
   }
 }
 
-/** Options for dialing https:// URLs. Without `tls`, servers are verified against the system's authorities. */
+/** Options for dialing https:// URLs. Without `tls`, servers are verified against the system CAs. */
 export function dialOptions(tls: Tls | undefined): ConnectionOptions {
   return (tls ?? new Tls({}, {})).dialOptions();
 }

@@ -1,6 +1,6 @@
 /**
- * Forwards calls to another store, each with its own metadata. Chooses an endpoint that answers, and retries calls that
- * may be repeated until the dial timeout.
+ * Forwards calls to an upstream cluster, each with its own metadata. Picks a reachable endpoint and retries idempotent
+ * calls until the dial timeout.
  */
 
 import {
@@ -22,16 +22,16 @@ import { Backoff, sleep } from '../../../lib/host/wait.ts';
 export interface UpstreamOptions {
   readonly endpoints: readonly string[];
   readonly tls?: TlsOptions | undefined;
-  /** How long a call may search for an endpoint that answers. */
+  /** How long a call may spend looking for a reachable endpoint. */
   readonly dialTimeoutMs: number;
-  /** Limit on the memory of all large responses together, in bytes; default: none. */
+  /** Total memory limit for large responses, in bytes. Unlimited by default. */
   readonly responseBytesMax?: number;
 }
 
 export interface UpstreamCall {
   readonly metadata?: RequestMetadata;
   readonly signal?: AbortSignal;
-  /** Time limit for the whole call, in milliseconds; default: none. */
+  /** Timeout for the whole call, in milliseconds. No timeout by default. */
   readonly timeoutMs?: number;
 }
 
@@ -45,7 +45,7 @@ export class Upstream {
   readonly #endpoints: EndpointSet;
   readonly #dialTimeoutMs: number;
 
-  /** Throws a RosterError if there are no endpoints, too many, or an invalid one. */
+  /** Throws a RosterError if the endpoint list is empty, too long or contains an invalid endpoint. */
   constructor(options: UpstreamOptions) {
     const { responseBytesMax: bytesMax } = options;
     const connection = bytesMax === undefined ? {} : { responseBudget: new ResponseBudget(bytesMax) };
@@ -53,7 +53,7 @@ export class Upstream {
     this.#dialTimeoutMs = options.dialTimeoutMs;
   }
 
-  /** Rejects with a RosterError: the store's error, or UNAVAILABLE. */
+  /** Rejects with a RosterError: either the upstream error or UNAVAILABLE. */
   async call<Req extends object, Res extends object>(
     method: Callable<Req, Res>,
     request: Req,
@@ -87,7 +87,7 @@ export class Upstream {
     return { stream: endpoint.stream(method, { metadata }), endpoint };
   }
 
-  /** A stream that is reopened after a failure until its owner stops it. */
+  /** Creates a stream that reconnects after failures until its owner stops it. */
   lasting<Req extends object, Res extends object>(
     method: Callable<Req, Res>,
     owner: StreamOwner<Res>,
@@ -96,7 +96,7 @@ export class Upstream {
     return new LastingStream(this.#endpoints, method, owner, options);
   }
 
-  /** Reports that a stream to `endpoint` broke, so that the next call tries another one first. */
+  /** Reports that a stream to `endpoint` failed so that the next call tries another endpoint first. */
   failed(endpoint: Endpoint): void {
     this.#endpoints.failed(endpoint);
   }

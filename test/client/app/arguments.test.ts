@@ -2,7 +2,10 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import * as rosterd from '../../../client/index.ts';
 import * as embedded from '../../../server/programs/embedded/embedded.ts';
 
-/** Callers in JavaScript have no compiler: each missing or wrong argument is a RosterError that names it, and no wait. */
+/**
+ * JavaScript callers get no type checking, so every missing or invalid argument must fail immediately with a
+ * RosterError that names it.
+ */
 
 let node: embedded.EmbeddedNode;
 let client: rosterd.RosterClient<rosterd.Client>;
@@ -16,7 +19,7 @@ afterAll(async () => {
 });
 
 type AnyFunction = (...args: unknown[]) => unknown;
-/** The error of a call, also of the first step of a generator. */
+/** Returns the error thrown by a call or, for a generator, by its first iteration. */
 const errorOf = async (call: () => unknown): Promise<unknown> => {
   try {
     const result = await call();
@@ -29,8 +32,8 @@ const errorOf = async (call: () => unknown): Promise<unknown> => {
 const refused = (text = '') => ({ name: 'RosterError', kind: 'refused', message: expect.stringContaining(text) });
 const isClass = (value: unknown) => /^class\b/.test(String(value));
 
-it('every exported function refuses missing arguments', async () => {
-  /** They need none, or are helpers for bytes with one obvious argument. */
+it('every exported function rejects missing arguments', async () => {
+  /** These functions either need no arguments or are byte helpers with one obvious argument. */
   const free = ['connect', 'byteStringToUtf8', 'fromByteString'];
   for (const [name, value] of Object.entries(rosterd)) {
     if (typeof value !== 'function' || isClass(value) || free.includes(name)) continue;
@@ -41,7 +44,7 @@ it('every exported function refuses missing arguments', async () => {
   }
 });
 
-it('every method of the client refuses missing arguments', async () => {
+it('every client method rejects missing arguments', async () => {
   for (const name of Object.getOwnPropertyNames(rosterd.RosterClient.prototype)) {
     if (name === 'constructor' || name === 'close') continue;
     const call = (Reflect.get(client, name) as AnyFunction).bind(client);

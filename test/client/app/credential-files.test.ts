@@ -22,7 +22,7 @@ function write(name: string, content: string | Buffer): string {
   return join(directory, name);
 }
 
-it('keeps the previous pair during a renewal, and reports each problem once', () => {
+it('keeps the previous key pair during a renewal and reports each problem once', () => {
   const paths = { cert: write('cert', pem.member.cert), key: write('key', pem.member.key) };
   const { reload } = readTlsFiles(paths, { onProblem });
   const current = () => ({ cert: String(reload!().cert), key: String(reload!().key) });
@@ -39,7 +39,7 @@ it('keeps the previous pair during a renewal, and reports each problem once', ()
   ]);
 });
 
-it("keeps the previous pair if the caller's check rejects the renewed one", () => {
+it("keeps the previous key pair if the caller's check rejects the new one", () => {
   const paths = { cert: write('cert', pem.member.cert), key: write('key', pem.member.key) };
   const check = () => {
     throw new Error('it has a common name');
@@ -51,7 +51,7 @@ it("keeps the previous pair if the caller's check rejects the renewed one", () =
   expect(problems).toEqual(['still using the previous TLS files: it has a common name']);
 });
 
-it('rejects a misspelled name, and a key in place of its path without quoting it', () => {
+it('rejects a misspelled property, and rejects a key passed as a path without echoing it', () => {
   expect(() => readTlsFiles({ cacert: write('ca', pem.ca) } as never)).toThrow('only properties are ca, cert and key');
   expect(() => readTlsFiles({ key: pem.member.key })).toThrow(/^expected a file path for the private key$/);
 });
@@ -84,7 +84,7 @@ it.each([
   expect(readPasswordFile(write('password', content))()).toBe(' pä ss#');
 });
 
-it('rejects an unusable password file at first, and keeps the previous password later', () => {
+it('throws on an invalid password file at startup but keeps the previous password on reload', () => {
   expect(() => readPasswordFile(write('password', '\n'))).toThrow(/password file .*: the file is empty$/);
   expect(() => readPasswordFile(write('password', 'a\nb\n'))).toThrow(/: the file has more than one line$/);
   const password = readPasswordFile(write('password', 'old'), { onProblem });

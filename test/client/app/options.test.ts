@@ -5,12 +5,12 @@ import * as rosterd from '../../../client/index.ts';
 import * as embedded from '../../../server/programs/embedded/embedded.ts';
 
 /**
- * Every exported function and method is in this table: with a call that passes `options`, or with the reason why it has
- * none. A new one fails the test until it is here, so its options cannot be left unchecked.
+ * The tables below list every exported function and method, with either a call that passes `options` or the reason it
+ * takes none. A new export fails the test until it is listed, so its options cannot go unchecked.
  */
 type Call = (options: object) => unknown;
 const NONE = 'takes no options';
-/** For bytes, with etcd's own messages: used by Roster's programs, and typed by the messages. */
+/** The low-level byte client is used by Roster's own commands and is typed by etcd's protobuf messages. */
 const BYTES = 'belongs to the client for bytes';
 
 let node: embedded.EmbeddedNode;
@@ -129,7 +129,7 @@ const embeddedCalls: Record<string, Call | string> = {
   startCluster: async (options) => (await embedded.startCluster({ size: 1, ...options })).stop(),
 };
 
-/** The functions of a module, and the methods of its classes except those of the client for bytes. */
+/** Lists a module's functions and class methods, excluding the methods of the byte client. */
 function functionsOf(module: object): string[] {
   return Object.entries(module).flatMap(([name, value]) => {
     if (typeof value !== 'function') return [];
@@ -145,20 +145,20 @@ describe.each([
   ['rosterd', rosterd, exported],
   ['rosterd/browser', browser, inBrowser],
   ['rosterd/embedded', embedded, embeddedCalls],
-] as const)('the options of %s', (_, module, table) => {
-  it('are known for every function and method', () => {
+] as const)('%s options', (_, module, table) => {
+  it('are covered for every function and method', () => {
     const errors = ['RosterError.kind'];
     expect(functionsOf(module).filter((name) => !(name in table) && !errors.includes(name))).toEqual([]);
   });
 
   const calls = Object.entries(table).filter((entry): entry is [string, Call] => typeof entry[1] === 'function');
-  it.each(calls)('%s works with a name that it does not know, and warns', async (name, call) => {
+  it.each(calls)('%s ignores an unknown option with a warning', async (name, call) => {
     await call({ [`harmless ${name}`]: true, signal: undefined });
     expect(warnings.join('\n')).toContain(`ignores the unknown option "harmless ${name}"`);
   });
 });
 
-describe('a name that was meant for another one', () => {
+describe('a misnamed option', () => {
   const refused = async (work: () => unknown, text: string) => {
     const error = await Promise.resolve()
       .then(work)
@@ -167,7 +167,7 @@ describe('a name that was meant for another one', () => {
   };
   const put = (options: object) => () => client.put('x', '1', options);
 
-  it('is refused if data would be written wrongly', async () => {
+  it('is rejected if ignoring it would write the wrong data', async () => {
     await refused(put({ ttlSeconds: 5 }), 'put has no option "ttlSeconds"; use ttl');
     await refused(put({ leaseId: 5n }), 'put has no option "leaseId"; use lease');
     await refused(put({ ifrevision: 0 }), 'put has no option "ifrevision"; use ifRevision');
@@ -185,14 +185,14 @@ describe('a name that was meant for another one', () => {
     expect(await client.get('x')).toBeUndefined();
   });
 
-  it('only causes a warning elsewhere, once', async () => {
+  it('otherwise triggers a single warning', async () => {
     for (let i = 0; i < 2; i++) await rosterd.withLock(client, 'y', async () => {}, { ttl: 3 } as object);
     expect(warnings).toEqual(['acquireLock ignores the unknown option "ttl"; use ttlSeconds']);
   });
 });
 
-describe('a put', () => {
-  it('has a time to live, a condition and a lease, as in the browser', async () => {
+describe('put', () => {
+  it('supports a TTL, a condition and a lease, like the browser client', async () => {
     const leases = async () => (await client.etcd.leases()).leases.length;
     await client.put('ttl', '1', { ttl: 60 });
     const before = await leases();
@@ -234,7 +234,7 @@ describe('a put', () => {
     ).toBe('ConditionFailed');
   });
 
-  it('goes to the store of `url`', async () => {
+  it('writes to the cluster specified by `url`', async () => {
     const other = rosterd.connect({ url: `http://${node.endpoint}` });
     await other.put('url', '1');
     expect(await client.get('url')).toBe('1');

@@ -2,6 +2,6 @@ import { describe } from 'vitest';
 import { startNode } from '../../../server/programs/embedded/embedded.ts';
 import { textClientSuite } from '../../conformance/text-client.ts';
 
-describe('the text client', () => {
+describe('text client', () => {
   textClientSuite(() => startNode());
 });

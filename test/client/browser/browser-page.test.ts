@@ -14,7 +14,7 @@ const PAGE = `<title>shop</title><script type="module">
   window.connect = connect;
 </script>`;
 
-describe.skipIf(path === undefined)('a page of another server', () => {
+describe.skipIf(path === undefined)('browser client on a cross-origin page', () => {
   const modules = fileURLToPath(new URL('../../../dist/client/browser', import.meta.url));
   let store: RunningRoster;
   let browser: Browser;
@@ -40,7 +40,7 @@ describe.skipIf(path === undefined)('a page of another server', () => {
     await new Promise((resolve) => pages.close(resolve));
   });
 
-  it('uses the client as a module, without a build step', async () => {
+  it('loads as an ES module without a build step', async () => {
     const { page } = await openTab(browser, `http://127.0.0.1:${(pages.address() as AddressInfo).port}/`);
     const seen = await page.evaluate(async (url) => {
       const { connect } = globalThis as unknown as typeof import('../../../client/browser/index.ts');

@@ -8,11 +8,11 @@ import { connect as connectNode } from '../../../client/index.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { type EmbeddedNode, startNode } from '../../../server/programs/embedded/embedded.ts';
 
-/** The client for browsers runs in Node.js as well, except for WebSocket, which Node.js 20 does not have. */
+/** The browser client also runs in Node.js, but Node.js 20 has no global WebSocket. */
 const scope = globalThis as { WebSocket?: unknown };
 const own = scope.WebSocket;
 
-describe('the client for browsers', () => {
+describe('browser client', () => {
   let node: EmbeddedNode;
   beforeAll(async () => {
     scope.WebSocket = WebSocket;
@@ -35,7 +35,7 @@ describe('the client for browsers', () => {
   const seen = (change: Change) =>
     change.type === 'put' ? `${change.key}=${change.value}` : `${change.key} deleted${change.gap ? ' in a gap' : ''}`;
 
-  it('names the writer and the reason, and reads both', async () => {
+  it('records the author and reason, and reads them back', async () => {
     const store = connect({ url: `http://${node.endpoint}`, author: 'ann in the browser' });
     const changes = store.watch('who/a', { authors: true, signal: stopped().signal });
     const first = changes.next();
@@ -85,7 +85,7 @@ describe('the client for browsers', () => {
     expect(await store.delete('plain/none')).toBe(0);
   });
 
-  it('tells cancelled, unreachable and refused apart', async () => {
+  it('distinguishes canceled, unreachable and rejected requests', async () => {
     const signal = AbortSignal.abort();
     await expect(client().get('a', { signal })).rejects.toMatchObject({ kind: 'cancelled' });
     await expect(connect('http://127.0.0.1:1').get('a')).rejects.toMatchObject({
@@ -95,7 +95,7 @@ describe('the client for browsers', () => {
     await expect(client().get('..')).rejects.toMatchObject({ kind: 'refused' });
   });
 
-  it('follows changes in order, from the existing keys on', async () => {
+  it('watches changes in order, starting with the existing keys', async () => {
     const store = client();
     await store.put('watched/a', '1');
     const changes = store.watch('watched/', { prefix: true, initial: true, signal: stopped().signal });
@@ -108,7 +108,7 @@ describe('the client for browsers', () => {
     expect(await changes.next()).toEqual({ value: undefined, done: true });
   });
 
-  it('continues after its connection was cut, and yields the differences after a compaction', async () => {
+  it('resumes a watch after a disconnect and yields the diff after a compaction', async () => {
     const store = client();
     await store.put('cut/a', '1');
     await store.put('cut/gone', '1');
@@ -146,7 +146,7 @@ describe('the client for browsers', () => {
     scope.WebSocket = WebSocket;
   });
 
-  it.each([429, 503])('does not take the status %i for a refusal, with or without a login', async (status) => {
+  it.each([429, 503])('treats status %i as unreachable, with or without authentication', async (status) => {
     const proxy = createServer((_request, response) => response.writeHead(status).end()).listen(0, '127.0.0.1');
     onTestFinished(() => proxy.close().closeAllConnections());
     await once(proxy, 'listening');
@@ -156,7 +156,7 @@ describe('the client for browsers', () => {
     }
   });
 
-  it('logs in, again when its token is no longer valid, and says what is refused', async () => {
+  it('authenticates, reauthenticates when its token is invalidated, and reports denied requests', async () => {
     const admin = connectNode(node.endpoint);
     const { etcd } = admin;
     await etcd.call(rpcs.userAdd, { name: 'root', password: 'r' });
@@ -174,7 +174,7 @@ describe('the client for browsers', () => {
       const changes = store.watch('web/', { prefix: true, initial: true, signal: stopped().signal });
       expect(seen((await changes.next()).value as Change)).toBe('web/a=1');
       const next = changes.next();
-      // A new password makes all tokens of the user invalid, and ends their watches.
+      // Changing the password invalidates all of the user's tokens and closes their watches.
       await root.etcd.call(rpcs.userChangePassword, { name: 'web', password: 'w' });
       await root.put('web/a', '2');
       expect(seen((await next).value as Change)).toBe('web/a=2');

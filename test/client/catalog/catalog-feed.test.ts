@@ -1,4 +1,4 @@
-/** `resolve`, the agent and the renderer must treat lagging watches and denied layouts alike. */
+/** `resolve`, the agent and the renderer must handle lagging watches and denied layouts identically. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import type { CatalogStorage } from '../../../client/catalog/catalog-storage.ts';
 import { Service } from '../../../client/catalog/service.ts';
@@ -81,7 +81,7 @@ async function withdraw(id: string, state = 'draining'): Promise<void> {
   await putDocument(id, state);
 }
 
-/** A client whose watches can be paused by prefix, and made to lose their events. */
+/** Creates a client whose watches can be paused per prefix or forced to lose events. */
 function createLaggingClient() {
   const paused = new Map<string, Promise<unknown>>();
   const compacted = new Set<string>();
@@ -121,7 +121,7 @@ async function connectWith(...prefixes: string[]): Promise<Client> {
 const grant = (prefix: string) => ctl(`role grant-permission ${name} read ${prefix} --prefix`);
 const revoke = (prefix: string) => ctl(`role revoke-permission ${name} ${prefix} --prefix`);
 
-/** `show` gets every list. A reader that does not know the service shows nothing. */
+/** `show` receives every instance list. It is not called while the reader does not know the service. */
 type Output = (client: KeyCalls, show: (list: readonly Instance[]) => void) => Promise<() => Freshness | undefined>;
 
 const OUTPUTS: Record<string, Output> = {
@@ -150,7 +150,7 @@ const OUTPUTS: Record<string, Output> = {
 };
 
 describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
-  /** Records each distinct list of usable instances. An instance with tags is in uppercase. */
+  /** Records each distinct list of usable instances. Instances with tags appear in uppercase. */
   function read(client: KeyCalls) {
     const lists: string[] = [];
     const opening = open(client, (instances) => {
@@ -171,7 +171,7 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
     [ADDRESS, 'failing'],
     [MARKERS_PREFIX, 'draining'],
     [OVERRIDES_PREFIX, 'draining'],
-  ])('does not list an instance again while the watch of %s lags (%s)', async (prefix, state) => {
+  ])('does not relist an instance while the %s watch lags (%s)', async (prefix, state) => {
     const { client, pause } = createLaggingClient();
     await register('a', 'b');
     const { lists, shows } = read(client);
@@ -189,7 +189,7 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
     expect(lists).toEqual(['AB', 'B', 'BC', 'BCd']);
   });
 
-  it('does not list an instance again when its document arrives after the drain', async () => {
+  it('does not relist an instance whose document arrives after the drain', async () => {
     const { client, pause } = createLaggingClient();
     await register('b');
     const { lists, shows } = read(client);
@@ -205,7 +205,7 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
     expect(lists).toEqual(['B', 'Ba', 'B', 'BC']);
   });
 
-  it('does not list an instance again when a new list lacks its document', async () => {
+  it('does not relist an instance whose document is missing after a resync', async () => {
     const { client, pause, compacted } = createLaggingClient();
     await register('a', 'b');
     const { lists, shows } = read(client);
@@ -220,7 +220,7 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
     expect(lists).toEqual(['AB', 'B', 'BC']);
   });
 
-  it('does not start with an instance that was drained between its two lists', async () => {
+  it('omits an instance that was drained between the two initial range reads', async () => {
     const { client, pause, calls } = createLaggingClient();
     await register('a', 'b');
     pause(ADDRESS);
@@ -234,7 +234,7 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
     expect(lists).toEqual(['B']);
   });
 
-  it('lists an address that outlives its document, although its watch is silent', async () => {
+  it('lists an address that outlives its document even if the address watch is idle', async () => {
     await register('b');
     await putAddress('a');
     await putDocument('a', 'failing');
@@ -244,7 +244,7 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
     await shows('Ba');
   });
 
-  it('holds an instance that expired twice while the watch of the addresses lagged', async () => {
+  it('holds an instance that expired twice while the address watch lagged', async () => {
     const { client, pause } = createLaggingClient();
     await register('a');
     const { shows, lists } = read(client);
@@ -265,7 +265,7 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
     await poll(() => lists.at(-1)?.toUpperCase()).toBe('AB');
   });
 
-  it('needs one list and one watch per layout for a drain', async () => {
+  it('handles a drain with one range read and one watch per layout', async () => {
     const { client, calls } = createLaggingClient();
     await register('a', 'b');
     const { shows } = read(client);
@@ -280,7 +280,7 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
       expect(calls.filter((call) => call.endsWith(prefix))).toEqual([`range ${prefix}`, `watch ${prefix}`]);
   });
 
-  it('keeps its list when the documents are revoked, and still follows the addresses', async () => {
+  it('keeps its list and still watches addresses when document access is revoked', async () => {
     await register('a', 'b', 'c');
     await withdraw('c');
     await putDocument('d');
@@ -297,8 +297,8 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
     expect(lists).toEqual(['ABD', 'BD', 'BDc', 'BCD']);
   });
 
-  it('keeps the details of an instance whose address was deleted and restored before a revocation', async () => {
-    // With a marker, it would keep its details for a grace period in any case.
+  it('keeps the details of an instance whose address was deleted and restored before access was revoked', async () => {
+    // No marker here: with one, the instance would keep its details for a grace period anyway.
     await putDocument('a');
     await putAddress('a');
     const { lists, shows, isRejected } = read(await connectWith(ADDRESS, JSON_LAYOUT));
@@ -314,7 +314,7 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
     expect(lists).toEqual(['A', 'Ab', 'Abc']);
   });
 
-  it('follows the documents again after a grant, although none has changed', async () => {
+  it('resumes watching documents when access is restored, even if none has changed', async () => {
     await putDocument('a');
     await putAddress('a');
     const { shows, isRejected, opening } = read(await connectWith(ADDRESS, JSON_LAYOUT));
@@ -328,7 +328,7 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
     await shows('Ab');
   });
 
-  it('keeps its list when both layouts are revoked', async () => {
+  it('keeps its list when access to both layouts is revoked', async () => {
     await register('a');
     const { lists, shows, isRejected } = read(await connectWith(ADDRESS, JSON_LAYOUT));
     await shows('A');
@@ -341,7 +341,7 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
   });
 
   if (output === 'resolve') return;
-  it('lists the addresses without permission on the documents', async () => {
+  it('lists addresses without permission to read documents', async () => {
     await register('a');
     const { shows, opening } = read(await connectWith(ADDRESS));
     await shows('a');
@@ -349,7 +349,7 @@ describe.each(Object.entries(OUTPUTS))('%s', (output, open) => {
   });
 
   if (output !== 'agent') return;
-  it('has the details soon after the addresses if both were denied at startup', async () => {
+  it('loads details soon after addresses if both were denied at startup', async () => {
     await register('a');
     const { shows, isRejected } = read(await connectWith());
     await isRejected();
@@ -378,7 +378,7 @@ describe('an agent that restarts with a saved catalog', () => {
     save: async (catalog: unknown) => void saved.set(name, catalog),
   };
 
-  it('keeps its documents if it has no permission at all', async () => {
+  it('keeps its documents when it has no permissions', async () => {
     // Without a marker, an instance has no grace period for its details.
     await putDocument('a');
     await putAddress('a');
@@ -392,7 +392,7 @@ describe('an agent that restarts with a saved catalog', () => {
     expect(second.hidesDetails(name)).toBe(false);
   });
 
-  it('does not know the tags if it has never been allowed to read them', async () => {
+  it('treats tags as unknown if it has never been allowed to read them', async () => {
     await register('a');
     const client = await connectWith(ADDRESS);
     const first = startCatalog(client, storage);
@@ -419,7 +419,7 @@ describe('an agent that restarts with a saved catalog', () => {
     return catalog;
   };
 
-  it('does not mistake a service without documents for a denial while the store is unreachable', async () => {
+  it('does not mistake missing documents for denied access while the cluster is unreachable', async () => {
     await putAddress('z');
     const first = startCatalog(root, storage);
     await first.listed();
@@ -429,7 +429,7 @@ describe('an agent that restarts with a saved catalog', () => {
     expect(second.hidesDetails(name)).toBe(false);
   });
 
-  it('remembers that it has not seen the tags of an instance that is newer than a revocation', async () => {
+  it('remembers that tags are unknown for an instance registered after access was revoked', async () => {
     await register('a');
     const client = await connectWith(ADDRESS, JSON_LAYOUT);
     const first = startCatalog(client, storage);
@@ -446,7 +446,7 @@ describe('an agent that restarts with a saved catalog', () => {
     expect(denied.hidesDetails(name)).toBe(true);
   });
 
-  it('holds nothing if it may not read the markers, which could have been deleted', async () => {
+  it('holds nothing if it cannot read the hold markers, which may have been deleted', async () => {
     await register('a');
     const first = startCatalog(root, storage);
     await first.listed();
@@ -502,13 +502,13 @@ async function startRenderer(client: Client) {
   return { catalog, render, expectOnlyAddresses };
 }
 
-it('a renderer that starts without permission on the documents fails only the templates that need them', async () => {
+it('a renderer that starts without document access fails only the templates that need documents', async () => {
   await register('a');
   const { expectOnlyAddresses } = await startRenderer(await connectWith(ADDRESS));
   expectOnlyAddresses(1);
 });
 
-it('outputs list an instance that is newer than a revocation, but never filter by its unknown tags', async () => {
+it('outputs list an instance registered after access was revoked, but never filter on its unknown tags', async () => {
   await putAddress('z');
   await register('a');
   const client = await connectWith(ADDRESS, JSON_LAYOUT);

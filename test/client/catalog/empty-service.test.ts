@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 import { connect } from '../../../client/index.ts';
 import { startNode } from '../../../server/programs/embedded/embedded.ts';
 
-it('a list with instances is not replaced by an empty one', async () => {
+it('does not overwrite a non-empty snapshot with an empty list', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'roster-empty-'));
   const snapshot = join(folder, 'web.json');
   const node = await startNode();
@@ -17,7 +17,7 @@ it('a list with instances is not replaced by an empty one', async () => {
   };
   const saved = () => readFile(snapshot, 'utf8');
   try {
-    // A file that cannot be used is not what the program should start with.
+    // A corrupt snapshot is overwritten, even by an empty list.
     await writeFile(snapshot, 'damaged');
     expect(await last()).toEqual({ source: 'store', ids: [] });
     await expect.poll(saved).toContain('"layers"');
@@ -27,7 +27,7 @@ it('a list with instances is not replaced by an empty one', async () => {
     await client.delete('/services/web/a');
     expect(await last()).toEqual({ source: 'store', ids: [] });
     await node.stop();
-    // The list with an instance stays, because an outage can empty the store.
+    // The non-empty snapshot is kept because an outage can empty the store.
     expect(await last()).toEqual({ source: 'snapshot', ids: ['a'] });
     await rm(snapshot);
     await expect(last()).rejects.toMatchObject({ kind: 'unreachable' });
@@ -38,7 +38,7 @@ it('a list with instances is not replaced by an empty one', async () => {
   }
 });
 
-it('a program starts without the store if the service had no instance when it last ran', async () => {
+it('starts without the cluster if the service had no instances on the previous run', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'roster-empty-'));
   const snapshot = join(folder, 'web.json');
   const node = await startNode();

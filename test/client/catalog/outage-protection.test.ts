@@ -1,4 +1,4 @@
-/** Real agents, readers, probes and stores. Only the agents' connections are cut. */
+/** Uses real agents, readers, probes and clusters. Only the agents' connections are cut. */
 import { once } from 'node:events';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { type AddressInfo, createServer } from 'node:net';
@@ -91,7 +91,7 @@ describe.each([
     return { agent, relay };
   }
 
-  /** `lists` are those of a template, the catalog and `resolve`. */
+  /** `lists` returns the instances as seen by a template, the catalog and `resolve`. */
   async function startReaders(folder: string) {
     const catalog = new Catalog(client, defaultLayouts(), silentLogger, {
       hold: { storage: catalogFile(join(folder, 'agent')) },
@@ -147,7 +147,7 @@ describe.each([
     await readers.reach('a');
   });
 
-  it('resumes a hold after a restart, without an instance that was forgotten meanwhile', async () => {
+  it('resumes a hold after a restart, excluding an instance that was forgotten in the meantime', async () => {
     const { folder, readers, cut } = await startSite('ab');
     expect(await forgetInstances(client, name, 'a')).toEqual({ forgotten: [], registered: ['a'] });
     cut();
@@ -165,7 +165,7 @@ describe.each([
     await readers.reach('');
   });
 
-  it('releases an instance when a program registers its address, and a program whose client closes', async () => {
+  it('releases an instance when an application registers its address, and releases the application when its client closes', async () => {
     const { servers, readers, cut } = await startSite('a');
     cut();
     await readers.reach('a*');
@@ -191,7 +191,7 @@ describe.each([
   });
 
   it.each(['release', 'keep'] as const)(
-    'holds nothing after a stop with %s, although the port is open',
+    'holds nothing after stopping in %s mode, even though the port is open',
     async (kind) => {
       const { folder, hosts, readers } = await startSite('a');
       // Otherwise a reader could still be loading the marker, and `resolve` would apply its guard.
@@ -213,7 +213,7 @@ describe.each([
     await readers.reach('');
   });
 
-  it('lets lock, election and leader keys expire in a template, while an instance next to them is held', async () => {
+  it('expires lock, election and leader keys in a template while an adjacent instance is held', async () => {
     const { readers, cut } = await startSite('a');
     const { port } = await listen();
     const keys = ['/locks/deploy/1', '/election/db/1', `/services/${name}/leader`];
@@ -230,7 +230,7 @@ describe.each([
     await poll(() => readers.lists().slice(0, 2)).toEqual(['a*', 'a*']);
   });
 
-  it('holds a registered program only on request, and not after it has closed', async () => {
+  it('holds a registered application only if it opts in, and not after it closes', async () => {
     const { hosts, readers } = await startSite('a');
     const relay = await startRelay(store.endpoint);
     const app = connect([relay.endpoint]);

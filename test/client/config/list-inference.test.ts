@@ -37,7 +37,7 @@ it.for<[title: string, schema: z.ZodType, keys: string[], expected: unknown]>([
     [...names, 'shards'].map((name) => `${name}/0`),
     { ...forEachName(['x']), shards: numbered },
   ],
-])('passes lists only where the schema needs them: %s', async ([, schema, keys, expected]) => {
+])('infers lists only where the schema requires them: %s', async ([, schema, keys, expected]) => {
   expect(await read(schema, keys)).toEqual(expected);
 });
 
@@ -49,7 +49,7 @@ it.for<[title: string, schema: z.ZodType, message: string]>([
   ['a refined parent of a record', z.object({ a: record }).refine(() => false, 'no'), 'all keys: no'],
   ['a refined parent of a list', z.object({ a: list }).refine(() => false, 'no'), 'all keys: no'],
   ['a directory in place of a value', z.object({ a: text }), 'a: Invalid input: expected string, received object'],
-])('reports the real error instead of a wrong guess: %s', async ([, schema, message]) => {
+])('reports the underlying error rather than a list inference error: %s', async ([, schema, message]) => {
   await expect(read(schema, ['a/0'])).rejects.toMatchObject({ message: `invalid configuration: ${message}` });
 });
 
@@ -69,7 +69,7 @@ it('validates once if there are no lists, and twice for any number of sibling li
   expect(calls).toBe(3);
 });
 
-it('restores any document of lists, records and objects from its keys', async () => {
+it('reconstructs any document of lists, records and objects from its keys', async () => {
   interface Sample {
     readonly schema: z.ZodType;
     readonly keys: readonly string[];

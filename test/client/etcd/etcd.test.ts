@@ -9,19 +9,19 @@ import { findPeer, requirePeers } from '../../support/peers.ts';
 
 const etcd = findPeer('etcd');
 
-describe.skipIf(etcd === undefined)("the client against Debian's etcd (apt-get install etcd-server)", () => {
+describe.skipIf(etcd === undefined)("client against Debian's etcd (apt-get install etcd-server)", () => {
   clientSuite(() => startEtcd(etcd));
   textClientSuite(() => startEtcd(etcd));
 });
 
-describe('the client against an etcd process', () => {
-  it('names the endpoint that does not answer in time', async (context) => {
+describe('client against an etcd process', () => {
+  it('includes the endpoint in a timeout error', async (context) => {
     const store = await startEtcd(requirePeers(context, 'etcd').etcd);
     const client = new Client({ endpoints: [store.endpoint] });
     try {
       await client.put('a', '1');
       process.kill(store.pid, 'SIGSTOP');
-      // The signal does not take effect at once: each thread stops when it is next scheduled.
+      // The signal is not immediate: each thread stops when it is next scheduled.
       await expect.poll(() => readFileSync(`/proc/${store.pid}/stat`, 'utf8')).toMatch(/\) T /);
       const error = await client.get('a', { timeoutMs: 300 }).catch((reason: unknown) => reason);
       expect(error).toMatchObject({ status: GrpcStatus.DEADLINE_EXCEEDED });

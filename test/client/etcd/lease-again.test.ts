@@ -13,7 +13,7 @@ import {
 import { type EmbeddedNode, startNode } from '../../../server/programs/embedded/embedded.ts';
 import { type SlowLine, slowLine } from '../../support/slow-line.ts';
 
-/** What clients do that hold something by a lease, or wait for it, when the store is away for longer than the lease. */
+/** Tests how clients that hold or wait for a lease-backed resource behave when an outage outlasts the lease. */
 
 let store: EmbeddedNode;
 let relay: SlowLine;
@@ -46,8 +46,8 @@ afterAll(async () => {
 
 const TTL = { ttlSeconds: 2 };
 
-describe('a lease that is lost during an outage', () => {
-  it('leaves those who wait for a lock, an election or a meeting waiting', async () => {
+describe('a lease lost during an outage', () => {
+  it('keeps lock, election and barrier waiters waiting', async () => {
     const client = far();
     const lock = await acquireLock(near(), 'lock');
     const office = await campaign(near(), 'office', 'near');
@@ -74,7 +74,7 @@ describe('a lease that is lost during an outage', () => {
     await other;
   });
 
-  it('ends a lock for good, and `lead` stands for election again', async () => {
+  it('loses a lock permanently, while `lead` campaigns again', async () => {
     const client = far();
     const lock = await acquireLock(client, 'held', TTL);
     const terms: Leadership[] = [];
@@ -101,7 +101,7 @@ describe('a lease that is lost during an outage', () => {
     expect([await countUnder('terms/'), await countUnder('held/')]).toEqual([0, 0]);
   });
 
-  it('lets a worker take its items again', async () => {
+  it('lets a worker reclaim its items', async () => {
     const queue = new WorkQueue(far(), 'work', TTL);
     await queue.put('item');
     const first = await queue.take();
@@ -117,7 +117,7 @@ describe('a lease that is lost during an outage', () => {
 });
 
 describe('`lead`', () => {
-  it('ends with the error of its work, and with its signal', async () => {
+  it('rejects when its callback throws or its signal aborts', async () => {
     const client = near();
     const fails = lead(client, 'fails', 'a', () => Promise.reject(new Error('broken')));
     await expect(fails).rejects.toThrow('broken');
@@ -131,7 +131,7 @@ describe('`lead`', () => {
   });
 });
 
-describe('a client that is closed before what it holds', () => {
+describe('a client closed before the resources it holds', () => {
   it('still releases its lock, leadership and items', async () => {
     const other = near();
     const client = near();
@@ -148,7 +148,7 @@ describe('a client that is closed before what it holds', () => {
     expect([await countUnder('closed/office/'), await countUnder('closed/work/claims/')]).toEqual([0, 0]);
   });
 
-  it('reports the end of a lock that nobody has released', async () => {
+  it('reports an unreleased lock as lost', async () => {
     const client = near();
     const lock = await acquireLock(client, 'closed/kept', TTL);
     client.close();

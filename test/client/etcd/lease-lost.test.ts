@@ -33,8 +33,8 @@ const line = async (): Promise<SlowLine> => {
   return made;
 };
 
-describe('the holder of a lease', () => {
-  it('learns over a slow connection that its lock is lost before another client gets it', async () => {
+describe('a lease holder', () => {
+  it('detects a lost lock over a slow connection before another client acquires it', async () => {
     const slow = await line();
     const far = connect(slow.endpoint);
     const near = connect(store.endpoint);
@@ -45,28 +45,28 @@ describe('the holder of a lease', () => {
       campaign(near, 'slow/office', 'near').then(() => office.lost.aborted),
     ]);
     slow.answerDelayMs = 900;
-    // A renewal is answered late, and the next one never.
+    // One renewal gets a late response, and the next gets none.
     const { answers } = slow;
     await expect.poll(() => slow.answers, { timeout: 20_000, interval: 10 }).toBeGreaterThan(answers);
     slow.silent = true;
     expect(await next).toEqual([true, true]);
   });
 
-  it('keeps the lease if one of its endpoints stops answering', async () => {
+  it('keeps the lease if one of its endpoints stops responding', async () => {
     const first = await line();
     const client = connect(first.endpoint, store.endpoint);
     const near = connect(store.endpoint);
     const lease = await client.keepLease(6);
     first.silent = true;
     const left = async () => (await near.leaseTimeToLive(lease.id)).TTL;
-    // The remaining time falls while the renewals get lost, and rises when one reaches the other endpoint.
+    // The TTL drops while renewals are lost, then rises when a renewal reaches the other endpoint.
     await expect.poll(left, { timeout: 10_000 }).toBeLessThanOrEqual(3);
     await expect.poll(left, { timeout: 10_000 }).toBeGreaterThan(3);
     expect(lease.lost.aborted).toBe(false);
   });
 
-  it('sees the loss in the first statement after its process was suspended', async () => {
-    // Works every 5 ms while it holds the lock, so this is the first timer that is due after the pause.
+  it('detects the loss immediately when its suspended process resumes', async () => {
+    // The script runs every 5 ms while it holds the lock, so its timer is the first to fire after the pause.
     const script = `
       const { acquireLock, Client } = await import(process.argv[1]);
       const client = new Client({ endpoints: [process.argv[2]] });
@@ -99,8 +99,8 @@ describe('the holder of a lease', () => {
   });
 });
 
-describe('a lease after the machine has slept', () => {
-  it('has expired by a clock that includes the sleep, and reports it at once', () => {
+describe('a lease after system sleep', () => {
+  it('expires on a sleep-aware clock and reports the loss immediately', () => {
     const time = { awake: 1_000, wall: 5_000_000, boot: 70_000 };
     const clock = new SleepAwareClock({
       awake: () => time.awake,
@@ -115,10 +115,10 @@ describe('a lease after the machine has slept', () => {
     const lease = keeper.keep(1n, 10, clock.nowMs());
     const either = lostOr(lease.lost, new AbortController().signal);
     pass(4_000);
-    // A change of the wall clock does not affect the lease.
+    // A wall clock jump does not affect the lease.
     time.wall += 3_600_000;
     expect({ now: clock.nowMs(), lost: either.aborted }).toEqual({ now: 5_000, lost: false });
-    // The machine sleeps, and the monotonic clock stands still.
+    // The monotonic clock stops while the system sleeps.
     time.wall += 6_000;
     time.boot += 6_000;
     expect(clock.nowMs()).toBe(11_000);

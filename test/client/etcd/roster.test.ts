@@ -2,6 +2,6 @@ import { describe } from 'vitest';
 import { clientSuite } from '../../conformance/client.ts';
 import { startRoster } from '../../support/roster.ts';
 
-describe('the client against Roster', () => {
+describe('client against Roster', () => {
   clientSuite(() => startRoster());
 });

@@ -7,7 +7,7 @@ import { TIER } from '../../support/tier.ts';
 const etcd = findPeer('etcd');
 
 describe.skipIf(etcd === undefined)(
-  "a client of three members of Debian's etcd behind bad proxies (apt-get install etcd-server)",
+  'client against a three-member Debian etcd cluster behind faulty proxies (apt-get install etcd-server)',
   () => {
     threeMembersSuite(() => startEtcdCluster(3, etcd), { isComplete: TIER === 'soak' });
   },

@@ -2,6 +2,6 @@ import { describe } from 'vitest';
 import { threeMembersSuite } from '../../conformance/three-members.ts';
 import { startCluster } from '../../support/roster.ts';
 
-describe('a client of three members of Roster behind bad proxies', () => {
+describe('client against a three-member Roster cluster behind faulty proxies', () => {
   threeMembersSuite(() => startCluster(3));
 });

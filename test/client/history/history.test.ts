@@ -14,15 +14,15 @@ const all = async <T>(items: AsyncIterable<T>): Promise<T[]> => {
 const short = ({ type, key, created, author: { name, kind, reason } }: PastChange) =>
   [type, key, created, kind, name, reason].join(' ').trim();
 
-describe('the name of a program', () => {
-  it('is user@host, and with sudo that of the user who called it', () => {
+describe('authorship', () => {
+  it('defaults the author to user@host, using the invoking user under sudo', () => {
     expect(ownName({})).toBe(`${userInfo().username}@${hostname()}`);
     expect(ownName({ SUDO_USER: 'ann' })).toBe(`ann@${hostname()}`);
     expect(ownName({ SUDO_USER: 'é'.repeat(200) })).toHaveLength(AUTHOR_BYTES_MAX);
     expect(agentName('registrator')).toBe(`registrator@${hostname()}`);
   });
 
-  it('and the reason are sent as the store expects them', () => {
+  it('encodes the author and reason in the format the server expects', () => {
     const refuse = (text: string) => new Error(text);
     const longest = { author: 'n'.repeat(AUTHOR_BYTES_MAX), reason: 'é'.repeat(REASON_BYTES_MAX / 2) };
     expect(authorshipHeaders(longest, refuse)).toEqual({
@@ -38,7 +38,7 @@ describe('the name of a program', () => {
   });
 });
 
-describe.each(stores)('the past of keys on %s', (name, start) => {
+describe.each(stores)('key history on %s', (name, start) => {
   const isRoster = name === 'Roster';
   let store: Store;
   let client: RosterClient;
@@ -51,7 +51,7 @@ describe.each(stores)('the past of keys on %s', (name, start) => {
     await store?.stop();
   });
 
-  it('is listed newest first, with who and why', async () => {
+  it('is listed newest first, with author and reason', async () => {
     await client.put('/h/a', '1', { reason: 'first try' });
     await client.put('/h/b', '1', { ifRevision: 0, reason: 'größer' });
     await client.put('/h/a', '2');
@@ -79,7 +79,7 @@ describe.each(stores)('the past of keys on %s', (name, start) => {
     await client.delete('/_roster/overrides/shop/a');
   });
 
-  it('keeps the last change of a living key after a compaction', async () => {
+  it('keeps the latest change to an existing key after a compaction', async () => {
     for (const value of ['1', '2']) await client.put('/c/old', value);
     await client.put('/c/gone', '1');
     await client.delete('/c/gone');
@@ -92,7 +92,7 @@ describe.each(stores)('the past of keys on %s', (name, start) => {
     expect(await all(client.history('/c/gone'))).toEqual([]);
   });
 
-  it('comes with entries and changes on request', async () => {
+  it('includes authors in entries and changes on request', async () => {
     const author = isRoster
       ? { time: expect.any(Date), name: 'ann@pc', kind: 'claimed', reason: 'why' }
       : { time: undefined, name: undefined, kind: 'unknown', reason: undefined };
@@ -111,7 +111,7 @@ describe.each(stores)('the past of keys on %s', (name, start) => {
     expect((await client.namespace('/').getEntry('e', { authors: true }))!.author).toEqual(author);
   });
 
-  it('can be read at a time', async () => {
+  it('supports point-in-time reads', async () => {
     await client.put('/t', 'before');
     if (!isRoster) {
       await expect(client.get('/t', { at: new Date() })).rejects.toThrow('this cluster does not record timestamps');

@@ -20,7 +20,7 @@ const { signal } = new AbortController();
 beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] }));
 afterEach(() => void vi.useRealTimers());
 
-/** Resolves with the error of `work`, or with `done`. */
+/** Resolves with the error from `work`, or with 'done' if it succeeds. */
 async function settle(work: Promise<unknown>): Promise<unknown> {
   const outcome = work.then(
     () => 'done',
@@ -34,7 +34,7 @@ function failWith(...errors: Error[]): Call {
   return () => (errors.length > 0 ? Promise.reject(errors.shift()!) : Promise.resolve());
 }
 
-/** Founds a cluster of one, and runs `before` ahead of each request. */
+/** Bootstraps a single-member cluster, calling `beforeRequest` before each request. */
 function discover(before: Call): Promise<string> {
   const urls = 'a=http://127.0.0.1:2380';
   const call = async (_method: unknown, { key }: { key: string }) => {
@@ -51,14 +51,14 @@ function discover(before: Call): Promise<string> {
 }
 
 describe('retry', () => {
-  it('makes its last attempt at the time limit', async () => {
+  it('makes its last attempt at the deadline', async () => {
     const startMs = performance.now();
     const failing = retry(() => Promise.reject(timeout), { signal, isRetryable: () => true, limitMs: 10_000 });
     expect(await settle(failing)).toBe(timeout);
     expect(performance.now() - startMs).toBe(10_000);
   });
 
-  it('rejects with the last error when the signal fires during a delay', async () => {
+  it('rejects with the last error when aborted during backoff', async () => {
     const stop = new AbortController();
     const failing = retry(failWith(timeout), { signal: stop.signal, isRetryable: () => true });
     setTimeout(() => stop.abort(), 1);
@@ -72,7 +72,7 @@ describe.each<[string, (call: Call) => Promise<unknown>]>([
   ['a migration', (call) => patiently(signal, call)],
   ['cluster discovery', discover],
 ])('%s', (_name, run) => {
-  it('retries while the store is unreachable or overloaded', async () => {
+  it('retries while the cluster is unreachable or overloaded', async () => {
     expect(await settle(run(failWith(timeout, overload)))).toBe('done');
   });
 
@@ -88,7 +88,7 @@ describe('a migration', () => {
     expect(performance.now() - startMs).toBeGreaterThan(60_000);
   });
 
-  it('starts the minute over after a long call', async () => {
+  it('resets the one-minute limit after a long call', async () => {
     const call = failWith(timeout, timeout, timeout);
     expect(await settle(patiently(signal, () => sleep(90_000).then(call)))).toBe('done');
   });

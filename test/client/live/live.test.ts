@@ -6,12 +6,12 @@ import { startRoster } from '../../support/roster.ts';
 
 const etcd = findPeer('etcd');
 
-describe('configurations and services on Roster', () => {
+describe('live configuration and services on Roster', () => {
   liveSuite(() => startRoster());
 });
 
 describe.skipIf(etcd === undefined)(
-  "configurations and services on Debian's etcd (apt-get install etcd-server)",
+  "live configuration and services on Debian's etcd (apt-get install etcd-server)",
   () => {
     liveSuite(() => startEtcd(etcd));
   },

@@ -10,7 +10,7 @@ import { runs } from '../../support/tier.ts';
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
-it('is current exactly while every source has a recent confirmation and no lasting failure, and reports each change', () => {
+it('is current only while every source has a recent confirmation and no persistent failure, and reports each transition', () => {
   const step = fc.record({
     source: fc.constantFrom('a', 'b', 'c'),
     action: fc.constantFrom('confirm', 'confirm', 'fail', 'forget'),

@@ -30,7 +30,7 @@ describe('every long-running reader', () => {
   };
 
   beforeAll(async () => {
-    // Without its peer, the first member keeps its connections and loses its quorum.
+    // When its peer dies, the first member keeps its client connections but loses quorum.
     cluster = await startCluster(2);
     const [endpoint] = cluster.endpoints as [string];
     root = new Client({ endpoints: [endpoint], user: 'root', password: PASSWORD });
@@ -82,7 +82,7 @@ describe('every long-running reader', () => {
       begin: () => Promise.all(USERS.map((name) => root.call(rpcs.userRevokeRole, { name, role: 'root' }))),
       end: () => Promise.all(USERS.map((user) => root.call(rpcs.userGrantRole, { user, role: 'root' }))),
     },
-  ])('is stale while the store $fault, and then recovers', async ({ cause, begin, end }) => {
+  ])('becomes stale when the cluster $fault, then recovers', async ({ cause, begin, end }) => {
     const logged = Object.values(readers.programs).map(({ errors }) => errors.length);
     const before = new Date();
     await begin();
@@ -106,7 +106,7 @@ describe('every long-running reader', () => {
       await end();
     }
 
-    // An application's watch ends with the store's rejection, as in 0.2.0.
+    // As in version 0.2.0, an application's watch fails when the server rejects it.
     const hasEnded = cause === 'rejected';
     if (hasEnded) expect(await readers.watching).toMatchObject({ kind: 'refused' });
     const running = (names: string[]) => names.filter((name) => name !== 'watch' || !hasEnded);
@@ -120,7 +120,7 @@ describe('every long-running reader', () => {
     await expect.poll(() => readers.archived()).toContain(address);
   });
 
-  it('is stale while it cannot pass the changes on', async () => {
+  it('is stale while it cannot forward changes', async () => {
     const { target, backups } = readers;
     const states = async () => summarize(await readers.freshness());
     await target.kill();

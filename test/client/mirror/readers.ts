@@ -1,4 +1,4 @@
-/** Every long-running reader, each in its own process or client, on one store. */
+/** Starts every long-running reader against one cluster, each in its own process or client. */
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -11,7 +11,7 @@ import { Actor } from '../../e2e/discovery/stage.ts';
 import { freePort } from '../../support/ports.ts';
 import { rosterctlMain, rosterMain, startRoster } from '../../support/roster.ts';
 
-/** Each has its own user, because the store throttles failed logins per user. */
+/** Each reader has its own user because the server throttles failed logins per user. */
 export const USERS = ['renderer', 'agent', 'archiver', 'migration', 'application'] as const;
 export const PASSWORD = 'secret';
 export const PROGRAM_READERS = [
@@ -27,7 +27,7 @@ export const READERS = [...PROGRAM_READERS, 'config', 'resolve', 'watch'];
 
 export type Readers = Awaited<ReturnType<typeof startReaders>>;
 
-/** The readers show the keys under `/services/web/`, whose values are addresses. */
+/** The readers expose the keys under `/services/web/`, whose values are addresses. */
 export async function startReaders(endpoint: string, { hasAuth = false, migrateFlags = [] as string[] } = {}) {
   const folder = await mkdtemp(join(tmpdir(), 'roster-readers-'));
   const [file, backups] = [join(folder, 'upstreams'), join(folder, 'backups')];
@@ -93,7 +93,7 @@ export async function startReaders(endpoint: string, { hasAuth = false, migrateF
   const get = (host: string, path: string) => fetch(`http://${host}${path}`, { signal: AbortSignal.timeout(10_000) });
   const stop = new AbortController();
   let blocking = Promise.resolve();
-  /** What a Consul client knows that reads only when its blocking query returns. */
+  /** The values seen by a Consul client that only updates when its blocking query returns. */
   let consulValues: string[] = [];
   const block = async () => {
     for (let index = '0'; !stop.signal.aborted; ) {
@@ -116,9 +116,9 @@ export async function startReaders(endpoint: string, { hasAuth = false, migrateF
     at,
     file,
     backups,
-    /** Resolves with the error that has ended `client.watch`. */
+    /** Resolves with the error that terminated `client.watch`. */
     watching,
-    /** By reader. */
+    /** Freshness, keyed by reader. */
     async freshness(): Promise<Record<string, Freshness>> {
       const reports = await Promise.all(
         Object.values(at).map(
@@ -130,13 +130,13 @@ export async function startReaders(endpoint: string, { hasAuth = false, migrateF
         ...reports,
       );
     },
-    /** The series of the alert rule's metric, by reader. */
+    /** Values of the metric used by the alert rule, keyed by reader. */
     async metrics(): Promise<Record<string, number>> {
       const texts = await Promise.all(Object.values(at).map(async (host) => (await get(host, '/metrics')).text()));
       const series = texts.join('').matchAll(/^roster_reader_stale\{reader="(.+)"\} (\d)$/gm);
       return Object.fromEntries([...series].map(([, reader, value]) => [reader, Number(value)]));
     },
-    /** The sorted addresses that each reader shows. */
+    /** The sorted addresses that each reader reports. */
     async addresses() {
       const catalog = (await (await get(at.agent, '/v1/catalog/service/web')).json()) as Record<string, string>[];
       const copied = await targetClient.list('/services/web/').toArray();

@@ -25,7 +25,7 @@ async function setUp(migrateFlags: string[]) {
   });
   await readers.ready();
   const all = Object.keys(await readers.addresses());
-  /** The readers stay disconnected until `fill` has finished. */
+  /** The readers stay disconnected until `fill` finishes. */
   const replaceStore = async (prepare: () => void, fill: () => Promise<void>) => {
     line.refuses = true;
     await store.kill();
@@ -40,7 +40,7 @@ async function setUp(migrateFlags: string[]) {
 
 const ctl = (...args: string[]) => execFileSync(process.execPath, [rosterctlMain, ...args], { stdio: 'pipe' });
 
-it('all readers notice a restore, also when the revision has passed the old one', async () => {
+it('all readers detect a restore, even after the revision has passed its previous value', async () => {
   const { store, client, readers, all, register, replaceStore } = await setUp(['--overwrite']);
   const snapshot = join(dirname(store.dataDir), 'old.db');
   ctl('--endpoints', store.endpoint, 'snapshot', 'save', snapshot);
@@ -55,12 +55,12 @@ it('all readers notice a restore, also when the revision has passed the old one'
       for (let i = 0; i < 5; i++) await client.put('/other', `${i}`);
     },
   );
-  // The renderer gives the agent of B time to register again.
+  // The renderer gives B's agent time to re-register.
   await expect.poll(() => readers.addresses()).toEqual({ ...each(all, [A, C]), renderer: [A, B, C] });
   expect(await readMetric(readers.at.renderer, 'roster_confd_retained_keys')).toBe(1);
   expect(readers.programs.renderer.errors).toContain('the store was restored or rebuilt');
 
-  // Blocking queries with an index of the old history: one that the store has passed, and one that it has not.
+  // Blocking queries with pre-restore indexes: one that the store has passed and one that it has not reached.
   for (const index of [3, 1_000]) {
     const response = await fetch(`http://${readers.at.agent}/v1/kv/web/${A}?raw&index=${index}&wait=10m`);
     expect(await response.text()).toBe(A);
@@ -78,7 +78,7 @@ it('all readers notice a restore, also when the revision has passed the old one'
   );
 });
 
-it('a rebuilt store empties neither a rendered file nor the target of a migration', async () => {
+it('a rebuilt store does not empty a rendered file or a migration target', async () => {
   const { readers, all, register, replaceStore } = await setUp([]);
   await register(B);
   await expect.poll(() => readers.addresses()).toEqual(each(all, [A, B]));

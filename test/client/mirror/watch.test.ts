@@ -104,7 +104,7 @@ describe.each([
   };
 
   it.skipIf(isMissing)(
-    'is confirmed on a busy store, next to a future watch, and leaves no probes behind',
+    'is confirmed on a busy store alongside a future-revision watch, and leaks no probes',
     async () => {
       const { endpoint, client } = await startStore();
       const future = collect(client.watch('/future', { start_revision: 1_000_000 }));
@@ -130,7 +130,7 @@ describe.each([
     expect(state.doubts).toContain('the watch stream is not responding');
   });
 
-  it.skipIf(isMissing)('ends with a reset when a proxy hides that the store was replaced', async () => {
+  it.skipIf(isMissing)('ends with a reset when the store is replaced behind a proxy', async () => {
     const [old, rebuilt] = await Promise.all([startStore(), startStore()]);
     const proxy = await startProxy(old.endpoint);
     const { items, confirmed } = monitor(open(proxy.endpoint));
@@ -141,52 +141,58 @@ describe.each([
     await expect.poll(() => summarize(items)).toEqual([2, { kind: 'compacted', compactRevision: 1, reset: true }]);
   });
 
-  it.skipIf(isMissing)('reports no reset after reconnects, with filters, a future start or a namespace', async () => {
-    const { endpoint, client } = await startStore();
-    const line = await slowLine(endpoint);
-    onTestFinished(() => line.close());
-    const far = open(line.endpoint);
-    const plain = monitor(far, { start_revision: 1 });
-    const filtered = monitor(far, { start_revision: 1, filters: [0] });
-    const future = monitor(far, { start_revision: 5 });
-    const stop = new AbortController();
-    onTestFinished(() => stop.abort());
-    const options = { signal: stop.signal, tracker: new FreshnessTracker() };
-    const updates = collect(mirror(new NamespacedClient(far, '/w/'), prefixRange(''), options));
-    await expect.poll(() => updates.length).toBe(1);
-    const writes = [() => client.put('/w/a', '1'), () => client.delete('/w/a'), () => client.put('/w/a', '2')];
-    for (const write of [...writes, () => client.put('/w/b', '1')]) {
-      await write();
-      await plain.confirmed();
-      line.cut();
-      for (const watch of [plain, filtered, future]) await watch.confirmed();
+  it.skipIf(isMissing)(
+    'reports no reset after reconnecting, even with filters, a future start revision or a namespace',
+    async () => {
+      const { endpoint, client } = await startStore();
+      const line = await slowLine(endpoint);
+      onTestFinished(() => line.close());
+      const far = open(line.endpoint);
+      const plain = monitor(far, { start_revision: 1 });
+      const filtered = monitor(far, { start_revision: 1, filters: [0] });
+      const future = monitor(far, { start_revision: 5 });
+      const stop = new AbortController();
+      onTestFinished(() => stop.abort());
+      const options = { signal: stop.signal, tracker: new FreshnessTracker() };
+      const updates = collect(mirror(new NamespacedClient(far, '/w/'), prefixRange(''), options));
+      await expect.poll(() => updates.length).toBe(1);
+      const writes = [() => client.put('/w/a', '1'), () => client.delete('/w/a'), () => client.put('/w/a', '2')];
+      for (const write of [...writes, () => client.put('/w/b', '1')]) {
+        await write();
+        await plain.confirmed();
+        line.cut();
+        for (const watch of [plain, filtered, future]) await watch.confirmed();
+      }
+      expect([plain, filtered, future].map(({ items }) => summarize(items))).toEqual([[2, 3, 4, 5], [3], [5]]);
+      expect(updates.map(({ kind }) => kind)).toEqual(['list', 'events', 'events', 'events', 'events']);
+    },
+  );
+});
+
+it.skipIf(etcd === undefined)(
+  "is confirmed through etcd's gRPC proxy, which does not support progress requests",
+  async () => {
+    const store = await startEtcd(etcd);
+    const endpoint = `127.0.0.1:${await freePort()}`;
+    const proxy = spawn(etcd!, ['grpc-proxy', 'start', '--endpoints', store.endpoint, '--listen-addr', endpoint], {
+      stdio: 'ignore',
+    });
+    onTestFinished(async () => {
+      proxy.kill('SIGKILL');
+      await store.stop();
+    });
+    const client = open(endpoint);
+    await expect.poll(() => client.put('/other', '0')).toBeDefined();
+    const watches = [monitor(client, { start_revision: 3 }), monitor(open(endpoint), { start_revision: 3 })];
+    for (let i = 0; i < 3; i++) {
+      await client.put('/other', `${i}`);
+      for (const { confirmed } of watches) await confirmed();
     }
-    expect([plain, filtered, future].map(({ items }) => summarize(items))).toEqual([[2, 3, 4, 5], [3], [5]]);
-    expect(updates.map(({ kind }) => kind)).toEqual(['list', 'events', 'events', 'events', 'events']);
-  });
-});
+    expect(watches.map(({ state }) => state.doubts)).toEqual([[], []]);
+  },
+);
 
-it.skipIf(etcd === undefined)("is confirmed through etcd's gRPC proxy, which has no progress requests", async () => {
-  const store = await startEtcd(etcd);
-  const endpoint = `127.0.0.1:${await freePort()}`;
-  const proxy = spawn(etcd!, ['grpc-proxy', 'start', '--endpoints', store.endpoint, '--listen-addr', endpoint], {
-    stdio: 'ignore',
-  });
-  onTestFinished(async () => {
-    proxy.kill('SIGKILL');
-    await store.stop();
-  });
-  const client = open(endpoint);
-  await expect.poll(() => client.put('/other', '0')).toBeDefined();
-  const watches = [monitor(client, { start_revision: 3 }), monitor(open(endpoint), { start_revision: 3 })];
-  for (let i = 0; i < 3; i++) {
-    await client.put('/other', `${i}`);
-    for (const { confirmed } of watches) await confirmed();
-  }
-  expect(watches.map(({ state }) => state.doubts)).toEqual([[], []]);
-});
-
-it("notices a rebuild through Roster's gRPC proxy, in a browser and in rosterctl", async () => {
+it("detects a rebuild through Roster's gRPC proxy, in a browser and in rosterctl", async () => {
   const store = await startRoster();
   const line = await slowLine(store.endpoint);
   const proxy = await proxyOf(line.endpoint);

@@ -6,10 +6,10 @@ import { connect } from '../../../client/index.ts';
 import { rosterctlMain, startRoster } from '../../support/roster.ts';
 
 const ctl = (...args: string[]) => execFileSync(process.execPath, [rosterctlMain, ...args], { stdio: 'pipe' });
-/** Shorter than the periodic verification, which would also restore the key. */
+/** Shorter than the periodic verification interval, which would also restore the key. */
 const PROMPTLY = { timeout: 25_000 };
 
-it('rewrites a kept key after a restore that has its lease, and after a rebuild that does not', async () => {
+it('rewrites a kept key after a restore that preserves its lease and after a rebuild that does not', async () => {
   const store = await startRoster();
   const client = connect({ endpoints: [store.endpoint] });
   onTestFinished(async () => {

@@ -49,14 +49,14 @@ describe.each(stores)('on %s', (_kind, start) => {
     }));
     return buildFleet(keys.flatMap((key) => readFleetKey(key) ?? [])).nodes[0]?.processes ?? [];
   }
-  /** Ends the short lease without waiting for its TTL. */
+  /** Simulates a crash by revoking the liveness lease instead of waiting for its TTL. */
   async function crash(node: string, reporter: NodeReporter, name: string): Promise<void> {
     await reporter.close(true);
     const { key } = (await readProcesses(node)).find(({ uses }) => uses[0] === name)!;
     await client.leaseRevoke((await readKeys(node)).find((pair) => pair.key === `${key}/alive`)!.lease);
   }
 
-  it('keeps one record for each running process of a name, and never hides a crash until something starts', async () => {
+  it('keeps one record per running process on a node, and shows a crash until another process starts', async () => {
     let run = 0;
     const step = fc.tuple(fc.constantFrom('start', 'start', 'stop', 'crash'), fc.nat());
     const property = fc.asyncProperty(fc.array(step, { minLength: 6, maxLength: 10 }), async (steps) => {
@@ -91,7 +91,7 @@ describe.each(stores)('on %s', (_kind, start) => {
     await fc.assert(property, { numRuns: 6, endOnFailure: true });
   });
 
-  it('writes nothing while it is idle, and renews the lease of its record', async () => {
+  it("only renews its record's lease while idle, without writing", async () => {
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
     const reporter = report('idle');
     const [{ lease } = { lease: '' }] = await eventually('the record', async () => {
@@ -102,7 +102,7 @@ describe.each(stores)('on %s', (_kind, start) => {
     const revision = await readRevision();
     const renew = vi.spyOn(client, 'leaseKeepAliveOnce');
     vi.advanceTimersByTime(NODE_RECORD_RENEWAL_SECONDS * 1_000);
-    // Compares the keys with the store, as happens every 30 seconds.
+    // Triggers the reconciliation that normally runs every 30 seconds.
     await reporter.start();
     expect(renew.mock.calls).toEqual([[BigInt(lease)]]);
     expect(await renew.mock.results[0]!.value).toMatchObject({ TTL: NODE_RECORD_TTL_SECONDS });
@@ -110,7 +110,7 @@ describe.each(stores)('on %s', (_kind, start) => {
     expect(await readRevision()).toBe(revision);
   });
 
-  it('reports a stale reader only if it stays stale while the store answers', async () => {
+  it('reports a stale reader only if it stays stale while the cluster is reachable', async () => {
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
     const confirmedAt = new Date('2026-01-02T03:04:05Z');
     const catalog: Freshness = { state: 'stale', cause: 'rejected', reason: 'secret', confirmedAt };
@@ -126,7 +126,7 @@ describe.each(stores)('on %s', (_kind, start) => {
     expect((await readProcesses('recovering'))[0]!.stale).toEqual([]);
   });
 
-  it('restores its keys after they were deleted', async () => {
+  it('restores its keys after they are deleted', async () => {
     await report('deleted').start();
     await rosterctl(['--endpoints', store.endpoint, 'del', '--prefix', formatNodePrefix('deleted')]);
     await expect.poll(() => readProcesses('deleted'), { timeout: 30_000 }).toMatchObject([{ state: 'alive' }]);

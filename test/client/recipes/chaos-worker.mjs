@@ -1,4 +1,4 @@
-// One process of chaos.test.ts, which pauses and kills it. It reports to its parent what it does.
+// Worker process for chaos.test.ts, which pauses and kills it. Reports each action to the parent.
 const [, , clientModule, endpoint, role, count] = process.argv;
 const { acquireLock, connect, WorkQueue } = await import(clientModule);
 
@@ -20,12 +20,12 @@ function ask(request) {
   });
 }
 
-/** For calls that fail if this process was paused for longer than its lease. */
+/** Ignores the error that a call throws if this process was paused for longer than its lease TTL. */
 function whenLost(error) {
   if (error.code !== 'LeaseNotFound') throw error;
 }
 
-/** Adds one to the register in two steps, which only a lock makes safe. */
+/** Increments the register with a separate read and write, which is only safe under the lock. */
 async function contend() {
   for (;;) {
     const lock = await acquireLock(client, 'chaos/lock', { ttlSeconds }).catch(whenLost);

@@ -6,8 +6,9 @@ import { type RunningRoster, startRoster } from '../../support/roster.ts';
 import { byTier, runs, setting } from '../../support/tier.ts';
 
 /**
- * Locks and queues while the processes that use them are paused and killed. `ROSTER_CHAOS_CONTENDERS`,
- * `ROSTER_CHAOS_WRITES`, `ROSTER_CHAOS_WORKERS`, `ROSTER_CHAOS_ITEMS` and `ROSTER_CHAOS_FAULTS` make them larger.
+ * Tests locks and queues while the processes using them are paused and killed. Scale the tests up with
+ * `ROSTER_CHAOS_CONTENDERS`, `ROSTER_CHAOS_WRITES`, `ROSTER_CHAOS_WORKERS`, `ROSTER_CHAOS_ITEMS` and
+ * `ROSTER_CHAOS_FAULTS`.
  */
 const sizeOf = (name: string, fallback: number) => setting(`ROSTER_CHAOS_${name}`, fallback);
 const CONTENDERS = sizeOf('CONTENDERS', 6);
@@ -15,7 +16,6 @@ const WRITES = sizeOf('WRITES', runs(60));
 const WORKERS = sizeOf('WORKERS', 3);
 const ITEMS = sizeOf('ITEMS', runs(60));
 const FAULTS = sizeOf('FAULTS', runs(4));
-/** Each process has several contenders. */
 const PER_PROCESS = 2;
 const LIMIT_MS = byTier({ ci: 120_000, soak: 1_800_000 });
 
@@ -47,13 +47,13 @@ afterAll(async () => {
   await store?.stop();
 });
 
-/** Starts a process, which gets the result of `answer` for each of its messages. */
+/** Starts a worker process and replies to each of its messages with the result of `respond`. */
 function start(role: string, count: number, answer: (message: Message, child: ChildProcess) => object): void {
   const child = fork(worker, [clientModule, store.endpoint, role, String(count)]);
   processes.add(child);
   child.on('message', (message: Message) => {
     const reply = { question: message.question, ...answer(message, child) };
-    // It may have been killed meanwhile.
+    // The worker may have been killed in the meantime.
     if (child.connected) child.send(reply, () => {});
   });
 }
@@ -65,11 +65,13 @@ function replace(child: ChildProcess, restart: () => void): void {
 }
 
 describe('under pauses and kills', () => {
-  it('a lock with fencing tokens lets no two holders change a register at once', { timeout: LIMIT_MS }, async () => {
+  it('a lock with fencing tokens prevents two holders from updating a register concurrently', {
+    timeout: LIMIT_MS,
+  }, async () => {
     const register = { value: 0, token: 0 };
     const written: number[] = [];
     let refused = 0;
-    /** Called when a holder has read the register and not written it yet. */
+    /** Called after a holder reads the register and before it writes. */
     let onRead: ((holder: ChildProcess) => void) | undefined;
     const answer = ({ read, write, token = 0 }: Message, child: ChildProcess) => {
       if (token < register.token) {
@@ -101,13 +103,13 @@ describe('under pauses and kills', () => {
       });
       if (!pauses) continue;
       const before = { ...register, refused };
-      // Until others have had the lock. The paused one then writes what it has calculated before.
+      // Wait until another contender has held the lock. The paused holder then attempts its stale write.
       await expect.poll(() => register.token, { timeout: LIMIT_MS }).toBeGreaterThan(before.token);
       victim.kill('SIGCONT');
       await expect.poll(() => refused, { timeout: LIMIT_MS }).toBeGreaterThan(before.refused);
     }
     await expect.poll(() => written.length, { timeout: LIMIT_MS }).toBeGreaterThanOrEqual(WRITES);
-    // Two holders at once would have written the same number.
+    // Two concurrent holders would have written the same number.
     const doubles = written.filter((value, i) => value !== i + 1).length;
     console.log(
       `${CONTENDERS} contenders, ${written.length} writes, ${FAULTS} faults, ${refused} stale requests refused`,
@@ -115,7 +117,7 @@ describe('under pauses and kills', () => {
     expect({ doubleHoldersAccepted: doubles }).toEqual({ doubleHoldersAccepted: 0 });
   });
 
-  it('a work queue loses no item, and none is done twice', { timeout: LIMIT_MS }, async () => {
+  it('a work queue never loses an item or completes one twice', { timeout: LIMIT_MS }, async () => {
     const queue = new WorkQueue(client, 'chaos/queue');
     const items = Array.from({ length: ITEMS }, (_, i) => `item ${i}`);
     for (let i = 0; i < ITEMS; i += 50) await Promise.all(items.slice(i, i + 50).map((item) => queue.put(item)));
@@ -136,7 +138,7 @@ describe('under pauses and kills', () => {
       replace(latest!, begin);
     }
     await expect.poll(() => queue.size(), { timeout: LIMIT_MS }).toBe(0);
-    // The last acknowledgements are still on their way.
+    // The last acknowledgments are still in flight.
     for (const child of processes) child.kill('SIGTERM');
     console.log(
       `${ITEMS} items, ${WORKERS} workers, ${FAULTS} kills, ${ITEMS - done.length} acknowledged by a killed worker`,

@@ -6,10 +6,10 @@ import { startRoster } from '../../support/roster.ts';
 
 const etcd = findPeer('etcd');
 
-describe('the recipes against Roster', () => {
+describe('recipes against Roster', () => {
   recipesSuite(() => startRoster());
 });
 
-describe.skipIf(etcd === undefined)("the recipes against Debian's etcd (apt-get install etcd-server)", () => {
+describe.skipIf(etcd === undefined)("recipes against Debian's etcd (apt-get install etcd-server)", () => {
   recipesSuite(() => startEtcd(etcd));
 });

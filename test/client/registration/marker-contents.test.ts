@@ -18,7 +18,7 @@ const edit = fc.constantFrom<Partial<MarkedInstance> | undefined>(
   { leases: new Map([...BASE.leases, ['/b/', 1n]]) },
 );
 
-it('equals a derivation from scratch after any edits, and lists exactly the keys that differ', () => {
+it('matches a full recomputation after any edits, and lists exactly the changed keys', () => {
   const batches = fc.array(fc.array(fc.tuple(fc.constantFrom('web/a', 'web/b', 'db/a'), edit), { maxLength: 3 }));
   const property = fc.property(batches, (all) => {
     const instances = new Map<string, MarkedInstance>();

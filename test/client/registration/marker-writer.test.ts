@@ -4,7 +4,7 @@ import { MarkerWriter } from '../../../client/registration/marker-writer.ts';
 import { MARKERS_PREFIX } from '../../../model/services/hold-marker.ts';
 import { startRoster } from '../../support/roster.ts';
 
-it('notices a restore that undoes only a retraction, which leaves the writer record unchanged', async () => {
+it('detects a restore that only undoes a retraction and leaves the writer record unchanged', async () => {
   const store = await startRoster();
   const client = new Client({ endpoints: [store.endpoint] });
   onTestFinished(async () => {

@@ -41,8 +41,8 @@ afterEach(async () => {
 });
 afterAll(() => store?.stop());
 
-describe('a program that registers itself', () => {
-  it('is found by resolve with its details, changes them, and is withdrawn at once', async () => {
+describe('a self-registering application', () => {
+  it('is resolved with its details, can update them, and deregisters immediately', async () => {
     const client = open();
     const registration = await client.register('web', at(8080, { tags: ['blue'], attrs: { zone: 'a' }, weight: 3 }));
     const web = await open().resolve('web');
@@ -54,11 +54,11 @@ describe('a program that registers itself', () => {
     await expect.poll(() => [web.value[0]?.weight, web.value[0]?.tags]).toEqual([0, []]);
     await registration.close();
     expect(await keysOf(client, 'web')).toEqual([]);
-    // The last instance of a service that disappears without a word would be kept for a minute.
+    // If the last instance had disappeared without deregistering, it would be kept for a minute.
     await expect.poll(() => web.value).toEqual([]);
   });
 
-  it('writes what the registrator writes for the same service', async () => {
+  it('writes the same keys as the agent for the same service', async () => {
     const client = open();
     const registration = await client.register('same', at(8080, { tags: ['blue'], attrs: { zone: 'a' } }));
     for (const layout of [parseLayout('address'), parseLayout('json')]) {
@@ -71,7 +71,7 @@ describe('a program that registers itself', () => {
     await registration.close();
   });
 
-  it('is listed again after the store was away for longer than its lease', async () => {
+  it('re-registers after an outage longer than its lease TTL', async () => {
     const near = open();
     const relay = await line();
     const far = open(relay.endpoint, { dialTimeoutMs: 200 });
@@ -94,7 +94,7 @@ describe('a program that registers itself', () => {
     expect(problems.length).toBeGreaterThan(0);
   });
 
-  it('is listed in a store that has lost everything, and in one that was away when the program began', async () => {
+  it('registers with a cluster that was unreachable at startup, and again after total data loss', async () => {
     const port = await freePort();
     const client = open(`127.0.0.1:${port}`, { dialTimeoutMs: 200 });
     const registration = await client.register('restored', at(1));
@@ -108,7 +108,7 @@ describe('a program that registers itself', () => {
     await registration.close();
   });
 
-  it('comes back when somebody deletes its keys or revokes its lease', async () => {
+  it('re-registers when its keys are deleted or its lease is revoked', async () => {
     const [client, other] = [open(), open()];
     await client.register('deleted', at(1));
     await other.delete('/services/deleted/one');
@@ -118,7 +118,7 @@ describe('a program that registers itself', () => {
     await expect.poll(() => keysOf(other, 'deleted')).toHaveLength(2);
   });
 
-  it('leaves its id to a later program with the same one, until that is gone', async () => {
+  it('yields its ID to a newer registration until that registration closes', async () => {
     const [client, other] = [open(), open()];
     const first = await client.register('twice', at(1));
     first.on('problem', () => {});
@@ -131,7 +131,7 @@ describe('a program that registers itself', () => {
     await expect.poll(() => first.problem).toBeUndefined();
   });
 
-  it('is withdrawn when its signal fires or its client is closed', async () => {
+  it('deregisters when its signal aborts or its client closes', async () => {
     const [client, other] = [open(), open()];
     const stop = new AbortController();
     await client.register('signal', at(1, { signal: stop.signal, ttlSeconds: 600 }));
@@ -142,14 +142,14 @@ describe('a program that registers itself', () => {
     await expect.poll(() => keysOf(other, 'closed')).toEqual([]);
   });
 
-  it('has the address and the id that the registrator would choose, and writes the layouts that are asked for', async () => {
+  it('uses the same address and ID format as the agent, and writes the requested layouts', async () => {
     const registration = await open().register('own', { port: 80, address: '::1', layouts: ['address:/prod'] });
     expect([registration.address, registration.id]).toEqual(['[::1]:80', expect.stringMatching(/^[^:]+:own:80$/)]);
     expect(await open().get(`/prod/own/${registration.id}`)).toBe('[::1]:80');
     expect(await keysOf(open(), 'own')).toEqual([]);
   });
 
-  it('rejects when the store refuses the keys or an argument is wrong', async () => {
+  it('fails if an argument is invalid or the server rejects the keys', async () => {
     const client = open();
     const refused = (name: string, options: object) =>
       expect(client.register(name, options as RegisterOptions)).rejects;

@@ -23,12 +23,12 @@ afterAll(() => rm(folder, { recursive: true, force: true }));
 const seal = (stdin: string, ...args: string[]) =>
   rosterctl(['config', 'seal', '--secret-key-file', file, ...args], { stdin });
 
-describe('a sealed text', () => {
+describe('an encrypted value', () => {
   const one = SecretKeys.newLine('k1');
   const two = SecretKeys.newLine('k2');
   const old = SecretKeys.parse(one, 'team.key');
 
-  it('is opened wherever it stands, and has another form each time', () => {
+  it('is decrypted anywhere in a string, and has a different ciphertext each time', () => {
     const sealed = old.seal('pä ss');
     expect(sealed).toMatch(/^sealed\(k1\.[\w-]+\)$/);
     expect(old.seal('pä ss')).not.toBe(sealed);
@@ -36,7 +36,7 @@ describe('a sealed text', () => {
     expect(old.open('sealed(nothing)')).toBe('sealed(nothing)');
   });
 
-  it('is opened with every key of the file, and sealed with the first', () => {
+  it('is decrypted with any key in the file, and encrypted with the first', () => {
     const both = SecretKeys.parse(`\ufeff# new\r\n${two}\r\n  ${one}`, 'team.key');
     const sealed = old.seal('secret');
     const renewed = both.renew(`a ${sealed} b`);
@@ -45,7 +45,7 @@ describe('a sealed text', () => {
     expect(() => old.open(renewed)).toThrow('encrypted with key k2, which is not in team.key');
   });
 
-  it('cannot be changed, or moved to another key with the same name', () => {
+  it('fails to decrypt after tampering or with a different key of the same name', () => {
     const sealed = old.seal('secret');
     const other = SecretKeys.parse(SecretKeys.newLine('k1'), 'other.key');
     const changed = sealed.replace(/\.(.)/, (_, first) => `.${first === 'A' ? 'B' : 'A'}`);
@@ -60,7 +60,7 @@ describe('a sealed text', () => {
     [`\n${one}k2 c2VjcmV0`, 'team.key, line 3: expected a name and a key'],
     ['cipher a\ncipher-salt c2VjcmV0', "team.key, line 2: expected Spring's encrypt.salt in hexadecimal"],
     [one + one, 'team.key, line 2: duplicate key name k1'],
-  ])('needs a complete key file, unlike %j', (text, message) => {
+  ])('cannot use the invalid key file %j', (text, message) => {
     let error = '';
     try {
       SecretKeys.parse(text, 'team.key');
@@ -72,30 +72,33 @@ describe('a sealed text', () => {
   });
 });
 
-describe('a {cipher} text of Spring', () => {
+describe('a Spring {cipher} value', () => {
   const keys = SecretKeys.parse(`${SPRING.lines}\r\n${SecretKeys.newLine('k1')}`, 'team.key');
 
-  it.each(SPRING_VALUES)('is opened to $secret', ({ lines, value, secret }) => {
+  it.each(SPRING_VALUES)('decrypts to $secret', ({ lines, value, secret }) => {
     expect(SecretKeys.parse(lines, 'team.key').open(`a: '${value}'`)).toBe(`a: '${secret}'`);
   });
 
-  it('stays as it is without the password, in a renewal, and inside a secret', () => {
+  it('is left unchanged without the password, during re-encryption, and inside another secret', () => {
     expect(SecretKeys.parse(SecretKeys.newLine('k1'), 'team.key').open(SPRING.value)).toBe(SPRING.value);
     expect(keys.renew(SPRING.value)).toBe(SPRING.value);
     expect(keys.open(keys.seal(SPRING.value))).toBe(SPRING.value);
   });
 
-  // The second one happens to give a valid padding.
-  it.each(['wrong', '347'])('is refused with the password %s', (password) => {
+  // The second password happens to produce valid padding.
+  it.each(['wrong', '347'])('is rejected with the incorrect password %s', (password) => {
     const wrong = SecretKeys.parse(`cipher ${password}`, 'team.key');
     expect(() => wrong.open(SPRING.value)).toThrow('the password or salt in team.key does not match');
   });
 
-  it.each([SPRING.value.slice(0, -1), '{cipher}AQBz+k/9==', '{cipher}{key:a}00'])('is refused as %s', (value) => {
-    expect(() => keys.open(value)).toThrow('truncated or requires a keystore or RSA');
-  });
+  it.each([SPRING.value.slice(0, -1), '{cipher}AQBz+k/9==', '{cipher}{key:a}00'])(
+    'is rejected if truncated or unsupported: %s',
+    (value) => {
+      expect(() => keys.open(value)).toThrow('truncated or requires a keystore or RSA');
+    },
+  );
 
-  it('has a line that does not seal', () => {
+  it('uses a password line that is never used for encryption', () => {
     expect(keys.seal('a')).toMatch(/^sealed\(k1\./);
     expect(() => SecretKeys.parse(SPRING.lines, 'team.key').seal('a')).toThrow('no encryption key');
     expect(() => SecretKeys.newLine('cipher')).toThrow('reserved');
@@ -106,7 +109,7 @@ describe('a key file', () => {
   const newFolder = temporaryFolders();
   const newPath = async () => join(await newFolder({}), 'team.key');
 
-  it('changes when it appears, and not before', async () => {
+  it('is reported as changed only once it is created', async () => {
     const path = await newPath();
     const stamp = await stampOf(path);
     const changed = keysChanged(path, stamp, new AbortController().signal).then(() => readSecretKeys(path));
@@ -115,14 +118,14 @@ describe('a key file', () => {
     expect((await changed).names).toEqual(['k1']);
   });
 
-  it.each(['utf8', 'utf16le'] as const)('may come from Windows, as %s', async (encoding) => {
+  it.each(['utf8', 'utf16le'] as const)('is accepted in Windows format, encoded as %s', async (encoding) => {
     const path = await newPath();
     await writeFile(path, `\ufeff${SecretKeys.newLine('k1').trim()}\r\n`, { mode: 0o600, encoding });
     await addSecretKey(path, 'k2');
     expect((await readSecretKeys(path)).names).toEqual(['k2', 'k1']);
   });
 
-  it('gets a new key through a link', async () => {
+  it('accepts a new key through a symlink', async () => {
     const path = await newPath();
     await addSecretKey(path, 'k1');
     await symlink(path, `${path}.link`);
@@ -138,7 +141,7 @@ describe('a key file', () => {
       return path;
     }
 
-    /** The layout of a Secret volume. */
+    /** Reproduces the layout of a Kubernetes Secret volume. */
     async function mount(mode: number): Promise<string> {
       const path = await newPath();
       const version = '..2026_01_31_12_00_00.123456789';
@@ -166,30 +169,30 @@ describe('a key file', () => {
       await expect(readSecretKeys(path)).rejects.toThrow(new RegExp(`mode ${mode}.*${advice}`));
     });
 
-    it('is rejected in a Kubernetes Secret if others can write it', async () => {
+    it('is rejected in a Kubernetes Secret if it is world-writable', async () => {
       await expect(readSecretKeys(await mount(0o666))).rejects.toThrow('mode 0666');
     });
 
-    it('stays readable for its group when root adds a key', async () => {
+    it('stays group-readable when root adds a key', async () => {
       const path = await create(await newPath(), 0, 0o640);
       await addSecretKey(path, 'k2');
       expect(await stat(path)).toMatchObject({ uid: 0, gid: 10001, mode: 0o100640 });
     });
   });
 
-  it('is refused with the reason if it is missing or a folder', async () => {
+  it('is rejected with a reason if it is missing or is a directory', async () => {
     await expect(readSecretKeys(await newPath())).rejects.toThrow('team.key: no such file');
     await expect(readSecretKeys(folder)).rejects.toThrow('it is a directory');
     await expect(addSecretKey(join(folder, 'no/team.key'), 'k1')).rejects.toThrow('cannot write the key file');
   });
 
-  it('is not quoted if its content is given as its path', async () => {
+  it('is not echoed in the error if its contents are passed as the path', async () => {
     await expect(readSecretKeys(SecretKeys.newLine('k1'))).rejects.toThrow(/^expected the path .*, not its contents$/);
   });
 });
 
 describe('rosterctl config seal', () => {
-  it('makes keys, and seals, opens and renews texts', async () => {
+  it('generates keys, and encrypts, decrypts and re-encrypts values', async () => {
     expect((await seal('', '--new-key', 'k1')).stdout).toContain(`Wrote ${file}.`);
     expect((await stat(file)).mode & 0o777).toBe(0o600);
     const sealed = (await seal('p4ss\n')).stdout.trimEnd();
@@ -202,7 +205,7 @@ describe('rosterctl config seal', () => {
     expect(await readdir(folder)).toEqual(['team.key']);
   });
 
-  it('refuses what cannot be meant', async () => {
+  it('rejects invalid usage', async () => {
     expect(await seal('', '--new-key', 'k1')).toMatchObject({
       code: 1,
       stderr: expect.stringContaining('already has'),
@@ -231,7 +234,7 @@ describe('client.config with a key file', () => {
     await member.stop();
   });
 
-  it('opens secrets, and keeps them out of its snapshot and its errors', async () => {
+  it('decrypts secrets and keeps them out of snapshots and errors', async () => {
     await client.put('/config/web/password', (await seal('p4ss')).stdout.trimEnd());
     const snapshot = join(folder, 'web.json');
     const strict = {
@@ -270,7 +273,7 @@ describe('client.config with a key file', () => {
     ['an encoding', failing((text) => ({ message: btoa(text) })), '/token: the reason is hidden'],
     ['a path', failing((text) => ({ message: 'unknown', path: [text] })), '/token: the reason is hidden'],
     ['a fixed message', failing(() => ({ message: 'expected a list' })), '/token: expected a list'],
-  ])('reports no decrypted text when the schema fails with %s', async (name, token, expected) => {
+  ])('does not leak plaintext when the schema fails with %s', async (name, token, expected) => {
     const instance = name.replaceAll(' ', '-');
     const prefix = `/config/${instance}/`;
     await client.put(`${prefix}token`, (await seal('["first"]')).stdout.trimEnd());
@@ -283,7 +286,7 @@ describe('client.config with a key file', () => {
     config.close();
   });
 
-  it("opens Spring's values, and goes on when the mode of the file is mended", async () => {
+  it('decrypts Spring values, and recovers once the file mode is fixed', async () => {
     const secretKeyFile = join(folder, 'spring.key');
     await writeFile(secretKeyFile, SPRING.lines, { mode: 0o600 });
     const config = await client.config('/config/spring/', { secretKeyFile });
@@ -296,7 +299,7 @@ describe('client.config with a key file', () => {
     config.close();
   });
 
-  it('names the key that is missing, and goes on when the file has it', async () => {
+  it('reports a missing key, and recovers once it is added to the file', async () => {
     const config = await client.config('/config/app/', { secretKeyFile: file });
     const problem = new Promise<Error>((resolve) => config.once('problem', resolve));
     const newer = SecretKeys.newLine('k3');

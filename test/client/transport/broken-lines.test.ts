@@ -10,16 +10,16 @@ import { TIER } from '../../support/tier.ts';
 
 const etcd = findPeer('etcd');
 
-describe('a client of Roster behind a bad proxy', () => {
+describe('client against Roster behind a faulty proxy', () => {
   brokenLinesSuite(() => startRoster());
-  // CI runs the other suites behind a proxy only with three members.
+  // In CI, the other suites only run behind a proxy against three-member clusters.
   if (TIER !== 'soak') return;
   clientSuite(async () => farAway(await startRoster()));
   textClientSuite(async () => farAway(await startRoster()));
 });
 
 describe.skipIf(etcd === undefined)(
-  "a client of Debian's etcd behind a bad proxy (apt-get install etcd-server)",
+  "client against Debian's etcd behind a faulty proxy (apt-get install etcd-server)",
   () => {
     brokenLinesSuite(() => startEtcd(etcd));
     if (TIER !== 'soak') return;

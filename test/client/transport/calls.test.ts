@@ -29,7 +29,7 @@ afterEach(() => {
   for (const server of servers.splice(0)) server.forceShutdown();
 });
 
-/** A server that answers every method with `answer`, and counts the calls in `asked`. */
+/** Starts a server that fails every call with `status`, or succeeds if it is undefined, and counts calls per method. */
 async function fakeServer(answer: Partial<grpc.StatusObject> | undefined) {
   const asked: Record<string, number> = {};
   const server = new grpc.Server();
@@ -58,7 +58,7 @@ async function fakeServer(answer: Partial<grpc.StatusObject> | undefined) {
   return { endpoint: `127.0.0.1:${port}`, asked };
 }
 
-/** A server that answers each login with `outcome`, after `ms`, and each read with nothing. */
+/** Starts a server that responds to each login with `outcome` after `ms`, and to each read with an empty result. */
 async function loginServer(outcome: Partial<grpc.StatusObject> | null, ms = 0, onLogin = () => {}): Promise<string> {
   const server = new grpc.Server();
   servers.push(server);
@@ -85,11 +85,11 @@ function connect(...endpoints: string[]): Client {
   return client;
 }
 
-describe('retrying', () => {
+describe('retries', () => {
   const noLeader = { code: grpc.status.UNAVAILABLE, details: 'etcdserver: no leader' };
   const read = { success: [{ request_range: undefined, request_txn: { compare: [], success: [], failure: [] } }] };
 
-  it('repeats a read on the next endpoint', async () => {
+  it('retries a read on the next endpoint', async () => {
     const bad = await fakeServer(noLeader);
     const good = await fakeServer(undefined);
     const client = new Client({ endpoints: [bad.endpoint, good.endpoint], dialTimeoutMs: 30_000, timeoutMs: 30_000 });
@@ -102,7 +102,7 @@ describe('retrying', () => {
     });
   });
 
-  it('never repeats a write that may have been applied', async () => {
+  it('never retries a write that may have been applied', async () => {
     const bad = await fakeServer(noLeader);
     const good = await fakeServer(undefined);
     for (const write of [
@@ -118,13 +118,13 @@ describe('retrying', () => {
     expect(good.asked).toEqual({});
   });
 
-  it('ends after the dial timeout with the error of the server', async () => {
+  it("gives up after the dial timeout with the server's error", async () => {
     const bad = await fakeServer(noLeader);
     await expect(connect(bad.endpoint).get('a')).rejects.toMatchObject({ code: 'NoLeader' });
     expect(bad.asked.Range).toBeGreaterThan(1);
   });
 
-  it('does not repeat a rejected request', async () => {
+  it('does not retry a rejected request', async () => {
     const bad = await fakeServer({ code: grpc.status.INVALID_ARGUMENT, details: 'no' });
     const error = await connect(bad.endpoint)
       .get('a')
@@ -134,13 +134,13 @@ describe('retrying', () => {
     expect(bad.asked).toEqual({ Range: 1 });
   });
 
-  it('does not repeat a watch if the server does not implement it', async () => {
+  it('does not retry a watch that the server does not implement', async () => {
     const { endpoint } = await fakeServer(undefined);
     await expect(connect(endpoint).watch('a').next()).rejects.toMatchObject({ status: grpc.status.UNIMPLEMENTED });
   });
 });
 
-describe('an endpoint that gives no answer', () => {
+describe('an unresponsive endpoint', () => {
   it('is not used for the next call', async () => {
     const [first, second] = [await fakeServer(undefined), await fakeServer(undefined)];
     const line = await slowLine(first.endpoint);
@@ -157,7 +157,7 @@ describe('an endpoint that gives no answer', () => {
   });
 
   it.each(['context deadline exceeded', 'context canceled', 'raft proposal dropped', 'raft: stopped'])(
-    'and says "%s" with the status UNKNOWN, as etcd 3.4 does, counts as unreachable',
+    'is treated as unreachable if it returns UNKNOWN with "%s", as etcd 3.4 does',
     async (details) => {
       const bad = await fakeServer({ code: grpc.status.UNKNOWN, details });
       const good = await fakeServer(undefined);
@@ -168,7 +168,7 @@ describe('an endpoint that gives no answer', () => {
     },
   );
 
-  it('is not asked again for a login', async () => {
+  it('is skipped for the next login', async () => {
     const client = new Client({
       endpoints: [await loginServer({ code: grpc.status.UNAVAILABLE }), await loginServer(null)],
       user: 'u',
@@ -180,7 +180,7 @@ describe('an endpoint that gives no answer', () => {
     expect(await client.get('a')).toBeUndefined();
   });
 
-  it('is not asked again for the renewal of a lease or a stream of responses', async () => {
+  it('is skipped after a failed lease renewal or streaming call', async () => {
     const noLeader = { code: grpc.status.UNAVAILABLE, details: 'etcdserver: no leader' };
     const [bad, good] = [await fakeServer(noLeader), await fakeServer(undefined)];
     const calls: ((client: Client) => Promise<unknown>)[] = [
@@ -196,8 +196,8 @@ describe('an endpoint that gives no answer', () => {
   });
 });
 
-describe('an item for a queue', () => {
-  it('waits for a server, but no longer than its time limit', async () => {
+describe('enqueuing an item', () => {
+  it('waits for a server only until its timeout', async () => {
     const late = new WorkQueue(connect('127.0.0.1:1'), 'jobs').put('x', { timeoutMs: 600 });
     await expect(late).rejects.toMatchObject({
       kind: 'unreachable',
@@ -219,11 +219,11 @@ describe('a slow login', () => {
     return client;
   };
 
-  it('may take as long as the whole call, not only the dial timeout', async () => {
+  it('is bounded by the call timeout rather than the dial timeout', async () => {
     expect(await loggedIn(await slowLogin(1_500), 30_000).get('a')).toBeUndefined();
   });
 
-  it('is shared by concurrent calls, each with its own time limit', async () => {
+  it('is shared by concurrent calls, each with its own timeout', async () => {
     const client = loggedIn(await slowLogin(500), 30_000);
     await Promise.all(Array.from({ length: 5 }, () => client.get('a')));
     expect(logins).toBe(1);
@@ -236,7 +236,7 @@ describe('a slow login', () => {
     expect(await patient).toBe('ended');
   });
 
-  it('is named in the error when the time is up', async () => {
+  it('is mentioned in the timeout error', async () => {
     const endpoint = await slowLogin(3_600_000);
     await expect(loggedIn(endpoint, 1_200).get('a')).rejects.toMatchObject({
       status: grpc.status.DEADLINE_EXCEEDED,
@@ -246,14 +246,14 @@ describe('a slow login', () => {
 });
 
 describe('limits', () => {
-  it('a list is started again after a compaction, but only a limited number of times', async () => {
+  it('a listing restarts after a compaction a limited number of times', async () => {
     const details = 'etcdserver: mvcc: required revision has been compacted';
     const { endpoint, asked } = await fakeServer({ code: grpc.status.OUT_OF_RANGE, details });
     await expect(connect(endpoint).getPrefix('a')).rejects.toMatchObject({ code: 'Compacted' });
     expect(asked).toEqual({ Range: LISTING_ATTEMPTS_MAX });
   });
 
-  it('a client has at most 10,000 watches', async () => {
+  it('a client is limited to 10,000 watches', async () => {
     const client = connect('127.0.0.1:1');
     const watches = Array.from({ length: WATCHES_MAX }, () => client.watch('a'));
     expect(() => client.watch('a')).toThrow(/limited to 10000 watches/);
@@ -298,13 +298,13 @@ describe('endpoints', () => {
   });
 
   it.each(['', 'a b', 'ftp://h:1', 'h:1/path', 'h:99999', 'h:', '::1', 'http://', 'user@h:1', 'unix://', 'unix:a b'])(
-    'refuses %j',
+    'cannot be %j',
     (name) => {
       expect(() => parseEndpoint(name, false)).toThrow(RosterError);
     },
   );
 
-  it('are limited to between 1 and 64', () => {
+  it('must number between 1 and 64', () => {
     const many = (count: number) => () => connect(...Array.from({ length: count }, (_, i) => `127.0.0.1:${i + 1}`));
     expect(many(ENDPOINTS_MAX)).not.toThrow();
     expect(many(ENDPOINTS_MAX + 1)).toThrow(/between 1 and 64 endpoints/);
@@ -329,8 +329,8 @@ describe('arguments of the wrong type', () => {
   });
 });
 
-describe('the retry delay', () => {
-  it('grows from 50 ms to 2 s with jitter, and starts again after a success', () => {
+describe('retry backoff', () => {
+  it('grows from 50 ms to 2 s with jitter, and resets after a success', () => {
     const backoff = new Backoff();
     const pauses = Array.from({ length: 50 }, () => backoff.next());
     expect(Math.min(...pauses)).toBeGreaterThanOrEqual(50);
@@ -341,7 +341,7 @@ describe('the retry delay', () => {
     expect(backoff.next()).toBeLessThanOrEqual(50);
   });
 
-  it('keeps to other limits', () => {
+  it('respects custom bounds', () => {
     const backoff = new Backoff(100, 5_000);
     expect(backoff.next()).toBe(100);
     const pauses = Array.from({ length: 50 }, () => backoff.next());

@@ -1,4 +1,4 @@
-/** Delays on the client's side must not make it leave a healthy member, because each new connection adds load. */
+/** Client-side delays must not trigger a failover from a healthy member, because each new connection adds load. */
 
 import { once } from 'node:events';
 import { createServer as createHttp2Server, type Http2Server, type ServerHttp2Stream } from 'node:http2';
@@ -33,10 +33,10 @@ const serve = (handle: (stream: ServerHttp2Stream) => void): Http2Server =>
 const failWith = (status: number, message: string) =>
   serve((stream) => stream.respond({ ...GRPC, 'grpc-status': status, 'grpc-message': message }, { endStream: true }));
 
-/** Blocks this process after the servers have written their output, and before the client has read it. */
+/** Blocks this process after the servers have written their output but before the client has read it. */
 const stall = (ms: number) => setImmediate(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms));
 
-it('keeps a connection whose ping was answered during a stall', async () => {
+it('keeps a connection whose ping was acknowledged during a stall', async () => {
   let pings = 0;
   const server = serve(() => {}).on('session', (session) => session.on('ping', () => ++pings === 1 && stall(2_100)));
   const address = { host: '127.0.0.1', port: await listen(server) };
@@ -52,7 +52,7 @@ it('keeps a connection whose ping was answered during a stall', async () => {
 it.each([
   [0, 'second'],
   [40_000, 'first'],
-])('after a timeout of which connecting took %i of 60,000 ms, uses the %s endpoint', async (connectMs, expected) => {
+])('after a timeout with %i of 60,000 ms spent connecting, uses the %s endpoint', async (connectMs, expected) => {
   vi.useFakeTimers({ toFake: ['Date'] });
   onTestFinished(() => void vi.useRealTimers());
   const first = createServer((socket) => {
@@ -70,7 +70,7 @@ it.each([
   await expect(client.get('a')).rejects.toThrow(expected);
 });
 
-it('stays with its endpoint when it closes its last watch', async () => {
+it('stays on the same endpoint after closing its last watch', async () => {
   const first = serve(() => {});
   const ports = [await listen(first), await listen(serve(() => {}))];
   const endpoints = new EndpointSet(
@@ -87,7 +87,7 @@ it('stays with its endpoint when it closes its last watch', async () => {
   expect((await endpoints.connected(Date.now() + 60_000)).name).toBe(used.name);
 });
 
-/** The keeper's clock only moves when the test says so. */
+/** The test advances the keeper's clock manually. */
 async function startKeeper(onRenewal = (_count: number): void => {}) {
   const state = { nowMs: 0, streams: 0, isSilent: false, renewed: [] as bigint[] };
   const { request, response } = rpcs.leaseKeepAlive;
@@ -112,7 +112,7 @@ async function startKeeper(onRenewal = (_count: number): void => {}) {
   return { keeper, state };
 }
 
-it('keeps a lease stream whose renewal was answered during a stall', async () => {
+it('keeps a lease stream whose renewal was acknowledged during a stall', async () => {
   const { keeper, state } = await startKeeper((count) => {
     if (count > 1) return;
     state.nowMs += 6_000;
@@ -123,7 +123,7 @@ it('keeps a lease stream whose renewal was answered during a stall', async () =>
   expect(state.streams).toBe(1);
 });
 
-it('renews the leases that are nearly due together with one that is', async () => {
+it('batches nearly due lease renewals with one that is due', async () => {
   const { keeper, state } = await startKeeper();
   keeper.keep(1n, 15);
   await expect.poll(() => state.renewed).toHaveLength(1);
@@ -134,7 +134,7 @@ it('renews the leases that are nearly due together with one that is', async () =
   await expect.poll(() => state.renewed.toSorted()).toEqual([1n, 1n, 3n]);
 });
 
-it('replaces a stream that was already silent within one renewal interval of a grant', async () => {
+it('replaces an already unresponsive stream within one renewal interval of a new grant', async () => {
   const { keeper, state } = await startKeeper();
   state.isSilent = true;
   keeper.keep(1n, 3_600);

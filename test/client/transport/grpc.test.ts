@@ -24,7 +24,7 @@ afterEach(async () => {
   for (const close of closing.splice(0).reverse()) await close();
 });
 
-/** Starts `server` on a free port of the loopback address, and stops it with all its connections after the test. */
+/** Starts `server` on a free loopback port. The server and its connections are closed after the test. */
 async function listening(server: Server): Promise<number> {
   const sockets = new Set<Socket>();
   server.on('connection', (socket: Socket) => {
@@ -40,7 +40,7 @@ async function listening(server: Server): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-/** A server on which `answer(stream, headers)` handles every call. */
+/** Creates a server that passes every call to `handler`. */
 function grpcServer(answer: Answer) {
   const server = createHttp2Server();
   server.on('stream', (stream, headers) => {
@@ -51,7 +51,7 @@ function grpcServer(answer: Answer) {
   return server;
 }
 
-/** Answers a call with `messages` and the status of `trailers`. */
+/** Responds to a call with `messages` and the status in `trailers`. */
 function respond(
   stream: ServerHttp2Stream,
   messages: readonly string[],
@@ -80,8 +80,8 @@ const outcome = (promise: Promise<Buffer>) =>
     ({ status, message, unhandled }: GrpcError) => ({ status, message, unhandled }),
   );
 
-describe('messages of a response', () => {
-  it('are complete, however their bytes are cut', () => {
+describe('response messages', () => {
+  it('are reassembled regardless of how the bytes are split', () => {
     const property = fc.property(
       fc.array(fc.uint8Array({ maxLength: 40 })),
       fc.array(fc.integer({ min: 1, max: 12 }), { minLength: 1 }),
@@ -103,7 +103,7 @@ describe('messages of a response', () => {
     fc.assert(property);
   });
 
-  it('are refused if they are too long or compressed', () => {
+  it('are rejected if they are too large or compressed', () => {
     const read = (bytes: Buffer) => () => new MessageReader({ message: () => true }, 10).push(bytes, 0, bytes.length);
     expect(read(addPrefix(Buffer.alloc(10)))).not.toThrow();
     expect(read(addPrefix(Buffer.alloc(11)))).toThrow('grpc: received message larger than max (11 vs. 10)');
@@ -111,13 +111,13 @@ describe('messages of a response', () => {
   });
 });
 
-describe('the outcome of a call', () => {
+describe('a unary call', () => {
   const call = async (answer: Answer, options?: Partial<ChannelOptions>) => {
     const channel = await channelTo(await listening(grpcServer(answer)), options);
     return outcome(channel.unary(request, Buffer.from('question')));
   };
 
-  it('is the response, or the status and text of the server', async () => {
+  it("returns the response, or the server's status and message", async () => {
     expect(await call((stream) => respond(stream, ['answer']))).toEqual({ answer: 'answer' });
     const trailers = { 'grpc-status': '9', 'grpc-message': 'caf%C3%A9 100%25' };
     expect(await call((stream) => respond(stream, [], trailers))).toEqual({
@@ -133,7 +133,7 @@ describe('the outcome of a call', () => {
     });
   });
 
-  it('names the answer of a server that is no gRPC server', async () => {
+  it('describes the response from a non-gRPC server', async () => {
     expect(await call((stream) => stream.respond({ ':status': 503 }, { endStream: true }))).toMatchObject({
       status: 14,
       message: 'the server responded with HTTP status 503',
@@ -147,7 +147,7 @@ describe('the outcome of a call', () => {
     ).toMatchObject({ status: 2, message: 'the server responded with text/html instead of gRPC' });
   });
 
-  it('says whether the server may have handled the call', async () => {
+  it('reports whether the server may have handled it', async () => {
     const refusedStream = 7;
     const cancel = 8;
     expect(await call((stream) => stream.close(refusedStream))).toMatchObject({ status: 14, unhandled: true });
@@ -155,7 +155,7 @@ describe('the outcome of a call', () => {
     expect(await call((stream) => stream.session!.destroy())).toMatchObject({ status: 14, unhandled: false });
   });
 
-  it('is an error if the request or the response is too large', async () => {
+  it('fails if the request or response is too large', async () => {
     const answer: Answer = (stream) => respond(stream, ['x'.repeat(100)]);
     expect(await call(answer, { sendBytesMax: 7 })).toMatchObject({
       status: 8,
@@ -167,7 +167,7 @@ describe('the outcome of a call', () => {
     });
   });
 
-  it('is a passed deadline, which the server is told as well', async () => {
+  it('sends its deadline to the server and fails when the deadline passes', async () => {
     const seen: IncomingHttpHeaders[] = [];
     const channel = await channelTo(await listening(grpcServer((_stream, headers) => seen.push(headers))));
     const deadline = Date.now() + 200;
@@ -181,7 +181,7 @@ describe('a stream', () => {
   const text = { encode: (one: string) => Buffer.from(one), decode: (bytes: Buffer) => bytes.toString() };
   const open = (channel: Channel) => new MessageStream(text, (events) => channel.call(request, events));
 
-  it('holds responses back during a pause, and ends after them', async () => {
+  it('buffers responses while paused and ends after delivering them', async () => {
     const channel = await channelTo(await listening(grpcServer((stream) => respond(stream, ['a', 'b', 'c']))));
     const stream = open(channel);
     const seen: string[] = [];
@@ -200,7 +200,7 @@ describe('a stream', () => {
     expect(seen).toEqual(['a', 'b', 'c']);
   });
 
-  it('can be read in a loop, which cancels it when it is left', async () => {
+  it('is async iterable and is canceled when the loop exits early', async () => {
     const closed: Promise<number>[] = [];
     const server = grpcServer((stream) => {
       closed.push(new Promise((resolve) => stream.once('close', () => resolve(stream.rstCode ?? 0))));
@@ -214,7 +214,7 @@ describe('a stream', () => {
     expect(await closed[0]).toBe(8);
   });
 
-  it('reports an error after its responses, and that there is no connection', async () => {
+  it('throws a server error after its responses, and throws if the channel is closed', async () => {
     const trailers = { 'grpc-status': '14', 'grpc-message': 'stopped' };
     const channel = await channelTo(await listening(grpcServer((stream) => respond(stream, ['a'], trailers))));
     const seen: string[] = [];
@@ -228,9 +228,9 @@ describe('a stream', () => {
   });
 });
 
-describe('the connection', () => {
-  it('is closed when the server does not answer a ping', async () => {
-    // Passes everything on until it is told to swallow it.
+describe('a connection', () => {
+  it('is closed when the server does not acknowledge a ping', async () => {
+    // The proxy forwards traffic until `isDropping` is set.
     const target = await listening(grpcServer(() => {}));
     let silent = false;
     const line = createServer((client) => {
@@ -251,7 +251,7 @@ describe('the connection', () => {
   });
 });
 
-it('sets up TLS only for a server that accepts the connection', async () => {
+it('sets up TLS only after the server accepts the connection', async () => {
   const tls = () => {
     throw new Error('TLS was set up');
   };
@@ -265,7 +265,7 @@ it('sets up TLS only for a server that accepts the connection', async () => {
   }
 });
 
-describe('a connection that has gone silent', () => {
+describe('an unresponsive connection', () => {
   it('is replaced even if every call on it ends before a ping is due', async () => {
     const target = await listening(grpcServer((stream) => respond(stream, ['answer'])));
     const line = await slowLine(`127.0.0.1:${target}`);
@@ -284,7 +284,7 @@ describe('a connection that has gone silent', () => {
   });
 });
 
-describe('a proxy in the environment', () => {
+describe('a proxy configured in the environment', () => {
   it.each([
     [{}, 'db', undefined],
     [{ http_proxy: 'http://a:3128' }, 'db', 'a:3128'],
@@ -303,7 +303,7 @@ describe('a proxy in the environment', () => {
     expect(proxy && `${proxy.host}:${proxy.port}`).toBe(expected);
   });
 
-  it('carries the calls, or is named with its reason', async () => {
+  it('tunnels calls, and is identified in the error if it rejects the tunnel', async () => {
     const asked: { url: string; login: string | undefined }[] = [];
     const proxy = createHttpServer();
     proxy.on('connect', ({ url = '', headers }, client) => {

@@ -3,7 +3,7 @@ import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 import { startRoster } from '../../support/roster.ts';
 
-it('an open client does not keep a program alive that has nothing left to do', async () => {
+it('an idle client does not keep the process alive', async () => {
   const store = await startRoster();
   try {
     const program = `
@@ -18,7 +18,7 @@ it('an open client does not keep a program alive that has nothing left to do', a
   }
 });
 
-it('a closed client does not keep a program alive, even if the server no longer answers', async () => {
+it('a closed client does not keep the process alive, even if the server is unresponsive', async () => {
   const store = await startRoster();
   try {
     const program = `

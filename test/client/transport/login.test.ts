@@ -3,7 +3,7 @@ import { Client } from '../../../client/etcd/client.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import { type EmbeddedNode, startNode } from '../../../server/programs/embedded/embedded.ts';
 
-describe('a client with a user and a password', () => {
+describe('a client with a username and password', () => {
   let node: EmbeddedNode;
   let client: Client;
   beforeEach(async () => {
@@ -18,29 +18,29 @@ describe('a client with a user and a password', () => {
     client?.close();
     await node?.stop();
   });
-  /** A new password makes all tokens of the user invalid. */
+  /** Changing the password invalidates all of the user's tokens. */
   const expireToken = () => client.call(rpcs.userChangePassword, { name: 'root', password: 'r' });
   const revision = async () => (await client.get('a'))?.mod_revision;
   const firstChange = async () => (await client.watch('a', { start_revision: 1 }).next()).value.revision;
 
-  it('logs in when auth is enabled after its first call', async () => {
+  it('authenticates when auth is enabled after its first call', async () => {
     expect(await revision()).toBe(2);
   });
 
-  it('logs in again for all calls and watches that had the expired token', async () => {
+  it('reauthenticates for all calls and watches that used the expired token', async () => {
     await expireToken();
     const answers = await Promise.all([revision(), firstChange(), revision(), firstChange(), revision()]);
     expect(answers).toEqual([2, 2, 2, 2, 2]);
   });
 
-  it('logs in again for a stream of responses', async () => {
+  it('reauthenticates for a streaming call', async () => {
     await expireToken();
     const sizes = [];
     for await (const { blob } of client.answers(rpcs.snapshot, {})) sizes.push(blob.length);
     expect(sizes[0]).toBeGreaterThan(0);
   });
 
-  it('logs in again to renew a lease', async () => {
+  it('reauthenticates to renew a lease', async () => {
     const { ID } = await client.leaseGrant(600);
     await client.put('leased', '', { lease: ID });
     await expireToken();

@@ -4,7 +4,7 @@ import { Endpoint } from '../../../client/transport/endpoint.ts';
 import { type ErrorCode, rosterError } from '../../../core/errors.ts';
 import { startNode } from '../../../server/programs/embedded/embedded.ts';
 
-/** A real store, which seems to reject the call with the given index. */
+/** Starts a real node and makes the call at `index` fail with `code`. */
 async function failingAt(index: number, code: ErrorCode) {
   const store = await startNode();
   const client = connect({ endpoints: [store.endpoint] });
@@ -24,7 +24,7 @@ async function failingAt(index: number, code: ErrorCode) {
 const register = (client: RosterClient) =>
   client.register('web', { id: 'one', address: '127.0.0.1', port: 80, hold: true });
 
-it.each([0, 1, 2, 3, 4])('registers with outage protection if call %i meets an overload', async (index) => {
+it.each([0, 1, 2, 3, 4])('registers with outage protection when call %i hits an overloaded server', async (index) => {
   const { client, unary } = await failingAt(index, 'RequestTooManyRequests');
   const registration = await register(client);
   registration.on('problem', () => {});
@@ -33,14 +33,14 @@ it.each([0, 1, 2, 3, 4])('registers with outage protection if call %i meets an o
   await registration.close();
 });
 
-it('starts a watch despite an overload', async () => {
+it('starts a watch on an overloaded server', async () => {
   const { client } = await failingAt(0, 'RequestTooManyRequests');
   const changes = client.watch('/key', { initial: true })[Symbol.asyncIterator]();
   expect((await changes.next()).value).toMatchObject({ value: 'value' });
   await changes.return?.();
 });
 
-it('does not promise a retry when a registration is rejected', async () => {
+it('does not mention a retry in the error for a rejected registration', async () => {
   const { client } = await failingAt(0, 'InvalidAuthToken');
   await expect(register(client)).rejects.toThrow(/^cannot register service web \(one\): .*invalid auth token$/);
 });

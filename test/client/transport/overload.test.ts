@@ -18,13 +18,13 @@ async function connect(server: Server, options: Partial<ClientOptions>) {
   return { client, sockets };
 }
 
-it('opens only one connection to a server that is slow to answer', async () => {
+it('opens only one connection to a slow server', async () => {
   const { client, sockets } = await connect(createServer(), { dialTimeoutMs: 300 });
   await Promise.all(Array.from({ length: 20 }, () => expect(client.get('a')).rejects.toThrow('no response')));
   expect(sockets.length).toBeLessThanOrEqual(1);
 });
 
-it('pauses the logins of all calls after the server had too many', async () => {
+it('backs off logins for all calls after the server reports too many requests', async () => {
   const { status, message } = rosterError('RequestTooManyRequests');
   let logins = 0;
   const server = createHttp2Server().on('stream', (stream) => {
@@ -36,11 +36,11 @@ it('pauses the logins of all calls after the server had too many', async () => {
   await Promise.all(
     Array.from({ length: 20 }, () => expect(client.get('a', { timeoutMs: 8_000 })).rejects.toThrow(message)),
   );
-  // The shortest pauses are 0.2, 0.2, 0.4, 0.8, 1.6 and 3.2 s, and the call waits for 5.5 s.
+  // The minimum backoff delays are 0.2, 0.2, 0.4, 0.8, 1.6 and 3.2 s, and the call waits for 5.5 s.
   expect(logins).toBeLessThanOrEqual(6);
 });
 
-it('retries a login that the server had no room for, for as long as the call has time', async () => {
+it("retries a throttled login within the call's timeout", async () => {
   const errors = [...Array(5).fill(rosterError('RequestTooManyRequests')), rosterError('AuthFailed')];
   const server = createHttp2Server().on('stream', (stream) => {
     const { status, message } = errors.shift()!;

@@ -4,7 +4,7 @@ import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
 import { EndpointSet } from '../../../client/transport/endpoint-set.ts';
 
-/** Accepts connections, and answers none by itself. */
+/** Starts a server that accepts connections but never responds. */
 async function silentServer() {
   const sockets: Socket[] = [];
   const server = createServer((socket) => sockets.push(socket.on('error', () => {}))).listen(0, '127.0.0.1');
@@ -16,7 +16,7 @@ async function silentServer() {
   return { name: `127.0.0.1:${(server.address() as AddressInfo).port}`, server, sockets };
 }
 
-it('uses a slow connection that succeeds while the next endpoint is tried, and ends that attempt', async () => {
+it('uses a slow connection that completes while the next endpoint is being dialed, and cancels that dial', async () => {
   const servers = await Promise.all([silentServer(), silentServer(), silentServer()]);
   const [slow, next, last] = servers;
   const endpoints = new EndpointSet(

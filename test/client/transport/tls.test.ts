@@ -11,7 +11,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { Client, type ClientOptions } from '../../../client/etcd/client.ts';
 import { connectionOptions } from '../../../client/transport/tls.ts';
 
-// Made for this test and valid for 127.0.0.1 from 2020 to 2120. It protects nothing.
+// Test-only key and certificate, valid for 127.0.0.1 from 2020 to 2120. They protect nothing.
 const key = `-----BEGIN PRIVATE KEY-----
 MIGHAgEAMBMGByqGSM49AgEGCCqGSM49AwEHBG0wawIBAQQgaxw6Y4j0fXklhoLp
 e3rugj9BYOyWiiCK56aZ7qCzD/uhRANCAATE64wb9t9yBTqwxxJlJ74i/u/HroyQ
@@ -28,8 +28,8 @@ zj0EAwIDSAAwRQIgZUQraZ8okNrVr7jTTQow1oSv/MogohdOcpv4/9jF9Q4CIQDC
 wCJcsXSY3Dn54dCD5TYel2CU08kCq3NvDFmtgx4mMg==
 -----END CERTIFICATE-----`;
 
-// Has the same key, but is not valid for the address 127.0.0.1. It is valid for the address 127.0.0.2 and for the names
-// `localhost`, `127.0.0.1` (as a name) and `ip-address.invalid`.
+// Uses the same key but is not valid for the IP address 127.0.0.1. It covers the IP address 127.0.0.2 and the DNS names
+// `localhost`, `127.0.0.1` and `ip-address.invalid`.
 const certOfAnother = `-----BEGIN CERTIFICATE-----
 MIIBhjCCASygAwIBAgIBAjAKBggqhkjOPQQDAjAUMRIwEAYDVQQDDAkxMjcuMC4w
 LjEwIBcNMjAwMTAxMDAwMDAwWhgPMjEyMDAxMDEwMDAwMDBaMBQxEjAQBgNVBAMM
@@ -52,8 +52,8 @@ afterAll(() => {
 const authorities: string[] = [];
 
 /**
- * Starts a server with `certificate` that requires the client certificate `cert`, or a server without TLS for ''.
- * Resolves with its port.
+ * Starts a server that presents `certificate` and requires the client certificate `cert`. An empty `certificate`
+ * disables TLS. Resolves with the port.
  */
 async function serve(certificate: string, address = '127.0.0.1:0'): Promise<number> {
   const server = new grpc.Server();
@@ -103,23 +103,23 @@ describe('TLS', () => {
     port = await serve(cert);
     portOfAnother = await serve(certOfAnother);
   });
-  it('is used for https:// and, if configured, for host:port, with certificates on both sides', async () => {
+  it('is used with client certificates for https:// and, if configured, for host:port', async () => {
     expect(await get(`https://127.0.0.1:${port}`, { ca: cert, cert, key })).toBeUndefined();
     expect(await get(`127.0.0.1:${port}`, { ca: Buffer.from(cert), cert, key })).toBeUndefined();
   });
 
-  it('rejects a server certificate that no trusted authority has signed, and names the cause', async () => {
+  it('rejects a server certificate from an untrusted CA and reports why', async () => {
     expect(await get(`https://127.0.0.1:${port}`)).toMatch(/self-signed certificate/);
   });
 
-  it('sends the endpoint as the authority, for addresses and names', async () => {
+  it('sends the endpoint as :authority for both IP addresses and hostnames', async () => {
     authorities.length = 0;
     expect(await get(`https://127.0.0.1:${port}`, { ca: cert, cert, key })).toBeUndefined();
     expect(await get(`https://localhost:${port}`, { ca: cert, cert, key })).toBeUndefined();
     expect(authorities).toEqual([`127.0.0.1:${port}`, `localhost:${port}`]);
   });
 
-  it('rejects a certificate that is not valid for the address, whatever names it contains', async () => {
+  it('rejects a certificate that does not cover the IP address, regardless of its DNS names', async () => {
     const known = new X509Certificate(certOfAnother);
     expect({ name: known.checkHost('localhost'), address: known.checkIP('127.0.0.2') }).toEqual({
       name: 'localhost',
@@ -131,7 +131,7 @@ describe('TLS', () => {
     expect(await get(`https://localhost:${portOfAnother}`, tls)).toBeUndefined();
   });
 
-  it('names the cause if only the client or only the server uses it', async () => {
+  it('explains the failure when only one side uses TLS', async () => {
     const plain = await serve('');
     expect(await get(`http://127.0.0.1:${port}`, { ca: cert, cert, key })).toBe(
       `RosterError: http://127.0.0.1:${port}: the server expects TLS on this port, but the client connected without TLS`,
@@ -163,7 +163,7 @@ it.each([
   ['auto', 'ffdhe2048', true],
   ['P-384', 'P-384', true],
   ['P-384', 'P-256', false],
-])('with the default group %s and a server that has only %s, connects: %s', async (group, ecdhCurve, expected) => {
+])('with default group %s and a server that only supports %s, connects: %s', async (group, ecdhCurve, expected) => {
   const server = nodeTls.createServer({ key, cert, ecdhCurve }, (socket) => socket.on('error', () => {}).resume());
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const original = nodeTls.DEFAULT_ECDH_CURVE;
@@ -185,7 +185,7 @@ it.each([
   expect(isConnected).toBe(expected);
 });
 
-it('waits for a queued handshake unless it has a dial timeout, also if the server has only X25519', async () => {
+it('waits for a queued handshake unless a dial timeout is set, even if the server only supports X25519', async () => {
   const server = createSecureServer({ key, cert, ecdhCurve: 'X25519' }).on('stream', (stream) => {
     const headers = { 'content-type': 'application/grpc', 'grpc-status': 3, 'grpc-message': 'answered' };
     stream.on('error', () => {}).respond(headers, { endStream: true });

@@ -7,16 +7,16 @@ import { rosterError } from '../../../core/errors.ts';
 import { EventType, type KeyValue, type RangeRequest } from '../../../core/wire/messages.ts';
 import { runs } from '../../support/tier.ts';
 
-/** Undefined deletes the key. */
+/** An undefined value deletes the key. */
 type Write = readonly [key: string, value: string | undefined];
 
-/** The simplest possible store: one copy of all keys per revision. */
+/** A minimal model store that keeps a full copy of the keyspace per revision. */
 class History {
   readonly states: ReadonlyMap<string, KeyValue>[] = [new Map(), new Map()];
   readonly events: WatchEvent[] = [];
   compacted = 0;
   clusterId = 1n;
-  /** The number of pairs that reads have transferred, and of reads that have visited a whole range. */
+  /** Counts the key-value pairs returned by reads, and the reads that scanned a whole range. */
   cost = { pairs: 0, scans: 0 };
 
   constructor(padding: number, writes: readonly Write[]) {
@@ -63,7 +63,10 @@ function pair(key: string, value: string, revision: number, before: KeyValue | u
   return { key, value: Buffer.from(value), mod_revision: revision, lease: 0n, ...history };
 }
 
-/** A reader that has listed `seen` at some revision and watched it to its end, and then asks `store`. */
+/**
+ * Creates the checkpoint of a reader that listed `seen` at some revision, watched it to the end, and now queries
+ * `store`.
+ */
 function read(seen: History, share: number, hasProgress: boolean, store: History): Checkpoint {
   const revision = 2 + Math.floor(share * (seen.revision - 2));
   const checkpoint = new Checkpoint(store, prefixRange('/w/'), { revision, kvs: seen.list(revision) });
@@ -81,7 +84,7 @@ const writes = (...values: string[]) =>
 const share = fc.constantFrom(0, 0.3, 0.6, 1);
 const options = { numRuns: runs(2_000) };
 
-it('never reports a reset of a history that has only grown or been compacted', async () => {
+it('never reports a reset for a history that has only grown or been compacted', async () => {
   const padding = fc.constantFrom(0, COMPARED_KEYS_MAX - 1, LARGE);
   await fc.assert(
     fc.asyncProperty(
@@ -101,7 +104,7 @@ it('never reports a reset of a history that has only grown or been compacted', a
   );
 });
 
-it('reports a reset of a small range exactly if the store differs from what was seen', async () => {
+it('reports a reset for a small range if and only if the store differs from what was seen', async () => {
   await fc.assert(
     fc.asyncProperty(
       writes('1'),
@@ -126,7 +129,7 @@ it('reports a reset of a small range exactly if the store differs from what was 
   );
 });
 
-it('reports a reset of a large range that has lost its last write, or has gained one since', async () => {
+it('reports a reset for a large range that lost its last write or gained a different one', async () => {
   await fc.assert(
     fc.asyncProperty(
       writes('1'),
@@ -151,7 +154,7 @@ it('reports a reset of a large range that has lost its last write, or has gained
   );
 });
 
-it('notices that the deletion it saw last is missing', async () => {
+it('detects that the last observed deletion is missing', async () => {
   const seen = new History(LARGE, [
     ['/w/a', '1'],
     ['/w/a', undefined],
@@ -163,12 +166,12 @@ it('notices that the deletion it saw last is missing', async () => {
   expect(await read(seen, 0, false, store).findReset(signal)).toBe(store.revision);
 });
 
-it('notices another cluster ID, also if the history is compacted', async () => {
+it('detects a different cluster ID, even if the history is compacted', async () => {
   const store = Object.assign(new History(0, [['/other', '1']]), { clusterId: 2n, compacted: 3 });
   expect(await read(new History(0, []), 0, false, store).findReset(signal)).toBe(3);
 });
 
-it('asks for a new list if a compaction prevents the comparison', async () => {
+it('requests a relist if a compaction prevents the comparison', async () => {
   const verify = async (compacted: number) => {
     const store = Object.assign(new History(0, [['/other', '1']]), { compacted });
     const checkpoint = read(new History(0, []), 0, false, store);
@@ -178,7 +181,7 @@ it('asks for a new list if a compaction prevents the comparison', async () => {
   expect(await verify(3)).toEqual([undefined, 3]);
 });
 
-it('tells a bumped revision from a compaction', async () => {
+it('distinguishes a revision bump from a compaction', async () => {
   const findReset = (revision: number) => {
     const store = new History(0, []);
     const checkpoint = read(new History(0, []), 0, false, Object.assign(store, { compacted: revision }));
@@ -189,7 +192,7 @@ it('tells a bumped revision from a compaction', async () => {
   expect([await findReset(1_000_000), await findReset(1_000_000_000)]).toEqual([undefined, 1_000_000_000]);
 });
 
-it('verifies a large range by one key, and scans it only if it has been quiet', async () => {
+it('verifies a large range with a single key, and scans it only if it has been idle', async () => {
   const history: Write[] = [
     ['/w/a', '1'],
     ['/other', '1'],

@@ -20,7 +20,7 @@ afterEach(() => {
 
 type StoreState = 'healthy' | 'rejecting' | 'silent';
 
-/** A reader with `count` ranges on one stream. */
+/** Starts a reader with `count` ranges on one stream. */
 function startReader(count: number, isGrouped: boolean) {
   const life = new AbortController();
   const store = { state: 'healthy' as StoreState, revision: 1 };
@@ -68,7 +68,7 @@ function startReader(count: number, isGrouped: boolean) {
       store.state = state;
       if (state !== 'silent') answer();
     },
-    /** Delivers a write, or with `isLate` one from a backlog. */
+    /** Delivers a current write, or a backlogged one if `isLate` is set. */
     deliver(watch: Watch, isLate: boolean) {
       store.revision += 100;
       const revision = isLate ? watch.createRequest().start_revision : store.revision;

@@ -14,8 +14,8 @@ afterEach(() => {
 });
 
 /**
- * A watch server that records its requests in `asked`: `+key` for a creation, `-id` for a cancellation. Like etcd, it
- * confirms both; ids start at 1. The test sends all other responses with `send`.
+ * Starts a watch server that records requests as `+key` for a create and `-id` for a cancel. Like etcd, it acknowledges
+ * both. IDs start at 1. The test sends all other responses with `send`.
  */
 async function watchServer() {
   const asked: string[] = [];
@@ -71,8 +71,8 @@ async function watchServer() {
   return { asked, calls, send, watch };
 }
 
-describe('a watch that the server ends', () => {
-  it('is also cancelled by the client if it was compacted, because etcd sends no progress before that', async () => {
+describe('a watch canceled by the server', () => {
+  it('is also canceled by the client after a compaction, because etcd withholds progress until then', async () => {
     const { asked, calls, send, watch } = await watchServer();
     const overtaken = await watch('a');
     const other = await watch('b');
@@ -81,13 +81,13 @@ describe('a watch that the server ends', () => {
     expect((await overtaken.next()).done).toBe(true);
     await watch('c');
     expect(asked).toEqual(['+a', '+b', '-1', '+c']);
-    // The client ignores the answer to the cancellation, and the stream stays open.
+    // The client ignores the cancel response, and the stream stays open.
     send({ watch_id: 2n, header: { cluster_id: 0n, member_id: 0n, revision: 9, raft_term: 0 } });
     expect((await other.next()).value).toEqual({ kind: 'progress', revision: 9 });
     expect(calls).toHaveLength(1);
   });
 
-  it('is not cancelled again if the server ended it for another reason', async () => {
+  it('is not canceled again if the reason was not a compaction', async () => {
     const { asked, send, watch } = await watchServer();
     const refused = await watch('a');
     await watch('b');

@@ -3,7 +3,7 @@ import { WATCH_QUEUE_BYTES_MAX, WATCH_QUEUE_ITEMS_MAX, Watch, type WatchHost } f
 import { defaults } from '../../../core/wire/binary.ts';
 import { type Event, KeyValue, WatchResponse } from '../../../core/wire/messages.ts';
 
-/** Replaces the stream, and records what the watch requests. */
+/** Stands in for the stream and records the watch's requests. */
 class RecordingHost implements WatchHost {
   created: number[] = [];
   released = 0;
@@ -38,8 +38,8 @@ async function drain(watch: Watch, count: number): Promise<number[]> {
   return revisions;
 }
 
-describe('the queue of a watch', () => {
-  it('cancels the watch on the server when it is full, and resumes at the next revision when it is half empty', async () => {
+describe('watch queue', () => {
+  it('cancels the server-side watch when full, and resumes at the next revision when half empty', async () => {
     const host = new RecordingHost();
     const watch = new Watch(host, { key: 'k', start_revision: 1 });
     for (let revision = 1; revision <= WATCH_QUEUE_ITEMS_MAX; revision++) {
@@ -51,7 +51,7 @@ describe('the queue of a watch', () => {
       hostReleased: 1,
       watchReleased: true,
     });
-    // Events that were already on their way are not queued, because the server sends them again.
+    // In-flight events are not queued because the server will resend them.
     watch.receive(response({ events: [put(WATCH_QUEUE_ITEMS_MAX + 2)] }));
     const half = WATCH_QUEUE_ITEMS_MAX / 2;
     expect(await drain(watch, half)).toHaveLength(half);
@@ -64,7 +64,7 @@ describe('the queue of a watch', () => {
     expect(rest).toHaveLength(half + 1);
   });
 
-  it('is limited in bytes too', async () => {
+  it('also has a byte limit', async () => {
     const host = new RecordingHost();
     const watch = new Watch(host, { key: 'k', start_revision: 1 });
     watch.receive(response({ events: [put(1, WATCH_QUEUE_BYTES_MAX / 2)] }));
@@ -75,7 +75,7 @@ describe('the queue of a watch', () => {
     expect(host.created).toEqual([3]);
   });
 
-  it('does not count an item that the consumer already waits for', async () => {
+  it('does not count an item that the consumer is already waiting for', async () => {
     const host = new RecordingHost();
     const watch = new Watch(host, { key: 'k', start_revision: 1 });
     const waiting = watch.next();
@@ -111,7 +111,7 @@ describe('a watch', () => {
     expect((await watch.next()).value.events).toHaveLength(2);
   });
 
-  it('without a start revision resumes after the revision at which it was created', () => {
+  it('resumes after its creation revision if it has no start revision', () => {
     const watch = new Watch(new RecordingHost(), { key: 'k' });
     expect(watch.createRequest().start_revision).toBe(0);
     watch.receive(response({ created: true, header: header(9) }));
@@ -127,7 +127,7 @@ describe('a watch', () => {
     expect(watch.createRequest().start_revision).toBe(9);
   });
 
-  it('delivers queued events before an error, and the error once', async () => {
+  it('delivers queued events before an error, and throws the error only once', async () => {
     const host = new RecordingHost();
     const watch = new Watch(host, { key: 'k' });
     watch.receive(response({ events: [put(1)] }));

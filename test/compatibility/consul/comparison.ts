@@ -10,7 +10,7 @@ import { type Fields, identityOf, isObject, type Request, Side } from './side.ts
 
 const CONVERGENCE_MS = 1_000 * setting('ROSTER_CONSUL_WAIT', 40);
 const CONCURRENT_READS = 16;
-/** Limit on the mismatches in an error message. */
+/** Maximum number of mismatches listed in an error message. */
 const REPORTED_MAX = 25;
 
 export class Comparison {
@@ -30,7 +30,7 @@ export class Comparison {
     if (mismatches.length > 0) throw this.#failure(mismatches);
   }
 
-  /** Repeats each read until both sides agree. */
+  /** Retries each read until both sides agree. */
   async converge(reads: readonly Request[]): Promise<void> {
     const backoff = new Backoff(5, 500);
     let deadline: number | undefined;
@@ -48,7 +48,9 @@ export class Comparison {
     }
   }
 
-  /** Waits until Consul's catalog reflects its agents. Before that, both sides could agree on an outdated answer. */
+  /**
+   * Waits until Consul's catalog has synced with its agents. Until then, both sides could agree on a stale response.
+   */
   async settle(): Promise<State> {
     const [h1, h2] = await Promise.all(
       NODES.map((node) => eventually(`Consul syncs ${node}`, () => this.#synced(node))),

@@ -1,4 +1,4 @@
-/** Two agents of Consul or of Roster, as real processes with equivalent settings. The first one is the server. */
+/** Runs two Consul or Roster agents as real processes with equivalent settings. The first agent is the server. */
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -4,29 +4,29 @@ import { ADDRESSES, DATACENTER } from './datacenter.ts';
 import { EXTERNAL_NODES } from './requests.ts';
 import { type Answer, type Fields, isObject, type Request } from './side.ts';
 
-/** A part of an answer on which the two sides disagree. */
+/** A part of a response on which the two sides disagree. */
 export interface Mismatch {
   readonly request: Request;
   readonly answers: { readonly consul: Answer; readonly roster: Answer };
-  /** As in `.body.0.Service.Port`; empty for the whole answer. */
+  /** For example, `.body.0.Service.Port`. Empty for the whole response. */
   readonly path: string;
-  /** The objects that contain the part. */
+  /** The objects that contain the mismatched value. */
   readonly parents: { readonly consul: Fields; readonly roster: Fields };
   readonly consul: unknown;
   readonly roster: unknown;
 }
 
 interface Difference {
-  /** The bold words of its line under "Differences" in docs/from-consul.md. */
+  /** The bold label of the matching entry under "Differences" in docs/from-consul.md. */
   readonly topic: string;
   readonly reason: string;
-  /** Absent if the random requests avoid the difference. */
+  /** Omitted if the generated requests never trigger the difference. */
   readonly explains?: (mismatch: Mismatch) => boolean;
 }
 
 const NODE_ADDRESSES: Fields = { ...ADDRESSES, ...EXTERNAL_NODES };
 
-/** Matches a field whose path matches `field`, in the answer to a request whose `METHOD PATH` matches `route`. */
+/** Matches a mismatch whose path matches `field`, in the response to a request whose `METHOD PATH` matches `route`. */
 const at =
   (route: RegExp, field: RegExp, test: (mismatch: Mismatch) => boolean) =>
   (mismatch: Mismatch): boolean =>
@@ -41,7 +41,7 @@ const values =
 const isEmpty = (value: unknown): boolean =>
   isObject(value) ? Object.values(value).every(isEmpty) : !value || value === '0s';
 
-/** The node of the instance that contains the mismatch. */
+/** Finds the node of the instance that contains the mismatch. */
 function nodeOf({ request, answers, path }: Mismatch): string {
   if (request.path.startsWith('agent/')) return request.node;
   const { body } = answers.consul;
@@ -49,7 +49,7 @@ function nodeOf({ request, answers, path }: Mismatch): string {
   return Node.Node ?? Node;
 }
 
-/** The last tag of an instance ends with a number that grows with each registration. */
+/** An instance's last tag ends with a serial number that increases with each registration. */
 const serialOf = ({ ServiceTags }: Fields): number => Number(/\d+$/.exec(String(ServiceTags))?.[0] ?? -1);
 
 const WHOLE = /^$/;

@@ -1,4 +1,7 @@
-/** Random requests and restarts at two Consul agents and two Roster agents, whose HTTP and DNS answers must agree. */
+/**
+ * Applies random requests and restarts to two Consul agents and two Roster agents, and checks that their HTTP and DNS
+ * responses match.
+ */
 import { readFile } from 'node:fs/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { findPeer } from '../../support/peers.ts';
@@ -11,14 +14,14 @@ import { listReads, Requests, STATE_READS } from './requests.ts';
 
 const SEED = setting('ROSTER_CONSUL_SEED', byTier({ ci: 1, soak: Date.now() % 1e6 }));
 const STEPS = setting('ROSTER_CONSUL_STEPS', runs(200));
-/** Every step compares the state and a sample of the other reads. Every so many steps, all reads are compared. */
+/** Each step compares the state and a sample of the other reads. All reads are compared every `SWEEP_STEPS` steps. */
 const SAMPLE_SIZE = 12;
 const SWEEP_STEPS = 50;
 
 const program = findPeer('consul');
 
 it.skipIf(program === undefined)(
-  `answers like Consul (ROSTER_CONSUL_SEED=${SEED})`,
+  `matches Consul's responses (ROSTER_CONSUL_SEED=${SEED})`,
   { timeout: 120_000 + STEPS * 2_000 },
   async () => {
     const store = await startRoster();

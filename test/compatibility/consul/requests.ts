@@ -1,4 +1,4 @@
-/** Random requests. Names come from small pools, so that requests collide within a node and across nodes. */
+/** Generates random requests. Names come from small pools so that requests collide both within and across nodes. */
 import { crc32 } from '../../../core/util/crc32.ts';
 import { Prng } from '../../../core/util/prng.ts';
 import { ADDRESSES, DATACENTER, NODES, type NodeName } from './datacenter.ts';
@@ -30,7 +30,7 @@ const TXN_VERBS = [
   'check-not-exists',
 ];
 
-/** What Consul has at present. */
+/** Consul's current state. */
 export interface State {
   readonly services: Readonly<Record<NodeName, readonly string[]>>;
   /** The TTL checks. */
@@ -49,7 +49,7 @@ const encode = (id: string): string => encodeURIComponent(id).replaceAll('%2F', 
 const atEachNode = (method: Request['method'], paths: readonly string[]): Request[] =>
   NODES.flatMap((node) => paths.map((path) => ({ node, method, path })));
 
-/** Together, these show the whole state. */
+/** Together, these reads cover the entire state. */
 export const STATE_READS = atEachNode('GET', [
   'agent/services',
   'agent/checks',
@@ -157,10 +157,10 @@ export class Requests {
   }
 
   #instance(node: string, id: string) {
-    // Among a node's instances with one address and port, Consul's DNS picks one at random.
+    // If several instances on a node share an address and port, Consul's DNS picks one at random.
     const port = 1_024 + (crc32(Buffer.from(id)) % 60_000);
     return {
-      // Flap damping never delays the only instance of a tag.
+      // Flap damping never delays the only instance with a given tag, so each instance gets a unique tag.
       Tags: [...TAGS.filter(() => this.#maybe(true)), `${node}-${this.#serial++}`],
       Address: this.#maybe(...SERVICE_ADDRESSES),
       Port: this.pick([port, port, id === IDS[0] ? undefined : port + 1]),
@@ -176,7 +176,7 @@ export class Requests {
     return { ID, Name, ...this.#instance(node, ID ?? Name), ...checks };
   }
 
-  /** The notes record the initial status. */
+  /** `Notes` records the initial status. */
   #check() {
     const Status = this.pick([...STATUSES, undefined]);
     return { Name: this.#maybe('Is alive'), Notes: Status, TTL: '10h', Status };
@@ -249,7 +249,7 @@ export class Requests {
       Name: this.#maybe('leader'),
       Behavior: this.#maybe('release', 'delete'),
       TTL: this.#maybe('10h', '0s'),
-      // With a delay, answers would depend on timing.
+      // A lock delay would make responses timing-dependent.
       LockDelay: '0s',
       ...this.pick([
         {},
@@ -271,7 +271,7 @@ export class Requests {
     return put(`${path}?${mode}${this.#maybe('&flags=7', '&flags=3304740253564472344') ?? ''}`, this.#serial++);
   }
 
-  /** Deletions come last, so that no key is recreated. */
+  /** Deletes come last so that no key is recreated. */
   #txn(session: () => string): Change {
     const operations = this.times(1 + this.#random.int(3), () => ({ KV: this.#txnOperation(session()) }));
     operations.sort((a, b) => Number(a.KV.Verb.startsWith('delete')) - Number(b.KV.Verb.startsWith('delete')));
@@ -289,14 +289,17 @@ export class Requests {
   }
 }
 
-/** Consul restores a TTL check from its last heartbeat, or from its definition if that is part of a service in a file. */
+/**
+ * Consul restores a TTL check from its last heartbeat, or from its definition if the check belongs to a service defined
+ * in a file.
+ */
 function heartbeatBeforeRestart({ CheckID, Notes, Status, Output }: Fields): Change {
   const isInFile = /^(?:service:)?(?:json|hcl)\/[^+]+$/.test(String(CheckID));
   const result = isInFile ? { Status: Notes || 'critical' } : { Status, Output };
   return put(`agent/check/update/${encode(String(CheckID))}`, result);
 }
 
-/** Renames the API's fields to those of configuration files. */
+/** Converts API field names to their configuration file equivalents. */
 function toConfig(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(toConfig);
   if (!isObject(value)) return value;

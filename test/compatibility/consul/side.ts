@@ -1,4 +1,7 @@
-/** One side of the comparison. Its answers have no values or orderings that vary between two runs of Consul itself. */
+/**
+ * A client for one side of the comparison. It normalizes values and orderings that vary even between two runs of
+ * Consul.
+ */
 import { rename, writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { join } from 'node:path';
@@ -6,12 +9,12 @@ import { type Answer as DnsRecord, type RecordType, streamDecode, streamEncode }
 import type { Datacenter, NodeName } from './datacenter.ts';
 
 /**
- * In `path` and `body`, `<session N>` stands for the session created in step N, and `<index KEY>` for the key's
- * ModifyIndex.
+ * In `path` and `body`, `<session N>` is a placeholder for the session created in step N, and `<index KEY>` for the
+ * key's ModifyIndex.
  */
 export interface Request {
   readonly node: NodeName;
-  /** FILE writes a definition file and reloads the agent. The path of DNS is `TYPE NAME`. */
+  /** FILE writes a definition file and reloads the agent. For DNS, the path is `TYPE NAME`. */
   readonly method: 'GET' | 'PUT' | 'DELETE' | 'DNS' | 'FILE' | 'RESTART';
   readonly path: string;
   readonly body?: string | undefined;
@@ -36,7 +39,7 @@ export class Side {
   readonly #datacenter: Datacenter;
   /** Placeholders by session ID. */
   readonly #sessions = new Map<string, string>();
-  /** The step in which each index of a key or session first appeared. */
+  /** The step in which each key or session index first appeared. */
   readonly #indexSteps = new Map<unknown, number>();
 
   constructor(datacenter: Datacenter) {
@@ -116,7 +119,7 @@ export function identityOf(item: unknown): string {
   return [Node, Service, CheckID ?? ServiceID ?? ID ?? Name].map(identityOf).join(' ').trim();
 }
 
-/** Uses TCP, because Consul sends a random subset over UDP. */
+/** Uses TCP because Consul returns a random subset of records over UDP. */
 async function resolve(port: number, question: string): Promise<Answer> {
   const [type, name] = question.split(' ') as [RecordType, string];
   const socket = connect(port, '127.0.0.1');
@@ -133,7 +136,7 @@ async function resolve(port: number, question: string): Promise<Answer> {
   throw new Error(`no answer to ${question}`);
 }
 
-/** Returns the records by `TYPE DATA`. The data of an SRV record has the address of its target. */
+/** Returns the records keyed by `TYPE DATA`. For an SRV record, the data includes the target's address. */
 function recordSet(answers: readonly DnsRecord[], additionals: readonly DnsRecord[]): Fields {
   const glue = new Map(
     additionals.flatMap((one) => (one.type === 'A' || one.type === 'AAAA' ? [[one.name, one.data]] : [])),

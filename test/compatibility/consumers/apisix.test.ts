@@ -3,21 +3,21 @@ import { base64, type Json, rangeEnd, type Stream, text } from './http.ts';
 import { onEveryServer, plain } from './sides.ts';
 
 /**
- * The requests that APISIX sends through lua-resty-etcd (lib/resty/etcd/v3.lua): transactions in camel case, prefix
- * reads, and one long watch.
+ * Replays the requests that APISIX sends through lua-resty-etcd (lib/resty/etcd/v3.lua): camel-case transactions,
+ * prefix reads and one long-running watch.
  */
 onEveryServer('APISIX', (server, record) => {
   const post = (path: string, body?: Json) => server.client.post(`/v3${path}`, body);
   const dirs = ['routes', 'upstreams', 'services', 'ssls', 'consumers'];
   const json = (value: unknown) => base64(JSON.stringify(value));
 
-  it('checks the version and the health', async () => {
+  it('checks version and health', async () => {
     const { body } = await server.client.get('/version');
     expect(body.etcdcluster).toMatch(/^\d+\.\d+\.\d+$/);
     expect((await server.client.get('/health')).body.health).toBe('true');
   });
 
-  it('creates its directories, and no answer looks like an error', async () => {
+  it('creates its directories without any response resembling an error', async () => {
     for (const dir of dirs) {
       const answer = await post('/kv/put', { key: base64(`/apisix/${dir}/`), value: base64('init_dir') });
       expect(answer.status).toBe(200);
@@ -48,7 +48,7 @@ onEveryServer('APISIX', (server, record) => {
   });
 
   let stream: Stream;
-  it('watches all keys with previous values, from the next revision', async () => {
+  it('watches all keys from the next revision, with previous values', async () => {
     const { body } = await post('/kv/range', { key: base64('/apisix/routes/1') });
     const start_revision = Number((body.header as { revision: string }).revision) + 1;
     stream = await server.client.stream('/v3/watch', {
@@ -104,7 +104,7 @@ onEveryServer('APISIX', (server, record) => {
     record('setnx and setx', plain(answers.map(({ body }) => body)));
   });
 
-  it('uses leases through the older paths', async () => {
+  it('uses leases through the legacy paths', async () => {
     const granted = await post('/lease/grant', { TTL: 60, ID: 0 });
     const { ID } = granted.body as { ID: string };
     await post('/kv/put', { key: base64('/apisix/live'), value: json(1), lease: ID });
@@ -124,7 +124,7 @@ onEveryServer('APISIX', (server, record) => {
     record('lease', plain([granted.body, alive.body, rest, revoked.body]));
   });
 
-  it('gets the compacted revision if it watches from an older one', async () => {
+  it('receives the compact revision when watching from an older revision', async () => {
     const { header } = (await post('/kv/put', { key: base64('/apisix/y'), value: json(1) })).body as {
       header: { revision: string };
     };

@@ -1,4 +1,4 @@
-/** Unchanged programs on Consul's API that follow services and keys, or share a lock. Debian has none of them. */
+/** Runs unmodified Consul clients that watch services and keys or share a lock. Debian packages none of them. */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
@@ -44,7 +44,7 @@ const put = async (path: string, body: unknown): Promise<void> => {
 };
 const register = (fields: object) => put('agent/service/register', { Address: '127.0.0.1', ...fields });
 
-/** Runs a program until the test ends. */
+/** Runs a process until the test ends. */
 function run(program: string, args: readonly string[]): void {
   const child = spawn(program, args, { stdio: 'ignore', cwd: folder });
   ending.push(async () => {
@@ -65,7 +65,7 @@ async function serve(text: string): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-it('consul-template writes services and keys, and follows both', async (context) => {
+it('consul-template renders services and keys, and watches both', async (context) => {
   const { 'consul-template': program } = requirePeers(context, 'consul-template');
   const [template, file] = [join(folder, 'web.tmpl'), join(folder, 'web.conf')];
   const line = '{{ range service "web" }}{{ .Address }}:{{ .Port }} {{ end }}{{ key "app/name" }}';
@@ -81,7 +81,7 @@ it('consul-template writes services and keys, and follows both', async (context)
   await expect.poll(written, PATIENT).toBe('127.0.0.1:81 one a=1 b=2');
 });
 
-it('Traefik routes to services, and as keys say', async (context) => {
+it('Traefik routes using both the catalog and KV providers', async (context) => {
   const { traefik } = requirePeers(context, 'traefik');
   const [first, second, third] = [await serve('first'), await serve('second'), await serve('third')];
   const port = await freePort();
@@ -114,7 +114,7 @@ it('Traefik routes to services, and as keys say', async (context) => {
   await expect.poll(() => visit('news'), PATIENT).toBe('first');
 });
 
-it('OpenTofu keeps its state, and waits for a lock that another run holds', async (context) => {
+it('OpenTofu stores its state and respects a lock held by another run', async (context) => {
   const { tofu } = requirePeers(context, 'tofu');
   const wait = `touch ${folder}/started; while [ ! -e ${folder}/go ]; do sleep 0.1; done`;
   await writeFile(
@@ -180,7 +180,7 @@ true true
 true
 `;
 
-it("npm's consul watches a service and a key, and takes a lock", async (context) => {
+it('the consul npm package watches a service and a key, and acquires a lock', async (context) => {
   const { 'consul.js': module } = requirePeers(context, 'consul.js');
   const script = SCRIPT.replace("require('consul')", `require(${JSON.stringify(module)})`);
   const { stdout } = await promisify(execFile)(process.execPath, ['-e', script, new URL(agent.url).port]);

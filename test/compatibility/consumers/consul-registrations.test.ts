@@ -41,7 +41,7 @@ async function put(path: string, body?: object): Promise<void> {
 }
 const passing = async (name: string) => (await fetch(`${api}/v1/health/service/${name}?passing`)).json();
 
-it('Spring Cloud Consul reads back its host name, ID and metadata', async () => {
+it('Spring Cloud Consul reads back its hostname, ID and metadata', async () => {
   const service = {
     ID: 'orders',
     Tags: [],
@@ -58,7 +58,7 @@ it('Spring Cloud Consul reads back its host name, ID and metadata', async () => 
   await expect.poll(() => passing('orders')).toEqual([]);
 });
 
-it('Patroni moves the DNS name of the primary in a failover', async () => {
+it("Patroni moves the primary's DNS name during a failover", async () => {
   const register = (member: number, ...tags: string[]) =>
     put('register', {
       name: 'shop',

@@ -1,4 +1,4 @@
-/** Unchanged programs that speak Consul's API, on the registrator's. */
+/** Runs unmodified Consul clients against the agent's Consul API. */
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -10,7 +10,7 @@ import { type RunningStore, startStore } from '../../registrator/store.ts';
 import { Prometheus } from '../../server/api/monitoring/prometheus.ts';
 import { findPeer, requirePeers } from '../../support/peers.ts';
 
-/** Debian's package `python3-consul`. Prints one line for each step. */
+/** Uses Debian's `python3-consul` package. Prints one line per step. */
 const PYTHON = `
 import consul, sys
 c = consul.Consul(port=int(sys.argv[1]))
@@ -38,7 +38,7 @@ True False
 True
 `;
 
-describe("programs that speak Consul's API", () => {
+describe('Consul API clients', () => {
   let store: RunningStore;
   let agent: Awaited<ReturnType<typeof startApiAgent>>;
   beforeAll(async () => {
@@ -60,7 +60,7 @@ describe("programs that speak Consul's API", () => {
   });
 
   it('Prometheus finds its targets with consul_sd_configs', async (context) => {
-    // Debian's Prometheus is built without this discovery.
+    // Debian's Prometheus is built without Consul service discovery.
     const program = join(dirname(findPeer('consul') ?? ''), 'prometheus');
     if (!existsSync(program)) return context.skip('conda-forge has the Prometheus for this test, like Consul');
     const { host, hostname: Address, port } = new URL(agent.url);
@@ -78,7 +78,7 @@ describe("programs that speak Consul's API", () => {
       await expect
         .poll(() => prometheus.query('up'))
         .toMatchObject([{ value: 1, labels: { service: 'web', zone: 'eu' } }]);
-      // The change arrives over a blocking query.
+      // Prometheus picks up the change through a blocking query.
       await register({ Name: 'api' });
       await expect.poll(services).toEqual(['api', 'web']);
     } finally {

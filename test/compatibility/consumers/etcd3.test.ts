@@ -14,14 +14,17 @@ import { startEtcd } from '../../support/etcd.ts';
 import { findPeer } from '../../support/peers.ts';
 import { startRoster } from '../../support/roster.ts';
 
-/** Tests all features of the unmodified npm client `etcd3` with Roster and, if it is installed, with Debian's etcd. */
+/** Tests every feature of the unmodified `etcd3` npm client against Roster and, if installed, Debian's etcd. */
 const etcd = findPeer('etcd');
 const FLAGS = ['--bcrypt-cost', '4'];
 const servers = [
   ...(etcd === undefined ? [] : [['etcd', () => startEtcd(etcd, FLAGS)] as const]),
   ['roster', () => startRoster(FLAGS)] as const,
 ];
-/** `Isolation.ReadCommitted` of etcd3, which exists only at compile time. It detects no conflicts. */
+/**
+ * The value of etcd3's `Isolation.ReadCommitted`, which only exists at compile time. This level does not detect
+ * conflicts.
+ */
 const READ_COMMITTED = 3;
 const WAIT = { timeout: 30_000 };
 
@@ -111,7 +114,7 @@ describe.each(servers)('etcd3 on %s', (_name, start) => {
     expect(await client.get('k').string()).toBe('4');
   });
 
-  it('keeps namespaces apart', async () => {
+  it('isolates namespaces', async () => {
     const [one, two] = [client.namespace('one/'), client.namespace('two/')];
     await one.put('k').value('1');
     await two.put('k').value('2');
@@ -133,7 +136,7 @@ describe.each(servers)('etcd3 on %s', (_name, start) => {
     await renewed;
     const { TTL } = await lease.keepaliveOnce();
     expect(TTL).toBe('2');
-    // A lease with the same TTL that nobody renews ends meanwhile.
+    // Meanwhile, an unrenewed lease with the same TTL expires.
     const { ID } = await client.leaseClient.leaseGrant({ ID: 0, TTL: 2 });
     await client.put('unrenewed').lease(ID).value('1');
     await expect.poll(() => client.get('unrenewed').string(), WAIT).toBeNull();
@@ -229,8 +232,8 @@ describe.each(servers)('etcd3 on %s', (_name, start) => {
   });
 
   it.each([0, 1, 2, READ_COMMITTED])('runs software transactions (isolation %i)', async (isolation) => {
-    // Both keys get the same revision, because the strictest isolation rejects a write to a key that has changed after
-    // the first one it read.
+    // Write both keys in one revision, because the strictest isolation level rejects a write to any key modified after
+    // the first key that the transaction read.
     await client.if('a', 'Create', '==', 0).then(client.put('a').value('100'), client.put('b').value('0')).commit();
     const move = (amount: number) =>
       client.stm({ isolation, retries: 100, prefetch: ['a', 'b'] }).transact(async (tx) => {
@@ -318,7 +321,7 @@ describe.each(servers)('etcd3 on %s', (_name, start) => {
       await expect(connect().get('app/a').string()).rejects.toBeInstanceOf(GRPCInvalidArgumentError);
       const wrong = connect({ auth: { username: 'alice', password: 'wrong' } });
       await expect(wrong.get('app/a').string()).rejects.toBeInstanceOf(EtcdAuthenticationFailedError);
-      // If the change has ended its token, the client logs in again by itself.
+      // The client reauthenticates automatically if the change invalidates its token.
       await administrator.role('app').removeUser('alice');
       await expect(alice.get('app/a').string()).rejects.toBeInstanceOf(EtcdPermissionDeniedError);
     } finally {

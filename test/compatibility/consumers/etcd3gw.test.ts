@@ -2,7 +2,10 @@ import { expect, it } from 'vitest';
 import { base64, type Json, rangeEnd, text } from './http.ts';
 import { onEveryServer, plain } from './sides.ts';
 
-/** The requests of OpenStack's etcd3gw (etcd3gw/client.py, lease.py, lock.py, watch.py), as tooz uses it. */
+/**
+ * Replays the requests that OpenStack's etcd3gw (etcd3gw/client.py, lease.py, lock.py, watch.py) sends when used by
+ * tooz.
+ */
 onEveryServer('etcd3gw', (server, record) => {
   const post = (path: string, body: Json) => server.client.post(`/v3${path}`, body);
 
@@ -54,7 +57,7 @@ onEveryServer('etcd3gw', (server, record) => {
 
   it('acquires, refreshes and releases a lock with a lease', async () => {
     const granted = await post('/lease/grant', { TTL: 30, ID: 0 });
-    // Python sends the id as a number.
+    // The Python client sends the lease ID as a JSON number.
     const id = BigInt(granted.body.ID as string);
     const acquire = async (uuid: string) => {
       const body = `{"compare": [{"key": "${base64('/locks/x')}", "result": "EQUAL", "target": "CREATE", "create_revision": 0}], "success": [{"request_put": {"key": "${base64('/locks/x')}", "value": "${base64(uuid)}", "lease": ${id}}}], "failure": [{"request_range": {"key": "${base64('/locks/x')}"}}]}`;
@@ -78,7 +81,7 @@ onEveryServer('etcd3gw', (server, record) => {
     record('lock', plain([answers, refreshed.body, release.body]));
   });
 
-  it('receives watch events as lines of JSON, without a value for a delete', async () => {
+  it('receives watch events as JSON lines, with no value for a delete', async () => {
     const stream = await server.client.stream('/v3/watch', {
       create_request: { key: base64('/w/'), range_end: rangeEnd('/w/'), progress_notify: false, prev_kv: false },
     });
@@ -94,7 +97,7 @@ onEveryServer('etcd3gw', (server, record) => {
     stream.close();
   });
 
-  it('gets the HTTP status, gRPC code and message of each error', async () => {
+  it('receives the HTTP status, gRPC code and message for each error', async () => {
     const future = await post('/kv/range', { key: base64('a'), revision: 99_999 });
     const lease = await post('/kv/put', { key: base64('a'), value: '', lease: 77 });
     const seen = [future, lease].map(({ status, body }) => [status, body.code, body.message]);

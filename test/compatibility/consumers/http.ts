@@ -1,4 +1,4 @@
-/** An HTTP client like those of the tested programs: posts JSON, and reads JSON or a stream of lines. */
+/** An HTTP client that mimics the tested applications: it posts JSON and reads JSON or a stream of JSON lines. */
 import { request as httpRequest, type IncomingMessage } from 'node:http';
 
 const ANSWER_LIMIT_MS = 20_000;
@@ -14,7 +14,7 @@ export interface HttpAnswer {
 export const base64 = (text: string) => Buffer.from(text).toString('base64');
 export const text = (encoded: unknown) => Buffer.from(encoded as string, 'base64').toString();
 
-/** The end of the range of keys that begin with `key`, in base64. */
+/** Returns the base64-encoded range end for the prefix `key`. */
 export function rangeEnd(key: string): string {
   const bytes = Buffer.from(key);
   bytes[bytes.length - 1]!++;
@@ -41,7 +41,7 @@ export class HttpClient {
     );
   }
 
-  /** Resolves when the headers of the answer have arrived. */
+  /** Resolves once the response headers arrive. */
   stream(path: string, body: Json): Promise<Stream> {
     return new Promise((resolve, reject) => {
       const request = httpRequest(

@@ -3,9 +3,9 @@ import { base64, type Json, rangeEnd, type Stream, text } from './http.ts';
 import { onEveryServer, plain } from './sides.ts';
 
 /**
- * The requests of Patroni's etcd3 client (patroni/dcs/etcd3.py) in the order of its HA loop, and what it reads of the
- * answers: the competition for the leader key, the nested transaction of `update_leader`, the watch that fills its
- * cache, the loss of a lease, and auth.
+ * Replays the requests of Patroni's etcd3 client (patroni/dcs/etcd3.py) in HA loop order, and checks the response
+ * fields that it reads. Covers the leader race, the nested `update_leader` transaction, the watch that fills its cache,
+ * lease loss and auth.
  */
 onEveryServer('Patroni', (server, record) => {
   const key = (name: string) => base64(`/service/demo/${name}`);
@@ -20,7 +20,7 @@ onEveryServer('Patroni', (server, record) => {
     }
     return answer;
   };
-  /** Patroni's `_raise_for_data` recognises errors by these values. */
+  /** Patroni's `_raise_for_data` identifies errors by these values. */
   const refusal = ({ status, body }: { status: number; body: Json }) => [status, body.code, body.message];
 
   it('reads the version and the members', async () => {
@@ -34,7 +34,7 @@ onEveryServer('Patroni', (server, record) => {
     expect(members.flatMap(({ clientURLs }) => clientURLs)).toEqual([server.client.base]);
   });
 
-  it('gets an error for a login while auth is off', async () => {
+  it('gets an error when authenticating while auth is disabled', async () => {
     const answer = await post('/auth/authenticate', { name: 'patroni', password: 'secret' });
     // The HTTP status is 400, but 412 in grpc-gateway v1.
     expect(refusal(answer).slice(1)).toEqual([9, 'etcdserver: authentication is not enabled']);
@@ -43,7 +43,7 @@ onEveryServer('Patroni', (server, record) => {
   let lease: string;
   let stream: Stream;
 
-  it('competes for the leader key, and starts a watch', async () => {
+  it('races for the leader key and starts a watch', async () => {
     lease = (await post('/lease/grant', { TTL: 30 })).body.ID as string;
     expect(lease).toMatch(/^\d+$/);
     const all = await post('/kv/range', {
@@ -131,7 +131,7 @@ onEveryServer('Patroni', (server, record) => {
     stream.close();
   });
 
-  it('logs in, uses the token, and gets an error for an invalid one', async () => {
+  it('authenticates, uses the token, and gets an error for an invalid token', async () => {
     const user = { name: 'root', password: 'secret' };
     await post('/auth/user/add', user);
     await post('/auth/role/add', { name: 'root' });
@@ -156,7 +156,7 @@ onEveryServer('Patroni', (server, record) => {
     server.client.headers = {};
   });
 
-  it('reads the error of a stream with an invalid token', async () => {
+  it('reads the stream error for an invalid token', async () => {
     server.client.headers = { authorization: 'nonsense.1' };
     const keepalive = await server.client.stream('/v3/lease/keepalive', { ID: lease });
     await expect.poll(() => keepalive.lines.length).toBeGreaterThan(0);

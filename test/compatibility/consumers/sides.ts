@@ -1,4 +1,4 @@
-/** Runs the requests of a client program on Roster and, if it is installed, on Debian's etcd. */
+/** Runs a client application's requests against Roster and, if installed, Debian's etcd. */
 import { afterAll, beforeAll, describe, expect } from 'vitest';
 import { startEtcd } from '../../support/etcd.ts';
 import { findPeer } from '../../support/peers.ts';
@@ -12,7 +12,7 @@ export interface TestedServer {
   readonly client: HttpClient;
 }
 
-/** Runs `body` for each server. What it passes to `record` must be equal on all of them. */
+/** Runs `body` against each server. Values passed to `record` must match across servers. */
 export function onEveryServer(
   name: string,
   body: (server: TestedServer, record: (what: string, seen: unknown) => void) => void,
@@ -43,7 +43,7 @@ export function onEveryServer(
   });
 }
 
-/** An answer without the values that each server chooses itself, such as ids and tokens. */
+/** Masks server-assigned values in a response, such as IDs and tokens. */
 export function plain(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(plain);
   if (typeof value !== 'object' || value === null) return value;

@@ -1,6 +1,6 @@
 /**
- * What differs under auth between etcd 3.4.23 and 3.7, or between etcd and Roster on purpose. Part of the table in
- * differences.ts, with the same rules.
+ * Auth-related differences between etcd 3.4.23 and 3.7, and intentional differences between etcd and Roster. These
+ * entries are part of the table in differences.ts and follow the same rules.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { founded } from './auth-generators.ts';
@@ -219,7 +219,7 @@ export const authDifferences: readonly Difference[] = [
   },
 ];
 
-/** Whether any part of the request has a range that ends before it begins. */
+/** Whether any part of the request has a range whose end is not after its start. */
 function hasEmptyRange(request: unknown): boolean {
   if (typeof request !== 'object' || request === null) return false;
   const { key, range_end: end } = request as { key?: unknown; range_end?: unknown };

@@ -1,7 +1,7 @@
 /**
- * Random operations under auth: by users with and without permissions, with old tokens and without a token, while users
- * and roles change. Left out are requests that crash etcd 3.4 (a grant without a permission) and invalid ones that it
- * stores (no key, a range that ends before it begins, several ends for one key of a role).
+ * Generates random operations with auth enabled, sent with and without permissions and with old or missing tokens,
+ * while users and roles change. Excludes requests that crash etcd 3.4 (a grant without a permission) and invalid ones
+ * that it stores anyway (a missing key, an inverted range, or multiple range ends for the same key in a role).
  */
 import fc from 'fast-check';
 import { leaseKeepAlive, unaryOperation, watchRequest } from './generators.ts';
@@ -9,7 +9,7 @@ import type { AuthOperation, Caller, Operation } from './operations.ts';
 
 const USERS = ['u1', 'u2', 'u3', 'root', ''];
 const ROLES = ['r1', 'r2', 'r3', 'root', ''];
-/** Possible grants. Each key of a role has only one range end. */
+/** Possible grants. Within a role, each key has only one range end. */
 const GRANTS: readonly (readonly [role: string, key: string, rangeEnd: string])[] = [
   ['r1', 'a', 'c'],
   ['r1', 'c', 'd'],
@@ -34,7 +34,7 @@ const role = fc.oneof({ weight: 9, arbitrary: fc.constantFrom('r1', 'r2', 'r3') 
 const grant = fc.constantFrom(...GRANTS);
 const permType = fc.constantFrom(0, 1, 2);
 
-/** The password of root is its name, because the test needs it to clean up. */
+/** The root password always equals the username because the test needs it for cleanup. */
 const named = (password: fc.Arbitrary<string>) =>
   fc
     .record({ name: user, other: password, usual: often(6, fc.constant(true), fc.constant(false)) })
@@ -94,7 +94,7 @@ const caller: fc.Arbitrary<Caller> = fc.oneof(
   { weight: 2, arbitrary: fc.constant('nobody' as const) },
 );
 
-/** Mostly sent by the administrator. */
+/** Sends the operation as the administrator most of the time. */
 const byFew = <T extends Operation>(operation: fc.Arbitrary<T>): fc.Arbitrary<Operation> =>
   often(5, operation as fc.Arbitrary<Operation>, byAnybody(operation));
 const byAnybody = <T extends Operation>(operation: fc.Arbitrary<T>): fc.Arbitrary<Operation> =>
@@ -124,7 +124,7 @@ function op<O extends AuthOperation['op'], R>(name: O, request: fc.Arbitrary<R>)
   return request.map((made) => ({ op: name, request: made }) as unknown as AuthOperation);
 }
 
-/** Three users, each with other permissions. */
+/** Sets up three users with different permissions. */
 export const founded: readonly Operation[] = [
   { op: 'userAdd', request: { name: 'root', password: 'root' } },
   { op: 'userGrantRole', request: { user: 'root', role: 'root' } },
@@ -159,7 +159,7 @@ function sequences(operation: fc.Arbitrary<Operation>): fc.Arbitrary<Operation[]
     .map(({ start: first, rest }) => [...first, ...rest]);
 }
 
-/** Sequences that begin with users and roles. */
+/** Sequences that start by creating users and roles. */
 export const authSequence = sequences(whole);
-/** The same without streams. */
+/** Like `authSequence`, but without streaming operations. */
 export const unaryAuthSequence = sequences(unary);

@@ -1,14 +1,14 @@
-/** The RPCs of the auth service, and every path of the JSON gateway that etcd 3.4 and 3.7 share. */
+/** Maps operations to RPCs, and lists every JSON gateway path shared by etcd 3.4 and 3.7. */
 import type { Callable } from '../../../core/rpc/rpc.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
 import type { UnaryOperation } from './operations.ts';
 
-/** The RPC that an operation calls. */
+/** Returns the RPC that an operation calls. */
 export function methodOf(op: UnaryOperation['op']): Callable<object, object> {
   return rpcs[op] as unknown as Callable<object, object>;
 }
 
-/** JSON paths by the path of the RPC. */
+/** JSON gateway paths, keyed by RPC path. */
 export const JSON_PATHS: ReadonlyMap<string, string> = new Map(
   Object.entries({
     range: '/v3/kv/range',

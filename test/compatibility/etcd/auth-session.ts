@@ -1,16 +1,16 @@
 /**
- * The logins on the two servers: the tokens that each server issued, and the token of the administrator, which stays
- * valid whatever happens to users and roles. Sends nothing but logins.
+ * Tracks authentication state on both servers: the tokens that each has issued, and an administrator token that is kept
+ * valid across user and role changes. Only sends Authenticate requests.
  */
 import type * as m from '../../../core/wire/messages.ts';
 import { methodOf } from './auth-methods.ts';
 import type { Caller, UnaryOperation } from './operations.ts';
 import type { Answer, Side } from './side.ts';
 
-/** Its password is always its name. */
+/** The administrator's password equals the username. */
 const ADMINISTRATOR = 'root';
 
-/** Operations that may end all tokens of the administrator when they succeed. */
+/** Operations that may invalidate all of the administrator's tokens. */
 const ENDS_TOKENS: ReadonlySet<string> = new Set<UnaryOperation['op']>(['authEnable', 'userChangePassword']);
 
 export class AuthSession {
@@ -20,14 +20,14 @@ export class AuthSession {
   touched = false;
   readonly #sides: readonly Side[];
   readonly #administrator = new Map<Side, string>();
-  /** By server and user, the last token last. */
+  /** Tokens by server and user, oldest first. */
   readonly #tokens = new Map<Side, Map<string, string[]>>();
 
   constructor(sides: readonly Side[]) {
     this.#sides = sides;
   }
 
-  /** The token that `caller` sends; `undefined` if none. */
+  /** Returns the token that `caller` sends, or `undefined` if there is none. */
   token(side: Side, caller: Caller | undefined): string | undefined {
     if (caller === undefined) return this.on ? this.#administrator.get(side) : undefined;
     if (caller === 'nobody') return undefined;
@@ -39,8 +39,8 @@ export class AuthSession {
   }
 
   /**
-   * Takes note of an operation that both servers accepted. Returns whether it ended watches, or may have: they must be
-   * opened again.
+   * Records an operation that both servers accepted. Returns true if it may have closed watches, which must then be
+   * reopened.
    */
   async accepted(op: UnaryOperation['op'], request: object, answers: readonly object[]): Promise<boolean> {
     this.touched ||= op.startsWith('user') || op.startsWith('role');
@@ -62,7 +62,7 @@ export class AuthSession {
     return true;
   }
 
-  /** Forgets the tokens of all users. */
+  /** Clears all user tokens. */
   forget(): void {
     this.#tokens.clear();
     this.touched = false;

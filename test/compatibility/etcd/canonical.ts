@@ -1,7 +1,7 @@
 /**
- * Brings an answer into the form in which those of the two servers must be equal: without what identifies the server,
- * and without what the API leaves open (ties of a sort, the order of a lease's keys, time). Differences between etcd
- * 3.4 and 3.7 are in differences.ts.
+ * Canonicalizes responses so that the two servers can be compared. Removes server identity and anything the API leaves
+ * unspecified (sort ties, the order of a lease's keys, timing). Differences between etcd 3.4 and 3.7 are listed in
+ * differences.ts.
  */
 import type * as m from '../../../core/wire/messages.ts';
 import { SortTarget } from '../../../core/wire/messages.ts';
@@ -10,8 +10,8 @@ import type { Side } from './side.ts';
 const { KEY, VERSION, CREATE, MOD, VALUE } = SortTarget.values;
 
 /**
- * `value` as plain data: names instead of the ids of the server and of leases that it chose, bytes as text, no absent
- * fields.
+ * Converts `value` to plain data: server IDs and server-assigned lease IDs become names, bytes become strings, and
+ * undefined fields are dropped.
  */
 export function plain(side: Side, value: unknown): unknown {
   const walk = (inner: unknown, name: string): unknown => {
@@ -21,7 +21,7 @@ export function plain(side: Side, value: unknown): unknown {
       const entries = Object.entries(inner).filter(([, field]) => field !== undefined);
       return Object.fromEntries(entries.map(([key, field]) => [key, walk(field, key)]));
     }
-    // A simple token: 16 letters and an index of the log.
+    // A simple token: 16 letters followed by a log index.
     if (name === 'token' && /^[A-Za-z]{16}\.\d+$/.test(inner as string)) return 'set';
     if (name === 'cluster_id' || name === 'member_id' || name === 'raft_term') return Number(inner) === 0 ? 0 : 'set';
     if (typeof inner === 'bigint') {
@@ -37,11 +37,11 @@ function shortened(text: string): string {
   return text.length > 100 ? `${text.slice(0, 10)}... (${text.length} bytes)` : text;
 }
 
-/** The pairs of a range, with ties in key order. Of a group that the limit may have cut, only the size remains. */
+/** Orders tied key-value pairs by key. A tie group that the limit may have truncated is reduced to its size. */
 export function settleTies(request: Partial<m.RangeRequest>, response: m.RangeResponse): object {
   const { sort_target: target = KEY, keys_only: keysOnly = false } = request;
   if (target === KEY) return response;
-  // Without the values, ties cannot be recognised.
+  // Ties cannot be detected without the values.
   const hidden = target === VALUE && keysOnly;
   const groups: m.KeyValue[][] = [];
   let last: string | undefined;
@@ -69,7 +69,7 @@ function rankOf(kv: m.KeyValue, target: number): string {
   }
 }
 
-/** The same for the ranges of a transaction, at any depth. */
+/** Applies `normalizeTies` to every range in a transaction, at any depth. */
 export function settleTxn(request: Partial<m.TxnRequest>, response: m.TxnResponse): object {
   const ops = (response.succeeded ? request.success : request.failure) ?? [];
   const responses = response.responses.map((answer, index) => {
@@ -85,13 +85,13 @@ export function settleTxn(request: Partial<m.TxnRequest>, response: m.TxnRespons
   return { ...response, responses };
 }
 
-/** The remaining time depends on the clock, so it is only checked to be possible. */
+/** The remaining TTL depends on the clock, so only check that it is plausible. */
 export function settleTimeToLive(response: m.LeaseTimeToLiveResponse): object {
   const { TTL, grantedTTL, keys } = response;
   return { ...response, TTL: TTL > 0 && TTL <= grantedTTL ? 'running' : TTL, keys: keys.toSorted() };
 }
 
-/** Leases come sorted by remaining time, which may differ between the servers. */
+/** Leases are returned in order of remaining TTL, which may differ between the servers. */
 export function settleLeases(leases: unknown[]): unknown[] {
   return leases.toSorted((a, b) => (JSON.stringify(a) < JSON.stringify(b) ? -1 : 1));
 }

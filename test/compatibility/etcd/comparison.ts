@@ -1,6 +1,6 @@
 /**
- * Decides whether two answers, or two sequences of events, are equal, differ as the table allows, or fail the test.
- * Counts the differences that the table explains.
+ * Compares two responses or two event sequences. They must be equal or differ in a way that the differences table
+ * allows. Counts how often each table entry applies.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type * as m from '../../../core/wire/messages.ts';
@@ -14,12 +14,12 @@ export interface Circumstances {
   by?: Caller | undefined;
   /** Whether auth is enabled. */
   auth: boolean;
-  /** The request to etcd, if it differs from that to Roster. */
+  /** The request sent to etcd, if it differs from the one sent to Roster. */
   forEtcd?: object;
 }
 
 export class Comparison {
-  /** How often each entry of the table explained a difference. */
+  /** How often each table entry explained a difference. */
   readonly explained = new Map<string, number>();
   readonly #etcd: Side;
   readonly #roster: Side;
@@ -30,8 +30,8 @@ export class Comparison {
   }
 
   /**
-   * The entry of the table that explains why the answers differ; `undefined` if they are equal. Throws if no entry
-   * does.
+   * Returns the table entry that explains why the responses differ, or `undefined` if they are equal. Throws if no
+   * entry applies.
    */
   same(
     op: Operation['op'],

@@ -1,10 +1,10 @@
 /**
- * Requests that together set every field of every request, in an order in which each finds what it needs. Keys `a` to
- * `e` and lease 100 exist. Auth is enabled for the last requests.
+ * Requests that together set every field of every request type, ordered so that each one's preconditions are met. Keys
+ * `a` to `e` and lease 100 exist at the start. Auth is enabled for the last requests.
  */
 import type { Json } from './rpc-client.ts';
 
-/** What differs between the servers. */
+/** Server-specific values. */
 export interface Here {
   readonly self: bigint;
   learner: bigint;
@@ -13,7 +13,7 @@ export interface Here {
 
 export interface Case {
   readonly rpc: string;
-  /** Several only for a stream. */
+  /** Only streaming RPCs have more than one request. */
   readonly requests: (here: Here) => readonly object[];
   /** The number of response messages to wait for. */
   readonly count: number;
@@ -28,7 +28,7 @@ const LOCK = 'v3lockpb.Lock/';
 const ELECTION = 'v3electionpb.Election/';
 const HEALTH = 'grpc.health.v1.Health/';
 
-/** One case for each request. */
+/** Creates one case per request. */
 const each = (rpc: string, ...requests: (object | ((here: Here) => object))[]): Case[] =>
   requests.map((request) => ({
     rpc: `/${rpc}`,
@@ -148,8 +148,8 @@ const leases: Case[] = [
     { TTL: 10n ** 10n },
     { TTL: 0n, ID: 201n },
   ),
-  // This lease would expire after two seconds, not at the same moment on both servers, and their lists of leases would
-  // differ.
+  // Revoke this lease now. It would otherwise expire after two seconds, at a different moment on each server, and their
+  // lease lists would differ.
   ...each(`${LEASE}LeaseRevoke`, { ID: 201n }),
   { rpc: `/${LEASE}LeaseKeepAlive`, requests: () => [{ ID: 200n }, { ID: 999n }], count: 2 },
   ...each(`${LEASE}LeaseTimeToLive`, { ID: 200n }, { ID: 100n, keys: true }, { ID: 999n }),

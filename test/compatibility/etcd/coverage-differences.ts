@@ -1,6 +1,6 @@
 /**
- * All differences from etcd 3.4.23 that the table of coverage.test.ts shows, with their reasons. An entry hides exactly
- * what it names; one that explains nothing fails the test.
+ * Every difference from etcd 3.4.23 that coverage.test.ts finds, with its reason. Each entry suppresses only the
+ * difference it describes, and an entry that matches nothing fails the test.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Json, Protocol, Seen } from './rpc-client.ts';
@@ -19,7 +19,7 @@ export interface CoverageDifference {
   explains(found: Found): boolean;
 }
 
-/** RPCs that are newer than 3.4, with their release. */
+/** RPCs that etcd 3.4 lacks, with the version that added them. */
 export const NOT_IN_34: ReadonlyMap<string, string> = new Map([
   ['/etcdserverpb.KV/RangeStream', '3.7'],
   ['/etcdserverpb.Auth/AuthStatus', '3.5'],
@@ -31,7 +31,7 @@ export const NOT_IN_34: ReadonlyMap<string, string> = new Map([
 const MAINTENANCE = '/etcdserverpb.Maintenance/';
 const FAILED_PRECONDITION = 9;
 
-/** The messages without these fields. */
+/** Removes the named fields from each message. */
 function without(seen: Seen, ...names: string[]): object {
   const messages = seen.messages.map((message) =>
     Object.fromEntries(Object.entries(message).filter(([name]) => !names.includes(name))),
@@ -39,7 +39,7 @@ function without(seen: Seen, ...names: string[]): object {
   return { ...seen, messages };
 }
 
-/** Whether both servers answered, with messages that are equal except for these fields. */
+/** Whether both servers responded with messages that are equal apart from the named fields. */
 function sameBut({ etcd, roster }: Found, ...names: string[]): boolean {
   const whole = etcd.messages.length > 0 && etcd.refusal === undefined;
   return whole && isDeepStrictEqual(without(etcd, ...names), without(roster, ...names));

@@ -11,19 +11,19 @@ import { COVERAGE_DIFFERENCES, NOT_IN_34 } from './coverage-differences.ts';
 import { hasJson, type Json, type Protocol, RpcClient, type Seen } from './rpc-client.ts';
 
 /**
- * Every RPC and every field of its request (and every value of an enum), over gRPC and as JSON, against Debian's etcd
- * and Roster. The table comes from the schema. No cell of it may be empty, and the answers must be equal or differ for
- * a listed reason. What etcd 3.4 does not have runs on Roster alone.
+ * Exercises every RPC, request field and enum value over gRPC and JSON, against Debian's etcd and Roster. The coverage
+ * table is derived from the schema. Every cell must be covered, and responses must be equal or differ for a listed
+ * reason. RPCs that etcd 3.4 lacks run only against Roster.
  */
 const etcd = findPeer('etcd');
 const PROTOCOLS: readonly Protocol[] = ['gRPC', 'JSON'];
 
-/** Requests that are parts of others. Their fields are cells of their own RPC. */
+/** Request types that are nested in other requests. Their fields are covered under their own RPC. */
 const OWN_ROWS = new Set(
   ['RangeRequest', 'PutRequest', 'DeleteRangeRequest', 'TxnRequest'].map((n) => `etcdserverpb.${n}`),
 );
 
-/** The cells of one request: its fields, those of its parts, and the values of enums. */
+/** Lists the cells for a request type: its fields, nested fields and enum values. */
 function cellsOf(type: MessageType<object>, path = '', within: readonly string[] = []): string[] {
   return planOf(type).fields.flatMap((field) => {
     const here = `${path}${field.name}`;
@@ -42,7 +42,7 @@ function cellsOf(type: MessageType<object>, path = '', within: readonly string[]
   });
 }
 
-/** The cells that `request` fills. */
+/** Lists the cells that `request` covers. */
 function filledBy(type: MessageType<object>, request: object, path = ''): string[] {
   return planOf(type).fields.flatMap((field) => {
     const value = (request as Json)[field.name];
@@ -132,7 +132,7 @@ class Server {
     this.#names.push([id, 'LEARNER']);
   }
 
-  /** Without ids and URLs of the server. Lists whose order has no meaning are sorted. */
+  /** Masks the server's IDs and URLs, and sorts unordered lists. */
   #plain(seen: Seen): Seen {
     let text = JSON.stringify(seen);
     for (const [name, meaning] of this.#names) text = text.replaceAll(name, meaning);
@@ -146,7 +146,7 @@ class Server {
   }
 }
 
-/** The remaining time of a lease differs between the servers, so only its existence counts. */
+/** A lease's remaining TTL differs between the servers, so only check that it is positive. */
 function settled(path: string, seen: Seen): Seen {
   if (!path.endsWith('LeaseTimeToLive')) return seen;
   const messages = seen.messages.map((message) => {
@@ -166,7 +166,7 @@ describe.skipIf(etcd === undefined)('compared with etcd', () => {
   let theirs: Server;
   let ours: Server;
   const stops: (() => Promise<void>)[] = [];
-  // New servers for each attempt, because the requests change what they hold.
+  // Each attempt needs fresh servers because the requests modify their state.
   beforeEach(async () => {
     const [one, other] = await Promise.all([startEtcd(etcd), startRoster()]);
     stops.push(
@@ -203,7 +203,7 @@ describe.skipIf(etcd === undefined)('compared with etcd', () => {
     server.client.token = messages[0]!.token as string;
   };
 
-  it('Roster answers every request alike, or differs for a listed reason', async () => {
+  it('Roster returns the same response to every request, or differs for a listed reason', async () => {
     await prepare();
     const unexplained: unknown[] = [];
     const used = new Map<string, number>();
@@ -251,7 +251,7 @@ describe.skipIf(etcd === undefined)('compared with etcd', () => {
   }, 300_000);
 });
 
-/** With sorted fields, because their order in JSON has no meaning. */
+/** Sorts object keys recursively because JSON field order is insignificant. */
 function sorted(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(sorted);
   if (typeof value !== 'object' || value === null) return value;

@@ -1,16 +1,16 @@
 /**
- * All differences between etcd 3.4.23 (Debian's) and 3.7, whose behaviour Roster has. An entry gives the reason and
- * hides exactly this difference; everything else must be equal. `shows` is a sequence in which the difference occurs:
- * the test of an entry that no longer explains anything fails.
+ * Every difference between etcd 3.4.23 (Debian's version) and 3.7, whose behavior Roster implements. Each entry gives a
+ * reason and suppresses only that difference; everything else must be equal. `shows` is a sequence that reproduces the
+ * difference, so an obsolete entry fails its test.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { authDifferences } from './auth-differences.ts';
 import type { Caller, Operation } from './operations.ts';
 
-/** An answer in canonical form. */
+/** A response in canonical form. */
 export type PlainAnswer = { message: Record<string, unknown> } | { refusal: { code: number; text: string } & object };
 
-/** Two different answers to one operation. `request` is the one sent to Roster. */
+/** Two differing responses to one operation. `request` is the request sent to Roster. */
 export interface AnswerCase {
   op: Operation['op'];
   request: Record<string, unknown>;
@@ -27,7 +27,7 @@ export interface PlainEvent {
   kv: { key: string; mod_revision: number };
 }
 
-/** The events of one watch from each server, which are not equal. */
+/** Differing event sequences from the two servers for one watch. */
 export interface WatchCase {
   /** The compact revision when the watch was created. */
   compacted: number;
@@ -38,7 +38,7 @@ export interface WatchCase {
 }
 
 export interface ProgressCase {
-  /** Active watches on the stream, and how many of them start in the future. */
+  /** The number of active watches on the stream, and how many of them start at a future revision. */
   watches: number;
   future: number;
 }
@@ -46,27 +46,27 @@ export interface ProgressCase {
 export interface Difference {
   name: string;
   reason: string;
-  /** Operations that show the difference and leave nothing behind. */
+  /** Operations that reproduce the difference and leave no state behind. */
   shows: readonly Operation[];
-  /** The transport that shows it; gRPC by default. */
+  /** The transport that reproduces the difference. Defaults to gRPC. */
   transport?: 'json';
   /**
-   * The server that refused what the other one accepted. It repeats the operation as administrator, and that answer is
-   * compared.
+   * The server that rejected an operation that the other accepted. The operation is retried there as the administrator,
+   * and that response is compared instead.
    */
   redo?: 'etcd' | 'roster' | 'denied';
-  /** Whether this entry explains the whole difference between two answers. */
+  /** Whether this entry fully explains the difference between two responses. */
   answer?(found: AnswerCase): boolean;
-  /** Whether this entry explains the whole difference between two sequences of events. */
+  /** Whether this entry fully explains the difference between two event sequences. */
   watch?(found: WatchCase): boolean;
-  /** Whether etcd answers a progress request that 3.7 leaves unanswered. */
+  /** Whether etcd 3.4 responds to a progress request that 3.7 ignores. */
   progress?(found: ProgressCase): boolean;
 }
 
 const INVALID_SORT = 'etcdserver: invalid sort option';
 const FAILED_PRECONDITION = 9;
 
-/** Errors of a put, and of a range, that are found only when the transaction is applied. */
+/** Put and range errors that are only detected when the transaction is applied. */
 const PUT_REFUSALS = ['etcdserver: key not found', 'etcdserver: requested lease not found'];
 const RANGE_REFUSALS = [
   'etcdserver: mvcc: required revision is a future revision',
@@ -158,7 +158,7 @@ export const differences: readonly Difference[] = [
     ],
     watch({ compacted, start, etcd, roster }) {
       if (start > compacted) return false;
-      // Later events of the same revision remain: a transaction may delete everything and then put something.
+      // Later events in the same revision survive, because a transaction may delete everything and then put a key.
       const isGone = ({ kv }: PlainEvent, at: number) =>
         kv.mod_revision === compacted &&
         roster.some(

@@ -10,16 +10,16 @@ import type { Operation } from './operations.ts';
 import type { Transport } from './side.ts';
 
 /**
- * Sends the same operations to a real etcd and to Roster. `ROSTER_DIFF_OPS` (default below) is their approximate
- * number. `ROSTER_DIFF_SEED` selects them: the same seed sends the same sequences.
+ * Sends the same operations to a real etcd and to Roster. `ROSTER_DIFF_OPS` sets the approximate number of operations,
+ * and `ROSTER_DIFF_SEED` makes the sequences reproducible.
  */
 const OPERATIONS = setting('ROSTER_DIFF_OPS', byTier({ ci: 800, soak: 20_000 }));
 const SEED = setting('ROSTER_DIFF_SEED', 20_261_122);
-// `ROSTER_DIFF_SHRINK=0` reports the first sequence that differs as it is, because each attempt to shorten it starts
-// new servers.
-/** The number of operations as JSON over HTTP/1.1, as a share of those over gRPC. */
+// Set `ROSTER_DIFF_SHRINK=0` to report the first failing sequence without shrinking it. Each shrink attempt starts new
+// servers.
+/** Number of JSON over HTTP/1.1 operations, as a fraction of the gRPC operations. */
 const JSON_SHARE = 0.2;
-/** The number of operations under auth, as a share of those without. */
+/** Number of operations with auth enabled, as a fraction of those without auth. */
 const AUTH_SHARE = 0.5;
 const SEQUENCE_MAX = 100;
 /** The mean length of the sequences that fast-check generates, including the operations that set up auth. */
@@ -27,9 +27,9 @@ const SHORT = { mean: 36, examples: [] };
 const LONG = { mean: 70, examples: [] };
 const sequenceOf = (operations: fc.Arbitrary<Operation>): fc.Arbitrary<Operation[]> =>
   fc.array(operations, { minLength: 1, maxLength: SEQUENCE_MAX, size: 'max' });
-/** New servers after this many operations, so that compaction and history start again. */
+/** Servers are replaced after this many operations to reset compaction and history. */
 const OPERATIONS_PER_SERVERS = 5_000;
-/** After this time, no more sequences begin and none is shortened: a slow machine compares less. */
+/** After this time, no new sequences start and shrinking stops, so a slow machine runs fewer comparisons. */
 const TIME_LIMIT_MS = 60_000 + OPERATIONS * 60;
 
 const NO_REQUESTS = [
@@ -51,7 +51,7 @@ const NO_REQUESTS = [
   '',
 ];
 
-/** Keeps a pair of servers as long as they agree. After a difference, their stores are no longer equal. */
+/** Reuses a pair of servers as long as they agree. After a mismatch, their stores have diverged. */
 class Servers {
   operations = 0;
   readonly explained = new Map<string, number>();
@@ -60,7 +60,7 @@ class Servers {
   readonly #transport: Transport;
   #pair: Differential | undefined;
   #used = 0;
-  /** The sequence that is running. fast-check does not wait for it when the time is up. */
+  /** The sequence in progress. fast-check does not wait for it when the time limit expires. */
   #running: Promise<void> = Promise.resolve();
 
   constructor(etcd: string, transport: Transport) {
@@ -68,7 +68,7 @@ class Servers {
     this.#transport = transport;
   }
 
-  /** How often the table entry of this name has explained a difference. */
+  /** Counts how often the named table entry has explained a difference. */
   timesOf(name: string): number {
     return (this.explained.get(name) ?? 0) + (this.#pair?.explained.get(name) ?? 0);
   }
@@ -145,7 +145,7 @@ async function compare(
   expect(servers.operations).toBeGreaterThan(0);
 }
 
-describe('Roster answers as etcd does', () => {
+describe('Roster responds like etcd', () => {
   const timeout = TIME_LIMIT_MS + 60_000;
 
   it('over gRPC', { timeout }, async (context) => {
@@ -168,7 +168,7 @@ describe('Roster answers as etcd does', () => {
     await compare(etcd, 'json', unaryAuthSequence, { ...LONG, total: OPERATIONS * AUTH_SHARE * JSON_SHARE });
   });
 
-  it('except to unknown names of enum values, which mean the default since 3.6', async (context) => {
+  it('except for unknown enum names, which etcd has treated as the default since 3.6', async (context) => {
     const { etcd } = requirePeers(context, 'etcd');
     const pair = await Differential.start(etcd, 'json');
     try {
@@ -203,7 +203,7 @@ describe('Roster answers as etcd does', () => {
 
 describe('differences from etcd 3.4', () => {
   const etcd = findPeer('etcd') ?? '';
-  // One pair of servers for all of them, because every sequence cleans up after itself.
+  // All tests share the servers because every sequence cleans up after itself.
   const servers = { grpc: new Servers(etcd, 'grpc'), json: new Servers(etcd, 'json') };
   afterAll(async () => {
     await servers.grpc.close();

@@ -1,7 +1,7 @@
 /**
- * Sends a sequence of operations to etcd and to Roster, one at a time and to both at once, and throws at the first
- * answer that differs. Allowed differences are in canonical.ts (what the API leaves open) and differences.ts (what
- * changed after this release of etcd).
+ * Sends a sequence of operations to etcd and Roster, one operation at a time and to both servers concurrently, and
+ * throws on the first mismatch. Allowed differences are in canonical.ts (behavior that the API leaves unspecified) and
+ * differences.ts (changes made after this etcd version).
  */
 import { isDeepStrictEqual } from 'node:util';
 import type * as m from '../../../core/wire/messages.ts';
@@ -26,9 +26,9 @@ import { ANSWER_LIMIT_MS, type Answer, Side, type Transport, type WatchRecorder 
 import { StreamPair } from './stream-pair.ts';
 import { coursesOf, type Happened, lastDue, watchOf } from './watch-log.ts';
 
-/** A shorter lease could expire during a sequence, so it is revoked at once. */
+/** Leases with a shorter TTL could expire during a sequence, so they are revoked immediately. */
 const SHORT_TTL_SECONDS = 600;
-/** How long to wait for progress from Roster, and how often to ask, before that counts as no answer. */
+/** How long to wait for each progress response from Roster, and how many requests to send before giving up. */
 const PROGRESS_ASK_MS = 500;
 const PROGRESS_ASKS_MAX = 20;
 const ENDS_WATCHES: ReadonlySet<string> = new Set<UnaryOperation['op']>([
@@ -54,14 +54,14 @@ export class Differential {
   readonly #history: Happened[] = [];
   #streams = new Map<number, StreamPair>();
   #halfClosed: StreamPair[] = [];
-  /** A watch of all keys. */
+  /** Watches all keys. */
   #observer: StreamPair;
-  /** The revision after which the observer began. */
+  /** The revision after which the observer started. */
   #observedFrom = 1;
   readonly #auth: AuthSession;
   /** Whether this sequence has sent a large value. */
   #large = false;
-  /** Whether a watch of history may still be catching up. */
+  /** Whether a historical watch may still be catching up. */
   #lagging = false;
 
   static async start(etcdBinary: string, transport: Transport): Promise<Differential> {
@@ -86,12 +86,12 @@ export class Differential {
     this.#observer = this.#open();
   }
 
-  /** How often each entry of the table explained a difference. */
+  /** How often each table entry explained a difference. */
   get explained(): ReadonlyMap<string, number> {
     return this.#comparison.explained;
   }
 
-  /** Runs the operations, removes what they left behind, and compares what the watches received. */
+  /** Runs the operations, cleans up their state, and compares the events that the watches received. */
   async run(operations: readonly Operation[]): Promise<void> {
     this.#start = this.#revision;
     for (const [index, operation] of operations.entries()) {
@@ -112,7 +112,7 @@ export class Differential {
     await this.roster.close();
   }
 
-  // ---- one operation
+  // Single operations.
 
   async #step(operation: Operation): Promise<void> {
     switch (operation.op) {
@@ -179,7 +179,7 @@ export class Differential {
       case 'leaseLeases':
         return this.#call('leaseLeases', {}, operation);
       case 'compact': {
-        // A compaction ends watches that lag behind it.
+        // A compaction cancels watches that lag behind it.
         await this.#passCatchUp();
         await this.#settle();
         const revision = this.#resolve<m.CompactionRequest>(this.etcd, operation.request).revision ?? 0;
@@ -193,7 +193,7 @@ export class Differential {
     }
   }
 
-  /** Sends the same request to both servers. Calls `accepted` if both accept it. */
+  /** Sends the same request to both servers. Calls `onAccepted` if both accept it. */
   async #call(
     op: UnaryOperation['op'],
     request: object,
@@ -203,13 +203,13 @@ export class Differential {
     const requests = [this.#resolve(this.etcd, request), this.#resolve(this.roster, request)] as const;
     const send = (side: Side, caller: Caller | undefined) =>
       side.call(this.transport, methodOf(op), requests[side === this.etcd ? 0 : 1], this.#auth.token(side, caller));
-    // All events must have arrived before an operation ends the watches.
+    // Wait for all events before an operation that closes the watches.
     if (ENDS_WATCHES.has(op)) await this.#settle();
     let [etcd, roster] = await Promise.all([send(this.etcd, by), send(this.roster, by)]);
     if ('message' in etcd && 'message' in roster) accepted(etcd.message, roster.message);
     const redo = this.#same(op, requests[1], etcd, roster, { by, forEtcd: requests[0] })?.redo;
     if (redo !== undefined) {
-      // One server has applied the operation, so the other one has to apply it, too.
+      // One server applied the operation, so the other must apply it too.
       if (redo === 'etcd' || (redo === 'denied' && isDenied(etcd))) etcd = await send(this.etcd, undefined);
       else roster = await send(this.roster, undefined);
       if ('message' in etcd && 'message' in roster) accepted(etcd.message, roster.message);
@@ -221,7 +221,7 @@ export class Differential {
 
   async #grant(slot: number, ttlSeconds: bigint, by?: Caller): Promise<void> {
     const wanted = LEASE_IDS[slot]!;
-    // Without its id, the previous lease could not be revoked.
+    // Revoke the slot's previous lease now, because its ID is about to be overwritten.
     if (wanted === 0n && this.etcd.leaseIds.has(slot)) await this.#call('leaseRevoke', { ID: { leaseIn: slot } });
     let granted = 0;
     await this.#call('leaseGrant', { ID: wanted, TTL: ttlSeconds }, by === undefined ? {} : { by }, (etcd, roster) => {
@@ -240,7 +240,7 @@ export class Differential {
   }
 
   /**
-   * Waits until a lease expires. Nothing else happens meanwhile, so the event has the same revision on both servers.
+   * Waits for a lease to expire. Nothing else runs in the meantime, so the event has the same revision on both servers.
    */
   async #expire(keys: readonly string[]): Promise<void> {
     await this.#call('leaseGrant', { ID: SHORT_LEASE_ID, TTL: 1n });
@@ -257,8 +257,8 @@ export class Differential {
   }
 
   /**
-   * The entry of the table that explains why the answers differ; throws if there is none. Also notes the revision of
-   * the answers.
+   * Returns the table entry that explains why the responses differ, and throws if they differ without one. Also records
+   * the response revision.
    */
   #same(
     op: Operation['op'],
@@ -272,7 +272,7 @@ export class Differential {
     return this.#comparison.same(op, request, etcd, roster, { by, auth: this.#auth.on, forEtcd });
   }
 
-  // ---- watches
+  // Watches.
 
   #open(by?: Caller): StreamPair {
     return new StreamPair(this.etcd, this.roster, (side) => this.#auth.token(side, by));
@@ -287,7 +287,7 @@ export class Differential {
     return stream;
   }
 
-  /** Starts the observer again after a new token of the administrator, or the end of auth, has ended its watch. */
+  /** Restarts the observer after its watch was closed by an administrator token change or by disabling auth. */
   async #observe(): Promise<void> {
     this.#observer.close();
     this.#observer = this.#open();
@@ -295,7 +295,7 @@ export class Differential {
     await this.#watch(this.#observer, { key: '', range_end: '\0', prev_kv: true });
   }
 
-  /** Returns false if the servers disagree about the start of the watch. */
+  /** Returns false if the servers disagree on whether the watch was created. */
   async #watch(stream: StreamPair, symbolic: Symbolic<m.WatchCreateRequest>, by?: Caller): Promise<boolean> {
     const request = this.#resolve<m.WatchCreateRequest>(this.etcd, symbolic) as m.WatchCreateRequest;
     const { created: before, ended } = stream.etcd;
@@ -313,8 +313,8 @@ export class Differential {
   }
 
   /**
-   * Watches on a stream of its own until a new event has arrived. A later change of roles would end the watch on one
-   * server only.
+   * Watches on a dedicated stream until a new event arrives. The stream is then closed because a later role change
+   * would cancel the watch on only one server.
    */
   async #watchBy(by: Caller, symbolic: Symbolic<m.WatchCreateRequest>): Promise<void> {
     const stream = this.#open(by);
@@ -329,7 +329,10 @@ export class Differential {
     this.#halfClosed = this.#halfClosed.filter((other) => other !== stream);
   }
 
-  /** Watches on a stream of its own, because the servers disagree about the start of such a watch (differences.ts). */
+  /**
+   * Uses a dedicated stream because the servers disagree on watches with a negative start revision (see
+   * differences.ts).
+   */
   async #watchNegative(symbolic: Symbolic<m.WatchCreateRequest>): Promise<void> {
     const stream = this.#open();
     const request = this.#resolve<m.WatchCreateRequest>(this.etcd, symbolic) as m.WatchCreateRequest;
@@ -381,7 +384,7 @@ export class Differential {
   }
 
   /**
-   * Waits until every watch has received all events, so that the next operation finds both servers in the same state.
+   * Waits until every watch has received all events so that both servers are in the same state for the next operation.
    */
   async #settle(): Promise<void> {
     await this.#observer.both(`the events up to revision ${this.#revision}`, undefined, (recorder) => {
@@ -400,7 +403,7 @@ export class Differential {
   }
 
   /**
-   * Waits until watches of history have caught up. etcd serves them in rounds: a new one is served with, or after, all
+   * Waits until historical watches have caught up. etcd syncs them in rounds, so a new one is synced with or after all
    * earlier ones.
    */
   async #passCatchUp(): Promise<void> {
@@ -418,8 +421,8 @@ export class Differential {
   }
 
   /**
-   * The observer is live from the start, so its responses must be equal one by one. Only after large values may Roster
-   * have waited for the socket, and then sent later events in one response.
+   * The observer is synced from the start, so its responses must match one-to-one. The exception is after large values,
+   * when Roster may have waited for the socket to drain and batched later events into one response.
    */
   #compareObserver(): void {
     const [etcd, roster] = [this.#observer.etcd.responses.splice(0), this.#observer.roster.responses.splice(0)];
@@ -455,7 +458,7 @@ export class Differential {
     }
   }
 
-  // ---- the end of a sequence
+  // Sequence cleanup.
 
   async #finish(): Promise<void> {
     await this.#removeUsers();
@@ -491,7 +494,7 @@ export class Differential {
     this.#auth.forget();
   }
 
-  /** Compares all events of the sequence as the JSON gateway streams them. */
+  /** Compares all of the sequence's events as streamed by the JSON gateway. */
   async #compareJsonWatch(): Promise<void> {
     const start_revision = Math.max(this.#start, this.#compacted) + 1;
     if (start_revision > this.#revision) return;
@@ -508,7 +511,7 @@ export class Differential {
     this.#comparison.sameEvents({ ...watchOf(request, this.#revision, this.#compacted), id: 0n }, theirs, ours);
   }
 
-  // ---- names
+  // Symbolic values.
 
   #resolve<T extends object>(side: Side, symbolic: Symbolic<T>): Partial<T> {
     return resolved(symbolic, {

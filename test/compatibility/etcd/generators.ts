@@ -1,4 +1,6 @@
-/** Random operations on few keys, so that they affect each other. Most are valid, but every error can occur. */
+/**
+ * Generates random operations on a small set of keys so that they interact. Most are valid, but every error can occur.
+ */
 import fc from 'fast-check';
 import type * as m from '../../../core/wire/messages.ts';
 import {
@@ -14,9 +16,9 @@ import {
 const KEYS = ['a', 'b', 'ab', 'a\0', 'c/1', 'c/2', 'c/\xff', '\0', '\xff', '\xff\xff\x80'];
 const RANGE_ENDS = [...KEYS, 'c0', 'd', '\0\0'];
 const VALUES = ['', '1', '2', '10', '\0\xfe', 'longer'].map((text) => new Uint8Array(Buffer.from(text, 'latin1')));
-/** More than fits into a request together with its envelope, and more than the transport accepts. */
+/** One size exceeds the request limit once the envelope is added, and the other exceeds the transport limit. */
 const TOO_LARGE = [1_572_864, 2_200_000];
-/** Three of them make a watch response that must be split. */
+/** Three values of this size force a watch response to be split. */
 const LARGE = 900_000;
 
 const often = <T>(weight: number, common: fc.Arbitrary<T>, rare: fc.Arbitrary<T>): fc.Arbitrary<T> =>
@@ -51,7 +53,7 @@ const revision: fc.Arbitrary<RevisionRef> = often(
 const someRevision = often(2, fc.constant(0 as number | RevisionRef), revision);
 const leaseRef: fc.Arbitrary<LeaseRef> = fc.record({ leaseIn: fc.nat({ max: LEASE_IDS.length - 1 }) });
 const someLease = often(2, fc.constant(0n as bigint | LeaseRef), leaseRef);
-/** Only leases with a fixed id: ids chosen by a server compare differently on each. */
+/** Only leases with a fixed ID, because server-assigned IDs compare differently on each server. */
 const comparableLease = often(
   2,
   fc.constant(0n as bigint | LeaseRef),
@@ -74,7 +76,10 @@ const range: fc.Arbitrary<Symbolic<m.RangeRequest>> = fc.record({
   max_create_revision: often(8, fc.constant(0 as number | RevisionRef), revision),
 });
 
-/** An invalid sort order. Not for transactions, where the answers would differ in what they write (differences.ts). */
+/**
+ * A range with an invalid sort order. Not used in transactions, where the servers would apply different writes (see
+ * differences.ts).
+ */
 const unsortable: fc.Arbitrary<Symbolic<m.RangeRequest>> = fc
   .record({ range, order: fc.constantFrom(-1, 3) })
   .map(({ range: request, order }) => ({ ...request, sort_order: order, sort_target: 0 }));
@@ -114,7 +119,7 @@ const compare: fc.Arbitrary<Symbolic<m.Compare>> = fc
   .map(({ right, matching, target, ...rest }) => {
     const [name] = Object.keys(right);
     const meant = ['version', 'create_revision', 'mod_revision', 'value', 'lease'].indexOf(name ?? '');
-    // A value for another target is valid and counts as zero. Mostly, target and value match.
+    // A value for a different target is valid and treated as zero. Usually the target and value match.
     return { ...rest, target: matching || meant < 0 ? target : meant, ...right } as Symbolic<m.Compare>;
   });
 
@@ -136,7 +141,7 @@ function txnTree(depth: number): fc.Arbitrary<Symbolic<m.TxnRequest>> {
   return fc.record({ compare: fc.array(compare, { maxLength: 2 }), success: ops, failure: ops });
 }
 
-/** A transaction with one list at the limit of its length, or just above. */
+/** A transaction with one list at or just above the length limit. */
 const longTxn: fc.Arbitrary<Symbolic<m.TxnRequest>> = fc
   .record({ txn: txnTree(1), length: fc.constantFrom(8, 9), list: fc.constantFrom('compare', 'success', 'failure') })
   .map(({ txn, length, list }) => {
@@ -190,7 +195,7 @@ const ttlSeconds = fc.oneof(
 const LEASE_SLOT = fc.nat({ max: LEASE_IDS.length - 1 });
 const leaseId = often(12, leaseRef as fc.Arbitrary<bigint | LeaseRef>, fc.constant(0n));
 
-/** All operations with one request and one response. */
+/** All unary operations. */
 export const unaryOperation: fc.Arbitrary<UnaryOperation> = fc.oneof(
   { weight: 18, arbitrary: fc.record({ op: fc.constant('range' as const), request: often(80, range, unsortable) }) },
   { weight: 20, arbitrary: fc.record({ op: fc.constant('put' as const), request: put(value) }) },
@@ -242,7 +247,7 @@ export const leaseKeepAlive = fc.record({
   request: fc.record({ ID: leaseId }),
 });
 
-/** All operations except those of auth. */
+/** All operations except auth operations. */
 export const operation: fc.Arbitrary<Operation> = fc.oneof(
   { weight: 640, arbitrary: unaryOperation },
   { weight: 16, arbitrary: leaseKeepAlive },
@@ -266,7 +271,10 @@ export const operation: fc.Arbitrary<Operation> = fc.oneof(
   },
 );
 
-/** Watch responses that must be split: one between revisions, one within a revision because of the previous values. */
+/**
+ * Produces watch responses that must be split: one between revisions, and one within a revision because of the previous
+ * values.
+ */
 export const largeResponses: readonly Operation[] = [
   ...['a', 'b', 'ab'].map((name): Operation => ({ op: 'put', request: { key: name, value: { fill: LARGE } } })),
   ...[1, 2].map(

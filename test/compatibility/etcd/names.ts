@@ -1,15 +1,15 @@
-/** Replaces symbolic values in an operation by those that apply on its server at the time of sending. */
+/** Replaces an operation's symbolic values with the concrete values for its server at send time. */
 import { NO_LEASE, type Symbolic } from './operations.ts';
 
 export interface Meanings {
   readonly leaseIds: ReadonlyMap<number, bigint>;
-  /** The revision to which a distance is added. */
+  /** Returns the base revision that an offset is added to. */
   revision(name: string): number;
   /** Called if the request contains a large value. */
   onFill(): void;
 }
 
-/** The request without symbolic values. */
+/** Returns the request with all symbolic values resolved. */
 export function resolved<T extends object>(
   symbolic: Symbolic<T>,
   { leaseIds, revision, onFill }: Meanings,

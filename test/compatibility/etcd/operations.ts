@@ -1,27 +1,26 @@
 /**
- * The operations of the differential test as plain data, which fast-check can shrink and print. Revisions and lease ids
- * are symbolic, because their values are known only when an operation is sent, and ids chosen by a server differ
- * between the two.
+ * Differential test operations as plain data that fast-check can shrink and print. Revisions and lease IDs are symbolic
+ * because their values are only known at send time, and server-assigned IDs differ between the two servers.
  */
 import type * as m from '../../../core/wire/messages.ts';
 
-/** A revision as a distance from one that is known when the operation is sent. */
+/** A revision expressed as an offset from a base that is known at send time. */
 export interface RevisionRef {
   revisionOf: 'zero' | 'start' | 'compacted' | 'current';
   plus: number;
 }
 
-/** The id of the lease in this slot; an unknown id if none was granted. */
+/** The ID of the lease in this slot, or an unknown ID if none was granted. */
 export interface LeaseRef {
   leaseIn: number;
 }
 
-/** This many equal bytes. Written out, large values would make a sequence unreadable. */
+/** A value of this many identical bytes. Printing large values in full would make a sequence unreadable. */
 export interface Fill {
   fill: number;
 }
 
-/** A request with symbolic values. Missing fields have their defaults. */
+/** A request with symbolic values. Missing fields take their defaults. */
 export type Symbolic<T> = T extends number
   ? number | RevisionRef
   : T extends bigint
@@ -40,18 +39,18 @@ export type UnaryOperation =
   | { op: 'deleteRange'; request: Symbolic<m.DeleteRangeRequest> }
   | { op: 'txn'; request: Symbolic<m.TxnRequest> }
   | { op: 'compact'; request: Symbolic<m.CompactionRequest> }
-  /** The slot determines the id: see LEASE_IDS. */
+  /** The slot determines the lease ID. See LEASE_IDS. */
   | { op: 'leaseGrant'; slot: number; ttlSeconds: bigint }
   | { op: 'leaseRevoke'; request: Symbolic<m.LeaseRevokeRequest> }
   | { op: 'leaseTimeToLive'; request: Symbolic<m.LeaseTimeToLiveRequest> }
   | { op: 'leaseLeases' }
   | AuthOperation;
 
-/** Users and roles. The password is the name of the user, except where it is meant to be wrong. */
+/** User and role operations. The password equals the username unless it is intentionally wrong. */
 export type AuthOperation =
   | { op: 'authEnable'; request: object }
   | { op: 'authDisable'; request: object }
-  /** The returned token becomes the last one of the user. */
+  /** The returned token becomes the user's latest token. */
   | { op: 'authenticate'; request: Partial<m.AuthenticateRequest> }
   | { op: 'userAdd'; request: Partial<m.AuthUserAddRequest> }
   | { op: 'userGet'; request: Partial<m.AuthUserGetRequest> }
@@ -70,37 +69,37 @@ export type AuthOperation =
 export type StreamOperation =
   | { op: 'leaseKeepAlive'; request: Symbolic<m.LeaseKeepAliveRequest> }
   | { op: 'watch'; stream: number; request: Symbolic<m.WatchCreateRequest> }
-  /** Cancels the nth active watch of the stream, modulo their number; an unknown id if there is none. */
+  /** Cancels the stream's nth active watch (modulo the watch count), or an unknown ID if there is none. */
   | { op: 'cancelWatch'; stream: number; nth: number }
   | { op: 'cancelUnknown'; stream: number; id: bigint }
   | { op: 'progress'; stream: number }
-  /** An empty message. */
+  /** Sends an empty message. */
   | { op: 'watchNothing'; stream: number }
-  /** A lease with the shortest TTL and these keys expires. */
+  /** Attaches these keys to a lease with the minimum TTL and waits for it to expire. */
   | { op: 'leaseExpire'; keys: readonly string[] }
-  /** The client closes its side of the stream. The slot gets a new one. */
+  /** The client closes its side of the stream, and the slot gets a new stream. */
   | { op: 'halfClose'; stream: number }
   | { op: 'closeStream'; stream: number };
 
 /**
- * The caller: a user with its last token or the one before it, or a client that sends `raw` as its token. Operations
- * without a caller come from the administrator, who may do everything: root while auth is enabled.
+ * The caller is a user with its latest or previous token, or a client that sends `raw` as its token. Operations without
+ * a caller run as the administrator, who has full access (root while auth is enabled).
  */
 export type Caller = { user: string; token: 'last' | 'before' } | { raw: string } | 'nobody';
 
 export type Operation = (UnaryOperation | StreamOperation) & { by?: Caller };
 
 /**
- * Ids of the lease slots; with 0, the server chooses. The others compare with a chosen id (63 bits) alike on both
- * servers.
+ * Lease IDs by slot, where 0 lets the server assign the ID. The fixed IDs compare the same way against an assigned
+ * 63-bit ID on both servers.
  */
 export const LEASE_IDS: readonly bigint[] = [1n, 2n, -7n, 2n ** 63n - 1n, 0n, 0n];
-/** The id for a slot without a lease. */
+/** The ID used for a slot with no lease. */
 export const NO_LEASE = 424_242n;
 
-/** The lease of `leaseExpire`. */
+/** The lease ID used by `leaseExpire`. */
 export const SHORT_LEASE_ID = 777n;
 
 export const WATCH_STREAMS = 3;
-/** Both servers run with this --max-txn-ops, so that short transactions reach it. */
+/** Both servers run with this --max-txn-ops so that short transactions can hit the limit. */
 export const TXN_OPS_MAX = 8;

@@ -1,6 +1,6 @@
 /**
- * Calls any RPC of one server, over gRPC or as JSON. Returns responses as JSON, so that those of both protocols and
- * both servers can be compared.
+ * Calls any RPC on one server, over gRPC or the JSON gateway. Returns responses as JSON so that they can be compared
+ * across protocols and servers.
  */
 import * as grpc from '@grpc/grpc-js';
 import { decode, defaults, encode } from '../../../core/wire/binary.ts';
@@ -39,7 +39,7 @@ export class RpcClient {
     this.#client.close();
   }
 
-  /** Sends `requests` (several only to a stream) and waits for `count` messages or an error. */
+  /** Sends `requests` (more than one only for streaming RPCs) and waits for `count` messages or an error. */
   call(protocol: Protocol, method: Method, requests: readonly object[], count: number): Promise<Seen> {
     const full = requests.map((request) => ({ ...defaults(method.request), ...request }));
     return protocol === 'gRPC' ? this.#grpc(method, full, count) : this.#json(method, full, count);

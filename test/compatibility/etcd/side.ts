@@ -1,7 +1,4 @@
-/**
- * One of the two servers that are compared: sends raw calls over gRPC or as JSON, and records the responses of its
- * streams.
- */
+/** A client for one of the two servers under comparison. Sends raw gRPC or JSON calls and records stream responses. */
 import * as grpc from '@grpc/grpc-js';
 import type { Callable } from '../../../core/rpc/rpc.ts';
 import { rpcs } from '../../../core/rpc/table.ts';
@@ -12,19 +9,19 @@ import { WatchCreateRequest, WatchRequest, WatchResponse } from '../../../core/w
 import type { MessageType } from '../../../core/wire/schema.ts';
 import { JSON_PATHS } from './auth-methods.ts';
 
-/** Long enough for a busy machine. After that, the server counts as silent. */
+/** Long enough for a busy machine. After this, the server is considered unresponsive. */
 export const ANSWER_LIMIT_MS = 20_000;
 
 export interface Refusal {
   code: number;
   text: string;
-  /** Only from the JSON gateway. */
+  /** Only set by the JSON gateway. */
   httpStatus?: number;
 }
 /** A response message or an error. */
 export type Answer<Res extends object = object> = { message: Res } | { refusal: Refusal };
 
-/** A running server, as started by etcd.ts and roster.ts in the support folder. */
+/** A running server, as started by etcd.ts or roster.ts in the support directory. */
 export interface Server {
   readonly endpoint: string;
   stop(): Promise<void>;
@@ -37,9 +34,9 @@ const identity = (bytes: Buffer): Buffer => bytes;
 export class Side {
   readonly name: string;
   readonly server: Server;
-  /** The lease ids of the slots on this server. */
+  /** Lease IDs on this server, keyed by slot. */
   readonly leaseIds = new Map<number, bigint>();
-  /** Names for the lease ids that the server chose. */
+  /** Placeholder names for server-assigned lease IDs. */
   readonly leaseNames = new Map<bigint, string>();
   readonly #client: grpc.Client;
   #keepAlive: LeaseStream | undefined;
@@ -51,12 +48,12 @@ export class Side {
       'grpc.max_receive_message_length': -1,
       'grpc.max_send_message_length': -1,
       'grpc.enable_retries': 0,
-      // Every side has its own connection.
+      // Give each client its own connection.
       'grpc.use_local_subchannel_pool': 1,
     });
   }
 
-  /** Makes one call. Rejects only if the server does not answer, or if the response does not fit its type. */
+  /** Makes one call. Rejects only if the server does not respond or the response does not match its type. */
   call<Req extends object, Res extends object>(
     transport: Transport,
     method: Callable<Req, Res>,
@@ -70,13 +67,13 @@ export class Side {
     return new WatchRecorder(this.name, this.#duplex(rpcs.watch, token));
   }
 
-  /** Renews a lease on the stream that stays open. */
+  /** Renews a lease on the long-lived stream. */
   keepAlive(request: Partial<m.LeaseKeepAliveRequest>): Promise<m.LeaseKeepAliveResponse> {
     this.#keepAlive ??= new LeaseStream(this.name, this.#duplex(rpcs.leaseKeepAlive));
     return this.#keepAlive.ask(request);
   }
 
-  /** Renews a lease on a stream of its own. */
+  /** Renews a lease on a dedicated stream. */
   keepAliveOnce(request: Partial<m.LeaseKeepAliveRequest>, token?: string): Promise<Answer<m.LeaseKeepAliveResponse>> {
     const stream = this.#duplex(rpcs.leaseKeepAlive, token);
     return new Promise((resolve, reject) => {
@@ -98,7 +95,7 @@ export class Side {
     return answer.message.grantedTTL > 0;
   }
 
-  /** Sends any body. */
+  /** Posts an arbitrary body. */
   async post(
     path: string,
     body: string,
@@ -117,7 +114,7 @@ export class Side {
     };
   }
 
-  /** The responses of a watch through the JSON gateway, up to the event of revision `last`. */
+  /** Collects watch responses from the JSON gateway, up to the event at revision `last`. */
   async jsonWatch(request: Partial<m.WatchCreateRequest>, last: number): Promise<m.WatchResponse[]> {
     const responses: m.WatchResponse[] = [];
     const leave = new AbortController();
@@ -180,7 +177,7 @@ export class Side {
     if (contentType !== 'application/json') throw new Error(`${this.name} answered ${path} with ${contentType}`);
     if (status !== 200) return { refusal: refusalOf(this.name, status, body) };
     const message = fromJson(method.response, body);
-    // The message must hold everything that was sent, or comparing messages would miss differences.
+    // The decoded message must round-trip, or comparing messages would miss differences.
     if (canonicalText(JSON.parse(body)) !== canonicalText(JSON.parse(toJson(method.response, message)))) {
       throw new Error(`${this.name} sent more than a ${method.response.name}: ${body}`);
     }
@@ -210,7 +207,7 @@ function isFatal(code: grpc.status): boolean {
   return code === grpc.status.UNAVAILABLE || code === grpc.status.DEADLINE_EXCEEDED;
 }
 
-/** Decodes a message. Throws if that loses data, which a comparison of messages would miss. */
+/** Decodes a message. Throws if decoding loses data, because comparing messages would miss that difference. */
 function wholly<T extends object>(side: string, type: MessageType<T>, bytes: Buffer): T {
   const message = decode(type, bytes);
   if (!bytes.equals(encode(type, message))) {
@@ -219,7 +216,7 @@ function wholly<T extends object>(side: string, type: MessageType<T>, bytes: Buf
   return message;
 }
 
-/** JSON text with the keys of every object in one order. */
+/** Serializes to JSON with the keys of every object sorted. */
 function canonicalText(value: unknown): string {
   return JSON.stringify(value, (_name, inner: unknown) =>
     typeof inner === 'object' && inner !== null && !Array.isArray(inner)
@@ -228,7 +225,7 @@ function canonicalText(value: unknown): string {
   );
 }
 
-/** The error of either gateway. etcd 3.4 sends the text twice, as `error` and as `message`. */
+/** Parses an error from either gateway. etcd 3.4 sends the message twice, as `error` and as `message`. */
 function refusalOf(side: string, httpStatus: number, body: string): Refusal {
   const { code, message, ...rest } = JSON.parse(body) as { code: number; message: string; error?: string };
   const extra = Object.keys(rest).filter((name) => name !== 'error');
@@ -238,7 +235,7 @@ function refusalOf(side: string, httpStatus: number, body: string): Refusal {
   return { code, text: message, httpStatus };
 }
 
-/** Sends keep-alives one after the other. */
+/** Sends keep-alives one at a time. */
 class LeaseStream {
   readonly #side: string;
   readonly #stream: grpc.ClientDuplexStream<m.LeaseKeepAliveRequest, m.LeaseKeepAliveResponse>;
@@ -267,13 +264,13 @@ class LeaseStream {
 export class WatchRecorder {
   readonly side: string;
   readonly responses: m.WatchResponse[] = [];
-  /** Revision of the last event of each watch, since it was created. */
+  /** The revision of each watch's last event since it was created. */
   readonly lastEvent = new Map<bigint, number>();
-  /** Responses to create requests. */
+  /** Number of responses to create requests. */
   created = 0;
-  /** Responses to progress requests. */
+  /** Number of responses to progress requests. */
   progress = 0;
-  /** Watches that ended after they had begun. */
+  /** Number of watches canceled after they were created. */
   ended = 0;
   failure: Error | undefined;
   readonly #stream: grpc.ClientDuplexStream<m.WatchRequest, m.WatchResponse>;
@@ -302,7 +299,7 @@ export class WatchRecorder {
     this.#stream.cancel();
   }
 
-  /** Resolves to true once `condition` holds, or to false if it does not within `limitMs`. */
+  /** Resolves to true once `condition` holds, or to false after `timeoutMs`. */
   until(condition: () => boolean, limitMs = ANSWER_LIMIT_MS): Promise<boolean> {
     if (condition()) return Promise.resolve(true);
     return new Promise((resolve) => {

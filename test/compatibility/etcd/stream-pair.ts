@@ -1,4 +1,4 @@
-/** One watch stream on each server, with its watches, and a way to wait for both. */
+/** A pair of watch streams, one per server. Tracks their watches and waits for conditions on both. */
 import type * as m from '../../../core/wire/messages.ts';
 import type { Side, WatchRecorder } from './side.ts';
 import type { Watch } from './watch-log.ts';
@@ -6,14 +6,14 @@ import type { Watch } from './watch-log.ts';
 export class StreamPair {
   readonly etcd: WatchRecorder;
   readonly roster: WatchRecorder;
-  /** Watches that were not cancelled, by id. */
+  /** Watches that have not been canceled, keyed by ID. */
   readonly live = new Map<bigint, Watch>();
   /** All watches that were created, in order. */
   readonly all: Watch[] = [];
-  /** Progress responses that were requested. */
+  /** Number of progress responses requested. */
   progress = 0;
 
-  /** `token` returns the token for a server. */
+  /** `getToken` returns the auth token for a server. */
   constructor(etcd: Side, roster: Side, token: (side: Side) => string | undefined) {
     this.etcd = etcd.watch(token(etcd));
     this.roster = roster.watch(token(roster));

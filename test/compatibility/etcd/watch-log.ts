@@ -1,29 +1,29 @@
 /**
- * What watches must receive: the last event that is due, and the course of each watch, on which the servers must agree.
- * How events are split into responses depends on timing, so coursesOf() only checks that each split is allowed.
+ * Models what each watch must receive: its last expected event and its full trace, on which the servers must agree. How
+ * events are split across responses depends on timing, so buildTraces() only checks that each split is legal.
  */
 import type * as m from '../../../core/wire/messages.ts';
 import type { WatchRecorder } from './side.ts';
 
-/** An event that the watch of all keys has received. */
+/** An event received by the all-keys watch. */
 export interface Happened {
   revision: number;
   type: number;
   key: string;
 }
 
-/** One watch, from its creation on. */
+/** The model of a single watch. */
 export interface Watch {
   id: bigint;
   key: string;
   rangeEnd: string;
-  /** The first revision that it covers. */
+  /** The first revision that the watch covers. */
   start: number;
-  /** Whether it starts at a future revision. */
+  /** Whether the watch starts at a future revision. */
   future: boolean;
-  /** The compact revision when it was created. */
+  /** The compact revision when the watch was created. */
   compacted: number;
-  /** Whether its start revision was compacted. Such a watch ends right after its first response. */
+  /** Whether the start revision was compacted. Such a watch is canceled right after its first response. */
   overtaken: boolean;
   noPut: boolean;
   noDelete: boolean;
@@ -31,7 +31,7 @@ export interface Watch {
 
 const NO_WATCH = -1n;
 
-/** The watch that exists if its creation succeeds. `revision` is that of the store. */
+/** Builds the watch that results if the create request succeeds. `revision` is the current store revision. */
 export function watchOf(request: Partial<m.WatchCreateRequest>, revision: number, compacted: number): Watch {
   const { start_revision: start = 0, filters = [] } = request;
   return {
@@ -47,7 +47,7 @@ export function watchOf(request: Partial<m.WatchCreateRequest>, revision: number
   };
 }
 
-/** Revision of the last event that `watch` must have received; 0 if none. */
+/** Returns the revision of the last event that `watch` must have received, or 0 if there is none. */
 export function lastDue(watch: Watch, history: readonly Happened[], tombstonesKept: boolean): number {
   if (watch.overtaken) return 0;
   for (let i = history.length - 1; i >= 0 && history[i]!.revision >= watch.start; i--) {
@@ -65,7 +65,7 @@ function isDeletedAt(history: readonly Happened[], revision: number, key: string
   return history.findLast((event) => event.revision === revision && event.key === key)?.type === 1;
 }
 
-/** The course of one watch id, or of the refused creations, which have id -1. */
+/** The responses for one watch ID. Rejected create requests have ID -1. */
 export interface Course {
   id: bigint;
   /** Responses without events, in order. */
@@ -73,10 +73,10 @@ export interface Course {
   events: m.Event[];
 }
 
-/** The limit on a fragment with several events. */
+/** Maximum size of a fragment that contains multiple events. */
 const FRAGMENT_BYTES_MAX = 2 * 1024 * 1024;
 
-/** Courses in order of creation. Throws if responses are split or ordered in a way that is not allowed. */
+/** Returns the traces in creation order. Throws if responses are split or ordered illegally. */
 export function coursesOf(recorder: WatchRecorder): Course[] {
   const courses: Course[] = [];
   const current = new Map<bigint, Course>();

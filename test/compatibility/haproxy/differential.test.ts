@@ -18,7 +18,10 @@ const SEEDS = setting('ROSTER_HAPROXY_SEEDS', runs(15));
 const STEPS = 8;
 const SETTLING = { timeout: 20_000, interval: 25 };
 
-/** Numeric IDs and initial weights are omitted: the socket cannot set them, and a file that uses them is reloaded. */
+/**
+ * Numeric IDs and initial weights are omitted because the socket cannot set them, and a file that uses them triggers a
+ * reload.
+ */
 const STATE = `srv_addr srv_port srv_op_state srv_admin_state srv_uweight srv_check_port srv_check_addr srv_agent_addr
   srv_agent_port`.split(/\s+/);
 const STATISTICS = 'status weight act bck slim qlimit cookie check_rise check_fall agent_rise agent_fall'.split(' ');
@@ -51,7 +54,7 @@ async function createSite(): Promise<Site> {
   return { upstreams, environment: { addresses, checkPort, agentPort, tlsDirectory: directory.path } };
 }
 
-/** Returns the state and the behavior of the backend, and whether all of its checks have run. */
+/** Returns the backend's state and behavior, and whether all of its checks have run. */
 async function observe(haproxy: Haproxy, config: RandomConfig, upstreams: Upstreams) {
   const states = await haproxy.table('show servers state web');
   const statistics = await haproxy.table('show stat web 6 -1', ',');
@@ -94,13 +97,13 @@ async function update(runtime: HaproxyRuntime, before: string, after: string): P
     await runtime.apply(changes);
     return true;
   } catch (error) {
-    // HAProxy must accept whatever was planned, unless connections are in the way.
+    // HAProxy must accept every planned change unless open connections block it.
     if (!/connections/.test((error as Error).message)) throw error;
     return false;
   }
 }
 
-/** Returns for each change whether it was applied at runtime. */
+/** Returns, for each change, whether it was applied at runtime. */
 async function runSeed(
   seed: number,
   program: string,
@@ -124,7 +127,7 @@ async function runSeed(
     config.change();
     if (config.text === before) continue;
     report(`ROSTER_HAPROXY_SEED=${seed} ROSTER_HAPROXY_SEEDS=1, step ${step}:\n${before}\nbecame\n${config.text}`);
-    // A server that returns must not pass on the strength of its earlier checks.
+    // A re-added server must not pass because of its earlier checks.
     for (const name of config.names) if (!present.includes(name)) upstreams.checks.delete(`${running.node}/${name}`);
     const isLive = await update(runtime, before, config.text);
     outcomes.push(isLive);
@@ -163,7 +166,7 @@ it.skipIf(!hasOpenssl)(
     }
     const live = outcomes.filter(Boolean).length;
     process.stderr.write(`${live} of ${outcomes.length} changes were applied at runtime\n`);
-    // A few configurations may all be of the kind that needs reloads.
+    // With only a few seeds, every configuration may happen to require reloads.
     if (SEEDS >= 15) expect(live / outcomes.length).toBeGreaterThan(1 / 3);
   },
 );

@@ -1,4 +1,4 @@
-/** A real HAProxy in its own directory, so that several can run the same configuration. */
+/** Runs a real HAProxy in its own directory so that several instances can use the same configuration. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -11,7 +11,7 @@ import { expect, onTestFinished } from 'vitest';
 
 export type Row = Readonly<Record<string, string>>;
 
-/** The start of a configuration for {@link Haproxy}. It ends inside the `global` section. */
+/** Configuration preamble for {@link Haproxy}. It ends inside the `global` section. */
 export const GLOBAL = 'global\n  stats socket unix@admin.sock level admin\n  node "$NODE_NAME"\n  maxconn 100\n';
 export const BIND = 'bind unix@front.sock';
 
@@ -37,7 +37,7 @@ export class Haproxy {
     this.#exited = once(this.#child, 'close');
   }
 
-  /** The process is stopped at the end of the test at the latest. */
+  /** The process is stopped automatically when the test ends. */
   static async start(program: string, config: string): Promise<Haproxy> {
     const haproxy = new Haproxy(program, config);
     onTestFinished(() => haproxy.stop());

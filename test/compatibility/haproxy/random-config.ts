@@ -1,13 +1,13 @@
-/** Generates an HAProxy configuration, and random changes to the servers of its backend `web`. */
+/** Generates an HAProxy configuration and random changes to the servers in its `web` backend. */
 import type { Prng } from '../../../core/util/prng.ts';
 import { BIND, GLOBAL } from './process.ts';
 
 export interface Environment {
   readonly addresses: readonly string[];
-  /** An upstream on 127.0.0.1 that is not among the addresses. */
+  /** Port of an upstream on 127.0.0.1 that is not in `addresses`. */
   readonly checkPort: number;
   readonly agentPort: number;
-  /** Holds ca.pem and client.pem. */
+  /** Contains ca.pem and client.pem. */
   readonly tlsDirectory: string;
 }
 
@@ -20,8 +20,9 @@ interface ServerLine {
 const NAMES = ['a', 'b', 'c', 'd', 'e', 'f'];
 const WEIGHTS = ['', '', 'weight 0', 'weight 8', 'weight 256', 'weight 4 weight 30'];
 /**
- * In every `defaults` section without a parent. The states settle quickly, but `inter` also limits a TLS handshake.
- * With session reuse, the SNI of a check would depend on earlier requests.
+ * Included in every `defaults` section that has no parent. The intervals are short so that server states settle
+ * quickly, but `inter` also limits the TLS handshake. Session reuse is off because it would make a check's SNI depend
+ * on earlier requests.
  */
 const BASE = `  mode http
   timeout connect 5s
@@ -37,9 +38,9 @@ export class RandomConfig {
   readonly #random: Prng;
   readonly #environment: Environment;
   readonly #head: string;
-  /** Stands between the servers `c` and `d`. */
+  /** Inserted between servers `c` and `d`. */
   readonly #middle: string;
-  /** The options that servers choose from. They are few, so that a server often returns with the same ones. */
+  /** Option sets to pick from. Kept small so that a removed server is often re-added with the same options. */
   readonly #profiles: readonly string[];
   readonly #servers = new Map<string, ServerLine>();
 

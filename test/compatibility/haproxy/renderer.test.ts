@@ -10,7 +10,7 @@ import { freePort } from '../../support/ports.ts';
 const SERVERS = 40;
 const FLIPS = 60;
 
-/** The HAProxy example of docs/load-balancing.md. */
+/** Reads the HAProxy example from docs/load-balancing.md. */
 function example(language: string): string {
   const page = readFileSync(new URL('../../../docs/load-balancing.md', import.meta.url), 'utf8');
   const rest = page.slice(page.indexOf('## HAProxy\n'));
@@ -25,7 +25,7 @@ function listen(name: string): Promise<Server> {
 describe('HAProxy', () => {
   const shop = new Workshop();
 
-  it('receives changes of its endpoints without a reload or a failed request', async (context) => {
+  it('applies endpoint changes without a reload or a failed request', async (context) => {
     const { haproxy } = requirePeers(context, 'haproxy');
     const port = await freePort();
     const socket = shop.out('admin.sock');
@@ -59,7 +59,7 @@ describe('HAProxy', () => {
       await shop.template('haproxy.tmpl', local(example('go')));
       await shop.resource('haproxy', local(example('toml')));
       for (let i = 0; i < SERVERS / 2; i++) await put(i);
-      // HAProxy does not allow spaces in the names of servers.
+      // HAProxy does not allow spaces in server names.
       await shop.put({ '/services/web/my shop': address(SERVERS - 1) });
       const renderer = shop.start();
       await expect.poll(() => shop.lines('log')).toEqual(['r']);
@@ -72,7 +72,7 @@ describe('HAProxy', () => {
           while (loaded) answers.push(await request());
         }),
       );
-      // In each round, one server is added and another one removed.
+      // Each round adds one server and removes another.
       for (let flip = 0; flip < FLIPS; flip++) {
         await put((flip + SERVERS / 2) % SERVERS);
         await shop.client.delete(`/services/web/s${flip % SERVERS}`);
@@ -90,7 +90,7 @@ describe('HAProxy', () => {
       expect(answers.filter((answer) => !/^s\d+$/.test(answer))).toEqual([]);
       expect(shop.lines('log')).toEqual(['r']);
 
-      // Any other change of the configuration needs a reload.
+      // Any other configuration change requires a reload.
       await shop.template('haproxy.tmpl', local(example('go')).replace('timeout client 30s', 'timeout client 31s'));
       await expect.poll(() => shop.lines('log')).toEqual(['r', 'r']);
     } finally {

@@ -18,7 +18,7 @@ function plan(before: string, after: string): ServerChange[] {
   return changes;
 }
 
-/** An HTTP server that responds with the name by which HAProxy knows it, and leaves the response to `/hold` open. */
+/** Starts an HTTP server that responds with its HAProxy server name and never finishes the response to `/hold`. */
 async function startUpstream(): Promise<{ address: string; held: ServerResponse[] }> {
   const held: ServerResponse[] = [];
   const server = createServer(({ url, headers }, response) => {
@@ -31,7 +31,7 @@ async function startUpstream(): Promise<{ address: string; held: ServerResponse[
   return { address: `127.0.0.1:${(server.address() as AddressInfo).port}`, held };
 }
 
-/** `change` replaces the backend's servers at runtime. */
+/** Starts HAProxy. The returned `change` function replaces the backend's servers at runtime. */
 async function start(context: TestContext, servers: string, balance = 'roundrobin') {
   const head = `${GLOBAL}defaults\n mode http\n timeout connect 1m\n timeout client 1m\n timeout server 1m
 listen web\n ${BIND}\n balance ${balance}\n http-send-name-header x-name\n`;
@@ -47,7 +47,7 @@ listen web\n ${BIND}\n balance ${balance}\n http-send-name-header x-name\n`;
   return { haproxy, change, listServers };
 }
 
-it('revives a server that returns while it has connections, unless its options differ', async (context) => {
+it('revives a re-added server that still has connections, unless its options differ', async (context) => {
   const { address } = await startUpstream();
   const { haproxy, change } = await start(context, `server a ${address} weight 100 maxconn 9`);
   await haproxy.open('/hold');
@@ -71,15 +71,18 @@ it('deletes a removed server in a later update, once its connections are closed'
   await expect.poll(() => change(`server b ${address} weight ${(++weight % 2) + 2}`).then(listServers)).toEqual(['b']);
 });
 
-it.for(['directly', 'after a removal'])('rejects a move %s while a connection is in use', async (how, context) => {
-  const [old, other] = [await startUpstream(), await startUpstream()];
-  const { haproxy, change } = await start(context, `server a ${old.address}`);
-  await haproxy.open('/hold');
-  if (how !== 'directly') await change('');
-  await expect(change(`server a ${other.address}`)).rejects.toThrow('connections to its old address');
-});
+it.for(['directly', 'after a removal'])(
+  'rejects an address change %s while a connection is in use',
+  async (how, context) => {
+    const [old, other] = [await startUpstream(), await startUpstream()];
+    const { haproxy, change } = await start(context, `server a ${old.address}`);
+    await haproxy.open('/hold');
+    if (how !== 'directly') await change('');
+    await expect(change(`server a ${other.address}`)).rejects.toThrow('connections to its old address');
+  },
+);
 
-it('moves a server that has only idle connections', async (context) => {
+it('changes the address of a server that has only idle connections', async (context) => {
   const [old, other] = [await startUpstream(), await startUpstream()];
   const { haproxy, change } = await start(context, `server a ${old.address}`);
   const agent = new Agent({ keepAlive: true });
@@ -106,7 +109,7 @@ it("adds a server to Debian's default configuration", (context) => {
   expect(plan(head, `${head}\tserver a 10.0.0.1:80 check\n`)).toMatchObject([{ kind: 'add', id: 'added/a' }]);
 });
 
-it('asks for a reload if too many removed servers still have connections', async () => {
+it('requires a reload if too many removed servers still have connections', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'haproxy-'));
   const busy = createTcpServer((socket) => {
     createInterface(socket).on('line', (line) => {
@@ -121,7 +124,7 @@ it('asks for a reload if too many removed servers still have connections', async
   await expect(new HaproxyRuntime(join(directory, 'admin.sock')).apply(changes)).rejects.toThrow('more than 10000');
 });
 
-it('lets one failed check take a moved server down again, as after a reload', async (context) => {
+it('marks a moved server down again after one failed check, as a reload would', async (context) => {
   const { address } = await startUpstream();
   const options = 'check inter 1h rise 2 fall 5';
   const { haproxy, change } = await start(context, `server a 127.0.0.1:1 ${options}`);

@@ -1,4 +1,4 @@
-/** The check settings of the template in docs/load-balancing.md, on a server that was added at runtime. */
+/** Tests the health check settings of the template in docs/load-balancing.md on a server added at runtime. */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer, type ServerResponse } from 'node:http';
@@ -13,7 +13,7 @@ const page = readFileSync(new URL('../../../docs/load-balancing.md', import.meta
 const template = /^defaults\n.*?(?=^\{\{- range)/ms.exec(page)![0];
 const ERROR_LIMIT = Number(/error-limit (\d+)/.exec(template)![1]);
 
-/** Each request makes one connection attempt. After the first health check, only the requests decide. */
+/** Each request makes one connection attempt. After the first health check, only requests affect the server's state. */
 async function start(context: TestContext) {
   const port = await freePort();
   const held: ServerResponse[] = [];

@@ -1,4 +1,6 @@
-/** Servers that accept any transport and report how HAProxy connected, which its own tables do not show. */
+/**
+ * Upstream servers that accept any transport and report how HAProxy connected, which HAProxy's own tables do not show.
+ */
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { createSecureContext, type SecureContext, TLSSocket } from 'node:tls';
@@ -7,7 +9,7 @@ import type { Leaf } from '../../server/transport/tls/authority.ts';
 const TLS_HANDSHAKE = 0x16;
 
 export class Upstreams {
-  /** The latest health check, by `node/server`. */
+  /** The latest health check, keyed by `node/server`. */
   readonly checks = new Map<string, string>();
   readonly #context: SecureContext;
   readonly #servers: Server[] = [];
@@ -22,7 +24,7 @@ export class Upstreams {
     return this.#listen(host, (socket) => this.#accept(socket, [`at ${socket.localAddress}:${socket.localPort}`]));
   }
 
-  /** Returns the port of an agent that halves the weight. */
+  /** Starts an agent-check responder that halves the weight, and returns its port. */
   listenAsAgent(): Promise<number> {
     return this.#listen('127.0.0.1', (socket) => socket.resume().end('50%\n'));
   }
@@ -42,7 +44,7 @@ export class Upstreams {
     return (server.address() as AddressInfo).port;
   }
 
-  /** Removes one protocol layer at a time. HAProxy sends each header in one piece. */
+  /** Unwraps one protocol layer at a time. Assumes that HAProxy sends each header in a single chunk. */
   #accept(socket: Socket, layers: readonly string[]): void {
     socket.once('data', (chunk: Buffer) => {
       const head = chunk.toString('latin1');

@@ -16,7 +16,7 @@ import { type RunningRedis, startRedis } from '../../support/redis.ts';
 
 const etcdPath = findPeer('etcd');
 const redisPath = findPeer('redis-server');
-/** The rights that docs/confd.md names. */
+/** The Redis ACL permissions listed in docs/confd.md. */
 const MANUAL = readFileSync(new URL('../../../docs/confd.md', import.meta.url), 'utf8');
 const RIGHTS = [...MANUAL.matchAll(/`(\+(?:ping|psubscribe) [^`]+)`/g)].map(([, rights]) => rights).join(' ');
 
@@ -69,7 +69,7 @@ describe.skipIf(redisPath === undefined)('the Redis backend with a real server',
 
   keySourceConformance('Redis', async () => redisPlace(new Redis(redis.port), options([redis.endpoint])));
 
-  it("reads the strings and hashes of confd's layout, and follows changes of both", async () => {
+  it("reads strings and hashes in confd's layout and watches both for changes", async () => {
     await admin.set('/key', 'foobar');
     await admin.hset('/prefix/database', { host: '127.0.0.1', 'deep/er': 'x' });
     await admin.rpush('/prefix/list', 'no text');
@@ -83,7 +83,7 @@ describe.skipIf(redisPath === undefined)('the Redis backend with a real server',
     await admin.hdel('/prefix/database', 'deep/er');
     await admin.append('/key', '!');
     await expect.poll(content, soon).toEqual({ '/key': 'foobar!', '/prefix/database/host': '10.0.0.1' });
-    // A string hides a hash field of the same name until it is deleted.
+    // A string key shadows a hash field of the same name until the string is deleted.
     await admin.set('/prefix/database/host', 'own');
     await expect.poll(content, soon).toMatchObject({ '/prefix/database/host': 'own' });
     await admin.rename('/key', '/moved');
@@ -94,7 +94,7 @@ describe.skipIf(redisPath === undefined)('the Redis backend with a real server',
     await expect.poll(content, soon).toEqual({ '/prefix/database/host': '10.0.0.1' });
   });
 
-  it('supports a database number, another separator, and names with special characters', async () => {
+  it('supports a database number, a custom separator, and names with special characters', async () => {
     const second = new Redis(redis.port, { db: 2 });
     await second.set('app:a*b:host', 'x');
     await second.set('app:a_b:host', 'other');
@@ -143,7 +143,7 @@ describe.skipIf(redisPath === undefined)('the Redis backend with a real server',
     expect(lines).toEqual([expect.stringMatching(told)]);
   });
 
-  it('notices FLUSHALL, which Redis does not report', async () => {
+  it('detects FLUSHALL, which triggers no notification', async () => {
     await admin.set('/a/b', '1');
     open([redis.endpoint], ['/a']);
     expect(await loaded(['/a'])).toEqual({ '/a/b': '1' });
@@ -151,7 +151,7 @@ describe.skipIf(redisPath === undefined)('the Redis backend with a real server',
     await expect.poll(content, { timeout: RECONCILE_MS / 2 }).toEqual({});
   });
 
-  it('keeps its keys while Redis is down, and catches up afterwards', async () => {
+  it('keeps its keys while Redis is down and catches up afterward', async () => {
     await admin.set('/a/b', '1');
     open([`127.0.0.1:${await freePort()}`, redis.endpoint], ['/a']);
     expect(await loaded(['/a'])).toEqual({ '/a/b': '1' });
@@ -162,7 +162,7 @@ describe.skipIf(redisPath === undefined)('the Redis backend with a real server',
     await expect.poll(content, soon).toEqual({ '/a/c': '2' });
   });
 
-  it('names the server, the key and the cause in its errors', async () => {
+  it('includes the server, key and cause in error messages', async () => {
     const read = async (node: string, more = {}) => {
       const backend = new RedisBackend(options([node], '/', more), silentLogger);
       try {

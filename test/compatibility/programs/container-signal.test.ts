@@ -24,8 +24,9 @@ describe.skipIf(dockerd === undefined || busybox === undefined || dockerObstacle
       await docker?.stop();
     });
 
-    it('is reloaded by a signal through the engine', async () => {
-      // It exits with status 7 on the signal, or is ended by the signal itself if that arrives before the trap is set.
+    it('is reloaded by a signal sent through the Docker API', async () => {
+      // The container exits with status 7 on the signal, or is killed by it if the signal arrives before the trap is
+      // set.
       const command = ['/bin/sh', '-c', 'trap "exit 7" USR1; while :; do /bin/busybox sleep 0.1; done'];
       await shop.put({ '/app/a': '1' });
       await shop.template('x', '{{getv "/app/a"}}');

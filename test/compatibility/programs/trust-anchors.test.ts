@@ -1,4 +1,4 @@
-/** Which certificates Roster trusts with each CA file, compared with etcd and etcdctl. */
+/** Compares the certificates that Roster trusts for each CA file with those that etcd and etcdctl trust. */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -36,7 +36,7 @@ const PKI: readonly (readonly [string, string | undefined, string[]])[] = [
   ['server', 'issuing', [...LEAF, 'extendedKeyUsage=serverAuth']],
   ['of-leaf', 'of-issuing', LEAF],
 ];
-/** What the other side presents, starting with its own certificate. */
+/** Certificate chains that the peer presents, leaf first. */
 const CHAINS = [
   'of-root',
   'of-issuing',
@@ -72,7 +72,7 @@ async function listAccepted(accepts: (chain: string) => Promise<boolean>): Promi
   return accepted;
 }
 
-/** Runs a server with each chain. `dial` resolves with whether its client trusts that server. */
+/** Starts a server with each chain. `dial` resolves to true if the client trusts that server. */
 const listTrustedServers = (dial: (port: number, handshake: Promise<boolean>) => Promise<boolean>) =>
   listAccepted(async (chain) => {
     const server = createServer({ ...pair(chain), ALPNProtocols: ['h2'] }).listen(0, '127.0.0.1');
@@ -107,7 +107,7 @@ describe.skipIf(!hasOpenssl)('a CA file', () => {
   });
   afterAll(() => folder.remove());
 
-  it.for(CA_FILES)('with %s admits the same clients as in etcd', async (names, context) => {
+  it.for(CA_FILES)('containing %s admits the same clients as etcd does', async (names, context) => {
     const { etcd } = requirePeers(context, 'etcd');
     const own = ['--cert-file', path('of-root.pem'), '--key-file', path('of-root.key')];
     const flags = [...own, '--trusted-ca-file', folder.write('ca', bundle(names)), '--client-cert-auth'];
@@ -141,17 +141,18 @@ describe.skipIf(!hasOpenssl)('a CA file', () => {
     const agent = createHttpsServer({ ...readTls(files), requestCert: true }, (_request, response) => response.end());
     await once(agent.listen(0, '127.0.0.1'), 'listening');
     context.onTestFinished(() => void agent.close());
-    // The agent's listeners leave the decision to Node, which cannot trust a client's own certificate unless it is self-signed.
+    // The agent's listeners delegate verification to Node, which cannot use a client's leaf certificate as a trust
+    // anchor unless it is self-signed.
     const hasCa = names !== 'of-issuing server';
     expect(await listAdmitted((agent.address() as AddressInfo).port)).toEqual(hasCa ? expected : []);
   });
 
-  it('is rejected if it is empty, instead of trusting public CAs', () => {
+  it('is rejected if empty, rather than falling back to public CAs', () => {
     const files = { cert: path('of-root.pem'), key: path('of-root.key'), clientCa: folder.write('empty', '') };
     expect(() => readTls(files)).toThrow('contains no certificate');
   });
 
-  it.for(CA_FILES)('with %s trusts the same servers as in etcdctl', async (names, context) => {
+  it.for(CA_FILES)('containing %s trusts the same servers as etcdctl does', async (names, context) => {
     const { etcdctl } = requirePeers(context, 'etcdctl');
     const ca = bundle(names);
     const caFile = folder.write('ca', ca);

@@ -27,7 +27,7 @@ const texts = (without = '') => {
 };
 const format = (name: string, text: string) => byteStringToText(wordFormats[name]!(textToByteString(text)));
 
-/** The body that a server on a socket returns. */
+/** Sends a GET request over a Unix socket and returns the response body. */
 function get(socketPath: string, path: string): Promise<string> {
   return new Promise((resolve, reject) => {
     const call = request({ socketPath, path }, (response) => {
@@ -40,8 +40,8 @@ function get(socketPath: string, path: string): Promise<string> {
   });
 }
 
-describe('a quoted text arrives unchanged', () => {
-  it.each(['dash', 'bash', 'busybox'])('in %s, as a word and in a file of variables', (shell) => {
+describe('a quoted string survives parsing', () => {
+  it.each(['dash', 'bash', 'busybox'])('in %s, as an argument and in a sourced environment file', (shell) => {
     const wanted = texts();
     const file = join(folder, 'variables');
     writeFileSync(file, wanted.map((text, i) => `V${i}=${format('shellQuote', text)}\n`).join(''));
@@ -90,7 +90,7 @@ describe('a quoted text arrives unchanged', () => {
 
   it('in systemd', (context) => {
     const { 'systemd-tmpfiles': tmpfiles } = requirePeers(context, 'systemd-tmpfiles');
-    // In the lines of systemd-tmpfiles, other than in units, line ends have no escape.
+    // Unlike unit files, systemd-tmpfiles lines have no escape sequence for line breaks.
     const wanted = [...new Set(texts('$\n\r'))];
     const names = join(folder, 'names');
     const config = join(folder, 'tmpfiles.conf');
@@ -100,10 +100,10 @@ describe('a quoted text arrives unchanged', () => {
   });
 });
 
-describe('the templates of the package', () => {
+describe('the packaged templates', () => {
   const shop = new Workshop();
 
-  it('write files that nginx accepts for a service with an unusual id', async (context) => {
+  it('render files that nginx accepts for a service with an unusual ID', async (context) => {
     const { nginx } = requirePeers(context, 'nginx');
     await shop.put({ '/services/web/my shop': '10.0.0.7:81', '/services/web/a;b': '[::1]:80' });
     const source = new URL('../../../packaging/docker/confd/templates/upstreams.conf.hbs', import.meta.url);

@@ -7,7 +7,7 @@ import { silentLogger } from '../../../lib/host/log.ts';
 
 const environment = { DB_HOST: 'h', MAX__CONNS: '9', PROD_DB_HOST: 'p' };
 
-describe('`keys` with the environment as a source', () => {
+describe('`keys` with the environment backend', () => {
   let folder: string;
   const warnings: string[] = [];
   beforeEach(async () => {
@@ -36,24 +36,24 @@ describe('`keys` with the environment as a source', () => {
   };
 
   it.each(['DB_HOST', '/db_host', '/DB_HOST', '/db/host', '/db', 'db', '/d', '/Db_Ho', '/'])(
-    'includes the variable DB_HOST by the beginning of its name, as in confd: %s',
+    'matches DB_HOST by name prefix, as confd does: %s',
     async (key) => {
       expect(await render('{{getv "/db/host"}}', `keys = ["${key}"]\nmin_keys = 1`)).toBe('0 h');
       expect(warnings).toEqual([]);
     },
   );
 
-  it.each(['/host', '/db/host/x', '/db_host_x', '/max'])('does not include it: %s', async (key) => {
+  it.each(['/host', '/db/host/x', '/db_host_x', '/max'])('does not match DB_HOST: %s', async (key) => {
     expect(await render('{{getv "/db/host"}}', `keys = ["${key}"]`)).toBe('1 ');
   });
 
-  it('includes names with an underscore, and takes off a prefix', async () => {
+  it('matches names that contain an underscore, and strips the prefix', async () => {
     expect(await render('{{getv "/max_conns"}}', 'keys = ["MAX_CONNS", "/max_conns"]')).toBe('0 9');
     expect(await render('{{getv "/db/host"}}', 'keys = ["DB_HOST"]\nprefix = "/prod"')).toBe('0 p');
     expect(await render('{{range gets "/*/*"}}{{.Key}}{{end}}', 'keys = ["DB_HOST"]')).toBe('0 /db/host');
   });
 
-  it('has no complaint about a variable that is not set', async () => {
+  it('does not warn about an unset environment variable', async () => {
     const template = '{{getv "/db/port" "5432"}}{{range gets "/db/replicas/*"}}{{end}}';
     const fields = 'keys = ["DB_HOST", "DB_PORT", "DB_REPLICAS_A"]';
     expect(await render(template, fields)).toBe('0 5432');

@@ -9,7 +9,7 @@ import type { KeyValue } from '../../../core/wire/messages.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 import type { SavedCatalog } from '../../../model/holds/saved-catalog.ts';
 
-it('distrusts every instance of a directory that a restore brings back', async () => {
+it('marks every instance in a directory as unproven when a restore brings it back', async () => {
   const [tree, tracker] = [new KeyTree(), new FreshnessTracker()];
   const stored = new StoredKeys(tree);
   const saved: SavedCatalog[] = [];

@@ -20,7 +20,7 @@ const pattern = fc
   .map((parts) => `/${parts.join('/')}`);
 const write = fc.record({ key, value: fc.option(fc.constantFrom('1', '2', ''), { nil: undefined }) });
 
-/** A simple model that works like confd: it scans a flat map for every query. */
+/** Reference model that, like confd, scans a flat map for every query. */
 function naive(model: ReadonlyMap<string, string>, prefix: string, scopes: readonly string[]) {
   const all = [...model]
     .filter(([name]) => scopes.some((held) => inScope(held, name)) && inScope(prefix, name) && name !== prefix)
@@ -46,7 +46,7 @@ function naive(model: ReadonlyMap<string, string>, prefix: string, scopes: reado
   };
 }
 
-/** The answers to all queries that a template can make, as one text. */
+/** Runs every query that a template can make and serializes the results. */
 function ask(source: ReturnType<typeof naive> | Reader, name: string, text: string): string {
   return JSON.stringify([
     source.value(name),
@@ -72,7 +72,7 @@ function apply(
 }
 
 describe('the key tree', () => {
-  it('answers every query like a scan over all keys', () => {
+  it('returns the same result as a full scan for every query', () => {
     fc.assert(
       fc.property(
         fc.array(write, { maxLength: 25 }),
@@ -93,7 +93,7 @@ describe('the key tree', () => {
     );
   });
 
-  it('finds every reader whose answers a write changes', () => {
+  it('finds every reader whose results are changed by a write', () => {
     fc.assert(
       fc.property(
         fc.array(write, { maxLength: 15 }),
@@ -153,7 +153,7 @@ describe('the key tree', () => {
     for (const name of ['/a', '/a/b.c', '/...', '/__proto__/constructor']) expect(isCleanKey(name)).toBe(true);
   });
 
-  it('keeps every byte of values that are not UTF-8', () => {
+  it('preserves the bytes of non-UTF-8 values', () => {
     const tree = new KeyTree();
     expect(tree.set('/a', Uint8Array.of(0xff))).toBeDefined();
     expect(tree.set('/a', Uint8Array.of(0xff))).toBeUndefined();
@@ -186,7 +186,7 @@ describe('scopes', () => {
     );
   });
 
-  it('find the ranges that have their keys', () => {
+  it('map to the ranges that contain their keys', () => {
     fc.assert(
       fc.property(fc.array(scope, { maxLength: 12 }), scope, (scopes, wanted) => {
         const ranges = mergeScopes(scopes);
@@ -207,8 +207,8 @@ describe('scopes', () => {
   });
 });
 
-describe('text order and paths', () => {
-  it('orders text by its UTF-8 bytes', () => {
+describe('string ordering and paths', () => {
+  it('orders strings by their UTF-8 bytes', () => {
     fc.assert(
       fc.property(fc.string({ unit: 'binary' }), fc.string({ unit: 'binary' }), (a, b) => {
         expect(sortText([a, b])).toEqual([a, b].sort(compareText));
@@ -230,7 +230,7 @@ describe('text order and paths', () => {
   });
 });
 
-it('a folder may have more keys than a function call has arguments', () => {
+it('supports a directory with more keys than the function argument limit', () => {
   const tree = new KeyTree();
   for (let i = 0; i < 200_000; i++) tree.set(`/many/${i}`, 'x');
   let found = 0;

@@ -8,7 +8,7 @@ import { silentLogger } from '../../../lib/host/log.ts';
 import { type RunningRoster, startRoster } from '../../support/roster.ts';
 import { type StallingClient, stalling } from '../stalling-client.ts';
 
-describe('the mirror, on a real store', () => {
+describe('Mirror with a real store', () => {
   let store: RunningRoster;
   let client: Client;
   let network: StallingClient;
@@ -42,7 +42,7 @@ describe('the mirror, on a real store', () => {
     Object.fromEntries([...mirror.tree.keysUnder('')].sort().map((key) => [key, mirror.tree.node(key)?.value]));
   const loaded = (scopes: string[]) => mirror.snapshot(scopes, never, () => content());
 
-  it('lists keys, follows changes, and reports only keys that really changed', async () => {
+  it('lists keys, watches for changes, and reports only keys that actually changed', async () => {
     await client.put('/a/1', 'x');
     begin(['/a']);
     expect(await loaded(['/a'])).toEqual({ '/a/1': 'x' });
@@ -55,7 +55,7 @@ describe('the mirror, on a real store', () => {
     expect(seen.map((change) => change.key)).toEqual(['/a/2', '/a/1', '/a']);
   });
 
-  it('lists many scopes at one revision, and keeps those that stay', async () => {
+  it('lists many scopes at one revision and retains unchanged scopes', async () => {
     const scopes = Array.from({ length: 50 }, (_, i) => `/s${i}`);
     const pairs = (names: string[]) => Object.fromEntries(names.map((scope) => [`${scope}/k`, scope]));
     await Promise.all(scopes.map((scope) => client.put(`${scope}/k`, scope)));
@@ -69,7 +69,7 @@ describe('the mirror, on a real store', () => {
   it.each([
     ['together', false, 2],
     ['separately if the store rejects the transaction', true, 33],
-  ])('lists small ranges %s, at the revision of the first', async (_name, isRejected, reads) => {
+  ])('lists small ranges %s, at the revision of the first range', async (_name, isRejected, reads) => {
     const scopes = Array.from({ length: 33 }, (_, i) => `/s${10 + i}`);
     const keys = [...scopes.map((scope) => `${scope}/k`), ...Array.from({ length: 100 }, (_, i) => `/s20/${i}`)];
     await Promise.all(keys.map((key) => client.put(key, 'old')));
@@ -83,7 +83,7 @@ describe('the mirror, on a real store', () => {
     expect(network.ranges).toBe(reads);
   });
 
-  it('ignores keys that only start with the same characters', async () => {
+  it('ignores keys that merely share a string prefix with the scope', async () => {
     begin(['/foo']);
     await loaded(['/foo']);
     for (const key of ['/foobar/x', '/foo-bar', '/foo.d/x', '/fo', '/foo/', '/foo//x', '/foo/../x'])
@@ -105,7 +105,7 @@ describe('the mirror, on a real store', () => {
     expect(mirror.tree.node('/h/bytes')?.value).toEqual(Uint8Array.of(0xff, 0));
   });
 
-  it('lists in pages, and uses smaller ones if the store rejects their size', async () => {
+  it('paginates, and reduces the page size if the store rejects it', async () => {
     const total = PAGE_PAIRS + 1;
     for (let at = 0; at < total; at += 100) {
       await Promise.all(Array.from({ length: Math.min(100, total - at) }, (_, i) => client.put(`/p/${at + i}`, 'x')));
@@ -127,12 +127,12 @@ describe('the mirror, on a real store', () => {
     expect(limits.slice(0, 2)).toEqual([1_000, 250]);
   });
 
-  it('lists again after a compaction, and reports only the differences', async () => {
+  it('relists after a compaction and reports only the differences', async () => {
     await client.put('/c/stays', '1');
     await client.put('/c/goes', '1');
     await client.put('/c/changes', '1');
     begin(['/c']);
-    // Holds back the watch after the list, until its start revision has been compacted.
+    // Delay the watch that follows the list until its start revision has been compacted.
     const { watch } = network;
     let reconnect = () => {};
     const connected = new Promise<void>((resolve) => {
@@ -161,7 +161,7 @@ describe('the mirror, on a real store', () => {
     expect(watches).toBe(2);
   });
 
-  it('shows several ranges at one revision, even if a watch lags behind', async () => {
+  it('reads multiple ranges at one revision, even if a watch lags', async () => {
     begin(['/a', '/z']);
     await loaded(['/a', '/z']);
     const put = (key: string, value: string) => ({
@@ -204,14 +204,14 @@ describe('the mirror, on a real store', () => {
     await client.put('/a/n', '1');
     await expect.poll(() => mirror.tree.node('/a/n')?.value).toBe('1');
     expect(await loaded(['/a', '/z'])).toEqual({ '/a/n': '1', '/z/n': '2' });
-    // The events that arrive late are already part of the list.
+    // The late events are already reflected in the list.
     seen.length = 0;
     network.release();
     await client.put('/z/end', '1');
     await expect.poll(() => seen.map((change) => change.key)).toEqual(['/z/end']);
   });
 
-  it('sends no further requests for a single range', async () => {
+  it('sends no additional requests for a single range', async () => {
     begin(['/a']);
     await loaded(['/a']);
     const before = network.ranges;
@@ -221,7 +221,7 @@ describe('the mirror, on a real store', () => {
     expect(network.ranges).toBe(before);
   });
 
-  it('adds and drops scopes while it runs', async () => {
+  it('adds and removes scopes at runtime', async () => {
     for (const key of ['/a/1', '/b/1', '/b/sub/1', '/c/1']) await client.put(key, 'x');
     begin(['/a', '/b']);
     await loaded(['/a', '/b']);
@@ -235,7 +235,7 @@ describe('the mirror, on a real store', () => {
     await expect.poll(() => mirror.tree.node('/d')?.value).toBe('x');
   });
 
-  it('retries until the store answers or the caller stops', async () => {
+  it('retries until the store responds or the caller aborts', async () => {
     await client.put('/a/1', 'x');
     network = stalling(client);
     network.failRanges(2);
@@ -250,7 +250,7 @@ describe('the mirror, on a real store', () => {
     await expect(waiting).rejects.toThrow('enough');
   });
 
-  it('warns once, with the path, when it holds very many keys', async () => {
+  it('warns once, naming the path, when it holds too many keys', async () => {
     for (const key of ['/many/1', '/many/2', '/few/1']) await client.put(key, 'x');
     network = stalling(client);
     const warnings: string[] = [];

@@ -3,7 +3,7 @@ import { KeyTree } from '../../../confd/keys/key-tree.ts';
 import { Reader } from '../../../confd/keys/reader.ts';
 import { summaryOf } from '../../../confd/keys/reads-summary.ts';
 
-describe('what a template has read', () => {
+describe("the summary of a template's reads", () => {
   const tree = new KeyTree();
   for (const key of ['/config/a', '/config/b', '/services/geo/1', '/services/geo/2']) tree.set(key, 'x');
   const reads = (use: (reader: Reader) => void) => {
@@ -12,7 +12,7 @@ describe('what a template has read', () => {
     return reader.reads;
   };
 
-  it('are keys, and folders for lists and globs', () => {
+  it('lists keys, and directories for list and glob queries', () => {
     const first = reads((reader) => {
       reader.value('/config/a');
       reader.value('/config/missing');
@@ -24,7 +24,7 @@ describe('what a template has read', () => {
     expect(summaryOf([], 9)).toEqual([]);
   });
 
-  it('are folders if there are too many, from the deepest level up', () => {
+  it('collapses keys into directories, deepest first, if there are too many', () => {
     const many = reads((reader) => {
       reader.value('/config/a');
       for (let i = 0; i < 50_000; i++) reader.value(`/config/${i % 7}/${i}`);

@@ -19,7 +19,7 @@ function setUp(scopes: string[], ...keys: string[]) {
   return { tree, retained, after };
 }
 
-it('drops the keys that a reset has lost once the agents have had time to return', () => {
+it('drops keys lost in a reset once agents have had time to re-register', () => {
   const { retained, after } = setUp(['/web'], '/web/kept', '/web/back', '/web/dead');
   retained.retainAfterReset(['/web/back', '/web/dead']);
   expect(after(1)).toHaveLength(3);
@@ -28,7 +28,7 @@ it('drops the keys that a reset has lost once the agents have had time to return
   expect(vi.getTimerCount()).toBe(0);
 });
 
-it('keeps them while any requested prefix would be empty, and for one more interval', () => {
+it('retains lost keys while any requested prefix would be empty, plus one more interval', () => {
   const { tree, retained, after } = setUp(['', '/web'], '/api/kept', '/api/dead', '/web/old');
   retained.retainAfterReset(['/api/dead', '/web/old']);
   expect(after(1_000)).toEqual(['/api/kept', '/web/old']);
@@ -37,7 +37,7 @@ it('keeps them while any requested prefix would be empty, and for one more inter
   expect(after(1)).toEqual(['/api/kept', '/web/new']);
 });
 
-it('after a compaction, keeps only a prefix that would be empty, and only briefly', () => {
+it('briefly retains keys after a compaction, but only if their prefix would be empty', () => {
   const { retained, after } = setUp(['/api', '/web'], '/api/kept', '/api/gone', '/web/gone');
   retained.retainAfterGap(['/api/gone', '/web/gone']);
   expect([retained.has('/api/gone'), retained.has('/web/gone')]).toEqual([false, true]);

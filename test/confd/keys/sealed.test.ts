@@ -12,18 +12,18 @@ import { SPRING } from '../../support/spring-values.ts';
 import { Workshop } from '../workshop.ts';
 
 const SECRET = 'correct-horse';
-/** Also in capitals, and as base64. */
+/** Matches the secret in any letter case or base64-encoded. */
 const ANY_FORM = /correct.horse|Y29ycmVjdC1ob3Jz/i;
 const [K1, K2] = [SecretKeys.newLine('k1'), SecretKeys.newLine('k2')];
 const seal = (text: string, line = K1) => SecretKeys.parse(line, 'team.key').seal(text);
 const SEALED = seal(SECRET);
 const PASSWORD = '{{getv "/app/password"}}';
 
-describe('a renderer with sealed values', () => {
+describe('a renderer with encrypted values', () => {
   const shop = new Workshop();
   const keyFile = () => join(shop.folder, 'team.key');
   const socket = () => join(shop.folder, 'status.sock');
-  /** All that renderers have logged, printed and published in this test. */
+  /** Everything that renderers have logged, printed or published during the current test. */
   let said = '';
   let stop: AbortController;
   let watching: Promise<number> | undefined;
@@ -85,7 +85,7 @@ describe('a renderer with sealed values', () => {
   it.each([
     ['go', '{{toUpper (getv "/app/password")}}{{range gets "/app/db/*"}} {{.Value}}{{end}}'],
     ['handlebars', '{{toUpper (getv "/app/password")}}{{#gets "/app/db/*"}} {{value}}{{/gets}}'],
-  ])('opens them for the target of a template in %s, and shows them sealed', async (engine, template) => {
+  ])('decrypts values in the target of a %s template but displays them encrypted', async (engine, template) => {
     await shop.put({ '/app/db/spring': SPRING.value, '/app/db/url': `pg://web:${SEALED}@db1` });
     await define(template, `engine = "${engine}"`);
     const output = `${SEALED.toUpperCase()} ${SPRING.value} pg://web:${SEALED}@db1`;
@@ -96,7 +96,7 @@ describe('a renderer with sealed values', () => {
     expect(shop.read('x')).toBe(`CORRECT-HORSE ${SPRING.secret} pg://web:${SECRET}@db1`);
   });
 
-  it('opens the value of each file of for_each, and hides the file that would be removed', async () => {
+  it('decrypts the value for each for_each file, and redacts a file that would be removed', async () => {
     await shop.template('x', '{{.Value}}\n');
     await shop.resource('x', '[template]\nsrc = "x"\ndest = "OUT/{{name}}"\nfor_each = "/app"\n');
     await shop.put({ '/app/port': '80' });
@@ -107,7 +107,7 @@ describe('a renderer with sealed values', () => {
     expect((await onetime('--noop')).printed).toContain('-(hidden)\n');
   });
 
-  it('shows no output of a template that needs the secret itself', async () => {
+  it('hides the output of a template that needs the plaintext to render', async () => {
     await shop.put({ '/app/db': seal(JSON.stringify({ password: SECRET })) });
     await define('{{(json (getv "/app/db")).password}}', 'engine = "go"');
     watch();
@@ -115,7 +115,7 @@ describe('a renderer with sealed values', () => {
     expect(shop.read('x')).toBe(SECRET);
   });
 
-  it('keeps the file on disk out of diffs, also without the key file and after a change of the template', async () => {
+  it('redacts the file on disk in diffs, even without the key file or after a template change', async () => {
     await define(`[db]\npassword=${PASSWORD}\n`);
     await onetime();
     expect(await onetime('--noop')).toEqual({ code: 0, printed: '' });
@@ -128,7 +128,7 @@ describe('a renderer with sealed values', () => {
     expect((await onetime('--noop')).printed).toContain(' [db]\n-(hidden)\n');
   });
 
-  it('publishes a file that stays on disk without its secret', async () => {
+  it('redacts the secret when publishing a file that remains on disk', async () => {
     await define(`${PASSWORD}\nport={{getv "/app/port" "80"}}\n`, 'check_cmd = "grep -q port=80 {{src}}"');
     await onetime();
     await shop.put({ '/app/port': '99' });
@@ -145,14 +145,14 @@ describe('a renderer with sealed values', () => {
     ['handlebars', '{{getv (base64Encode (getv "/app/password"))}}', /x: getv: error details are hidden/],
     ['go', `${PASSWORD}{{getv "/app/port"}}`, /key does not exist: \/app\/port/],
     ['handlebars', `${PASSWORD}{{getv "/app/port"}}`, /getv: .*\/app\/port/],
-  ])('tells of an error only what does not depend on the secret: %s, %s', async (engine, template, message) => {
+  ])('reports only error details that do not depend on the secret: %s, %s', async (engine, template, message) => {
     await define(template, `engine = "${engine}"`);
     watch();
     await expect.poll(error).toMatch(message);
     expect((await status()).printed).toContain('render');
   });
 
-  it('follows a key that a secret names, without telling which', async () => {
+  it('watches a key whose name is derived from a secret without revealing the name', async () => {
     await define('{{getv (printf "/app/%s" (getv "/app/password")) "none"}}', 'engine = "go"');
     watch();
     await expect.poll(published).toMatchObject({ state: 'ok' });
@@ -161,7 +161,7 @@ describe('a renderer with sealed values', () => {
     await expect.poll(() => shop.read('x')).toBe('found');
   });
 
-  it('opens them for the last good version of a template, too', async () => {
+  it('also decrypts values for the last good version of a template', async () => {
     await define(`good ${PASSWORD}`, 'check_cmd = "grep good {{src}}"');
     watch();
     await expect.poll(published).toMatchObject({ state: 'ok' });
@@ -179,13 +179,13 @@ describe('a renderer with sealed values', () => {
     ['reload_cmd', '', 'reload_cmd = "cat OUT/x; false"'],
     ['probe_cmd', '', 'reload_cmd = "true"\nprobe_cmd = "cat OUT/x; false"\nprobe_cmd_timeout = "500ms"'],
     ['output_format', 'output_format = "json"', ''],
-  ])('hides what %s says', async (_name, more, above) => {
+  ])('hides the output of %s', async (_name, more, above) => {
     await define(PASSWORD, more, above);
     watch();
     await expect.poll(error).toMatch(/hidden because (?:it|they) may contain a secret/);
   });
 
-  it('hides the answer to reload_url', async () => {
+  it('hides the reload_url response body', async () => {
     const service = createServer((_request, response) => response.writeHead(500).end(shop.read('x')));
     onTestFinished(() => void service.close());
     await once(service.listen(0, '127.0.0.1'), 'listening');
@@ -194,7 +194,7 @@ describe('a renderer with sealed values', () => {
     expect(said).toContain('status 500: (output hidden');
   });
 
-  it('keeps other users out of target, staged file and backup, unless the resource has a mode', async () => {
+  it('denies other users access to the target, staged file and backup unless the resource sets a mode', async () => {
     await writeFile(shop.out('x'), 'earlier');
     await chmod(shop.out('x'), 0o644);
     await define(PASSWORD, 'backup = true\ncheck_cmd = "cp -p {{src}} OUT/staged"');
@@ -206,13 +206,13 @@ describe('a renderer with sealed values', () => {
     expect(await modeOf('x')).toBe(0o644);
   });
 
-  it('stages the sealed text in a preview', async () => {
+  it('stages the encrypted value in a preview', async () => {
     await define(PASSWORD);
     await onetime('--noop', '--keep-stage-file');
     expect((await shop.files()).map((name) => shop.read(name))).toEqual([SEALED]);
   });
 
-  it('keeps the file while a key is missing, and reloads nothing for a renewed value', async () => {
+  it('keeps the file while a decryption key is missing, and does not reload for a re-encrypted value', async () => {
     await define(PASSWORD, '', 'reload_cmd = "echo reloaded >> OUT/reloads"');
     watch();
     await expect.poll(published).toMatchObject({ state: 'ok' });
@@ -227,7 +227,7 @@ describe('a renderer with sealed values', () => {
     await expect.poll(error).toContain('encrypted with key k2');
   });
 
-  it('goes on with its keys while the key file is unusable, and says so', async () => {
+  it('keeps the previous decryption keys and reports it while the key file is unusable', async () => {
     await define(PASSWORD);
     watch();
     await expect.poll(published).toMatchObject({ state: 'ok' });
@@ -241,7 +241,7 @@ describe('a renderer with sealed values', () => {
     await expect.poll(status).toMatchObject({ code: 0 });
   });
 
-  it('does not start without its key file, and warns if it is given none', async () => {
+  it('fails to start if the key file is missing, and warns if none is configured', async () => {
     await define(PASSWORD);
     await rm(keyFile());
     const printed = expect.stringContaining('team.key: no such file');
@@ -253,7 +253,7 @@ describe('a renderer with sealed values', () => {
     expect(said).toContain('/app/password is left encrypted');
   });
 
-  it('tries a release with a secret, and refuses one that it has no key for', async () => {
+  it('runs a canary release that contains a secret, and rejects one that it cannot decrypt', async () => {
     const publish = async (...args: string[]) => {
       const env = { ETCDCTL_ENDPOINTS: shop.endpoint, ETCDCTL_COMMAND_TIMEOUT: '60s' };
       expect(await rosterctl(['config', 'publish', ...args, '-m', 'Why'], { env })).toMatchObject({ code: 0 });

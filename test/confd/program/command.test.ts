@@ -31,7 +31,7 @@ describe('roster confd', { timeout: 60_000 }, () => {
     await writeFile(join(folder, 'conf.d', `${name}.toml`), `[template]\n${fields}`);
   }
 
-  /** Runs the command until it ends. Returns its exit code and its messages. */
+  /** Runs the command to completion and returns its exit code and messages. */
   async function confd(argv: readonly string[], io: ConfdIo = {}) {
     const said: string[] = [];
     const note = (fields: object, message: string) => void said.push(`${message} ${JSON.stringify(fields)}`);
@@ -46,7 +46,7 @@ describe('roster confd', { timeout: 60_000 }, () => {
     return { code, said: said.join('\n') };
   }
 
-  describe('with a store that requires a login', () => {
+  describe('with a store that requires authentication', () => {
     let store: RunningRoster;
     let dns: Awaited<ReturnType<typeof startDns>>;
     beforeAll(async () => {
@@ -72,7 +72,7 @@ describe('roster confd', { timeout: 60_000 }, () => {
       await dns?.stop();
     });
 
-    it('logs in with a user name and a password', async () => {
+    it('authenticates with a username and password', async () => {
       const once = ['-onetime', '-node', store.endpoint];
       expect(await confd([...once, '-basic-auth', '-username', 'root', '-password', 'secret'])).toMatchObject({
         code: 0,
@@ -83,7 +83,7 @@ describe('roster confd', { timeout: 60_000 }, () => {
       expect((await confd(once)).code).toBe(1);
     });
 
-    it('finds the store by SRV records', async () => {
+    it('discovers the store through SRV records', async () => {
       dns.srv.set('_etcd._tcp.example.com', [{ host: '127.0.0.1', port: Number(store.endpoint.split(':')[1]) }]);
       const resolver = new Resolver();
       resolver.setServers([dns.address]);
@@ -96,7 +96,7 @@ describe('roster confd', { timeout: 60_000 }, () => {
     });
   });
 
-  it.skipIf(!hasOpenssl)('sends its certificate to a store that requires one', async () => {
+  it.skipIf(!hasOpenssl)('presents its client certificate to a store that requires one', async () => {
     const authority = new Authority('store');
     const [server, own] = [authority.issue('server'), authority.issue('confd')];
     const files = {
@@ -140,14 +140,14 @@ describe('roster confd', { timeout: 60_000 }, () => {
     }
   });
 
-  it('merges files and the environment, with precedence for the later backend', async () => {
+  it('merges files and the environment, with the later backend taking precedence', async () => {
     await writeFile(join(folder, 'values.yaml'), 'app: {a: file, b: file}\n');
     const argv = ['-onetime', '-backend', 'file,env', '-file', join(folder, 'values.yaml')];
     expect(await confd(argv, { environment: { APP_B: 'env', APP_C: 'env' } })).toMatchObject({ code: 0 });
     expect(content()).toBe('/app/a=file /app/b=env /app/c=env ');
   });
 
-  it('renders at once from a source that never changes, even with -watch', async () => {
+  it('renders immediately from a static source, even with -watch', async () => {
     const stop = new AbortController();
     const io = { environment: { APP_A: '1' }, log: silentLogger };
     const running = runConfd(['-watch', '-backend', 'env', '-confdir', folder], stop.signal, io);
@@ -156,7 +156,7 @@ describe('roster confd', { timeout: 60_000 }, () => {
     expect(await running).toBe(0);
   });
 
-  it('reads its settings again on request, and keeps the old ones if the new ones are invalid', async () => {
+  it('reloads its settings on request and keeps the old settings if the new ones are invalid', async () => {
     const settings = (text: string) => writeFile(join(folder, 'confd.toml'), text);
     await writeFile(join(folder, 'a.yaml'), 'app: {a: 1}');
     await writeFile(join(folder, 'b.yaml'), 'app: {b: 2}');
@@ -184,11 +184,11 @@ describe('roster confd', { timeout: 60_000 }, () => {
     expect(await running).toBe(0);
   });
 
-  it('keeps its child process when it reads its settings again, unless the command has changed', async () => {
+  it('keeps its child process across a settings reload unless the command has changed', async () => {
     const settings = (value: string) => writeFile(join(folder, 'a.yaml'), `app: {a: ${value}}`);
     const log = join(folder, 'log');
     const lines = () => (existsSync(log) ? readFileSync(log, 'utf8').trim().split('\n') : []);
-    // The child reports its start, each signal with the content of its file, and its end.
+    // The child logs when it starts, when it exits, and the file's content on each SIGHUP.
     const child = (name: string, more = '') =>
       resource('x', '{{getv "/app/a"}}').then(() =>
         appendFile(

@@ -13,7 +13,7 @@ import { type RunningRoster, startRoster } from '../../support/roster.ts';
 
 const page = readFileSync(new URL('../../../docs/confd.md', import.meta.url), 'utf8');
 
-/** The first code block of a language after a heading. */
+/** Returns the first code block in the given language after `heading`. */
 function blockAfter(heading: string, language: string): string {
   const rest = page.slice(page.indexOf(`${heading}\n`));
   return new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, 'ms').exec(rest)![1]!;
@@ -43,7 +43,7 @@ describe('the nginx examples in docs/confd.md', () => {
       log: silentLogger,
     });
 
-  it('write several files together, and one file for each key', async (context) => {
+  it('write multiple files together, and one file per key', async (context) => {
     const { nginx } = requirePeers(context, 'nginx');
     const port = await freePort();
     const files = join(folder, 'nginx');
@@ -72,7 +72,7 @@ describe('the nginx examples in docs/confd.md', () => {
     await client.put('/services/web/a', '127.0.0.1:8080');
     await client.put('/nginx/title', 'one');
     await client.put('/vhosts/example.com/root', '/srv');
-    // The nginx that is to be reloaded.
+    // Start the nginx instance that the renderer will reload.
     await writeFile(join(files, 'nginx.conf'), `events {}\npid nginx.pid;\nhttp { server { listen ${port}; } }\n`);
     execFileSync('/bin/sh', ['-c', run]);
     try {

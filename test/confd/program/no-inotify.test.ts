@@ -8,7 +8,8 @@ import { Actor } from '../../e2e/discovery/stage.ts';
 import { rosterMain, startRoster } from '../../support/roster.ts';
 
 /**
- * Sets the limit on inotify instances to zero, in a separate user namespace, because all processes of a user share it.
+ * Sets the inotify instance limit to zero. Run it in a separate user namespace, because the limit is shared by all of a
+ * user's processes.
  */
 const WITHOUT_INOTIFY = 'echo 0 > /proc/sys/user/max_inotify_instances && exec "$0" "$@"';
 
@@ -23,7 +24,7 @@ function namespacesAllowed(): boolean {
 }
 
 it.skipIf(!namespacesAllowed())(
-  'the renderer and the agent notice changed files if no inotify instance is available',
+  'the renderer and the agent detect file changes when no inotify instance is available',
   async () => {
     const folder = await mkdtemp(join(tmpdir(), 'roster-inotify-'));
     const store = await startRoster();

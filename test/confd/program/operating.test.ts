@@ -48,7 +48,7 @@ describe('operating the renderer', { timeout: 90_000 }, () => {
   }
   const fromFile = () => ['-backend', 'file', '-file', values];
 
-  it('-onetime waits for required keys, and exits with code 3 if they do not appear', async () => {
+  it('-onetime waits for required keys and exits with code 3 if they do not appear', async () => {
     expect((await confd(['-onetime', ...fromFile(), '-require', '/app/b', '-timeout', '0'])).code).toBe(3);
     expect(content('x')).toBeUndefined();
     const waiting = confd(['-onetime', ...fromFile(), '-require', '/app/b,/app', '-timeout', '60s']);
@@ -57,7 +57,7 @@ describe('operating the renderer', { timeout: 90_000 }, () => {
     expect(content('x')).toBe('a=2\n');
   });
 
-  it('-onetime waits a limited time for the store to start', async () => {
+  it('-onetime waits for the store to start, up to the timeout', async () => {
     const store = await startRoster();
     try {
       await store.kill();
@@ -73,7 +73,7 @@ describe('operating the renderer', { timeout: 90_000 }, () => {
     }
   });
 
-  it('--check-config reports the errors, without a store', async () => {
+  it('--check-config reports errors without connecting to a store', async () => {
     expect(await confd(['--check-config'])).toEqual({ code: 0, printed: '1 template: no errors found\n' });
     await resource('bad', '{{if}}', 'checkcmd = "true"\n');
     await writeFile(join(folder, 'conf.d', 'worse.toml'), '[template]\nsrc = "x"\n');
@@ -85,7 +85,7 @@ describe('operating the renderer', { timeout: 90_000 }, () => {
     expect(printed).toMatch(/^error: .*bad\.toml: .*bad\.tmpl:1/m);
   });
 
-  it('names skipped files, a missing table and a wrong folder', async () => {
+  it('reports skipped files, a missing [template] table and an incorrect --confdir', async () => {
     const file = (name: string) => join(folder, 'conf.d', name);
     const skipped = 'file skipped: template resource file names must end with .toml';
     const none = 'no template resources found; nothing to render';
@@ -140,7 +140,7 @@ describe('operating the renderer', { timeout: 90_000 }, () => {
     expect(said).toEqual(['no keys found under /prd/wbe/app']);
   });
 
-  it('--stdout prints the files, writes none and runs no command', async () => {
+  it('--stdout prints the files without writing them or running commands', async () => {
     await resource(
       'x',
       '{{$a := getv "/app/a"}}a={{$a}}\n',
@@ -157,7 +157,7 @@ describe('operating the renderer', { timeout: 90_000 }, () => {
     expect([content('x'), content('y'), content('ran')]).toEqual([undefined, undefined, undefined]);
   });
 
-  it('reports its state over HTTP and with the "status" command', async () => {
+  it('reports its state over HTTP and through the "status" command', async () => {
     const port = await freePort();
     await resource('bad', '{{$a := getv "/app/none"}}{{$a}}');
     await resource('loaded', '{{$a := getv "/app/a"}}{{$a}}', 'reload_cmd = "true"\n');
@@ -272,7 +272,7 @@ describe('operating the renderer', { timeout: 90_000 }, () => {
     }
   });
 
-  it('can listen on a Unix socket, and rejects an invalid address', async () => {
+  it('listens on a Unix socket and rejects an invalid address', async () => {
     const stop = new AbortController();
     const socket = join(folder, 'status.sock');
     const running = confd(['-watch', ...fromFile(), '--metrics-addr', socket], {}, stop.signal);
@@ -286,7 +286,7 @@ describe('operating the renderer', { timeout: 90_000 }, () => {
     });
   });
 
-  it('shows the time of the next retry, and the files that cannot be used', () => {
+  it('shows the next retry time and invalid resource files', () => {
     const failed = {
       resource: 'r',
       dest: '/d',
@@ -304,7 +304,7 @@ describe('operating the renderer', { timeout: 90_000 }, () => {
     );
   });
 
-  it('waits for a reload command when it is told to stop, and ends it and its services at the second signal', async () => {
+  it('waits for a reload command on shutdown, and terminates it and supervised services on a second signal', async () => {
     const command = (name: string) =>
       JSON.stringify(`trap 'touch ${target(name)}.ended; exit 1' TERM; touch ${target(name)}.begun; sleep 600 & wait`);
     const exists = (file: string) => existsSync(target(file));
@@ -317,14 +317,14 @@ describe('operating the renderer', { timeout: 90_000 }, () => {
       await renderer.says('waiting for the reload command to finish; send a second signal to terminate it');
       expect({ code: renderer.child.exitCode, ended: exists('reload.ended') }).toEqual({ code: null, ended: false });
     } finally {
-      // The same signal again could be a repetition of the first one.
+      // Use a different signal, because a second SIGINT could be treated as a duplicate of the first.
       await renderer.end('SIGTERM');
     }
     expect(renderer.child.exitCode).toBe(143);
     await expect.poll(() => exists('reload.ended') && exists('service.ended'), soon).toBe(true);
   });
 
-  it('logs in the format of the store, and reads its settings again on SIGHUP', async () => {
+  it("uses the server's log format and reloads its settings on SIGHUP", async () => {
     await writeFile(join(folder, 'confd.toml'), `watch = true\nbackend = "file"\nfile = "${values}"\n`);
     const process_ = new Actor(process.execPath, [rosterMain, 'confd', '--confdir', folder]);
     try {

@@ -7,8 +7,10 @@ import { expect, it } from 'vitest';
 import { runConfd } from '../../../confd/program/cli.ts';
 import { silentLogger } from '../../../lib/host/log.ts';
 
-/** The configuration of a server, read on a laptop that has nothing of what only writing needs. */
-it('previews work without users, folders, programs, sockets and certificates of the server', async () => {
+/**
+ * Simulates previewing a server's configuration on a laptop that lacks everything needed only for writing the files.
+ */
+it("previews work without the server's users, directories, executables, sockets or certificates", async () => {
   const folder = await mkdtemp(join(tmpdir(), 'roster-previews-'));
   const busy = createServer();
   await new Promise<void>((resolve) => busy.listen(0, '127.0.0.1', resolve));
@@ -64,7 +66,7 @@ rollback = true
     expect(warnings).toEqual([...missing, ...missing]);
     expect((await readdir(folder)).sort()).toEqual(['conf.d', 'confd.toml', 'templates', 'v.yaml']);
 
-    // Without a preview, the missing user is an error.
+    // Outside of a preview, the missing user is an error.
     await writeFile(join(folder, 'confd.toml'), '');
     expect((await preview('--onetime', ...values)).code).toBe(1);
     expect(existsSync(join(folder, 'etc'))).toBe(false);

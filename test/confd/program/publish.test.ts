@@ -42,7 +42,7 @@ describe('--publish', () => {
     await shop.resource(name, `[template]\nsrc = "${name}.hbs"\ndest = "OUT/${name}"\nkeys = ["/app"]\n${more}`);
   };
 
-  it('tells the state and the output of a template while the renderer runs', async () => {
+  it("publishes a template's state and output while the renderer runs", async () => {
     await shop.put({ '/app/a': '1' });
     await simple('x', 'a={{getv "/app/a"}}', 'check_cmd = "! grep bad {{src}}"\nreload_cmd = "true"\n');
     const stop = run(['-publish', 'output', '-node-name', 'rack 1/a']);
@@ -98,7 +98,7 @@ describe('--publish', () => {
     expect(await published()).toEqual({});
   });
 
-  it('writes nothing while nothing changes, even if a template reads every key', async () => {
+  it('writes nothing while idle, even if a template reads every key', async () => {
     const reports = { '/_roster/failures/shop/a': '{}', '/_roster/reads/shop/a': '{}', '/_roster/programs/a': '{}' };
     await shop.put({ '/app/a': '1', ...reports });
     await simple('x', '{{#each (ls "/")}}{{this}} {{/each}}{{#gets "/*/*/*/*"}}{{key}}{{/gets}}', '');
@@ -107,7 +107,7 @@ describe('--publish', () => {
     const onRun = () => void runs++;
     const stop = run(['-publish', 'state', '-interval', '50ms'], { hooks: { onRun } });
     await expect.poll(() => published()).toMatchObject({ [`${hostname()}/x.toml`]: { state: 'ok', prefixes: ['/'] } });
-    // The first report may be completed by a second one.
+    // The first report may be followed by a second one that completes it.
     const isQuiet = async () => {
       const { revision } = await shop.client.getPrefix('/');
       const before = runs;
@@ -119,7 +119,7 @@ describe('--publish', () => {
     await stop();
   });
 
-  it('is off by default, and has no effect without a store', async () => {
+  it('is off by default and has no effect without a store', async () => {
     await shop.put({ '/app/a': '1' });
     await simple('x', 'a={{getv "/app/a"}}');
     const stop = run([]);
@@ -141,7 +141,7 @@ describe('--publish', () => {
     expect(complaints.join()).toContain('"all" for flag --publish: must be one of none, state, output');
   });
 
-  it('publishes again after its lease is lost', async () => {
+  it('republishes after losing its lease', async () => {
     await shop.put({ '/app/a': '1' });
     await simple('x', 'a={{getv "/app/a"}}');
     const stop = run(['-publish', 'state']);
@@ -166,7 +166,7 @@ describe('--publish', () => {
     await stop();
   });
 
-  it('publishes more reports than one transaction holds, with one watch, and rewrites only what changes', async () => {
+  it('publishes more reports than fit in one transaction, uses one watch, and rewrites only changed reports', async () => {
     const client = new Client({ endpoints: [shop.endpoint] });
     const watch = vi.spyOn(client, 'watch');
     const publisher = new Publisher(client, { node: 'n', withOutput: true, log: recordingLog() });
@@ -188,7 +188,7 @@ describe('--publish', () => {
     }
   });
 
-  it('keeps the keys when the settings are read again', async () => {
+  it('keeps the published keys across a settings reload', async () => {
     await shop.put({ '/app/a': '1' });
     await simple('x', 'a={{getv "/app/a"}}');
     let reload = () => {};
@@ -205,7 +205,7 @@ describe('--publish', () => {
     await stop();
   });
 
-  it('describes several templates in one file, one file per key, and invalid files', async () => {
+  it('reports multi-template resources, for_each resources and invalid resource files', async () => {
     await shop.put({ '/app/a': '1', '/app/b': '2' });
     await shop.template('each.tmpl', '{{$v := .Value}}{{$v}}\n');
     await shop.template('two.tmpl', '{{$v := getv "/app/c"}}{{$v}}');
@@ -244,7 +244,7 @@ keys = ["/app"]
     await stop();
   });
 
-  it('warns once if the store refuses the keys, and goes on rendering', async () => {
+  it('warns once and keeps rendering if the store rejects the writes', async () => {
     const store = await startStore();
     const access = ['--endpoints', store.endpoint, '--user', 'root:pw'];
     const ctl = async (command: string, flags = access) => {
@@ -275,7 +275,7 @@ keys = ["/app"]
         ]);
       await ctl('put /app/a 2');
       await expect.poll(() => shop.read('x')).toBe('a=2');
-      // Write permission is enough.
+      // Write permission alone is sufficient.
       await ctl(`role grant-permission reader write ${PUBLISHED_PREFIX} --prefix`);
       await expect.poll(() => published(root)).toMatchObject({ [`${hostname()}/x.toml`]: { state: 'ok' } });
       await stop();
@@ -287,10 +287,10 @@ keys = ["/app"]
   });
 });
 
-describe('a template that goes on failing', () => {
+describe('a template that keeps failing', () => {
   const shop = new Workshop();
 
-  it('is written again only when something else fails', async () => {
+  it('is republished only when it fails in a different way', async () => {
     const publisher = new Publisher(shop.client, { node: 'n', withOutput: false, log: recordingLog(), steadyMs: 1 });
     const time = (n: number) => new Date(n).toISOString();
     const failing = (n: number, error: string): PublishedTemplate => ({
@@ -317,7 +317,7 @@ describe('a template that goes on failing', () => {
     const attempt = () => failing(reads, `check: attempt ${reads}`);
     try {
       await update(attempt);
-      // Once it has failed for long enough, the time of the next attempt is left out.
+      // Once the template has been failing for long enough, the report omits the next retry time.
       await update(attempt);
       await expect.poll(told).toMatchObject({ error: 'check: attempt 1' });
       await expect.poll(told).not.toHaveProperty('nextRetry');
@@ -334,7 +334,7 @@ describe('a template that goes on failing', () => {
   });
 });
 
-it('published output ends before a character that does not fit', () => {
+it('truncates published output at a character boundary', () => {
   const { text, truncated } = keptOutput(Buffer.from(`a${'é'.repeat(OUTPUT_BYTES_MAX / 2)}`));
   expect({ length: Buffer.byteLength(text), last: text.at(-1), truncated }).toEqual({
     length: OUTPUT_BYTES_MAX - 1,

@@ -6,7 +6,7 @@ import { readSettings } from '../../../confd/program/settings.ts';
 import { usage } from '../../../confd/program/settings-table.ts';
 import { UsageError } from '../../../core/util/usage-error.ts';
 
-it('fits its help in 80 columns', () => {
+it('wraps its help text at 80 columns', () => {
   expect(
     usage()
       .split('\n')
@@ -23,7 +23,7 @@ describe("confd's command line", () => {
   const read = async (argv: string[], environment: NodeJS.ProcessEnv = {}) =>
     (await readSettings(['--confdir', folder, ...argv], environment))!;
 
-  it('accepts every flag of confd 0.16 and of its last version, with one dash or two', async () => {
+  it('accepts every flag from confd 0.16 and its final version, with one dash or two', async () => {
     const flags = [
       'auth-token auth-type app-id user-id role-id secret-id path table secret-keyring client-ca-keys client-cert client-key',
       'file filter node prefix separator srv-domain srv-record username password',
@@ -37,7 +37,7 @@ describe("confd's command line", () => {
     expect(await read(known)).toMatchObject({ scheme: 'https', intervalMs: 5_000, logLevel: 'debug', warnings: [] });
   });
 
-  it("accepts the backend without a flag, as confd's maintained fork does", async () => {
+  it("accepts the backend as a positional argument, as confd's maintained fork does", async () => {
     expect(await read(['--watch', 'redis', '--node', 'r:1'])).toMatchObject({
       backends: ['redis'],
       redisNodes: ['r:1'],
@@ -45,7 +45,7 @@ describe("confd's command line", () => {
     expect(await read(['etcd', '--prefix', 'env'])).toMatchObject({ backends: ['etcd'], prefix: 'env' });
   });
 
-  it('takes --publish without a value for the state, and leaves the next flag alone', async () => {
+  it('treats a bare --publish as "state" without consuming the next flag', async () => {
     const alone = { publish: 'state', nodeName: 'rack-1' };
     expect(await read(['--publish', '--node-name', 'rack-1'])).toMatchObject(alone);
     expect(await read(['--node-name', 'rack-1', '--publish'])).toMatchObject(alone);
@@ -63,7 +63,7 @@ describe("confd's command line", () => {
     ]);
   });
 
-  it("reads every field of confd's confd.toml, and flags override the file", async () => {
+  it('reads every confd.toml field and lets flags override the file', async () => {
     await writeFile(
       join(folder, 'confd.toml'),
       `backend = "redis"
@@ -116,14 +116,14 @@ table = ""
     });
   });
 
-  it('takes the nodes from ETCDCTL_PEERS if none are given', async () => {
+  it('falls back to ETCDCTL_PEERS if no nodes are specified', async () => {
     const environment = { ETCDCTL_PEERS: 'http://a:1,http://b:2' };
     expect((await read([], environment)).endpoints).toEqual(['http://a:1', 'http://b:2']);
     expect((await read(['-node', 'c:3'], environment)).endpoints).toEqual(['c:3']);
     expect((await read(['-backend', 'redis'], environment)).redisNodes).toEqual(['127.0.0.1:6379']);
   });
 
-  it('takes the connection to the store from the variables of etcdctl where nothing else is given', async () => {
+  it("falls back to etcdctl's environment variables for connection settings", async () => {
     const environment = {
       ETCDCTL_ENDPOINTS: 'https://a:1, https://b:2',
       ETCDCTL_PEERS: 'http://old:1',
@@ -147,7 +147,7 @@ table = ""
     expect((await read(['-backend', 'redis,etcd'], environment)).clientCa).toBeUndefined();
   });
 
-  it('accepts several backends in order, and assigns each node to its backend', async () => {
+  it('accepts multiple backends in order and assigns each node to its backend', async () => {
     const argv = ['-backend', 'file,etcd', '-backend', 'redis', '-file', '/a,b.yaml'];
     expect(await read([...argv, '-node', 'rediss://r:1/2', '-node', 's:3'])).toMatchObject({
       backends: ['file', 'etcd', 'redis'],
@@ -166,7 +166,7 @@ table = ""
     [['etcd', 'redis'], 'unexpected argument "redis"'],
     [['-scheme', 'ftp'], '"ftp" for flag --scheme: must be one of http, https'],
     [['-intervall', '5'], 'unknown flag --intervall: did you mean --interval?'],
-  ])('refuses %j and says why', async (argv, message) => {
+  ])('rejects %j with an explanation', async (argv, message) => {
     await expect(read(argv)).rejects.toThrow(UsageError);
     await expect(read(argv)).rejects.toThrow(message);
   });

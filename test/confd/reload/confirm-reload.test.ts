@@ -39,7 +39,7 @@ describe('confirm_reload', () => {
     ['reload_cmd = "true"', false],
     ['reload_cmd = "true"\nprobe_cmd = "true"', true],
     ['reload_cmd = "true"\nconfirm_reload = "status"', true],
-  ])('reports %j as %s', async (fields, expected) => {
+  ])('given %j, reports reloadConfirmed as %s', async (fields, expected) => {
     await shop.template('x', 'x');
     await shop.resource('x', `[template]\nsrc = "x"\ndest = "OUT/x"\n${fields}`);
     const renderer = shop.start();
@@ -56,7 +56,7 @@ describe('confirm_reload', () => {
     expect(statusTable({ revision: 1, resources: [resource], files: [] }, 0)).toMatch(/reload: one two\n$/);
   });
 
-  it('does not trust the record of another version, and removes the record with its file', async (context) => {
+  it('ignores a confirmation record for a different version, and removes the record along with its file', async (context) => {
     const once = (syncOnly = false) => shop.renderer({ syncOnly }).once(context.signal);
     const fields = 'for_each = "/app"\nreload_cmd = "true"\nconfirm_reload = "status"';
     await shop.resource('x', `[template]\nsrc = "x"\ndest = "OUT/{{name}}"\n${fields}`);
@@ -74,14 +74,14 @@ describe('confirm_reload', () => {
     expect((await shop.files()).filter((name) => !name.startsWith('.roster-files'))).toEqual([]);
   });
 
-  it('counts the reloads of a renderer before 0.4.0 as not confirmed', () => {
+  it('treats reloads by renderers older than 0.4.0 as unconfirmed', () => {
     const report = { resource: 'x', prefixes: [], state: 'ok', reloads: 1 } as const;
     expect([report, { ...report, reload: 'true' }].map(isReloadConfirmed)).toEqual([undefined, false]);
   });
 });
 
 describe("a proxy's log", () => {
-  it('is read in complete lines from its previous end, past a line that exceeds the limit', async () => {
+  it('is tailed in whole lines, and tailing continues after an oversized line', async () => {
     const path = shop.out('log');
     await writeFile(path, 'old\n');
     const tail = (await tailFile(path))!;
@@ -92,7 +92,7 @@ describe("a proxy's log", () => {
     expect(await tailFile('/dev/null')).toBeUndefined();
   });
 
-  it('is quoted within limits', () => {
+  it('is quoted with limits on line count and length', () => {
     const errors = new LoggedErrors();
     for (let line = 0; line < 100; line++) errors.add(`${line} ${'x'.repeat(1_000)}`);
     const lines = errors.failure('').output.split('\n');
@@ -100,7 +100,7 @@ describe("a proxy's log", () => {
     expect(lines.at(-1)).toMatch(/^99 /);
   });
 
-  it("is found through nginx's command line and configuration", async () => {
+  it("is located from nginx's command line and configuration", async () => {
     await writeFile(shop.out('main.conf'), '# error_log /off;\nerror_log logs/error.log warn;');
     const title = `nginx: master process nginx -p ${shop.out('')} -c main.conf -e /early -g error_log /main;`;
     expect(await listLogFiles(title)).toEqual(['/early', '/main', shop.out('logs/error.log')]);

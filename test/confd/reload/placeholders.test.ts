@@ -16,7 +16,7 @@ beforeAll(async () => {
 afterAll(() => rm(folder, { recursive: true }));
 
 const SHOW = "printf '<%s>'";
-/** Commands that print the path in angle brackets, with the placeholder in every position of the shell's grammar. */
+/** Commands that print the path in angle brackets, with the placeholder in each shell syntax context. */
 const POSITIONS: Readonly<Record<string, string>> = {
   bare: `${SHOW} {{src}}`,
   'in double quotes': `${SHOW} "{{ .src }}"`,
@@ -57,8 +57,8 @@ const SAMPLES = [
   ...fc.sample(segment, { numRuns: 20, seed: setting('FC_SEED', 2026) }),
 ];
 
-describe.each(['dash', 'bash', 'busybox'] as const)('a path in a command for %s', (shell) => {
-  it.for(Object.entries(POSITIONS))('arrives as one word %s', ([position, command], context) => {
+describe.each(['dash', 'bash', 'busybox'] as const)('a path substituted into a %s command', (shell) => {
+  it.for(Object.entries(POSITIONS))('is passed as a single word %s', ([position, command], context) => {
     if (shell === 'busybox') requirePeers(context, 'busybox');
     const start = shell === 'busybox' ? ['sh', '-c'] : ['-c'];
     const paths = SAMPLES.map((name) => `/d/${name}`);
@@ -72,10 +72,10 @@ describe.each(['dash', 'bash', 'busybox'] as const)('a path in a command for %s'
   });
 });
 
-describe('a command', () => {
+describe('placeholder substitution', () => {
   const odd = { src: "/d/x');touch MARK", dest: '/d/x' };
 
-  it('keeps its text for plain paths', () => {
+  it('inserts plain paths without quoting', () => {
     const files = { src: '/d/.out.1', dest: '/d/out' };
     for (const command of Object.values(POSITIONS)) {
       expect(fillCommand(command, files)).toBe(command.replace(/\{\{ ?\.?src ?\}\}/g, files.src));
@@ -93,14 +93,14 @@ describe('a command', () => {
     ': \\{{src}}',
     ': $(({{src}}))',
     `: "\${x:-{{src}}}"`,
-  ])('refuses a path that could become code of another language: %s', (command) => {
+  ])('rejects a path that could be interpreted as code in another language: %s', (command) => {
     expect(() => fillCommand(command, odd)).toThrow(
       /\{\{src\}\} is inside a string passed to another command.*separate argument/,
     );
     expect(fillCommand(command, { src: '/d/two words', dest: '/d' })).toContain('/d/two words');
   });
 
-  it('refuses a path that would end a field', () => {
+  it('rejects a path that contains a field separator', () => {
     const command = 'docker run --rm -v {{src}}:/etc/app.conf app check';
     expect(() => fillCommand(command, { src: '/d/a:b', dest: '/d' })).toThrow('as a separate argument');
     expect(fillCommand(command, { src: '/d/a b', dest: '/d' })).toContain(" '/d/a b':/etc/app.conf ");
@@ -109,7 +109,7 @@ describe('a command', () => {
     );
   });
 
-  it('without a shell gets the path itself, and a script in it gets a quoted one', () => {
+  it('passes the raw path in an argument list, but quotes it inside an embedded script', () => {
     expect(fillCommand(['test', '-s', '{{src}}'], odd)).toEqual(['test', '-s', odd.src]);
     expect(fillCommand(['sh', '-eo', 'pipefail', '-c', 'test -s {{src}}', '{{src}}'], odd)).toEqual([
       'sh',
@@ -122,7 +122,7 @@ describe('a command', () => {
     expect(() => fillCommand(['php', '-r', "require '{{src}}';"], odd)).toThrow('as a separate argument');
   });
 
-  it('that runs after the file is in place always gets the configured path', () => {
+  it('always inserts the configured path into a command that runs after the file is in place', () => {
     expect(fillCommand(`mail -s "new {{dest}}" root`, { dest: '/d/a (old)' })).toBe('mail -s "new /d/a (old)" root');
     expect(fillCommand('{{src}}', { dest: '/d/$&' })).toBe('{{src}}');
   });

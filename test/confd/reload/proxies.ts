@@ -1,4 +1,7 @@
-/** Real proxies that answer every request with the `answer` in the JSON key `/app/state`, for tests of `confirm_reload`. */
+/**
+ * Real proxies for `confirm_reload` tests. They respond to every request with the `answer` field of the JSON value at
+ * `/app/state`.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, openSync } from 'node:fs';
@@ -8,7 +11,7 @@ import { afterEach } from 'vitest';
 
 const STATE = '{{$state := json (getv "/app/state")}}';
 
-/** `extra` adds directives to the server. */
+/** `extra` adds directives to the server block. */
 export const nginxTemplate = (port: number): string => `${STATE}events {}
 http {
   access_log off;
@@ -16,7 +19,7 @@ http {
 }
 `;
 
-/** `extra` adds a line to the frontend, and `/app/weight` is a change that needs no reload. */
+/** `extra` adds a line to the frontend. Changing `/app/weight` does not require a reload. */
 export const haproxyTemplate = (port: number, socket: string): string => `${STATE}global
   stats socket ${socket} mode 600 level admin
 defaults
@@ -33,7 +36,7 @@ backend web
   server a 127.0.0.1:1 weight {{getv "/app/weight" "1"}}
 `;
 
-/** Uses a new connection, so that a retiring worker cannot answer. Resolves with undefined on an error. */
+/** Uses a new connection so that a draining worker cannot respond. Resolves to undefined on error. */
 export function ask(port: number): Promise<string | undefined> {
   return new Promise((resolve) => {
     get({ host: '127.0.0.1', port, agent: false }, (response) => {
@@ -45,7 +48,7 @@ export function ask(port: number): Promise<string | undefined> {
   });
 }
 
-/** Ends its processes and listeners after each test. */
+/** Starts proxy processes and listeners, and stops them after each test. */
 export class Proxies {
   readonly #processes: ChildProcess[] = [];
   readonly #servers: Server[] = [];
@@ -57,7 +60,7 @@ export class Proxies {
     });
   }
 
-  /** Without `log`, standard error is a pipe. */
+  /** If `log` is omitted, stderr is a pipe. */
   start([program, ...args]: readonly string[], log?: string): ChildProcess {
     const stderr = log === undefined ? 'pipe' : openSync(log, 'a');
     const child = spawn(program!, args, { stdio: ['ignore', 'ignore', stderr] });

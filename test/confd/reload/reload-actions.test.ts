@@ -17,7 +17,7 @@ describe('a service is reloaded', () => {
     await shop.resource('x', `[template]\nsrc = "x"\ndest = "OUT/x"\nkeys = ["/app"]\n${more}`);
   };
 
-  it('by a signal to the process in a pid file', async () => {
+  it('by signaling the process in a PID file', async () => {
     const script = 'trap "cat OUT/x >> OUT/log; echo >> OUT/log" USR1; touch OUT/ready; while :; do sleep 0.05; done';
     const service = spawn('/bin/sh', ['-c', script.replaceAll('OUT', shop.out(''))]);
     try {
@@ -38,7 +38,7 @@ describe('a service is reloaded', () => {
     }
   });
 
-  it('by an HTTP call', async () => {
+  it('by an HTTP request', async () => {
     const calls: string[] = [];
     let status = 500;
     const server = createServer((request, response) => {
@@ -60,39 +60,42 @@ describe('a service is reloaded', () => {
     }
   });
 
-  it.skipIf(!hasOpenssl)('by a signal to a container, through an engine that requires certificates', async () => {
-    const authority = new Authority('engine');
-    const [server, own] = [authority.issue('server'), authority.issue('confd')];
-    const calls: string[] = [];
-    const engine = createTlsServer(
-      { ca: authority.cert, cert: server.cert, key: server.key, requestCert: true, rejectUnauthorized: true },
-      (request, response) => {
-        calls.push(`${request.method} ${request.url}`);
-        response.writeHead(204).end();
-      },
-    );
-    await once(engine.listen(0, '127.0.0.1'), 'listening');
-    for (const [name, text] of Object.entries({ ca: authority.cert, cert: own.cert, key: own.key })) {
-      await writeFile(shop.out(`${name}.pem`), text);
-    }
-    vi.stubEnv('DOCKER_HOST', `tcp://127.0.0.1:${(engine.address() as AddressInfo).port}`);
-    vi.stubEnv('DOCKER_TLS_VERIFY', '1');
-    vi.stubEnv('DOCKER_CERT_PATH', shop.out('nowhere'));
-    try {
-      await resource('reload_container = "proxy"\nreload_signal = "USR1"');
-      const renderer = shop.start();
-      await expect.poll(() => renderer.status()[0]?.error?.message).toMatch(/ENOENT.*nowhere/);
-      vi.stubEnv('DOCKER_CERT_PATH', shop.out(''));
-      await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
-      expect(calls).toEqual(['POST /containers/proxy/kill?signal=SIGUSR1']);
-    } finally {
-      vi.unstubAllEnvs();
-      engine.close();
-      authority.remove();
-    }
-  });
+  it.skipIf(!hasOpenssl)(
+    'by signaling a container through a Docker daemon that requires client certificates',
+    async () => {
+      const authority = new Authority('engine');
+      const [server, own] = [authority.issue('server'), authority.issue('confd')];
+      const calls: string[] = [];
+      const engine = createTlsServer(
+        { ca: authority.cert, cert: server.cert, key: server.key, requestCert: true, rejectUnauthorized: true },
+        (request, response) => {
+          calls.push(`${request.method} ${request.url}`);
+          response.writeHead(204).end();
+        },
+      );
+      await once(engine.listen(0, '127.0.0.1'), 'listening');
+      for (const [name, text] of Object.entries({ ca: authority.cert, cert: own.cert, key: own.key })) {
+        await writeFile(shop.out(`${name}.pem`), text);
+      }
+      vi.stubEnv('DOCKER_HOST', `tcp://127.0.0.1:${(engine.address() as AddressInfo).port}`);
+      vi.stubEnv('DOCKER_TLS_VERIFY', '1');
+      vi.stubEnv('DOCKER_CERT_PATH', shop.out('nowhere'));
+      try {
+        await resource('reload_container = "proxy"\nreload_signal = "USR1"');
+        const renderer = shop.start();
+        await expect.poll(() => renderer.status()[0]?.error?.message).toMatch(/ENOENT.*nowhere/);
+        vi.stubEnv('DOCKER_CERT_PATH', shop.out(''));
+        await expect.poll(() => renderer.status()[0]?.state).toBe('in sync');
+        expect(calls).toEqual(['POST /containers/proxy/kill?signal=SIGUSR1']);
+      } finally {
+        vi.unstubAllEnvs();
+        engine.close();
+        authority.remove();
+      }
+    },
+  );
 
-  it('as a child process that starts after its files, gets a signal for changes, and is restarted when it ends', async () => {
+  it('as a child process that starts once its files exist, is signaled on changes, and is restarted when it exits', async () => {
     const script =
       'trap "cat OUT/x >> OUT/log; echo >> OUT/log" HUP; echo start >> OUT/log; while ! rm OUT/end; do sleep 0.05; done 2> /dev/null';
     await shop.template('child.sh', script);

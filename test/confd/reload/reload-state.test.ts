@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { REFUSED_MAX_MS, REFUSED_MIN_MS, Refusals } from '../../../confd/reload/refusals.ts';
 import { type Phase, type Reload, type ReloadEvent, ReloadState } from '../../../confd/reload/reload-state.ts';
 
-/** The events that lead to each phase, with a reload that is due where that is possible. */
+/** Event sequences that lead to each phase, including variants with a pending reload where possible. */
 const WAYS: Readonly<Record<string, readonly ReloadEvent[]>> = {
   waiting: [],
   wanted: ['want'],
@@ -26,19 +26,19 @@ function stateAfter(events: readonly ReloadEvent[]): ReloadState {
 
 const nameOf = (phase: Phase, reload: Reload) => (reload === 'none' ? phase : `${phase}, reload ${reload}`);
 
-describe('the state of a target', () => {
-  it.each(Object.entries(WAYS))('%s is reached by its way', (name, way) => {
+describe("a target's reload state", () => {
+  it.each(Object.entries(WAYS))('reaches "%s" through its event sequence', (name, way) => {
     const { phase, reload } = stateAfter(way);
     expect(nameOf(phase, reload)).toBe(name);
   });
 
   it.each([
-    // A render gives another version; a reload that is due stays due.
+    // A render produces a new version. A pending reload stays pending.
     ['waiting', 'want', 'wanted'],
     ['loaded', 'want', 'wanted'],
     ['refused', 'want', 'wanted'],
     ['written, reload due', 'want', 'wanted, reload due'],
-    // The file is checked and replaced, or it is as wanted already.
+    // The file is checked and replaced, unless it already has the desired content.
     ['wanted', 'stage', 'staged'],
     ['wanted, reload due', 'stage', 'staged, reload due'],
     ['loaded', 'stage', 'staged'],
@@ -50,14 +50,14 @@ describe('the state of a target', () => {
     ['wanted, reload running', 'write', 'written, reload due'],
     ['staged', 'match', 'loaded'],
     ['wanted', 'match', 'loaded'],
-    // The service loads the file on disk, which may be older than what is wanted.
+    // The service loads the file on disk, which may be older than the desired version.
     ['written, reload due', 'begin', 'written, reload running'],
     ['loaded', 'begin', 'loaded'],
     ['written, reload running', 'load', 'loaded'],
     ['wanted, reload running', 'load', 'wanted'],
     ['written, reload running', 'fail', 'written, reload due'],
     ['written, reload due', 'load', 'written, reload due'],
-    // The previous file comes back, and the next reload shows what was at fault.
+    // The previous file is restored, and the next reload shows whether the file or the service was at fault.
     ['written, reload due', 'restore', 'restored, reload due'],
     ['wanted, reload due', 'restore', 'wanted, reload due'],
     ['restored, reload running', 'load', 'refused'],
@@ -68,7 +68,7 @@ describe('the state of a target', () => {
     expect(nameOf(state.phase, state.reload)).toBe(to);
   });
 
-  it('does not change when a render gives the same version', () => {
+  it('does not change when a render produces the same version', () => {
     const state = new ReloadState();
     state.want('a');
     state.step('match');
@@ -78,16 +78,16 @@ describe('the state of a target', () => {
     expect(state.phase).toBe('wanted');
   });
 
-  it('needs another reload for a file that is written while one is running', () => {
+  it('requires another reload for a file written during a reload', () => {
     const state = stateAfter(['want', 'write', 'begin', 'want', 'stage', 'write', 'load']);
     expect(nameOf(state.phase, state.reload)).toBe('written, reload due');
   });
 });
 
-describe('refused files', () => {
+describe('rejected files', () => {
   const error = new Error('x');
 
-  it('wait longer each time, up to a limit', () => {
+  it('are retried with increasing backoff, up to a limit', () => {
     const refusals = new Refusals();
     refusals.refuseKeys('a', 0);
     expect(refusals.mustWait('a', REFUSED_MIN_MS - 1)).toBe(true);
@@ -99,7 +99,7 @@ describe('refused files', () => {
     expect(refusals.mustWait('a', REFUSED_MAX_MS)).toBe(false);
   });
 
-  it('are tried again at once with other content, or after the service has loaded others', () => {
+  it('are retried immediately if their content changes or the service has loaded other files', () => {
     const refusals = new Refusals();
     refusals.refuseKeys('a', 0);
     expect(refusals.mustWait('b', 0)).toBe(false);
@@ -107,7 +107,7 @@ describe('refused files', () => {
     expect(refusals.mustWait('a', 0)).toBe(false);
   });
 
-  it('are not restored again for a service that cannot load the previous ones either', () => {
+  it('are not rolled back again if the service cannot load the previous files either', () => {
     const refusals = new Refusals();
     refusals.blameService('a');
     expect(refusals.isServiceToBlame('a')).toBe(true);
@@ -116,7 +116,7 @@ describe('refused files', () => {
     expect(refusals.isServiceToBlame('a')).toBe(false);
   });
 
-  it('of a new template let the accepted one go on', () => {
+  it('from a new template leave the accepted template in use', () => {
     const refusals = new Refusals();
     expect(refusals.prefersAccepted(['new'], 'a', 0)).toBe(false);
     refusals.refuseTemplates(['new'], 'a', error, 0);
@@ -127,7 +127,7 @@ describe('refused files', () => {
     expect(refusals.prefersAccepted(['new'], 'a', 0)).toBe(false);
   });
 
-  it('of a new template are tried with other keys after a minute, and at once when the template changes', () => {
+  it('from a new template are retried after a minute if the keys change, and immediately if the template changes', () => {
     const refusals = new Refusals();
     for (let i = 0; i < 5; i++) refusals.refuseTemplates(['new'], 'a', error, 0);
     expect(refusals.prefersAccepted(['new'], 'a', REFUSED_MIN_MS)).toBe(true);

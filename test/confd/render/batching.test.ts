@@ -6,7 +6,7 @@ import { Workshop } from '../workshop.ts';
 
 const FOREVER = { waitMinMs: 3_600_000, waitMaxMs: 3_600_000 };
 
-describe('batching of changes', () => {
+describe('change batching', () => {
   const shop = new Workshop();
 
   async function define(name: string, template: string, fields = ''): Promise<void> {
@@ -19,13 +19,13 @@ describe('batching of changes', () => {
     await new Promise<void>((onReady) => void shop.start({ timing, onReady }));
   }
 
-  /** A new resource is rendered without a wait, so its file shows that the renderer has received the value. */
+  /** A new resource is rendered without delay, so its file proves that the renderer has received the value. */
   async function expectReceived(value: string): Promise<void> {
     await define('witness', '{{getv "/a"}}');
     await expect.poll(() => shop.read('witness')).toBe(value);
   }
 
-  it('renders an isolated change at once, and batches the next', async () => {
+  it('renders an isolated change immediately and batches the next one', async () => {
     await define('file', '{{getv "/a"}}');
     await start(FOREVER);
     await shop.put({ '/a': '1' });

@@ -12,9 +12,9 @@ const LIST = '{{range gets "/up/*"}}server {{.Value}};\n{{end}}';
 const LIST_HBS = '{{#gets "/up/*"}}server {{value}};\n{{/gets}}';
 
 interface Case {
-  /** Templates by name; `main` belongs to the resource. */
+  /** Templates by name. `main` is the resource's `src`. */
   good: Readonly<Record<string, string>>;
-  /** A new text for one of them, or undefined if the file is deleted. */
+  /** New content for one of the templates, or undefined to delete the file. */
   broken: readonly [name: string, text: string | undefined];
   says: RegExp;
 }
@@ -38,7 +38,7 @@ const CASES: Readonly<Record<string, Case>> = {
   'a deleted partial': { good: withPartial, broken: ['part', undefined], says: /partial part not found/ },
 };
 
-describe('a template that turns bad', () => {
+describe('a template that breaks', () => {
   const shop = new Workshop();
 
   const write = async (name: string, text: string | undefined) => {
@@ -71,7 +71,7 @@ describe('a template that turns bad', () => {
       .toEqual([{ state: 'in sync', error: undefined }]);
   });
 
-  it('keeps its last good version while its output does not pass the check', async () => {
+  it('keeps its last good version while its output fails the check', async () => {
     const errors: string[] = [];
     const log: Logger = { ...silentLogger, error: (fields) => void errors.push((fields as { error: string }).error) };
     await shop.put({ '/up/a': '1', '/up/b': '2' });
@@ -84,7 +84,7 @@ describe('a template that turns bad', () => {
     expect(renderer.status()[0]?.error?.message).toContain('still using the last working version');
     await shop.client.delete('/up/b');
     await expect.poll(() => shop.lines('f')).toEqual(['server 1;']);
-    // Neither version passes with this value, so the file stays as it is.
+    // Neither version passes the check with this value, so the file is left unchanged.
     await shop.put({ '/up/c': 'bad' });
     await expect.poll(() => renderer.status()[0]?.error?.message).not.toContain('last working version');
     expect(shop.lines('f')).toEqual(['server 1;']);
@@ -96,7 +96,7 @@ describe('a template that turns bad', () => {
     expect(errors.filter((error) => error.includes('last working version')).length).toBeLessThanOrEqual(2);
   });
 
-  it('keeps its last good version while its output is invalid in the output_format', async () => {
+  it('keeps its last good version while its output is not valid for output_format', async () => {
     await shop.put({ '/up/a': '1' });
     await write('main', '{"a": {{getv "/up/a"}}}');
     await resource('output_format = "JSON"\n');
@@ -111,7 +111,7 @@ describe('a template that turns bad', () => {
     expect(shop.read('f')).toBe('{"a": 2}');
   });
 
-  it('is reported once, and as failed in the published state', async () => {
+  it('is logged once and published as failed', async () => {
     const errors: string[] = [];
     const log: Logger = { ...silentLogger, error: (fields) => void errors.push((fields as { error: string }).error) };
     await shop.put({ '/up/a': '1' });
@@ -130,9 +130,9 @@ describe('a template that turns bad', () => {
     expect(errors).toHaveLength(1);
   });
 
-  describe('and that the service cannot load', () => {
+  describe('so that the service cannot load it', () => {
     const lines = () => shop.lines('f');
-    /** The service refuses files with the word "bad", and nothing at all while the file "down" exists. */
+    /** The service rejects files that contain "bad", and fails every reload while the file "down" exists. */
     const service = 'test ! -e OUT/down && cat OUT/* | tee -a OUT/../log | { ! grep -q bad; }';
     const attempts = () =>
       readFileSync(join(shop.folder, 'log'), 'utf8')
@@ -159,7 +159,7 @@ describe('a template that turns bad', () => {
       await expect.poll(() => shop.files()).toEqual(['f']);
     });
 
-    it('keeps its last good version for all files of for_each, new ones included', async () => {
+    it('keeps its last good version for all for_each files, including new ones', async () => {
       await shop.put({ '/up/a': '1', '/up/b': '1' });
       await write('main', 'server {{.Value}};');
       await shop.resource(
@@ -191,7 +191,7 @@ describe('a template that turns bad', () => {
       expect(await shop.files()).toEqual(['f']);
     });
 
-    it('tries an accepted version with bad keys once, too', async () => {
+    it('also tries the accepted version only once if the keys are bad', async () => {
       await shop.put({ '/up/a': '1' });
       await write('main', LIST);
       await resource(`reload_cmd = "${service}"\nrollback = true\n`);
@@ -215,7 +215,7 @@ describe('a template that turns bad', () => {
     ['the common check', 'check_cmd = "! cat OUT/main OUT/other | grep bad"\nreload_cmd = "true"\n', ''],
     ['its own check', 'reload_cmd = "true"\n', 'check_cmd = "! grep bad {{src}}"\n'],
     ['the reload', 'reload_cmd = "! cat OUT/main OUT/other | grep bad"\n', ''],
-  ])('keeps the last good versions of files that change together, if %s fails', async (_name, common, own) => {
+  ])('keeps the last good versions of all files in a group if %s fails', async (_name, common, own) => {
     await shop.put({ '/up/a': '1' });
     const table = (name: string) => `[[template]]\nsrc = "${name}"\ndest = "OUT/${name}"\nkeys = ["/up"]\n${own}`;
     await write('main', 'old {{getv "/up/a"}}');
@@ -235,7 +235,7 @@ describe('a template that turns bad', () => {
     expect(await shop.files()).toEqual(['main', 'other']);
   });
 
-  it('is used for new files of for_each, too', async () => {
+  it('also uses its last good version for new for_each files', async () => {
     await shop.put({ '/up/a': '1' });
     await write('main', 'server {{.Value}};');
     await shop.resource('r', '[template]\nsrc = "main"\ndest = "OUT/{{name}}"\nfor_each = "/up"');
@@ -247,7 +247,7 @@ describe('a template that turns bad', () => {
     await expect.poll(() => shop.read('b')).toBe('server 2;');
   });
 
-  it('takes the other files of its resource back to their versions', async () => {
+  it('reverts the other files in its resource to their last good versions', async () => {
     await shop.put({ '/up/a': '1' });
     await write('main', 'old {{getv "/up/a"}}');
     await write('other', 'old {{getv "/up/a"}}');
@@ -266,7 +266,7 @@ describe('a template that turns bad', () => {
     await write('main', 'new {{getv "/up/a"}}');
     await shop.put({ '/up/a': '2' });
     await expect.poll(() => [shop.read('main'), shop.read('other')]).toEqual(['old 2', 'old 2']);
-    // Each retry renders the new version of the first file, too, which is no change to publish.
+    // Each retry also renders the new version of the first file, but that must not be published as a change.
     await expect.poll(() => published.map(({ output }) => output)).toEqual(['old 2', 'old 2']);
     const [before, since] = [published, publications];
     await expect.poll(() => publications).toBeGreaterThan(since + 3);
@@ -275,7 +275,7 @@ describe('a template that turns bad', () => {
     await expect.poll(() => [shop.read('main'), shop.read('other')]).toEqual(['new 2', 'new 2']);
   });
 
-  it('survives changes of its resource and of the settings, unless other keys are read', async () => {
+  it('keeps its last good version across resource and settings changes, unless `keys` changes', async () => {
     await shop.put({ '/up/a': '1', '/down/a': '9' });
     await write('main', LIST);
     await resource();

@@ -9,7 +9,7 @@ import { Workshop } from '../workshop.ts';
 
 const P = '/config/web/';
 
-describe('a release that renderers try', () => {
+describe('a canary release on renderers', () => {
   const shop = new Workshop();
   const ctl = (...args: string[]) => rosterctl(args, { env: { ETCDCTL_ENDPOINTS: shop.endpoint } });
   const publish = (...args: string[]) => ctl('config', 'publish', ...args);
@@ -24,13 +24,13 @@ describe('a release that renderers try', () => {
     );
   };
 
-  /** One asks for more than the configuration, the other one for parts of it. */
+  /** Host `a` reads a parent of the configuration prefix, and host `b` reads individual keys under it. */
   const KEYS: Readonly<Record<string, string>> = {
     a: '["/config"]',
     b: '["/config/web/port", "/config/web/pool"]',
   };
 
-  /** Two hosts with the same template, whose targets are named like them. */
+  /** Starts a renderer per host, all with the same template. Each target is named after its host. */
   const run = async (more = '', hosts = ['a', 'b']) => {
     const stop = new AbortController();
     const codes = hosts.map(async (host) => {
@@ -52,7 +52,7 @@ describe('a release that renderers try', () => {
   };
   const settled = () => expect.poll(async () => (await ctl('config', 'status', P)).code, { timeout: 30_000 }).toBe(0);
 
-  it('is shown by those that are chosen, and then by all', async () => {
+  it('is rendered by the selected hosts, and by all hosts after promotion', async () => {
     await publish(P, 'port=1', 'pool=1', '-m', 'First');
     const stop = await run();
     const runs = (release: number) => ({ runs: { [P]: release }, refuses: undefined });
@@ -77,7 +77,7 @@ describe('a release that renderers try', () => {
     ['its child', `exec_cmd = "! grep 99 DEST && exec sleep 60"\n`, /^x\.toml: exec_cmd exited: exit status 1/],
     ['the reload', 'reload_cmd = "! grep 99 {{dest}}"\n', /^x\.toml: reload: /],
     ['the reload, with a rollback', 'reload_cmd = "! grep 99 {{dest}}"\nrollback = true\n', /^x\.toml: reload: /],
-  ])('ends on the host where %s refuses it', async (_name, more, why) => {
+  ])('is reverted on a host where %s rejects it', async (_name, more, why) => {
     await publish(P, 'port=1', 'pool=1', '-m', 'First');
     const stop = await run(more);
     await publish(P, 'port=2', 'pool=99', '-m', 'Second', '--canary', 'instance=b');
@@ -88,7 +88,7 @@ describe('a release that renderers try', () => {
       { name: 'a', labels: {}, runs: 1, due: 1 },
       { name: 'b', labels: {}, runs: 1, due: 2, refuses: refused },
     ]);
-    // The files still follow the keys.
+    // The files still track key changes.
     await shop.put({ [`${P}pool`]: '3' });
     await expect.poll(() => shop.read('b')).toBe('port 1 pool 3');
     await shop.put({ [`${P}pool`]: '1' });
@@ -97,13 +97,13 @@ describe('a release that renderers try', () => {
     await stop();
   });
 
-  it('is shown from the start by a renderer that starts during the trial', async () => {
+  it('is used from the first render by a renderer that starts during the canary', async () => {
     await publish(P, 'port=1', 'pool=1', '-m', 'First');
     const stopFirst = await run('', ['b']);
     await publish(P, 'port=2', 'pool=2', '-m', 'Second', '--canary', 'instance=b');
     await expect.poll(() => shop.read('b')).toBe('port 2 pool 2');
     await stopFirst();
-    // Written anew, so that the check sees each version.
+    // Remove the file so that it is rewritten and the check sees every version.
     await rm(shop.out('b'));
     const seen = shop.out('seen');
     const stop = await run(`check_cmd = "cat {{src}} >> ${seen}"\n`, ['b']);

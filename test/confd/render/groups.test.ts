@@ -25,7 +25,7 @@ describe('a group of files', () => {
     expect(shop.reloads[1]?.dests).toEqual(['x', 'y', 'z'].map((name) => shop.out(name)));
   });
 
-  it('stays unchanged while one file cannot be rendered or fails its check, and is updated later', async () => {
+  it('stays unchanged while one file fails to render or fails its check, and is updated later', async () => {
     await shop.put({ '/app/a': '1', '/app/b': '1' });
     await shop.template('x', '{{getv "/app/a"}}');
     await shop.template('y', '{{getv "/app/b"}}');
@@ -88,7 +88,7 @@ describe('a rollback', () => {
   const resource = (more: string) =>
     shop.resource('x', `[template]\nsrc = "x"\ndest = "OUT/x"\nkeys = ["/app"]\nrollback = true\n${more}`);
 
-  it('restores the previous file, and does not retry the new content until it changes', async () => {
+  it('restores the previous file and does not retry the new content until it changes', async () => {
     await shop.put({ '/app/a': 'good 1' });
     await shop.template('x', '{{getv "/app/a"}}');
     await resource('reload_cmd = "cat OUT/x >> OUT/log; echo >> OUT/log; grep -q good OUT/x"');
@@ -103,7 +103,7 @@ describe('a rollback', () => {
     expect(shop.lines('log')).toEqual(['good 1', 'bad', 'good 1', 'good 2']);
   });
 
-  it('happens if the probe after the reload fails', async () => {
+  it('is triggered by a failed post-reload probe', async () => {
     await shop.put({ '/app/a': 'good' });
     await shop.template('x', '{{getv "/app/a"}}');
     await resource(
@@ -130,7 +130,7 @@ describe('a rollback', () => {
     expect(await shop.files()).toEqual(['permit', 'x']);
   });
 
-  it('does not restore a file that release 0.1.0 has left behind', async () => {
+  it('does not restore a file left behind by version 0.1.0', async () => {
     await shop.put({ '/app/a': 'bad' });
     await shop.template('x', '{{getv "/app/a"}}');
     await resource('reload_cmd = "grep -q good OUT/x"');
@@ -145,7 +145,7 @@ describe('a rollback', () => {
     await shop.put({ '/app/a': 'bad' });
     await shop.template('x', '{{getv "/app/a"}}');
     await resource('reload_cmd = "grep -q good OUT/x"');
-    // The files that a killed process leaves behind.
+    // Simulate the files left behind by a killed process.
     await writeFile(shop.out('x'), 'bad');
     await writeFile(shop.out('.x.roster-previous'), 'good');
     await writeFile(shop.out('.x.roster-pending'), '');
@@ -159,7 +159,7 @@ describe('a rollback', () => {
 describe('guards', () => {
   const shop = new Workshop();
 
-  it('keep a file if too few keys are left, or if it would shrink too much', async () => {
+  it('leave a file unchanged if too few keys remain or it would shrink too much', async () => {
     const endpoints = Object.fromEntries(Array.from({ length: 100 }, (_, i) => [`/web/${i}`, `10.0.0.${i}:80`]));
     await shop.put(endpoints);
     await shop.template('x', 'upstreams\n{{range gets "/web/*"}}{{.Value}}\n{{end}}');
@@ -190,7 +190,7 @@ describe('targets', () => {
   const resource = (dest: string, more = '') =>
     shop.resource('x', `[template]\nsrc = "x"\ndest = "OUT/${dest}"\nkeys = ["/app"]\n${more}`);
 
-  it('get missing folders, unless create_dest_dirs is false', async () => {
+  it('have missing parent directories created, unless create_dest_dirs is false', async () => {
     await shop.put({ '/app/a': '1' });
     await shop.template('x', '{{getv "/app/a"}}');
     await resource('new/deep/x');
@@ -201,7 +201,7 @@ describe('targets', () => {
     expect(await shop.files()).toEqual(['new']);
   });
 
-  it('remain symbolic links', async () => {
+  it('that are symbolic links remain links', async () => {
     await shop.put({ '/app/a': '1' });
     await shop.template('x', '{{getv "/app/a"}}');
     await mkdir(shop.out('available'));
@@ -216,7 +216,7 @@ describe('targets', () => {
     await expect.poll(() => shop.files('available')).toEqual(['x']);
   });
 
-  it('have as many backups as requested', async () => {
+  it('keep the configured number of backups', async () => {
     await shop.template('x', '{{getv "/app/a"}}');
     await resource('x', 'backup = 2');
     for (const value of ['1', '2', '3', '4']) {
@@ -243,7 +243,7 @@ describe('for_each', () => {
   it.each([
     ['go', '{{base .Key}} {{.Value}} {{getv (printf "%s/port" .Key) "80"}}{{/* Go */}}'],
     ['handlebars', '{{base key}} {{value}} {{getv (printf "%s/port" key) "80"}}{{! Handlebars }}'],
-  ])('writes one file for each name, and removes it with its key (%s)', async (_engine, template) => {
+  ])('writes one file per name and removes it when its key is deleted (%s)', async (_engine, template) => {
     await shop.put({ '/vhosts/a': '1', '/vhosts/b': '2', '/vhosts/c/port': '81' });
     await shop.template('vhost', template);
     await resource();
@@ -263,7 +263,7 @@ describe('for_each', () => {
     await expect.poll(() => shop.read('sites/a.conf')).toBe('a again 80');
   });
 
-  it('passes names with spaces and shell characters to the check as text', async () => {
+  it('passes names with spaces and shell metacharacters to the check literally', async () => {
     await shop.put({ '/vhosts/two words': '1', '/vhosts/x;touch MARK;': '2', '/vhosts/$(touch MARK)': '3' });
     await shop.template('vhost', '{{.Value}}');
     await resource(`check_cmd = "cd OUT && test -s {{src}} && sh -c 'test -s {{src}}'"`);
@@ -272,7 +272,7 @@ describe('for_each', () => {
     expect(await shop.files()).toEqual(['log', 'sites']);
   });
 
-  it('writes no file whose name the check could read as code', async () => {
+  it('does not write a file whose name the check could interpret as code', async () => {
     await shop.put({ '/vhosts/a': '1', '/vhosts/"; system("touch MARK") "': '2' });
     await shop.template('vhost', '{{.Value}}');
     await resource(`check_cmd = '''cd OUT; awk 'BEGIN { exit "{{src}}" == "" }' '''`);
@@ -296,7 +296,7 @@ describe('for_each', () => {
     expect(shop.lines('log')).toHaveLength(2);
   });
 
-  it('writes the other files if one fails its check, and removes none if too many would go', async () => {
+  it('writes the other files if one fails its check, and removes none if max_shrink would be exceeded', async () => {
     await shop.put({ '/vhosts/a': '1', '/vhosts/b': 'bad', '/vhosts/c': '3', '/vhosts/d': '4' });
     await shop.template('vhost', '{{.Value}}');
     await resource('check_cmd = "! grep bad {{src}}"\nmax_shrink = "50%"');

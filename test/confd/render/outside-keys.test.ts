@@ -79,7 +79,7 @@ describe('a template that reads keys outside `keys`', () => {
     expect(warnings).toEqual([says]);
   });
 
-  it('says when the prefix is repeated, and names the remedy for a missing key', async () => {
+  it('reports a repeated prefix and suggests a fix for the missing key', async () => {
     await resource('x{{getv "/prod/app/x"}}', 'prefix = "/prod"\nkeys = ["/app"]');
     expect((await render()).code).toBe(1);
     expect(errors[0]).toMatch(/key does not exist: \/prod\/app\/x.*; omit the prefix \/prod, which is stripped/);
@@ -89,14 +89,14 @@ describe('a template that reads keys outside `keys`', () => {
     '{{range ls "/"}}{{.}}{{end}}{{getv "/app/x"}}{{range gets "/app/y/*"}}{{.Value}}{{end}}',
     '{{/* gets "/services/*" */}}{{range gets "/*/x"}}{{.Value}}{{end}}{{range gets "/*/*"}}{{end}}',
     '{{! gets "/services/*" }}{{!-- getv "/x" --}}{{#gets "/app/*"}}{{value}}{{/gets}}',
-  ])('says nothing about %s', async (template) => {
+  ])('does not warn about %s', async (template) => {
     await resource(template, 'keys = ["/app"]');
     expect((await run('--check-config')).printed).toBe('1 template: no errors found\n');
     expect((await render()).code).toBe(0);
     expect(warnings).toEqual([]);
   });
 
-  it('counts no keys for min_keys if there is no path in keys', async () => {
+  it('fails min_keys if `keys` lists no paths', async () => {
     await resource('{{range gets "/app/*"}}{{end}}x', 'min_keys = 1');
     expect((await render()).code).toBe(1);
     expect(errors).toContain('min_keys requires 1 key, but "keys" lists no paths');

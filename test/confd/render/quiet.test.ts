@@ -6,7 +6,7 @@ const RESOURCES = 20;
 describe('a change', () => {
   const shop = new Workshop();
 
-  it('runs the templates that read it and no others, and an equal value runs none', async () => {
+  it('renders only the templates that read the key, and none if the value is unchanged', async () => {
     const runs: string[] = [];
     for (let i = 0; i < RESOURCES; i++) {
       await shop.put({ [`/svc/s${i}/a`]: '1' });

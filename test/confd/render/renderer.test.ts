@@ -12,7 +12,7 @@ import { type RunningRoster, startRoster } from '../../support/roster.ts';
 import { runs } from '../../support/tier.ts';
 import { type StallingClient, stalling } from '../stalling-client.ts';
 
-describe('the renderer, on a real store', () => {
+describe('Renderer with a real store', () => {
   let store: RunningRoster;
   let client: Client;
   let network: StallingClient;
@@ -90,7 +90,7 @@ describe('the renderer, on a real store', () => {
     return { code, stop, printed };
   }
 
-  it('renders again after each change, and reports every render and reload', async () => {
+  it('re-renders after each change and reports every render and reload', async () => {
     await client.put('/app/a', '1');
     await resource('x', '{{#gets "/app/*"}}{{key}}={{value}}\n{{/gets}}', `reload_cmd = "echo r >> ${out('log')}"`);
     const { renderer } = start();
@@ -112,7 +112,7 @@ describe('the renderer, on a real store', () => {
     expect((await readdir(join(folder, 'out'))).sort()).toEqual(['log', 'x']);
   });
 
-  it('does not render for writes that change none of the keys it reads', async () => {
+  it('does not render for writes that do not affect the keys a template reads', async () => {
     await client.put('/app/a', '1');
     await resource('x', '{{getv "/app/a"}}');
     await resource('y', '{{join (ls "/app") ","}}');
@@ -128,7 +128,7 @@ describe('the renderer, on a real store', () => {
     expect(renders.slice(before).map((event) => event.dest)).toEqual([out('y')]);
   });
 
-  it('renders a Go template again only when a key that it read has changed', async () => {
+  it('re-renders a Go template only when a key it read has changed', async () => {
     await client.put('/app/a', '1');
     await resource('x', '{{range gets "/app/*"}}{{.Key}}={{.Value}} {{end}}{{if exists "/app/deep/b"}}b{{end}}');
     await resource('y', '{{$a := getv "/app/a"}}{{$a}} {{datetime}}');
@@ -140,12 +140,12 @@ describe('the renderer, on a real store', () => {
     await expect.poll(() => read('x')).toBe('/app/a=1 b');
     await client.put('/app/c', '2');
     await expect.poll(() => read('x')).toBe('/app/a=1 /app/c=2 b');
-    // None of the keys that it reads has changed, so it is not rendered again and keeps the old time.
+    // None of the keys that `y` reads have changed, so it is not re-rendered and keeps the old timestamp.
     expect(read('y')).toBe(before);
     expect(renders.filter((event) => event.dest === out('y'))).toHaveLength(1);
   });
 
-  it('stops a Go template that loops endlessly, and still renders the others', async () => {
+  it('aborts a Go template with an infinite loop and still renders the others', async () => {
     await client.put('/app/a', '1');
     await resource('endless', '{{getv "/app/a"}}{{range 9223372036854775807}}{{end}}');
     await resource('x', '{{$a := getv "/app/a"}}{{$a}}');
@@ -161,7 +161,7 @@ describe('the renderer, on a real store', () => {
     await expect.poll(() => read('x')).toBe('2');
   });
 
-  it('resolves the names in a Go template with DNS', async () => {
+  it('resolves DNS lookups in a Go template', async () => {
     await client.put('/app/host', 'localhost');
     await resource(
       'x',
@@ -205,7 +205,7 @@ describe('the renderer, on a real store', () => {
     expect(failures.map((event) => event.stage)).toEqual(['render']);
   });
 
-  it('retries a failed reload until it succeeds, without writing the file again', async () => {
+  it('retries a failed reload until it succeeds, without rewriting the file', async () => {
     await client.put('/app/a', '1');
     await resource(
       'x',
@@ -221,7 +221,7 @@ describe('the renderer, on a real store', () => {
     expect(renders).toHaveLength(1);
   });
 
-  it('returns to the old content after a failed reload of the new one', async () => {
+  it('recovers when the value is reverted after a failed reload', async () => {
     await client.put('/app/a', '1');
     await resource('x', '{{getv "/app/a"}}', `reload_cmd = "grep -q 1 ${out('x')}"`);
     const { renderer } = start();
@@ -260,7 +260,7 @@ describe('the renderer, on a real store', () => {
     await expect.poll(() => read('x')).toBe('1');
   });
 
-  it('kills a reload that hangs, while other resources continue', async () => {
+  it('kills a hung reload without blocking other resources', async () => {
     await client.put('/app/a', '1');
     await resource('stuck', '{{getv "/app/a"}}', 'reload_cmd = "sleep 300"\nreload_cmd_timeout = "400ms"');
     await resource('free', '{{getv "/app/a"}}', `reload_cmd = "echo r >> ${out('log')}"`);
@@ -296,7 +296,7 @@ describe('the renderer, on a real store', () => {
     await expect.poll(() => reloads.at(-1)?.dests).toContain(out('slow'));
   });
 
-  it('combines a burst of changes into few reloads, and ends with the last value', async () => {
+  it('coalesces a burst of changes into a few reloads and ends with the last value', async () => {
     await client.put('/app/n', '0');
     await resource('x', '{{getv "/app/n"}}', `reload_cmd = "echo r >> ${out('log')}"`);
     start({ timing: { waitMinMs: 200, waitMaxMs: 1_000 } });
@@ -325,7 +325,7 @@ describe('the renderer, on a real store', () => {
     expect((lines('log') - 1) * 1_000).toBeLessThanOrEqual(performance.now() - beganMs);
   });
 
-  it('retries a failed request at once instead of at the next poll', async () => {
+  it('retries a failed request without waiting for the next poll', async () => {
     await client.put('/app/a', '1');
     await resource('x', '{{getv "/app/a"}}');
     network.failRanges(3);
@@ -333,7 +333,7 @@ describe('the renderer, on a real store', () => {
     await expect.poll(() => read('x')).toBe('1');
   });
 
-  it('renders again when a mounted ConfigMap changes', async () => {
+  it('re-renders when a mounted ConfigMap changes', async () => {
     await client.put('/app/a', '1');
     const templates = join(folder, 'templates');
     const mount = async (stamp: string, text: string) => {
@@ -367,7 +367,7 @@ describe('the renderer, on a real store', () => {
     await expect.poll(() => lines('log')).toBe(4);
   });
 
-  it('reloads once for several files with the same command, all at one revision', async () => {
+  it('reloads once for multiple files with the same command, all at one revision', async () => {
     await client.put('/app/a', '1');
     for (const name of ['x', 'y', 'z'])
       await resource(name, '{{getv "/app/a"}}', `reload_cmd = "echo r >> ${out('log')}"`);
@@ -381,7 +381,7 @@ describe('the renderer, on a real store', () => {
     expect(reloads[1]?.dests.length).toBe(3);
   });
 
-  it('runs a reload that was pending when the last process ended', async () => {
+  it('runs a reload that was still pending when the previous process exited', async () => {
     await client.put('/app/a', '1');
     const failing = `reload_cmd = "test -e ${out('permit')} && echo r >> ${out('log')}"`;
     await resource('x', '{{getv "/app/a"}}', failing);
@@ -398,7 +398,7 @@ describe('the renderer, on a real store', () => {
     expect(renders).toHaveLength(1);
   });
 
-  it('waits for a missing key, and names it', async () => {
+  it('waits for a missing key and names it in the error', async () => {
     await resource('x', '{{getv "/app/later"}}');
     const { renderer } = start();
     await expect.poll(() => failures.length).toBeGreaterThan(0);
@@ -408,7 +408,7 @@ describe('the renderer, on a real store', () => {
     await expect.poll(() => read('x')).toBe('now');
   });
 
-  it('renders again when a template changes', async () => {
+  it('re-renders when a template changes', async () => {
     await client.put('/app/a', '1');
     await resource('x', 'one {{getv "/app/a"}}');
     start();
@@ -420,7 +420,7 @@ describe('the renderer, on a real store', () => {
     await expect.poll(() => read('x'), { timeout: 5_000 }).toBe('two 1');
   });
 
-  it('adds, changes and removes resources while it runs, and keeps the last valid version of a resource', async () => {
+  it('adds, updates and removes resources at runtime, and keeps the last valid version of a resource', async () => {
     await client.put('/app/a', '1');
     await client.put('/new/b', '2');
     await resource('x', '{{getv "/app/a"}}');
@@ -443,7 +443,7 @@ describe('the renderer, on a real store', () => {
     expect(read('y')).toBe('2');
   });
 
-  it('polls if it does not watch', async () => {
+  it('picks up changes in poll mode', async () => {
     await client.put('/app/a', '1');
     await resource('x', '{{getv "/app/a"}}');
     start({}, 50, 'poll');
@@ -452,7 +452,7 @@ describe('the renderer, on a real store', () => {
     await expect.poll(() => read('x')).toBe('2');
   });
 
-  it('lets a reload finish before it stops', async () => {
+  it('lets a running reload finish before stopping', async () => {
     await client.put('/app/a', '1');
     const command = `touch ${out('begun')}; while ! test -e ${out('permit')}; do sleep 0.02; done; touch ${out('ended')}`;
     await resource('x', '{{getv "/app/a"}}', `reload_cmd = "${command}"`);
@@ -465,7 +465,7 @@ describe('the renderer, on a real store', () => {
     expect(existsSync(out('.x.roster-pending'))).toBe(false);
   });
 
-  it('renders once, and reports failures with its exit code', async () => {
+  it('renders once with --onetime and reports failures in its exit code', async () => {
     await client.put('/app/a', '1');
     await resource('x', '{{getv "/app/a"}}', `reload_cmd = "echo r >> ${out('log')}"`);
     expect(await confd('-onetime').code).toBe(0);
@@ -508,7 +508,7 @@ describe('the renderer, on a real store', () => {
     expect(renders[0]?.noop).toBe(true);
   });
 
-  it('runs no command with --sync-only, and keeps staged files with --keep-stage-file', async () => {
+  it('runs no commands with --sync-only, and keeps staged files with --keep-stage-file', async () => {
     await client.put('/app/a', '1');
     await resource('x', '{{getv "/app/a"}}', `check_cmd = "exit 1"\nreload_cmd = "touch ${out('reloaded')}"`);
     expect(await confd('--onetime', '--keep-stage-file').code).toBe(1);

@@ -3,7 +3,7 @@ import { ADDITION_INTERVAL_MS, ChangePacer } from '../../../confd/services/chang
 
 afterEach(() => void vi.useRealTimers());
 
-it('batches a burst of additions, and passes on a removal at once', () => {
+it('batches a burst of additions but forwards a removal immediately', () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
   const notified: (readonly string[])[] = [];
   const pacer = new ChangePacer((names) => notified.push(names));
@@ -19,7 +19,7 @@ it('batches a burst of additions, and passes on a removal at once', () => {
   expect(vi.getTimerCount()).toBe(0);
 });
 
-it('does not delay an addition after a change that templates cannot see', () => {
+it('does not delay an addition after a change that is invisible to templates', () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
   const pacer = new ChangePacer(() => {});
   pacer.add(['web'], false);

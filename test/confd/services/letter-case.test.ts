@@ -1,4 +1,4 @@
-/** Templates fall back to Consul's case-insensitive match of service names and tags. */
+/** Templates fall back to Consul's case-insensitive matching of service names and tags. */
 import { expect, it } from 'vitest';
 import { listNamedServices } from '../../../model/fleet/named-services.ts';
 import type { PublishedTemplate } from '../../../model/renderer-report.ts';
@@ -14,7 +14,7 @@ async function define(...queries: string[]): Promise<void> {
   await shop.resource('out', '[template]\nsrc = "out"\ndest = "OUT/out"\n');
 }
 
-it('ignores letter case only if nothing matches exactly, from the first render on', async () => {
+it('matches case-insensitively only if there is no exact match, starting with the first render', async () => {
   await register('Orders/a', 'Primary');
   await register('Orders/b', 'PRIMARY');
   await register('ORDERS/c');
@@ -27,7 +27,7 @@ it('ignores letter case only if nothing matches exactly, from the first render o
   await shows('ab,e,a,,');
 });
 
-it('finds another spelling that is registered later, and reports only that one', async () => {
+it('finds a differently cased name that is registered later, and reports only that name', async () => {
   let read: () => readonly PublishedTemplate[] = () => [];
   const update = (latest: typeof read) => {
     read = latest;

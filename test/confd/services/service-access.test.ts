@@ -31,7 +31,7 @@ async function define(name: string, query: string): Promise<void> {
 const eventually = <T>(read: () => T) => expect.poll(read, { timeout: 30_000 });
 
 describe('service', () => {
-  it('warns once on etcd without permission on /catalog/, and fails rather than guess', async (context) => {
+  it('warns once on etcd if it cannot read /catalog/, and fails rather than guessing', async (context) => {
     const etcd = await startEtcd(requirePeers(context, 'etcd').etcd, ['--bcrypt-cost', '4']);
     closers.push(() => etcd.stop());
     for (const command of [
@@ -87,7 +87,7 @@ describe('service', () => {
     expect(shop.read('web')).toBe('a=1 ');
   });
 
-  it('keeps instances without a marker when the store is rebuilt', async () => {
+  it('keeps instances that have no hold marker when the store is rebuilt', async () => {
     const rebuilt = await startRoster();
     closers.push(() => rebuilt.stop());
     for (const id of ['a', 'b', 'a']) await shop.put({ [`/services/web/${id}`]: '10.0.0.1:80' });

@@ -29,7 +29,7 @@ afterEach(async () => {
   for (const lease of leases.splice(0)) await shop.client.leaseRevoke(lease).catch(() => {});
 });
 
-/** Registers instances as an agent does. Returns a function that lets them expire. */
+/** Registers instances with hold markers, as an agent does. Returns a function that expires them. */
 async function registerMarked(instances: Record<string, object>): Promise<() => Promise<unknown>> {
   const { ID: lease } = await shop.client.leaseGrant(600);
   leases.push(lease);
@@ -53,7 +53,7 @@ const holding = (): Partial<RendererOptions> => ({
 const untilMarked = (count: number) =>
   eventually(() => readFileSync(savedIn(), 'utf8').split('"present"').length - 1).toBe(count);
 
-/** Starts a renderer, and returns the verdict on the report of a resource. */
+/** Starts a publishing renderer and returns helpers that read a resource's report and check it against the store. */
 function startPublishing(options: Partial<RendererOptions> = {}) {
   let read: () => readonly PublishedTemplate[] = () => [];
   const publisher = {
@@ -87,8 +87,8 @@ function startPublishing(options: Partial<RendererOptions> = {}) {
   return { report, verdict };
 }
 
-describe('service and services', () => {
-  it('merge the layouts, filter, and skip invalid records in both languages', async () => {
+describe('the service and services functions', () => {
+  it('merge layouts, apply filters and skip invalid records in both template engines', async () => {
     await shop.put({
       '/services/web/c': '[::1]:82',
       '/services/web/b': '10.0.0.1:80',
@@ -125,7 +125,7 @@ describe('service and services', () => {
     ]);
   });
 
-  it('run only the templates that use a changed service', async () => {
+  it('re-render only the templates that use a changed service', async () => {
     await shop.put({ '/services/web/a': '10.0.0.1:80', '/services/db/a': '10.0.0.2:80' });
     await define('web', IDS);
     await define('db', IDS.replace('web', 'db'));
@@ -141,7 +141,7 @@ describe('service and services', () => {
     await Promise.all([shows('db', ''), shows('names', 'web ')]);
   });
 
-  it('stop watching a service that no template uses, and load it again on demand', async () => {
+  it('stop watching a service that no template uses, and reload it on demand', async () => {
     await shop.put({ '/services/web/a': '10.0.0.1:80' });
     await define('web', IDS);
     const renderer = shop.start({}, 20);
@@ -153,7 +153,7 @@ describe('service and services', () => {
     await shows('web', 'a b ');
   });
 
-  it('hold expired instances for each filter and across a restart, except with hold = false', async () => {
+  it('hold expired instances per filter and across a restart, unless hold = false', async () => {
     const expire = await registerMarked({ a: { tags: ['blue'] }, b: { tags: ['green'] } });
     await define('all', IDS);
     await define('blue', IDS.replace('web', 'blue.web'));
@@ -173,7 +173,7 @@ describe('service and services', () => {
     await Promise.all([shows('all', 'c '), shows('blue', '')]);
   });
 
-  it('report an instance that is held for its tag only in the files that list it', async () => {
+  it('report an instance held for its tag only in the files that list it', async () => {
     const expire = await registerMarked({ a: { tags: ['blue'] } });
     await registerMarked({ b: {}, c: {} });
     await define('all', IDS);
@@ -186,7 +186,7 @@ describe('service and services', () => {
     expect(await verdict('blue')).toBe('pending');
   });
 
-  it('do not show a drained instance again while the watch of addresses is behind', async () => {
+  it('do not bring back a drained instance while the address watch is lagging', async () => {
     await shop.put({ '/services/web/a': '10.0.0.1:80', '/catalog/web/a': document(), '/catalog/web/z': document() });
     let resume = () => {};
     const resumed = new Promise<void>((resolve) => {
@@ -226,8 +226,8 @@ describe('service and services', () => {
   });
 });
 
-describe('the published services', () => {
-  it('are confirmed although the output is unchanged, however the template reads them', async () => {
+describe('published services', () => {
+  it('are confirmed even if the output is unchanged, regardless of how the template reads them', async () => {
     await shop.put({ '/services/web/a': '10.0.0.1:80' });
     const keys = 'keys = ["/services"]';
     await define('filtered', IDS.replace('web', 'blue.web'));
@@ -252,7 +252,7 @@ describe('the published services', () => {
     expect(await shop.files()).not.toContain('each-web');
   });
 
-  it('are not confirmed before the reload has succeeded', async () => {
+  it('are not confirmed until the reload succeeds', async () => {
     await define('web', IDS, 'reload_cmd = "test ! -e OUT/broken"');
     const { verdict } = startPublishing();
     await eventually(() => verdict('web')).toBe('applied');
@@ -266,7 +266,7 @@ describe('the published services', () => {
     await eventually(() => verdict('web')).toBe('applied');
   });
 
-  it('are not confirmed while a template that calls service has never run to its end', async () => {
+  it('are not confirmed while a template that calls service has never rendered successfully', async () => {
     await define('invalid', '{{range service "web"}}');
     await define('early', `{{key "missing"}}${IDS}`);
     await define('unrelated', '{{key "missing"}}');
@@ -275,7 +275,7 @@ describe('the published services', () => {
     await eventually(verdicts).toEqual(['failed', 'failed', 'unused']);
   });
 
-  it('are limited to those that changed last', async () => {
+  it('are limited to the most recently changed', async () => {
     const names = Array.from({ length: PUBLISHED_SERVICES_MAX + 20 }, (_, i) => `s${i + 100}`);
     await Promise.all(names.map((name) => shop.client.put(`/services/${name}/a`, '10.0.0.1:80')));
     await define('all', '{{range services}}{{len (service .Name)}}{{end}}');

@@ -34,7 +34,7 @@ const parsed = (body: string, more: object = {}) =>
 const template = (body: string, more: object = {}) => parsed(body, more).templates[0]!;
 
 describe('template resources', () => {
-  it('have the defaults of confd', () => {
+  it("use confd's defaults", () => {
     expect(parsed('')).toEqual({
       id: '/x/a.toml#0',
       file: '/x/a.toml',
@@ -76,11 +76,11 @@ describe('template resources', () => {
     });
   });
 
-  it('treat an empty text as an absent field', () => {
+  it('treat an empty string as an unset field', () => {
     expect(parsed('check_cmd = ""\nreload_cmd = ""\nmode = ""')).toEqual(parsed(''));
   });
 
-  it('read a mode by its octal digits, however it is written', () => {
+  it('parse a mode as octal in any notation', () => {
     const modes = ['"0644"', '"644"', '"0o644"', '0o644', '644', '420', '1777', '0o620'].map(
       (mode) => template(`mode = ${mode}`).mode,
     );
@@ -97,7 +97,7 @@ describe('template resources', () => {
     ]);
   });
 
-  it('are found once in a mounted ConfigMap', async () => {
+  it('are loaded only once from a mounted ConfigMap', async () => {
     await mkdir(join(folder, 'conf.d/..2026_01_01'), { recursive: true });
     await writeFile(join(folder, 'conf.d/..2026_01_01/a.toml'), `[template]\n${minimal}`);
     await symlink('..2026_01_01', join(folder, 'conf.d/..data'));
@@ -141,7 +141,7 @@ describe('template resources', () => {
     expect(upper[0]!.templates[0]!.scopes).toEqual(['/k']);
   });
 
-  it('can share a file and stay independent', () => {
+  it('can share a file and remain independent', () => {
     const resources = resourcesOf(
       `[[template]]\n${minimal}reload_cmd = "x"\n[[template]]\nsrc = "b"\ndest = "/tmp/b"\nmode = 644\nnote = 1`,
     );
@@ -153,7 +153,7 @@ describe('template resources', () => {
     expect(resources[0]!.warnings).toEqual(['template 2.note: unknown field ignored']);
   });
 
-  it('form a group if the file has fields above them', () => {
+  it('form a group if the file has top-level fields', () => {
     const [resource, ...others] = resourcesOf(
       `check_cmd = "nginx -t"\nreload_cmd = "nginx -s reload"\n[[template]]\n${minimal}[[template]]\nsrc = "b"\ndest = "/tmp/b"`,
     );
@@ -189,11 +189,11 @@ describe('template resources', () => {
       `[template]\nsrc = "a"\ndest = "/tmp/{{name}}"\nfor_each = "/a"\nexec_cmd = "x {{dest}}"`,
       'template.exec_cmd: {{dest}} cannot be used in a command that runs once for multiple files',
     ],
-  ])('refuse %j', (text, message) => {
+  ])('reject %j', (text, message) => {
     expect(() => resourcesOf(text)).toThrow(message);
   });
 
-  it('name their target in the probe of a reload', () => {
+  it('substitute {{dest}} in probe_cmd', () => {
     expect(parsed('reload_cmd = "x"\nprobe_cmd = "test -s {{dest}}"').reload.probeCommand).toBe('test -s /tmp/a');
     const [together] = resourcesOf(`reload_cmd = "x"\nprobe_cmd = ["test", "-s", "{{.dest}}"]\n[template]\n${minimal}`);
     expect(together!.reload.probeCommand).toEqual(['test', '-s', '/tmp/a']);
@@ -232,7 +232,7 @@ describe('template resources', () => {
     ['reload_cmd = "x"\nreload_signal = "HUP"', /template\.reload_signal: requires reload_pid_file/],
     ['for_each = "/a"', /template\.dest: must contain \{\{name\}\} when for_each is set/],
     ['keys = [', /\/x\/a\.toml: line \d+: /],
-  ])('refuse %j, naming file and field', (body, message) => {
+  ])('reject %j with an error that names the file and field', (body, message) => {
     expect(() => parsed(body)).toThrow(ResourceError);
     expect(() => parsed(body)).toThrow(message);
   });
@@ -243,7 +243,7 @@ describe('template resources', () => {
     expect(() => resourcesOf('')).toThrow(/a\.toml: the file has no \[template\] table/);
   });
 
-  it('are loaded from folders of any depth, even if one file is invalid', async () => {
+  it('are loaded from nested directories, even if one file is invalid', async () => {
     await mkdir(join(folder, 'conf.d/deep/er'), { recursive: true });
     const write = (name: string, text: string) => writeFile(join(folder, 'conf.d', name), text);
     await write('a.toml', `[template]\n${minimal}`);
@@ -259,7 +259,7 @@ describe('template resources', () => {
     ]);
   });
 
-  it('compile a template again only if its text has changed', async () => {
+  it('recompile a template only if its content has changed', async () => {
     const cache = new TemplateCache(folder);
     const path = join(folder, 't');
     await writeFile(path, 'one');
@@ -285,13 +285,13 @@ describe('partials', () => {
       })
       .toString();
 
-  it('lose their byte order mark, as the template does', async () => {
+  it('have their byte order mark stripped, like the main template', async () => {
     await writeFile(join(folder, 'main'), '\ufeffa{{> end}}');
     await writeFile(join(folder, 'end'), '\ufeffb\ufeff');
     expect(render(await new TemplateCache(folder).load(join(folder, 'main')))).toBe('ab\ufeff');
   });
 
-  it('are files in the templates folder, and are compiled again when they change', async () => {
+  it('are loaded from the templates directory and recompiled when they change', async () => {
     const cache = new TemplateCache(folder);
     const write = (name: string, text: string) => writeFile(join(folder, name), text);
     await mkdir(join(folder, 'common'));
@@ -313,13 +313,13 @@ describe('partials', () => {
   it.each([
     ['{{> nosuch}}', /partial nosuch not found: neither .*nosuch nor .*nosuch\.hbs exists/],
     ['{{> ../other}}', /partial \.\.\/other is outside/],
-  ])('refuse %s', async (text, message) => {
+  ])('reject %s', async (text, message) => {
     await writeFile(join(folder, 'main'), text);
     await expect(new TemplateCache(folder).load(join(folder, 'main'))).rejects.toThrow(message);
   });
 });
 
-describe('included files of Go templates', () => {
+describe('Go template includes', () => {
   const write = (name: string, text: string) => writeFile(join(folder, name), text);
   const render = async (cache: TemplateCache) => {
     const tree = new KeyTree();
@@ -329,7 +329,7 @@ describe('included files of Go templates', () => {
     return template.render(new Reader(tree, '', ['']), { names, now: new Date(0) }).toString();
   };
 
-  it('get a value as their dot, can include others, and are compiled again when they change', async () => {
+  it('receive their argument as dot, can be nested, and are recompiled when they change', async () => {
     const cache = new TemplateCache(folder);
     await mkdir(join(folder, 'parts'));
     await write(
@@ -349,18 +349,18 @@ describe('included files of Go templates', () => {
     ['{{include "../x"}}', /include: file "\.\.\/x" not found in the templates directory/],
     ['{{$x := "main.tmpl"}}{{include $x}}', /the name must be a string literal/],
     ['{{include "bad"}}', /bad:1:3: /],
-  ])('are refused in %s', async (text, message) => {
+  ])('are rejected in %s', async (text, message) => {
     await write('main.tmpl', text);
     await write('bad', '{{nosuch}}');
     await expect(render(new TemplateCache(folder))).rejects.toThrow(message);
   });
 });
 
-describe('the target', () => {
+describe('a target file', () => {
   const resourceAt = (dest: string, more = '') =>
     resourcesOf(`[template]\nsrc = "a"\ndest = "${dest}"\n${more}`)[0]!.templates[0]!;
 
-  it('is replaced by a file staged beside it, and keeps its mode', async () => {
+  it('is replaced by a file staged in the same directory, and keeps its mode', async () => {
     const dest = join(folder, 'out');
     await writeFile(dest, 'old', { mode: 0o640 });
     const content = Buffer.from('new');
@@ -377,7 +377,7 @@ describe('the target', () => {
     expect((await inspectTarget(resourceAt(dest, 'mode = "0600"'), content)).inSync).toBe(false);
   });
 
-  it('is created with the given mode, or 0644', async () => {
+  it('is created with the configured mode, or 0644 by default', async () => {
     const dest = join(folder, 'out');
     const content = Buffer.from('x');
     for (const [more, mode] of [
@@ -402,7 +402,7 @@ describe('the target', () => {
     expect((await lstat(join(folder, '.out.0123456789abcdef'))).isSymbolicLink()).toBe(true);
   });
 
-  it('is replaced if it is a symbolic link, and rejected if it is no regular file', async () => {
+  it('is replaced if it is a symbolic link, and rejected if it is any other non-regular file', async () => {
     const dest = join(folder, 'out');
     const victim = join(folder, 'victim');
     await writeFile(victim, 'x');
@@ -429,7 +429,7 @@ describe('the target', () => {
     expect(await readdir(folder)).toEqual(['out']);
   });
 
-  it('is never visible half written', async () => {
+  it('is never visible partially written', async () => {
     const dest = join(folder, 'out');
     const texts = ['a', 'b'].map((letter) => Buffer.alloc(300_000, letter));
     await writeFile(dest, texts[0]!);
@@ -463,7 +463,7 @@ describe('the target', () => {
     expect((await inspectTarget(resourceAt(dest), Buffer.from(''))).reloadPending).toBe(false);
   });
 
-  it('is cleaned of old stage files of killed processes, and of nothing else', async () => {
+  it('has only the stale stage files left by killed processes cleaned up', async () => {
     const dest = join(folder, 'out');
     const old = new Date(Date.now() - STALE_STAGE_MS - 60_000);
     for (const name of ['.out.0123456789abcdef', '.out.fedcba9876543210', '.out.notes', 'other']) {
@@ -474,7 +474,7 @@ describe('the target', () => {
     expect((await readdir(folder)).sort()).toEqual(['.out.fedcba9876543210', '.out.notes', 'other']);
   });
 
-  it('shares the listing of its folder with other targets, until a file that it lacks may be stale', async () => {
+  it('shares a cached directory listing with other targets until an unlisted file could have become stale', async () => {
     const stale = new StaleStages();
     const startMs = Date.now();
     const stage = (name: string) => writeFile(join(folder, `.${name}.0123456789abcdef`), '');
@@ -502,12 +502,12 @@ describe('commands', () => {
     });
   });
 
-  it('keep their output up to a limit', async () => {
+  it('have their captured output truncated at the limit', async () => {
     const { output } = await runCommand(`head -c ${OUTPUT_BYTES_MAX + 1} /dev/zero | tr '\\0' x`, 5_000);
     expect(output.length).toBe(OUTPUT_BYTES_MAX);
   });
 
-  it('are killed at the timeout', async () => {
+  it('are killed on timeout', async () => {
     const result = await runCommand(`trap '' TERM; while :; do sleep 300; done`, 200);
     expect(result).toMatchObject({ ok: false, outcome: 'timed out after 0.2 s' });
   });
@@ -521,13 +521,13 @@ describe('commands', () => {
     stop.abort();
     expect(await running).toMatchObject({ ok: false, outcome: 'stopped' });
     const pid = (await readFile(file, 'utf8')).trim();
-    // A killed process is gone, or a zombie until its new parent has collected it.
+    // A killed process is either gone or a zombie that its new parent has not reaped yet.
     await expect
       .poll(() => !existsSync(`/proc/${pid}`) || / Z /.test(readFileSync(`/proc/${pid}/stat`, 'utf8')))
       .toBe(true);
   });
 
-  it('stop when their signal is aborted, and do not start after that', async () => {
+  it('stop when the signal is aborted, and do not start if it is already aborted', async () => {
     const stop = new AbortController();
     const running = runCommand('sleep 300', 60_000, stop.signal);
     stop.abort();
@@ -535,15 +535,15 @@ describe('commands', () => {
     expect(await runCommand('true', 1_000, stop.signal)).toMatchObject({ ok: false });
   });
 
-  it('do not wait for a daemon that keeps their output open', async () => {
+  it('do not wait for a daemon that holds their output pipe open', async () => {
     const result = await runCommand('sleep 300 & echo $!', 60_000);
     expect(result.ok).toBe(true);
     process.kill(Number(result.output));
   });
 });
 
-describe('the diff', () => {
-  it('equals the output of diff -u', async () => {
+describe('unifiedDiff', () => {
+  it('matches the output of diff -u', async () => {
     const lines = (...all: (string | number)[]) => all.map((line) => `${line}\n`).join('');
     const pairs: [string, string][] = [
       [
@@ -570,7 +570,7 @@ describe('the diff', () => {
     }
   });
 
-  it('shows the whole text as replaced if the comparison takes too long', () => {
+  it('shows the whole file as replaced if the comparison takes too long', () => {
     expect(unifiedDiff('a\nsame\n', 'b\nsame\n', 'A', 'B', -1)).toBe(
       '--- A\n+++ B\n@@ -1,2 +1,2 @@\n-a\n-same\n+b\n+same\n',
     );
@@ -582,7 +582,7 @@ describe('settings', () => {
   const read = (argv: string[], environment: NodeJS.ProcessEnv = {}) =>
     readSettings(['--confdir', folder, ...argv], environment);
 
-  it('come from flag, environment, file and default, in that order', async () => {
+  it('are resolved from flags, the environment, the file and defaults, in that order', async () => {
     await writeFile(
       join(folder, 'confd.toml'),
       'interval = 5\nprefix = "/file"\nnodes = ["http://f:1"]\nwatch = true\nkeepstagefile = true\nlog-level = "debug"\ntable = "x"\n',
@@ -663,7 +663,7 @@ describe('settings', () => {
     [['--log-level', 'loud'], '"loud" for flag --log-level: must be one of'],
     [['--prefix-mode', 'x'], '"x" for flag --prefix-mode: must be one of replace, join'],
     [['--config-file', '/no/such.toml'], '/no/such.toml: ENOENT'],
-  ])('refuse %j', async (argv, message) => {
+  ])('reject %j', async (argv, message) => {
     await expect(read(argv)).rejects.toThrow(UsageError);
     await expect(read(argv)).rejects.toThrow(message);
   });
@@ -675,14 +675,14 @@ describe('settings', () => {
     await expect(read([])).rejects.toThrow('confd.toml: watch: expected true or false');
   });
 
-  it('have a usage text', async () => {
+  it('provide usage text', async () => {
     expect(await read(['--help'])).toBeUndefined();
     expect(usage()).toContain('--onetime');
   });
 });
 
-describe('utilities', () => {
-  it('run at most as many tasks as there are slots', async () => {
+describe('Slots', () => {
+  it('limits concurrent tasks to the number of slots', async () => {
     const slots = new Slots(2);
     let running = 0;
     let most = 0;

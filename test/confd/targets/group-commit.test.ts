@@ -21,7 +21,7 @@ it('resolves only after a sync of the same path that began after the call', asyn
   );
 });
 
-it('reports a failure to all concurrent callers, and shares later syncs', async () => {
+it('reports a failure to all concurrent callers and coalesces later syncs', async () => {
   let syncs = 0;
   const commit = new GroupCommit(async () => {
     if (++syncs === 1) throw new Error('EIO');

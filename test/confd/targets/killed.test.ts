@@ -4,10 +4,10 @@ import { Actor } from '../../e2e/discovery/stage.ts';
 import { rosterMain } from '../../support/roster.ts';
 import { Workshop } from '../workshop.ts';
 
-describe('a renderer that is killed', () => {
+describe('a killed renderer', () => {
   const shop = new Workshop();
 
-  it('finishes the change when it starts again, whether the file was only staged or already replaced', async () => {
+  it('completes the change after a restart, whether the file was only staged or already replaced', async () => {
     const start = () =>
       new Actor(process.execPath, [rosterMain, 'confd', '--watch', '--confdir', shop.folder, '--node', shop.endpoint]);
     await shop.put({ '/app/a': '1' });
@@ -35,7 +35,7 @@ min_reload_interval = "1h"
 
       renderer = start();
       await expect.poll(() => shop.lines('log')).toEqual(['a=1', 'a=2']);
-      // The next reload is due in an hour, so the file is replaced and its reload pending.
+      // The next reload is not due for an hour, so the file is replaced but its reload stays pending.
       await shop.put({ '/app/a': '3' });
       await expect.poll(() => shop.read('x')).toBe('a=3');
       await renderer.end('SIGKILL');

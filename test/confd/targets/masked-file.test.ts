@@ -15,7 +15,7 @@ describe('a masked file', () => {
     expect(masked(onDisk, opened, sealed)).toBe(shown);
   });
 
-  it('has no other lines than those of the sealed output', () => {
+  it('contains only lines from the encrypted output', () => {
     const text = (...lines: string[]) => fc.array(fc.constantFrom(...lines)).map((all) => all.join('\n'));
     const secret = text('a', 'b', '', 'secret 1', 'secret 2');
     fc.assert(

@@ -1,4 +1,4 @@
-/** A destination that is bind-mounted, as Docker does for single files. */
+/** Tests a bind-mounted destination, as Docker creates for single files. */
 import { chmodSync, chownSync, statSync, writeFileSync } from 'node:fs';
 import { expect, it, onTestFinished } from 'vitest';
 import { Actor } from '../../e2e/discovery/stage.ts';
@@ -19,7 +19,7 @@ it.for([
     mode: 0o666,
     warnings: 1,
   },
-])('$name, and reloads only for changes', async ({ from, to, wrapper, mode, warnings }, context) => {
+])('$name, and reloads only when the content changes', async ({ from, to, wrapper, mode, warnings }, context) => {
   requireNamespaces(context, 'mount');
   const source = shop.out('source');
   for (const path of [source, shop.out('file')]) writeFileSync(path, '');
@@ -47,7 +47,8 @@ it.for([
   onTestFinished(() => renderer.end('SIGKILL'));
   const soon = { interval: 20, timeout: 30_000 };
   await expect.poll(() => [shop.read('witness'), shop.lines('reloads').length], soon).toEqual(['1', 1]);
-  // Only the periodic comparison restores a file. The second one starts after the first has ended.
+  // Only the periodic check restores an edited file. Two rounds guarantee that one check has completed, because the
+  // second starts after the first ends.
   for (let round = 0; round < 2; round++) {
     writeFileSync(shop.out('witness'), 'edited');
     await expect.poll(() => shop.read('witness'), soon).toBe('1');

@@ -4,7 +4,10 @@ import { Reader } from '../../../confd/keys/reader.ts';
 import { compileTemplate } from '../../../confd/templates/template-engine.ts';
 import { bytesToText } from '../../../lib/text/byte-text.ts';
 
-/** Calls with the value of the key /a, the value, and what Go 1.26 prints. JavaScript's own functions differ in all of them. */
+/**
+ * Each case has a call (VALUE is the value of key /a), that value, and the output of Go 1.26. JavaScript's built-in
+ * functions give a different result in every case.
+ */
 const cases: readonly (readonly [string, string, string])[] = [
   ['toUpper VALUE', 'straße ŉ ǆ ǰ ﬁ ᾳ ΐ ı ſ', 'STRAßE ŉ Ǆ ǰ ﬁ ᾼ ΐ I S'],
   ['toLower VALUE', 'İI ΣΑΣ ẞ Ǆ', 'ii σασ ß ǆ'],
@@ -16,7 +19,7 @@ const cases: readonly (readonly [string, string, string])[] = [
 
 function render(engine: 'go' | 'handlebars', call: string, value: string): string {
   const tree = new KeyTree();
-  // A letter up to U+00FF at the end stands for one byte.
+  // A trailing U+00FF represents the raw byte 0xff.
   const bytes = /^(.*?)(\xff)?$/su.exec(value)!;
   tree.set('/a', bytesToText(Buffer.concat([Buffer.from(bytes[1]!), Buffer.from(bytes[2] ?? '', 'latin1')])));
   const moment = { names: { addresses: () => [], services: () => [] }, now: new Date(0) };
@@ -32,6 +35,6 @@ describe.each(['go', 'handlebars'] as const)('%s templates', (engine) => {
   });
 });
 
-it('Handlebars trims the spaces of Go', () => {
+it('Handlebars trims the same whitespace characters as Go', () => {
   expect(render('handlebars', 'trim VALUE', '\u0085 \ufeffx\u00a0\n')).toBe('\ufeffx');
 });

@@ -42,7 +42,7 @@ function render(file: string, text: string, queries: ServiceQuery[] = [], instan
 }
 
 describe('a consul-template file', () => {
-  it('sees the ID, metadata and weights that a Consul client registered', () => {
+  it('exposes the ID, metadata and weights that a Consul client registered', () => {
     const consul = { id: 'pg/a', meta: { apiVersion: '2' }, warningWeight: 3 };
     const text = '{{range service "web"}}{{.ID}} {{.ServiceMeta.apiVersion}} {{.Weights.Warning}}{{end}}';
     const rendered = ['a.ctmpl', 'a.tmpl'].map((file) => render(file, text, [], [instance('n:a:80', { consul })]));
@@ -121,7 +121,7 @@ describe('other templates', () => {
     expect(render(file, text)).toBe('a true true false;b false false true;');
   });
 
-  it("keep confd's arguments, except for piped values", () => {
+  it("keep confd's argument order, except for piped values", () => {
     expect(render('a.tmpl', '{{split "a,b" ","}} {{key "t/a-x" | split ","}} {{ls "/t"}}')).toBe(
       '[a b] [p q] [a a-x c]',
     );
@@ -141,7 +141,7 @@ describe('other templates', () => {
     ],
     ['{{#ls "/t/a" as |services|}}{{#services}}{{this}}{{/services}}{{/ls}}', 'bempty'],
     ['{{#json (getv "/app")}}{{#each services}}{{this}}{{/each}} {{join (services) ","}}{{/json}}', 'xy web'],
-  ])('let data named like a new helper keep its meaning: %s', (text, expected) => {
+  ])('let data fields shadow new helpers of the same name: %s', (text, expected) => {
     expect(render('a.hbs', text)).toBe(expected);
   });
 });

@@ -24,7 +24,7 @@ function run(text: string, name = 'x.tmpl', engine?: Engine): { engine: Engine; 
   return { engine: template.engine, output: output(template) };
 }
 
-describe('the language of a template', () => {
+describe('engine selection', () => {
   it.each([
     ['{{range gets "/list/*"}}{{.Value}}{{end}}', 'go', 'xy'],
     ['{{if exists "/host"}}yes{{end}}', 'go', 'yes'],
@@ -45,11 +45,11 @@ describe('the language of a template', () => {
     ['{{getv "/host"}}:{{getv "/port" "80"}}', 'handlebars', 'db1:80'],
     ['{{join (getvs "/list/*") "\\n"}}', 'handlebars', 'x\\ny'],
     ['no action at all', 'handlebars', 'no action at all'],
-  ] as const)('of %s is %s', (text, engine, printed) => {
+  ] as const)('parses %s as %s', (text, engine, printed) => {
     expect(run(text)).toEqual({ engine, output: printed });
   });
 
-  it('follows the file extension, unless the resource names it', () => {
+  it('uses the file extension unless the resource sets an engine', () => {
     expect(run('{{getv "/host"}}', 'x.hbs').engine).toBe('handlebars');
     expect(() => run('{{range 3}}{{.}}{{end}}', 'x.hbs')).toThrow('set engine = "go" in the resource');
     expect(run('{{range 3}}{{.}}{{end}}', 'x.hbs', 'go').output).toBe('012');
@@ -57,7 +57,7 @@ describe('the language of a template', () => {
     expect(() => run('{{#gets "/list/*"}}{{/gets}}', 'x.tmpl', 'go')).toThrow('set engine = "handlebars"');
   });
 
-  it('makes no difference for plain calls', () => {
+  it('does not affect the output of simple calls', () => {
     for (const text of [
       'a {{getv "/host"}} b\n{{getv "/none" "d"}}\n',
       '{{toUpper (getv "/host")}} {{base "/a/b"}} {{dir "/a/b"}} {{len "abc"}}',
@@ -70,7 +70,7 @@ describe('the language of a template', () => {
     }
   });
 
-  it('causes a warning if both could read the file but would print different text', () => {
+  it('warns if both engines can parse the file but would produce different output', () => {
     const warning = (text: string) => compileTemplate('/t/x.tmpl', Buffer.from(text)).warning;
     expect(warning('{{join (getvs "/list/*") "\\n"}}')).toContain('a backslash in a string');
     expect(warning('\\\\{{getv "/host"}}\\share')).toContain('two backslashes');
@@ -78,7 +78,7 @@ describe('the language of a template', () => {
     expect(warning('{{getv "/host"}}')).toBeUndefined();
   });
 
-  it('is named in every error, with the setting that selects the other one', () => {
+  it('is reported in every error, along with the setting that selects the other engine', () => {
     const go = '(parsed as a Go template; if the file is Handlebars, set engine = "handlebars" in the resource)';
     expect(() => run('{{range}}')).toThrow(go);
     expect(() => run('{{$x := getv "/none"}}')).toThrow(TemplateError);
@@ -89,15 +89,15 @@ describe('the language of a template', () => {
   });
 });
 
-describe('bytes', () => {
-  it.each(['x.tmpl', 'x.hbs'])('that are not UTF-8 are kept, both of templates and of values (%s)', (name) => {
+describe('text encoding', () => {
+  it.each(['x.tmpl', 'x.hbs'])('preserves non-UTF-8 bytes in both templates and values (%s)', (name) => {
     expect(run('# gr\xfc\xdfe {{getv "/latin1"}} \xff', name).output).toBe('# gr\xfc\xdfe gr\xfc\xdfe \xff');
     expect(run('{{base64Encode (getv "/latin1")}}{{base64Decode "/w=="}}', name).output).toBe('Z3L832U=\xff');
     const utf8 = Buffer.from('\u{1f600} Zoë \ufffd').toString('latin1');
     expect(run(`${utf8}{{getv "/host"}}`, name).output).toBe(`${utf8}db1`);
   });
 
-  it('of UTF-16 text are rejected with an error that says so', () => {
+  it('rejects UTF-16 templates with a descriptive error', () => {
     for (const text of ['\ufeff{{getv "/host"}}', 'a {{getv "/host"}}']) {
       expect(() => compileTemplate('/t/x', Buffer.from(text, 'utf16le'))).toThrow(
         '/t/x: the file is encoded as UTF-16',
@@ -107,7 +107,7 @@ describe('bytes', () => {
 });
 
 describe('Handlebars', () => {
-  it('keeps a backslash before a call as text, and supports its other escapes', () => {
+  it('treats a backslash before a call as literal text, and supports the other escapes', () => {
     expect(run('C:\\srv\\{{getv "/host"}}\\www ^www\\.{{getv "/host"}}$', 'x.hbs').output).toBe(
       'C:\\srv\\db1\\www ^www\\.db1$',
     );
@@ -116,7 +116,7 @@ describe('Handlebars', () => {
     expect(run('\\\\{{getv "/host"}}', 'x.hbs').output).toBe('\\db1');
   });
 
-  it('refuses to print an object, and names the line', () => {
+  it('rejects printing an object and reports the line number', () => {
     expect(() => run('a\ndb = {{json (getv "/json")}}', 'x.hbs')).toThrow('cannot print an object (line 2 of the');
     expect(() => run('{{gets "/list/*"}}', 'x.hbs')).toThrow('cannot print an object');
     expect(run('{{#json (getv "/json")}}{{tags}}{{/json}}', 'x.hbs').output).toBe('x,y');

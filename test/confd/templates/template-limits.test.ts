@@ -17,10 +17,10 @@ function render(text: string, servers = 0): string {
 const loops = `the template exceeded the limit of ${STEPS_MAX} steps`;
 const growsText = `a string of more than ${TEXT_BYTES_MAX} bytes`;
 const growsList = `a list of more than ${ITEMS_MAX} items`;
-/** Doubles the variable `s` in each of 40 rounds. */
+/** Builds a template that doubles the variable `s` 40 times. */
 const doubled = (by: string) => `{{set "s" "xy"}}{{#each (seq 1 40)}}{{set "s" (${by})}}{{/each}}`;
 
-describe('the limits on Handlebars templates', () => {
+describe('Handlebars template limits', () => {
   it.each([
     ['{{#each (seq 1 3000)}}{{#each (seq 1 3000)}}{{#each (seq 1 3000)}}{{/each}}{{/each}}{{/each}}', loops],
     ...(TIER === 'quick'
@@ -51,7 +51,7 @@ describe('the limits on Handlebars templates', () => {
     );
   });
 
-  it('stop partials that include each other without end', () => {
+  it('stop infinitely recursive partials', () => {
     expect(() => render('{{> again}}')).toThrow(TemplateError);
   });
 
@@ -60,20 +60,20 @@ describe('the limits on Handlebars templates', () => {
     ['else if', `{{#if a}}${'{{else if a}}'.repeat(20_000)}{{/if}}`],
     ['inverse blocks', '{{^a}}'.repeat(20_000) + '{{/a}}'.repeat(20_000)],
     ['parentheses', `\n{{not ${'(not '.repeat(20_000)}a${')'.repeat(20_000)}}}`],
-  ])('refuse deeply nested %s before the parser recurses', (_, template) => {
+  ])('reject deeply nested %s before the parser recurses', (_, template) => {
     expect(() => new Template('t', template, {})).toThrow(
       /^t: line [12]: blocks or parentheses are nested more than 500 levels deep$/,
     );
     chooseEngine(template, false);
   });
 
-  it('allow any number of blocks beside each other', () => {
+  it('allow any number of sibling blocks', () => {
     const blocks = '{{#if (not (not 1))}}{{else if 1}}{{/if}}{{#if 0}}{{^}}y{{/if}}{{!-- {{#if}} --}}';
-    // More than may be nested.
+    // One more than the nesting limit.
     expect(render(blocks.repeat(501))).toHaveLength(501);
   });
 
-  it('allow large output, and count each render on its own', () => {
+  it('allow large output and apply to each render separately', () => {
     const lines = '{{#each (seq 1 20000)}}server {{this}} {{printf "10.0.0.%d" this}};\n{{/each}}';
     for (let i = 0; i < 5; i++) expect(render(lines).split('\n')).toHaveLength(20_001);
   });

@@ -95,7 +95,7 @@ const prints: readonly [string, string][] = [
   ['{{or "" "x"}}{{len "hé"}}{{len (split "a,b" ",")}}', 'x32'],
 ];
 
-/** Functions that confd does not have, or has only in Go templates. */
+/** Cases for functions that confd lacks or provides only in Go templates. */
 const additions: readonly [string, string][] = [
   [
     '{{set "port" (getv "/none" "80")}}{{#ls "/services"}}{{set "port" (add (var "port") 1)}}{{/ls}}{{var "port"}}',
@@ -131,12 +131,12 @@ const additions: readonly [string, string][] = [
     '{{lookupIfaceIPV4 "lo"}}{{lookupIfaceIPV4 "nosuch"}} {{fileExists "/"}}{{fileExists "/no/such"}}',
     '127.0.0.1 truefalse',
   ],
-  // Values that are not text are printed one after another, not added.
+  // Adjacent non-string values are concatenated, not summed.
   [
     '{{add 1 2}}{{add 3 4}}{{#with (map "a" 1 "b" true)}}{{a}}{{b}}{{/with}}{{#seq 1 3}}{{this}}{{@index}}{{/seq}}',
     '371true102132',
   ],
-  // A field of an object takes precedence over a function with the same name.
+  // An object field takes precedence over a function with the same name.
   ['{{#with (map "index" "own" "default" 2)}}{{index}}{{default}}{{/with}}', 'own2'],
 ];
 
@@ -183,16 +183,16 @@ describe('Handlebars templates', () => {
     expect(render(text)).toBe(expected);
   });
 
-  it.each(refuses)('refuse %s', (text, expected) => {
+  it.each(refuses)('reject %s', (text, expected) => {
     expect(() => render(text)).toThrow(TemplateError);
     expect(() => render(text)).toThrow(expected);
   });
 
-  it('never show a value in an error', () => {
+  it('never include a value in an error message', () => {
     expect(() => render('{{#json (getv "/config/html")}}{{/json}}')).not.toThrow(/<b>/);
   });
 
-  it('remove the prefix from keys', () => {
+  it('strip the prefix from keys', () => {
     expect(render('{{#gets "/web/*"}}{{key}} {{/gets}}{{getv "/db/a:3"}}', '/services')).toBe(
       '/web/a:1 /web/b:2 10.0.0.1:5432',
     );
@@ -203,7 +203,7 @@ describe('Handlebars templates', () => {
     expect(render(`{{len (seq 1 ${SEQ_MAX})}}`)).toBe(String(SEQ_MAX));
   });
 
-  it('can be rendered again with other keys', () => {
+  it('can be re-rendered with different keys', () => {
     const template = new Template('t', '{{getv "/a"}}');
     const tree = new KeyTree();
     tree.set('/a', '1');

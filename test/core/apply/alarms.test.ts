@@ -13,7 +13,7 @@ function alarm(h: Harness, action: number, memberID: bigint, type: number, autom
 }
 
 describe('alarms', () => {
-  it('can be raised and cleared repeatedly, and are listed by member', () => {
+  it('can be raised and cleared idempotently, and are listed in member order', () => {
     const h = new Harness();
     expect(alarm(h, ACTIVATE, 9n, NOSPACE)).toEqual([{ memberID: 9n, alarm: NOSPACE }]);
     expect(alarm(h, ACTIVATE, 9n, NOSPACE)).toEqual([{ memberID: 9n, alarm: NOSPACE }]);
@@ -34,7 +34,7 @@ describe('alarms', () => {
     expect(alarms.list(NOSPACE)).toEqual([]);
   });
 
-  it('survive a restart and are part of a snapshot', () => {
+  it('survive a restart and are included in snapshots', () => {
     const h = new Harness();
     alarm(h, ACTIVATE, 9n, NOSPACE, true);
     alarm(h, ACTIVATE, 7n, NOSPACE);
@@ -53,7 +53,7 @@ describe('alarms', () => {
     expect(codeOf(other.put('k', 'v'))).toBe('NoSpace');
   });
 
-  it('raised automatically can be cleared automatically, but those raised by a request cannot', () => {
+  it('are cleared automatically only if they were raised automatically', () => {
     const h = new Harness();
     alarm(h, ACTIVATE, 9n, NOSPACE, true);
     expect(alarm(h, DEACTIVATE, 9n, NOSPACE, true)).toHaveLength(1);
@@ -66,7 +66,7 @@ describe('alarms', () => {
     expect(alarm(h, DEACTIVATE, 9n, NOSPACE, true)).toEqual([]);
   });
 
-  it('of type NOSPACE reject requests that grow the store, and allow those that shrink it', () => {
+  it('reject requests that grow the store under NOSPACE, but allow requests that shrink it', () => {
     const h = new Harness();
     h.grant(5n);
     h.put('k', 'v', { lease: 5n });
@@ -85,7 +85,7 @@ describe('alarms', () => {
     expect(codeOf(h.put('k', 'w'))).toBe('ok');
   });
 
-  it('of type CORRUPT reject every change of keys and leases', () => {
+  it('reject all key and lease changes under CORRUPT', () => {
     const h = new Harness();
     h.grant(5n);
     h.put('k', 'v', { lease: 5n });
@@ -106,7 +106,7 @@ describe('alarms', () => {
     expect(codeOf(h.put('k', 'w'))).toBe('NoSpace');
   });
 
-  it('prevent the start if an alarm record is damaged', () => {
+  it('prevent startup if an alarm record is corrupt', () => {
     const h = new Harness();
     h.backend.put('alarm', 'too short', Buffer.from([8, 1, 16, 1]));
     h.commit();

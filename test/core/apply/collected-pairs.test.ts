@@ -6,7 +6,7 @@ import { decode, defaults, encode } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
 import { runs } from '../../support/tier.ts';
 
-/** Collects `kvs` in slices of `slice` pairs and returns what the response has of them. */
+/** Collects `kvs` in slices of `slice` key-value pairs and returns the pairs that end up in the response. */
 function collected(request: m.RangeRequest, kvs: readonly m.KeyValue[], slice: number) {
   const pairs = new CollectedPairs(request);
   let most = 0;
@@ -24,7 +24,7 @@ function collected(request: m.RangeRequest, kvs: readonly m.KeyValue[], slice: n
   return { kvs: taken.map((pair) => decode(m.KeyValue, pair)), more: pairs.more, most };
 }
 
-it('gives the same pairs in the same order as if all had been sorted at once', () => {
+it('returns the same key-value pairs in the same order as a single full sort', () => {
   const number = fc.nat(6);
   const pair = fc.record({
     create_revision: number,
@@ -54,7 +54,7 @@ it('gives the same pairs in the same order as if all had been sorted at once', (
   );
 });
 
-it('keeps only the best pairs of a limited response', () => {
+it('retains only the top-ranked key-value pairs when the request has a limit', () => {
   const kvs = Array.from({ length: 20_000 }, (_, i) => ({
     ...defaults(m.KeyValue),
     key: `k${i}`,

@@ -8,7 +8,7 @@ import { InternalRequest } from '../../../core/wire/stored.ts';
 import { MemoryBackend, MemoryDisk } from '../../../server/storage/memory/memory-backend.ts';
 import { MemoryPlace, MemoryStaging } from '../../../server/storage/memory/memory-staging.ts';
 
-/** A clock that only the test moves. */
+/** A clock that the test advances manually. */
 export class ManualClock {
   ms = 1_000_000;
   nowMs(): number {
@@ -45,7 +45,7 @@ export class Harness {
     return result;
   }
 
-  /** Applies the requests of `run` as one batch. */
+  /** Applies all requests made by `run` as one batch. */
   batch(run: () => void): void {
     this.#inBatch = true;
     run();
@@ -81,7 +81,7 @@ export class Harness {
     return this.machine.range(rangeRequest(key, more));
   }
 
-  /** All keys with their values. */
+  /** Returns all keys and their values. */
   dump(): Record<string, string> {
     const { kvs } = success(this.get('\0', { range_end: '\0' }));
     return Object.fromEntries(kvs.map((kv) => [kv.key, text(kv.value)]));
@@ -105,8 +105,8 @@ export class Harness {
   }
 
   /**
-   * Sends this state, as of the last commit, to `other` in pieces of about `pieceBytes`. Returns the writer that
-   * received it, and its index, term and configuration.
+   * Sends the last committed state to `other` in chunks of about `pieceBytes`. Returns the receiving writer, along with
+   * the state's index, term and configuration.
    */
   sendTo(other: Harness, pieceBytes = 1000): { writer: StateWriter; point: StatePoint } {
     const reader = this.machine.read();
@@ -121,10 +121,7 @@ export class Harness {
     return { writer, point: reader.point };
   }
 
-  /**
-   * Installs the state of `other` as of its last commit, and returns when it is in use. Throws if the installation
-   * fails.
-   */
+  /** Installs the last committed state of `other` and returns once it is active. Throws if the installation fails. */
   installFrom(other: Harness, pieceBytes?: number): void {
     const { writer, point } = other.sendTo(this, pieceBytes);
     let result: Error | 'installed' | undefined;
@@ -138,7 +135,7 @@ export class Harness {
     if (result instanceof Error) throw result;
   }
 
-  /** Reopens the disk as a new process after a crash would: only committed data is left. */
+  /** Simulates a restart after a crash: only committed data survives. */
   reopened(limits: Partial<StateMachineLimits> = {}): Harness {
     const next = new Harness(limits, this.place.disk);
     for (const _ of next.machine.restore());
@@ -193,7 +190,7 @@ export function success<T extends object>(result: T | RosterError): T {
   return result;
 }
 
-/** The error code of `result`, or 'ok'. */
+/** Returns the error code of `result`, or 'ok'. */
 export function codeOf(result: object | undefined): string {
   return result instanceof RosterError ? result.code : 'ok';
 }

@@ -35,7 +35,7 @@ function founded(...ids: bigint[]): Harness {
   return h;
 }
 
-describe('the initial state of a member', () => {
+describe("a member's initial state", () => {
   it('is stored before any entry is applied', () => {
     const h = new Harness();
     h.machine.bootstrap([member(1n), member(2n)], conf([1n, 2n]));
@@ -66,7 +66,7 @@ describe('the initial state of a member', () => {
     expect(() => founded(1n).machine.bootstrap([], conf([1n]))).toThrow('once');
   });
 
-  it('can be added to data of a version that did not store members', () => {
+  it('can be added to data written by a version that did not store members', () => {
     const h = new Harness();
     h.put('a', '1');
     h.commit();
@@ -83,7 +83,7 @@ describe('the initial state of a member', () => {
 });
 
 describe('configuration changes', () => {
-  it('return the new members, and are committed together with their index', () => {
+  it('return the new member list and are committed atomically with their index', () => {
     const h = founded(1n);
     const added = member(2n, { isLearner: true });
     expect(change(h, { add: added }, conf([1n], [2n]))).toEqual({
@@ -119,7 +119,7 @@ describe('configuration changes', () => {
     expect(h.machine.membership.isRemoved(1n)).toBe(true);
   });
 
-  it('without a context only leave a joint configuration', () => {
+  it('only leave the joint configuration if they have no context', () => {
     const h = founded(1n);
     expect(h.machine.applyConfChange(1, 1, LEAVE_JOINT, conf([1n, 2n]))).toBeUndefined();
     expect(h.machine.membership.members).toHaveLength(1);
@@ -161,7 +161,7 @@ describe('member entries', () => {
     expect(h.machine.store.revision).toBe(1);
   });
 
-  it('set the name and client URLs of a member, and reject a removed member', () => {
+  it("set a member's name and client URLs, and reject a removed member", () => {
     const h = founded(1n, 2n);
     const name = (ID: bigint) => h.apply({ member_attributes: { ID, name: 'new', clientURLs: ['http://c:1'] } });
     expect(name(1n)).toEqual({ header: HEADER });
@@ -178,7 +178,7 @@ describe('member entries', () => {
     expect(h.reopened().machine.membership.clusterVersion).toBe('3.7.0');
   });
 
-  it('set the release that all members have', () => {
+  it('set the version that all members support', () => {
     const h = founded(1n);
     expect(h.machine.everyMemberHas('0.2.0')).toBe(false);
     h.apply({ cluster_version: { version: '3.7.0', release: '0.2.1' } });
@@ -187,7 +187,7 @@ describe('member entries', () => {
     expect(['0.2.0', '0.2.1', '0.3.0'].map((release) => machine.everyMemberHas(release))).toEqual([true, true, false]);
   });
 
-  it('allow nothing newer than the release to which the cluster goes back', () => {
+  it('disable features newer than the downgrade target', () => {
     const h = founded(1n);
     h.apply({ cluster_version: { version: '3.7.0', release: '0.3.0' } });
     h.apply({ downgrade: { version: '3.6.0' } });
@@ -203,7 +203,7 @@ describe('member entries', () => {
 });
 
 describe('leases', () => {
-  it('are renewed, report the remaining time, and produce checkpoints for every member', () => {
+  it('can be renewed, report the remaining TTL, and produce checkpoints for all members', () => {
     const h = new Harness({ leaseCheckpointIntervalMs: 1_000 });
     h.grant(5n, 10n);
     h.put('k', '', { lease: 5n });
@@ -226,15 +226,15 @@ describe('leases', () => {
     h.commit();
     const { machine } = h.reopened();
     machine.setLeader(true);
-    // The new leader extends the lease by 1 s, because it may have missed a renewal, but reports no more than the
-    // checkpoint.
+    // The new leader extends the lease by 1 s because it may have missed a renewal, but never reports more than the
+    // checkpointed TTL.
     expect(machine.leaseTimeToLive(5n, false).TTL).toBe(6);
     expect(machine.expiredLeases(9)).toEqual([]);
   });
 });
 
 describe('hashes', () => {
-  it('are computed in the background alongside a compaction, and are equal after a restart', () => {
+  it('are computed in the background during a compaction, and are unchanged after a restart', () => {
     const h = new Harness();
     for (let i = 0; i < 1_000; i++) h.put(`k${i % 10}`, `${i}`);
     h.compact(900);
@@ -257,7 +257,7 @@ describe('hashes', () => {
     expect(results[3]).toEqual(results[0]);
   });
 
-  it('are rejected beyond the limit of pending requests', () => {
+  it('are rejected when too many requests are pending', () => {
     const h = new Harness();
     const codes: string[] = [];
     for (let i = 0; i <= HASHES_PENDING_MAX; i++) h.machine.hashKeys(0, (result) => codes.push(codeOf(result)));
@@ -269,7 +269,7 @@ describe('hashes', () => {
     expect(codes.slice(2)).toEqual(Array.from({ length: HASHES_PENDING_MAX }, () => 'ok'));
   });
 
-  it('of the backend cover every applied entry', () => {
+  it('cover every entry applied to the backend', () => {
     const h = new Harness();
     const hashes: unknown[] = [];
     const hash = () => {
@@ -284,7 +284,7 @@ describe('hashes', () => {
     expect(new Set(hashes).size).toBe(3);
   });
 
-  it.each(['keys', 'backend'])('of the %s are computed again when a snapshot is installed', (kind) => {
+  it.each(['keys', 'backend'])('are recomputed when a snapshot is installed (%s)', (kind) => {
     const source = new Harness();
     source.machine.bootstrap([member(1n)], conf([1n]));
     for (let i = 0; i < 7_000; i++) source.put(`k${i}`, 'theirs');
@@ -312,8 +312,8 @@ describe('hashes', () => {
   });
 });
 
-describe('the agreed release', () => {
-  it('raises the token limit only while every member would', () => {
+describe('the agreed cluster version', () => {
+  it('raises the token limit only while all members support the higher limit', () => {
     const h = founded(1n);
     let index = 0;
     const logIn = (count: number, { tokens } = h.machine.auth) => {
@@ -330,11 +330,11 @@ describe('the agreed release', () => {
     expect(logIn(1)).toEqual([10_000, true]);
   });
 
-  it('is forgotten when a member has run an older release in between', () => {
+  it('is reset if the member has since run an older version', () => {
     const h = founded(1n);
     h.apply({ cluster_version: { version: '3.7.0', release: '0.2.0' } });
     h.commit();
-    // A member before 0.2.0 decodes and encodes this record without the release.
+    // Before version 0.2.0, a member drops the `release` field when it re-encodes this record.
     const record = h.machine.backend.get('meta', 'confState')!;
     h.machine.backend.put('meta', 'confState', encode(ConfState, decode(ConfState, record)));
     h.machine.backend.commit(() => {});

@@ -67,7 +67,7 @@ const compares = fc
     lease,
   })
   .map(({ union, number, value: v, lease: l, ...rest }) => {
-    // Usually the operand that belongs to the target, sometimes another or none.
+    // Usually use the operand that matches the target, but sometimes a different operand or none.
     const own = ['version', 'create_revision', 'mod_revision', 'value', 'lease'][rest.target] ?? 'none';
     const name = number % 5 === 0 ? union : own;
     const operand = name === 'value' ? v : name === 'lease' ? l : number;
@@ -98,7 +98,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 1, arbitrary: fc.constant({ restart: true } as const) },
 );
 
-/** Makes results comparable: all byte arrays become text, and errors become their code. */
+/** Makes results comparable by converting byte arrays to strings and errors to their codes. */
 function plain(result: object | undefined): unknown {
   if (result instanceof RosterError) return refused(result.code);
   return JSON.parse(
@@ -112,7 +112,7 @@ function plain(result: object | undefined): unknown {
   );
 }
 
-/** Encodes and decodes the request first, like an entry of the log. */
+/** Round-trips the request through the wire encoding, like a log entry, and then applies it. */
 function entry(h: Harness, request: Partial<InternalRequest>): object {
   const { id: _, ...sent } = decode(InternalRequest, encode(InternalRequest, request));
   return h.apply(sent);
@@ -135,7 +135,7 @@ function run(h: Harness, model: Model, s: Step): [object, object] {
   return [{}, {}];
 }
 
-it('the state machine answers random requests like the model, across compactions and restarts', () => {
+it('the state machine matches the model for random requests, across compactions and restarts', () => {
   const seen = { txns: 0, invalid: 0, refusedTxns: 0, restarts: 0 };
   fc.assert(
     fc.property(fc.array(step, { minLength: 20, maxLength: 60 }), (steps) => {

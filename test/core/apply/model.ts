@@ -1,8 +1,8 @@
 import type * as m from '../../../core/wire/messages.ts';
 
 /**
- * A simple model of the documented key space, which the state machine is compared with. Every revision is a full copy
- * of the map, and every request looks at all keys. It is slow, but shares no code with the state machine.
+ * A simple reference model of the documented key space, used to check the state machine. Every revision is a full copy
+ * of the map, and every request scans all keys. It is slow, but shares no code with the state machine.
  */
 export class Model {
   revision = 1;
@@ -81,7 +81,7 @@ export class Model {
   }
 }
 
-/** One write: a copy of the newest state, which becomes the next revision if it has changed. */
+/** A write in progress: a copy of the latest state, which becomes the next revision if it is modified. */
 class Draft {
   readonly state: Map<string, m.KeyValue>;
   readonly #model: Model;

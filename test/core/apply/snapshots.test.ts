@@ -15,7 +15,7 @@ import { MemoryBackend } from '../../../server/storage/memory/memory-backend.ts'
 import { runs } from '../../support/tier.ts';
 import { bytes, Harness, ManualClock, success } from './harness.ts';
 
-/** All rows except the snapshot mark. */
+/** Returns all rows except the snapshot mark. */
 function rowsOf(backend: Pick<Backend, 'scan'>): [Bucket, string, string][] {
   const rows: [Bucket, string, string][] = [];
   for (const bucket of BUCKETS) {
@@ -27,7 +27,7 @@ function rowsOf(backend: Pick<Backend, 'scan'>): [Bucket, string, string][] {
   return rows;
 }
 
-/** Everything that a client or another member can observe of a state. */
+/** Returns all state that a client or another member can observe. */
 function seen({ machine }: Harness): object {
   const { store, lessor, membership } = machine;
   const ranges = [];
@@ -130,7 +130,7 @@ function apply(h: Harness, step: Operation): void {
   }
 }
 
-/** A state with members, a lease, changed and deleted keys, and a compaction. */
+/** Creates a state with members, a lease, updated and deleted keys, and a compaction. */
 function full(): Harness {
   const h = new Harness();
   addMember(h, 5n);
@@ -148,7 +148,7 @@ function full(): Harness {
 }
 
 describe('a snapshot', () => {
-  it('restores the same state from pieces of any size, and later changes have the same effect', () => {
+  it('restores the same state from chunks of any size, and applies later changes identically', () => {
     const pieces = fc.record({ bytes: fc.integer({ min: 1, max: 400 }), commit: fc.integer({ min: 1, max: 300 }) });
     fc.assert(
       fc.property(
@@ -266,13 +266,13 @@ describe('the snapshot writer', () => {
     expect(() => h.machine.receive()).toThrow('only one state can be received at a time');
   });
 
-  it('rejects rows that are out of order across two pieces', () => {
+  it('rejects rows that are out of order across chunks', () => {
     const writer = new Harness().machine.receive();
     expect(writer.write(encodeRows([row(0, 'b')]))).toBeUndefined();
     expect(writer.write(encodeRows([row(0, 'a')]))?.message).toContain('out of order');
   });
 
-  it('is congested while four commits wait for the disk', () => {
+  it('applies backpressure while four commits are pending', () => {
     const h = new Harness({ stagedCommitBytes: 100 });
     const writer = h.machine.receive();
     for (let i = 0; i < 4; i++) {
@@ -365,7 +365,7 @@ describe('installing a snapshot', () => {
     expect(target.reopened().machine.confState.voters).toEqual([1n, 2n]);
   });
 
-  it('takes effect completely or not at all if interrupted, and the current state stays readable until then', () => {
+  it('is atomic if interrupted, and keeps the current state readable until it completes', () => {
     const source = full();
     for (let i = 0; i < 1100; i++) source.put(`k${i}`, 'v');
     source.commit();
@@ -398,7 +398,7 @@ describe('installing a snapshot', () => {
     expect(steps).toBeGreaterThan(5);
   });
 
-  it('keeps the old state open until its readers have closed', () => {
+  it('keeps the old state open until all of its readers are closed', () => {
     const target = new Harness();
     target.put('old', '1');
     target.commit();
@@ -434,7 +434,7 @@ describe('installing a snapshot', () => {
     expect(target.reopened().machine.snapshotMark).toBeUndefined();
   });
 
-  it('continues the unfinished compaction of the sender, and answers callers that wait for a compaction', () => {
+  it("resumes the sender's unfinished compaction and notifies callers waiting on a compaction", () => {
     const source = full();
     for (let i = 0; i < 600; i++) source.put('many', String(i));
     source.compact(source.machine.store.revision);
@@ -454,7 +454,7 @@ describe('installing a snapshot', () => {
     expect(rowsOf(target.backend)).toEqual(rowsOf(source.backend));
   });
 
-  it('either rejects a snapshot with a damaged byte as DATA_LOSS or installs it, and never throws', () => {
+  it('either rejects a snapshot with a corrupt byte as DATA_LOSS or installs it, but never throws', () => {
     const outcomes = { refused: 0, failed: 0, installed: 0 };
     fc.assert(
       fc.property(fc.nat(), fc.integer({ min: 1, max: 255 }), (place, flip) => {
@@ -486,7 +486,7 @@ describe('installing a snapshot', () => {
     expect(Math.min(outcomes.refused, outcomes.failed, outcomes.installed)).toBeGreaterThan(runs(100));
   });
 
-  it('expires no lease before the member becomes leader', () => {
+  it('does not expire leases until the member becomes leader', () => {
     const source = new Harness();
     source.grant(1n, 60n);
     source.put('a', '', { lease: 1n });

@@ -19,7 +19,7 @@ describe('put', () => {
     expect(success(h.put('a', '1')).header?.revision).toBe(3);
   });
 
-  it('returns the previous pair if prev_kv is set', () => {
+  it('returns the previous key-value pair if prev_kv is set', () => {
     const h = new Harness();
     expect(success(h.put('a', '1', { prev_kv: true })).prev_kv).toBeUndefined();
     const { prev_kv } = success(h.put('a', '2', { prev_kv: true }));
@@ -46,7 +46,7 @@ describe('put', () => {
     expect(codeOf(h.put('a', '', { lease: 9n, ignore_value: true }))).toBe('LeaseNotFound');
   });
 
-  it('moves a key to the lease of the latest put, or detaches it if that put has none', () => {
+  it('attaches a key to the lease of the latest put, or detaches it if that put has no lease', () => {
     const h = new Harness();
     h.grant(1n);
     h.grant(2n);
@@ -62,7 +62,7 @@ describe('put', () => {
 });
 
 describe('delete', () => {
-  it('returns the count and the previous pairs in key order, and keeps the revision if no key matches', () => {
+  it('returns the count and the previous key-value pairs in key order, and does not bump the revision if no key matches', () => {
     const h = new Harness();
     for (const key of ['b', 'a', 'c']) h.put(key, key);
     const some = h.del('a', 'c', { prev_kv: true });
@@ -80,8 +80,8 @@ describe('delete', () => {
   });
 });
 
-describe('leases', () => {
-  it('grants the requested id, raises a short TTL, and rejects a duplicate id or a TTL that is too large', () => {
+describe('lease requests', () => {
+  it('grant the requested ID, raise a short TTL to the minimum, and reject a duplicate ID or an excessive TTL', () => {
     const h = new Harness();
     expect(h.grant(5n, 1n)).toMatchObject({ ID: 5n, TTL: 2, error: '', header: { revision: 1 } });
     expect(codeOf(h.grant(5n, 100n))).toBe('LeaseExist');
@@ -89,7 +89,7 @@ describe('leases', () => {
     expect(codeOf(h.grant(6n, 9_000_000_000n))).toBe('ok');
   });
 
-  it('deletes the keys of a revoked lease in key order, in one revision', () => {
+  it('delete the keys of a revoked lease in key order, in one revision', () => {
     const h = new Harness();
     const batches: m.Event[][] = [];
     const stream = h.machine.hub.stream({ send: (r) => batches.push(r.events) > 0 });
@@ -107,7 +107,7 @@ describe('leases', () => {
     expect(codeOf(h.put('q', '', { lease: 5n }))).toBe('LeaseNotFound');
   });
 
-  it('keeps the revision when a lease without keys is revoked', () => {
+  it('do not bump the revision when a lease without keys is revoked', () => {
     const h = new Harness();
     h.grant(5n);
     h.put('a', '', { lease: 5n });
@@ -165,7 +165,7 @@ describe('the applied index', () => {
     expect(again.reopened().machine.appliedIndex).toBe(index + 1);
   });
 
-  it('rejects an entry that is repeated, out of order or of an older term', () => {
+  it('rejects duplicate, out-of-order and stale-term entries', () => {
     const h = new Harness();
     h.put('a');
     expect(() => h.machine.apply(1, 1, undefined)).toThrow('in order');
@@ -173,7 +173,7 @@ describe('the applied index', () => {
     expect(() => h.machine.apply(2, 0, undefined)).toThrow('terms');
   });
 
-  it('rejects stored data without an applied index, or with a malformed one', () => {
+  it('must be present and well-formed in stored data', () => {
     const h = new Harness();
     h.put('a');
     h.backend.commit(() => {});
@@ -188,7 +188,7 @@ describe('the applied index', () => {
 });
 
 describe('compaction', () => {
-  it('rejects future and compacted revisions, and answers with the current revision', () => {
+  it('rejects future and compacted revisions, and responds with the current revision', () => {
     const h = new Harness();
     for (let i = 0; i < 5; i++) h.put('a', String(i));
     expect(codeOf(h.compact(7))).toBe('FutureRev');
@@ -198,7 +198,7 @@ describe('compaction', () => {
     expect(success(h.get('a', { revision: 4 })).kvs[0]!.mod_revision).toBe(4);
   });
 
-  it('limits the removals per commit, and allows more of them while there are writes', () => {
+  it('limits removals per commit, and raises the limit under write load', () => {
     const h = new Harness();
     const limit = COMPACTION_REMOVALS_PER_COMMIT;
     const revisions = 5 * limit;
@@ -239,7 +239,7 @@ describe('compaction', () => {
     expect(h.machine.commitWish).toBe('none');
   });
 
-  it('removes more per commit while a caller waits for it', () => {
+  it('removes more rows per commit while a caller is waiting', () => {
     const h = new Harness();
     const revisions = 2 * AWAITED_REMOVALS_PER_COMMIT;
     for (let i = 0; i < revisions; i++) h.put('a', String(i));
@@ -262,7 +262,7 @@ describe('compaction', () => {
     h.flush();
     while (h.machine.work()) {}
     h.flush();
-    // The first put has revision 2, and compaction keeps the pair at the compacted revision.
+    // The first put is at revision 2, and compaction keeps the key-value pair at the compacted revision.
     expect({ done, underWay, compactedRows: h.machine.store.compactedRows }).toEqual({
       done: 1,
       underWay: [true, false],
@@ -294,7 +294,7 @@ describe('compaction', () => {
     expect(done).toBe(2);
   });
 
-  it('continues after a restart', () => {
+  it('resumes after a restart', () => {
     const h = new Harness();
     for (let i = 0; i < 50; i++) h.put('a', String(i));
     h.compact(50);
@@ -309,7 +309,7 @@ describe('compaction', () => {
   });
 });
 
-describe('one key changed twice in a revision', () => {
+describe('a key changed twice in one revision', () => {
   // etcd accepts an open-ended delete together with a put of a key in its range, so the store must support both.
   it('is absent after a put and a delete', () => {
     const h = new Harness();
@@ -324,7 +324,7 @@ describe('one key changed twice in a revision', () => {
     expect(text(success(h.get('b', { revision: 2 })).kvs[0]!.value)).toBe('old');
   });
 
-  it('is created anew by a delete and a put', () => {
+  it('is recreated by a delete followed by a put', () => {
     const h = new Harness();
     h.put('b', 'old');
     h.txn({ success: [del('a', '\0'), put('b', 'x')] });
@@ -335,7 +335,7 @@ describe('one key changed twice in a revision', () => {
     expect(h.reopened().dump()).toEqual({ b: 'x' });
   });
 
-  it('is rejected before any change if ignore_value needs the deleted value, where etcd panics', () => {
+  it('is rejected without side effects if ignore_value needs the deleted value (etcd panics here)', () => {
     const h = new Harness();
     h.put('b', 'old');
     expect(codeOf(h.txn({ success: [del('a', '\0'), put('b', '', { ignore_value: true })] }))).toBe('KeyNotFound');

@@ -56,7 +56,7 @@ describe('single requests', () => {
   ])('%s', (_what, result, code) => expect(codeOf(result)).toBe(code));
 });
 
-describe('transactions', () => {
+describe('transaction validation', () => {
   it('checks every operation of both branches and of nested transactions', () => {
     expect(check([put('')])).toBe('EmptyKey');
     expect(check([], [put('a', 'v', { ignore_value: true })])).toBe('ValueProvided');
@@ -67,7 +67,7 @@ describe('transactions', () => {
     expect(check([])).toBe('ok');
   });
 
-  it('answers an empty operation with "key not found", as etcd does', () => {
+  it('rejects an empty operation with "key not found", as etcd does', () => {
     expect(check([{}])).toBe('KeyNotFound');
     expect(checkTxn(txnRequest({ success: [{}] }), limits)?.message).toBe('etcdserver: key not found');
   });
@@ -106,7 +106,7 @@ describe('transactions', () => {
   });
 });
 
-describe('keys changed twice in one transaction', () => {
+describe('duplicate key detection in a transaction', () => {
   it.each<[string, RequestOp[], boolean]>([
     ['rejects two puts of one key', [put('a'), put('a')], true],
     ['accepts puts of two keys', [put('a'), put('b')], false],
@@ -156,7 +156,7 @@ describe('keys changed twice in one transaction', () => {
     expect(check([put('a')], [put('a')])).toBe('ok');
   });
 
-  /** A simple implementation of the rule: level by level, with sets. */
+  /** Reference implementation of the rule: checks one level at a time, using sets. */
   function naive(ops: readonly RequestOp[]): { puts: Set<string>; deletes: [string, string][] } | undefined {
     const deletes: [string, string][] = [];
     const puts = new Set<string>();
@@ -184,8 +184,8 @@ describe('keys changed twice in one transaction', () => {
     return { puts, deletes };
   }
 
-  it('agrees with a simple implementation on random transactions', () => {
-    // Many keys in large trees and few in small ones, so that both answers are common.
+  it('matches the reference implementation on random transactions', () => {
+    // Use many keys in large trees and few in small trees, so that both outcomes are common.
     const tree = (keys: number, width: number) => {
       const key = fc.integer({ min: 0, max: keys - 1 }).map((n) => String(n).padStart(3, '0'));
       return fc.letrec<{ ops: RequestOp[] }>((tie) => ({
@@ -213,8 +213,8 @@ describe('keys changed twice in one transaction', () => {
     expect(Math.min(seen.overlap, seen.fine)).toBeGreaterThan(runs(200));
   });
 
-  it('needs at most n log n steps', () => {
-    // A quadratic check would take minutes, which exceeds the time limit of the test.
+  it('runs in O(n log n) time', () => {
+    // A quadratic check would take minutes and time out the test.
     const wide = Array.from({ length: 200_000 }, (_, i) => (i % 2 ? put(`p${i}`) : del(`d${i}`, `d${i}~`)));
     expect(changesOverlap(wide)).toBe(false);
     const nest = (depth: number, at: number): RequestOp =>

@@ -18,7 +18,7 @@ function fresh() {
   return { backend, auth };
 }
 
-/** A store with auth enabled, a root user, and user u with role r, which may read and write `a`..`c`. */
+/** Creates a store with auth enabled, a root user, and user u with role r, which can read and write `a`..`c`. */
 function ready() {
   const all = fresh();
   const { auth } = all;
@@ -34,7 +34,7 @@ function ready() {
 }
 
 describe('enabling auth', () => {
-  it('requires the user root with the role root', () => {
+  it('requires a root user with the root role', () => {
     const { auth } = fresh();
     expect(codeOf(auth.enable())).toBe('RootUserNotExist');
     auth.addUser(credentials('root'));
@@ -50,7 +50,7 @@ describe('enabling auth', () => {
     expect(auth.revision).toBe(revision + 1);
   });
 
-  it('protects the user root and the role root', () => {
+  it('protects the root user and the root role', () => {
     const { auth } = ready();
     expect(codeOf(auth.deleteUser('root'))).toBe('InvalidAuthMgmt');
     expect(codeOf(auth.deleteRole('root'))).toBe('InvalidAuthMgmt');
@@ -63,7 +63,7 @@ describe('enabling auth', () => {
 });
 
 describe('users', () => {
-  it('reject invalid changes with the errors of etcd', () => {
+  it('reject invalid changes with the same errors as etcd', () => {
     const { auth } = fresh();
     const before = auth.revision;
     expect(before).toBe(1);
@@ -80,7 +80,7 @@ describe('users', () => {
     expect(auth.revision).toBe(before + 1);
   });
 
-  it('have each role once, ordered by bytes', () => {
+  it('hold each role only once, in byte order', () => {
     const { auth } = fresh();
     for (const role of ['b', 'a', '\u{10000}', '\uffff']) auth.addRole(role);
     auth.addUser(credentials('u'));
@@ -94,7 +94,7 @@ describe('users', () => {
     expect(auth.roleNames()).toEqual(['a', '\uffff', '\u{10000}']);
   });
 
-  it('created without a password cannot get one later', () => {
+  it('cannot be given a password if created without one', () => {
     const { auth } = fresh();
     auth.addUser(credentials('u', 'ignored', true));
     auth.changePassword(credentials('u', 'new'));
@@ -105,7 +105,7 @@ describe('users', () => {
     expect(text(auth.user('v')!.password)).toBe('new');
   });
 
-  it('need a name that fits a key of the backend, like roles', () => {
+  it('must have a name that fits in a backend key, as must roles', () => {
     const { auth } = fresh();
     expect(auth.addUser(credentials('ü'.repeat(AUTH_NAME_BYTES_MAX / 2)))).toBeUndefined();
     expect(codeOf(auth.addUser(credentials(`${'ü'.repeat(AUTH_NAME_BYTES_MAX / 2)}x`)))).toBe('Other');
@@ -115,7 +115,7 @@ describe('users', () => {
 });
 
 describe('roles', () => {
-  it('reject invalid changes with the errors of etcd', () => {
+  it('reject invalid changes with the same errors as etcd', () => {
     const { auth } = fresh();
     expect(codeOf(auth.addRole(''))).toBe('RoleEmpty');
     expect(codeOf(auth.deleteRole('r'))).toBe('RoleNotFound');
@@ -135,7 +135,7 @@ describe('roles', () => {
     expect(codeOf(auth.revokePermission('r', 'b', '\0'))).toBe('ok');
   });
 
-  it('have one permission for each key and range end, ordered by key', () => {
+  it('hold one permission per key range, ordered by key', () => {
     const { auth } = fresh();
     auth.addRole('r');
     const grant = (permType: number, key: string, range_end = '') =>
@@ -153,8 +153,8 @@ describe('roles', () => {
   });
 });
 
-describe('the permissions of a user', () => {
-  it('reflect every change of users and roles', () => {
+describe("a user's permissions", () => {
+  it('reflect every change to users and roles', () => {
     const { auth } = ready();
     const may = () => auth.permit('u')?.mayRead('b', '');
     expect({ may: may(), nobody: auth.permit('nobody') }).toEqual({ may: true, nobody: undefined });
@@ -192,7 +192,7 @@ describe('a restart', () => {
     expect(again.tokens.get('t'.repeat(32))).toMatchObject({ user: 'u', index: 7 });
   });
 
-  it('fails if a record is damaged', () => {
+  it('fails if a record is corrupt', () => {
     for (const [bucket, key, value] of [
       ['auth', 'authEnabled', ''],
       ['auth', 'authRevision', 'x'],

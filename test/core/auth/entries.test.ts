@@ -17,8 +17,8 @@ import {
 } from '../apply/harness.ts';
 
 /**
- * A log entry is authorized when it is applied. User `all` has both roles, `reader` may read `a`..`c`, `writer` may
- * write it, and `half` may read and write only `a`..`b`.
+ * Log entries are authorized at apply time. User `reader` can read `a`..`c`, `writer` can write that range, `all` has
+ * both roles, and `half` can read and write only `a`..`b`.
  */
 const READ = 0;
 const WRITE = 1;
@@ -58,7 +58,7 @@ const as = (h: Harness, user: string, request: Partial<InternalRequest>, auth_re
 
 const range = deleteRequest;
 
-/** Requests, and the users who may make them. */
+/** Requests, each with the users allowed to make it. */
 const CASES: [string, Partial<InternalRequest>, string[]][] = [
   ['a put', { put: putRequest('a') }, ['all', 'writer', 'half']],
   ['a put of a forbidden key', { put: putRequest('c') }, []],
@@ -94,7 +94,7 @@ function v2(request: Partial<V2Request>): V2Request {
   return { ...defaults(V2Request), ...request };
 }
 
-/** Operations of a transaction, and the users who may make it. */
+/** Transaction operations and compares, each with the users allowed to run them. */
 const OPS: [string, m.RequestOp[], m.Compare[], string[]][] = [
   ['a range', [get('a')], [], ['all', 'reader', 'half']],
   ['a range of both keys', [get('a', { range_end: 'c' })], [], ['all', 'reader']],
@@ -134,12 +134,12 @@ for (const kind of [
   'auth_role_revoke_permission',
 ] as const) {
   const type = InternalRequest.fields[kind]!.type!();
-  // With an empty name, the request itself fails with UserEmpty, the error that means a missing caller here.
+  // An empty name would make the request itself fail with UserEmpty, which these tests use to detect a missing caller.
   CASES.push([kind, { [kind]: { ...defaults(type), name: 'someone' } }, []]);
 }
 
 describe('an entry', () => {
-  it.each(CASES)('with %s is applied only for permitted users', (_name, request, who) => {
+  it.each(CASES)('with %s is applied only for authorized users', (_name, request, who) => {
     const h = machine();
     const before = h.dump();
     const { revision } = h.machine.auth;
@@ -165,7 +165,7 @@ describe('an entry', () => {
     );
   });
 
-  it('of every kind is covered above', () => {
+  it('of every kind is covered by the cases above', () => {
     const covered = new Set(CASES.map(([, request]) => entryKind({ ...defaults(InternalRequest), ...request })));
     const more = ['id', 'requester', 'time_ms', 'signature'];
     const kinds = Object.keys(InternalRequest.fields).filter((name) => !more.includes(name));
@@ -184,7 +184,7 @@ describe('an entry', () => {
     for (const kind of kinds) expect(entryKind({ [kind]: {} })).toBe(kind);
   });
 
-  it('is authorized with the auth data right before it', () => {
+  it('is authorized against the auth state at the time it is applied', () => {
     const h = machine();
     const old = h.machine.auth.revision;
     expect(as(h, 'root', { auth_user_revoke_role: { name: 'writer', role: 'writes' } })).toBe('ok');
@@ -213,7 +213,7 @@ describe('a login', () => {
     expect(auth.tokens.size, 'disabling auth removes all tokens').toBe(0);
   });
 
-  it('ends when its password changes or its user is deleted', () => {
+  it("is invalidated when the user's password changes or the user is deleted", () => {
     const h = machine();
     const { auth } = h.machine;
     for (const user of ['reader', 'writer', 'half']) login(h, user, auth.revision);

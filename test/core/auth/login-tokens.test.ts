@@ -37,7 +37,7 @@ describe('login tokens', () => {
     expect({ tokensCount: tokens.size, restoredCount: restored().size }).toEqual({ tokensCount: 0, restoredCount: 0 });
   });
 
-  it('beyond a limit replace the least recently renewed one, first of the same user', () => {
+  it('are evicted at the limit, least recently renewed first and starting with the same user', () => {
     const { tokens, restored } = fresh(4, 2);
     tokens.add(hash('a'), 'u', 1);
     tokens.add(hash('b'), 'u', 2);

@@ -8,8 +8,8 @@ import { runs } from '../../support/tier.ts';
 const set = (...ranges: [string, string][]) =>
   new RangeSet(ranges.map(([key, end]) => keyRange(key, end)).filter((range) => range !== undefined));
 
-describe('a set of ranges', () => {
-  it('merges ranges that touch or overlap', () => {
+describe('RangeSet', () => {
+  it('merges adjacent and overlapping ranges', () => {
     expect(set(['a', 'c'], ['c', 'e']).size).toBe(1);
     expect(set(['a', 'c'], ['b', 'e'], ['x', 'z']).size).toBe(2);
     expect(set(['a', 'c'], ['c', 'e']).contains('a', 'e')).toBe(true);
@@ -52,13 +52,13 @@ describe('a set of ranges', () => {
     ).toBe(true);
   });
 
-  it('ignores ranges that end at or before their first key', () => {
+  it('ignores ranges that end at or before their start key', () => {
     expect(keyRange('b', 'b')).toBeUndefined();
     expect(keyRange('b', 'a')).toBeUndefined();
     expect(set().contains('a', '')).toBe(false);
   });
 
-  it('contains an empty range if it contains the first key of that range', () => {
+  it("contains an empty range if it contains that range's start key", () => {
     expect(set(['m', 'z']).contains('m', 'c')).toBe(true);
     expect(set(['m', '']).contains('m', 'm')).toBe(true);
     expect(set(['a', 'd']).contains('m', 'c')).toBe(false);
@@ -66,7 +66,7 @@ describe('a set of ranges', () => {
   });
 });
 
-// All keys of up to two letters out of four: few enough to check every one of them.
+// All keys of up to two letters from a four-letter alphabet: few enough to check exhaustively.
 const LETTERS = ['\0', 'a', 'b', '\xff'];
 const KEYS = ['', ...LETTERS, ...LETTERS.flatMap((one) => LETTERS.map((two) => one + two))].sort();
 const key = fc.constantFrom(...KEYS.slice(1));
@@ -74,11 +74,11 @@ const end = fc.oneof(fc.constantFrom('', '\0'), fc.constantFrom(...KEYS));
 const isIn = (each: string, from: string, to: string) =>
   to === '' ? each === from : each >= from && (to === '\0' || each < to);
 
-/** Adds samples of the keys that lie between those above. */
+/** `KEYS` plus samples of the keys that sort between them. */
 const ALL = KEYS.flatMap((each) => [each, `${each}\0`, `${each}\0\0`, `${each}m`, `${each}\xff\xff\xff`]).sort();
 
-describe('the permissions of several roles', () => {
-  it('permit a range if some role permits each of its keys', () => {
+describe('permissions from multiple roles', () => {
+  it('allow a range if each of its keys is allowed by some role', () => {
     const permission = fc.record({ permType: fc.constantFrom(0, 1, 2, 3), key, range_end: end });
     const role = fc.array(permission, { maxLength: 4 });
     fc.assert(
@@ -97,7 +97,7 @@ describe('the permissions of several roles', () => {
         ] as const) {
           const given = grants.flat().filter((each) => each.permType === type || each.permType === 2);
           const all = asked.every((each) => given.some((one) => isIn(each, one.key, one.range_end)));
-          // An open-ended range also covers keys after all those in the model.
+          // An open-ended range also covers keys that sort after every key in the model.
           const endless = to !== '\0' || given.some((one) => one.range_end === '\0');
           if (empty) expect(may).toBe(given.some((one) => isIn(from, one.key, one.range_end)));
           else expect(may).toBe(all && endless);
@@ -107,7 +107,7 @@ describe('the permissions of several roles', () => {
     );
   });
 
-  it('permit everything with the role root, even if that role does not exist', () => {
+  it('allow everything for the root role, even if that role does not exist', () => {
     const permit = new Permit('u', ['root'], []);
     expect({ mayRead: permit.mayRead('\0', '\0'), mayWrite: permit.mayWrite('x', ''), isRoot: permit.isRoot }).toEqual({
       mayRead: true,

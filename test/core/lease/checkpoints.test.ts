@@ -27,7 +27,7 @@ function lessor(clock: Clock, checkpointIntervalMs?: number): Lessor {
   });
 }
 
-/** A leader with a clock of its own, on which proposed checkpoints can be applied at once. */
+/** A leader with its own clock, which can apply proposed checkpoints immediately. */
 class Fixture {
   readonly clock = new Clock();
   readonly lessor: Lessor;
@@ -49,7 +49,7 @@ class Fixture {
     return taken.map(({ ID, remaining_TTL }) => [ID, remaining_TTL]);
   }
 
-  /** Another member, which has applied the same entries, becomes leader. */
+  /** Simulates a leader change to another member that has applied the same entries. */
   changeLeader(extraMs = 0): this {
     this.lessor.setPrimary(false);
     this.lessor.setPrimary(true, extraMs);
@@ -75,7 +75,7 @@ describe('checkpoints', () => {
     expect(f.lessor.expired(9)).toEqual([1n, 2n]);
   });
 
-  it('limit how far changes of leader prolong a lease, and never end it early', () => {
+  it('limit how much a leader change extends a lease, and never expire it early', () => {
     const f = new Fixture();
     f.lessor.grant(1n, 600n);
     f.wait(300).checkpoint();
@@ -92,11 +92,11 @@ describe('checkpoints', () => {
     f.lessor.grant(1n, 600n);
     expect(f.wait(300.5).checkpoint()).toEqual([[1n, 300]]);
     f.changeLeader(400_000);
-    // With the extension, more time is left than the last checkpoint grants.
+    // With the extension, the remaining time exceeds the last checkpointed TTL.
     expect(f.wait(301).checkpoint()).toEqual([]);
   });
 
-  it('survive a restart, in the stored record of the lease', () => {
+  it('are stored in the lease record and survive a restart', () => {
     const clock = new Clock();
     const backend = new MemoryBackend((task) => task());
     const before = new Lessor({ backend, clock, minTtlSeconds: 1 });
@@ -110,7 +110,7 @@ describe('checkpoints', () => {
     expect(after.timeToLive(1n)).toMatchObject({ remainingSeconds: 250, ttlSeconds: 600 });
   });
 
-  it('never raise the remaining TTL above the TTL, whatever the log contains', () => {
+  it('never raise the remaining TTL above the granted TTL, regardless of the log contents', () => {
     const f = new Fixture();
     f.lessor.grant(1n, 600n);
     f.lessor.checkpoint({ ID: 1n, remaining_TTL: 5_000 });
@@ -120,14 +120,14 @@ describe('checkpoints', () => {
     expect(f.lessor.timeToLive(1n)?.remainingSeconds).toBe(600);
   });
 
-  it('are proposed by the leader only', () => {
+  it('are proposed only by the leader', () => {
     const f = new Fixture();
     f.lessor.grant(1n, 600n);
     f.lessor.setPrimary(false);
     expect(f.wait(400).checkpoint()).toEqual([]);
   });
 
-  it('are limited in number per call; the next call returns the rest', () => {
+  it('are limited per call, with the rest returned by the next call', () => {
     const f = new Fixture();
     for (let id = 1n; id <= 5n; id++) f.lessor.grant(id, 900n);
     f.wait(300);
@@ -135,7 +135,7 @@ describe('checkpoints', () => {
     expect(f.checkpoint(2)).toEqual([[5n, 600]]);
   });
 
-  it('examine no more leases per call than the scan limit', () => {
+  it('stay within the scan limit on each call', () => {
     const f = new Fixture();
     for (let id = 1; id <= CHECKPOINT_SCAN_MAX; id++) f.lessor.grant(BigInt(id), 301n);
     f.lessor.grant(0x7fffn, 900n);
@@ -145,7 +145,7 @@ describe('checkpoints', () => {
     expect(f.checkpoint()).toEqual([[0x7fffn, 500]]);
   });
 
-  it('end when the lease is revoked', () => {
+  it('stop when the lease is revoked', () => {
     const f = new Fixture();
     f.lessor.grant(1n, 600n);
     f.wait(300);
@@ -155,7 +155,7 @@ describe('checkpoints', () => {
 });
 
 describe('a renewal', () => {
-  it('returns the remaining TTL of the last checkpoint until a reset of it is applied', () => {
+  it('returns the checkpointed TTL until the checkpoint reset is applied', () => {
     const f = new Fixture();
     f.lessor.grant(1n, 600n);
     f.wait(300).checkpoint();
@@ -170,7 +170,7 @@ describe('a renewal', () => {
     expect(f.wait(0.001).lessor.expired(9)).toEqual([1n]);
   });
 
-  it('extends the lease on the leader by the full TTL at once', () => {
+  it('immediately extends the lease by the full TTL on the leader', () => {
     const f = new Fixture();
     f.lessor.grant(1n, 600n);
     f.wait(300).checkpoint();
@@ -179,7 +179,7 @@ describe('a renewal', () => {
     expect(f.lessor.expired(9)).toEqual([]);
   });
 
-  it('returns the lowest of all checkpoints that may still be applied', () => {
+  it('returns the lowest TTL of all checkpoints that may still be applied', () => {
     const f = new Fixture();
     f.lessor.grant(1n, 1000n);
     f.wait(300).checkpoint();
@@ -194,7 +194,7 @@ describe('a renewal', () => {
     expect(f.lessor.renew(1n)).toBe(1000);
   });
 
-  it('proposes the reset again when the first proposal was lost', () => {
+  it('proposes the reset again if the first proposal was lost', () => {
     const f = new Fixture();
     f.lessor.grant(1n, 600n);
     f.wait(300).checkpoint();
@@ -216,7 +216,7 @@ describe('a renewal', () => {
     }
   });
 
-  it('returns the lowest checkpoint even after more lost proposals than are tracked', () => {
+  it('returns the lowest checkpointed TTL even if more proposals are lost than can be tracked', () => {
     const f = new Fixture(1_000);
     f.lessor.grant(1n, 100n);
     for (let i = 1; i <= UNSETTLED_MAX + 1; i++) expect(f.wait(1).lessor.checkpoints(9)).toHaveLength(1);
@@ -228,7 +228,7 @@ describe('a renewal', () => {
 
 type Entry = { kind: 'grant'; id: bigint; ttl: bigint } | { kind: 'checkpoint'; checkpoint: LeaseCheckpoint };
 
-/** Members with one clock and one log. The leader proposes; a change of leader may lose uncommitted entries. */
+/** Members that share a clock and a log. Only the leader proposes, and a leader change may lose uncommitted entries. */
 class Cluster {
   readonly clock = new Clock();
   readonly members = [0, 1, 2].map(() => ({ lessor: lessor(this.clock, 1_000), applied: 0 }));
@@ -263,7 +263,7 @@ class Cluster {
   }
 }
 
-it('random changes of leader and lost entries never end a lease before the time promised to its client', () => {
+it('random leader changes and lost entries never expire a lease before the deadline promised to the client', () => {
   const op = fc.record({
     wait: fc.oneof(fc.constant(0), fc.integer({ min: 1, max: 1_500 })),
     id: fc.bigInt(1n, 3n),
@@ -280,7 +280,7 @@ it('random changes of leader and lost entries never end a lease before the time 
   fc.assert(
     fc.property(fc.array(op, { minLength: 20, maxLength: 150 }), (ops) => {
       const cluster = new Cluster();
-      /** The time until which each lease must exist, as promised to its client. */
+      /** The earliest time at which each lease may expire, as promised to its client. */
       const promised = new Map<bigint, number>();
       for (const id of [1n, 2n, 3n]) cluster.log.push({ kind: 'grant', id, ttl: 4n + id });
       cluster.commit(3);
@@ -307,7 +307,7 @@ it('random changes of leader and lost entries never end a lease before the time 
     }),
     { numRuns: runs(500), seed: 11 },
   );
-  // The random runs must include expiries and reduced TTLs.
+  // The random runs must include expirations and reduced TTLs.
   expect(expiries).toBeGreaterThan(runs(100));
   expect(reduced).toBeGreaterThan(runs(100));
 });

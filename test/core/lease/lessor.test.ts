@@ -56,13 +56,13 @@ describe('grant', () => {
     [0n, 2],
     [-5n, 2],
     [LEASE_TTL_SECONDS_MAX, 9_000_000_000],
-  ])('raises or keeps a TTL: %s becomes %s', (asked, granted) => {
+  ])('enforces the minimum TTL: %s becomes %s', (asked, granted) => {
     const { lessor } = leader();
     expect(lessor.grant(1n, asked)).toEqual({ id: 1n, ttlSeconds: granted });
     expect(lessor.timeToLive(1n)).toMatchObject({ ttlSeconds: granted, remainingSeconds: granted });
   });
 
-  it('checks in the order of etcd: no id, TTL too large, id exists', () => {
+  it('validates in the same order as etcd: missing ID, TTL too large, duplicate ID', () => {
     const { lessor } = leader();
     lessor.grant(1n, 5n);
     expect(code(lessor.grant(0n, 5n))).toBe('LeaseNotFound');
@@ -73,7 +73,7 @@ describe('grant', () => {
 });
 
 describe('attach and detach', () => {
-  it('move and remove keys, which revoke returns sorted by byte', () => {
+  it('move and remove keys, and revoke returns the remaining keys in byte order', () => {
     const { lessor } = leader();
     lessor.grant(1n, 5n);
     lessor.grant(2n, 5n);
@@ -100,7 +100,7 @@ describe('attach and detach', () => {
 });
 
 describe('expiry and renewal', () => {
-  it('a lease expires when its whole TTL has passed, not a millisecond earlier', () => {
+  it('a lease expires once its full TTL has elapsed, and not a millisecond earlier', () => {
     const f = leader();
     f.lessor.grant(1n, 3n);
     f.now += 2_999;
@@ -148,7 +148,7 @@ describe('expiry and renewal', () => {
     expect(f.lessor.expired(10)).toEqual([]);
   });
 
-  it('expired leases are reported up to the limit, the longest overdue first', () => {
+  it('expired leases are reported up to the limit, most overdue first', () => {
     const f = leader();
     for (let i = 5; i >= 1; i--) f.lessor.grant(BigInt(i), BigInt(i + 1));
     f.now += 10_000;
@@ -157,7 +157,7 @@ describe('expiry and renewal', () => {
     expect(f.lessor.expired(9)).toEqual([3n, 4n, 5n]);
   });
 
-  it('a call examines no more leases than the scan limit', () => {
+  it('each call stays within the scan limit', () => {
     const f = leader();
     for (let i = 1; i <= EXPIRY_SCAN_MAX; i++) f.lessor.grant(BigInt(i), 10n);
     f.now += 5_000;
@@ -169,7 +169,7 @@ describe('expiry and renewal', () => {
     expect(f.lessor.expired(10)).toEqual([0x7fffn]);
   });
 
-  it('leases are listed by remaining time, then by id', () => {
+  it('leases are listed by remaining time, then by ID', () => {
     const f = leader();
     f.lessor.grant(3n, 20n);
     f.lessor.grant(-2n, 30n);
@@ -182,7 +182,7 @@ describe('expiry and renewal', () => {
 });
 
 describe('leadership', () => {
-  it('a follower expires no leases', () => {
+  it('a follower does not expire leases', () => {
     const f = new Fixture();
     f.lessor.grant(1n, 2n);
     f.now += 1e9;
@@ -191,7 +191,7 @@ describe('leadership', () => {
     expect(() => f.lessor.renew(1n)).toThrow('leader');
   });
 
-  it('a new leader restarts the full TTL of every lease and adds the extension', () => {
+  it('a new leader resets every lease to its full TTL plus the extension', () => {
     const f = new Fixture();
     f.lessor.grant(1n, 2n);
     f.now += 1e9;
@@ -202,7 +202,7 @@ describe('leadership', () => {
     expect(f.lessor.expired(10)).toEqual([1n]);
   });
 
-  it('a leader that steps down stops expiring leases, and restarts their TTLs when it leads again', () => {
+  it('a leader that steps down stops expiring leases, and resets their TTLs when reelected', () => {
     const f = leader();
     f.lessor.grant(1n, 2n);
     f.now += 2_000;
@@ -217,7 +217,7 @@ describe('leadership', () => {
     expect(f.lessor.expired(10)).toEqual([1n]);
   });
 
-  it('a new leader spreads simultaneous expiries by delaying them, never by advancing them', () => {
+  it('a new leader staggers simultaneous expirations by delaying them, never by advancing them', () => {
     const f = new Fixture();
     const count = 3 * EXPIRIES_PER_SECOND_MAX + 1;
     for (let i = 1; i <= count; i++) f.lessor.grant(BigInt(i), 5n);
@@ -226,7 +226,7 @@ describe('leadership', () => {
     const expiredAt = (ms: number) => {
       f.now = start + ms;
       let expired = 0;
-      // One call examines a limited number of leases.
+      // Each call scans a limited number of leases.
       for (let found = -1; found !== 0; expired += found) found = f.lessor.expired(count).length;
       return expired;
     };
@@ -240,13 +240,13 @@ describe('leadership', () => {
 });
 
 describe('persistence', () => {
-  it('restores ids, TTLs and checkpoints in steps', () => {
+  it('restores IDs, TTLs and checkpoints incrementally', () => {
     const f = leader();
     const ids = [1n, -1n, 0x7fff_ffff_ffff_ffffn, -0x8000_0000_0000_0000n, 256n];
     for (const id of ids) f.lessor.grant(id, 40n);
     for (let i = 0; i < 2_500; i++) f.lessor.grant(BigInt(1_000 + i), 50n);
     f.lessor.revoke(256n);
-    // A record of an etcd with checkpoints: field 3 holds the remaining TTL.
+    // A record as written by etcd with checkpointing enabled: field 3 holds the remaining TTL.
     f.backend.put('lease', leaseKey(7n), Buffer.from([0x08, 7, 0x10, 100, 0x18, 30]));
     const again = f.reopened();
     expect(again.lessor.size).toBe(2_505);
@@ -262,13 +262,13 @@ describe('persistence', () => {
     expect(steps).toBe(2);
   });
 
-  it('encodes ids as big-endian bytes', () => {
+  it('encodes IDs as big-endian bytes', () => {
     expect(Buffer.from(leaseKey(0x0102n), 'latin1').toString('hex')).toBe('0000000000000102');
     expect(Buffer.from(leaseKey(-1n), 'latin1').toString('hex')).toBe('ffffffffffffffff');
   });
 });
 
-it('random operations never expire a lease early and never miss an expiry', () => {
+it('random operations never expire a lease early or miss an expiration', () => {
   type Op = { do: 'grant' | 'renew' | 'revoke' | 'lead' | 'follow'; id: number; ttl: number; wait: number };
   const op: fc.Arbitrary<Op> = fc.record({
     do: fc.oneof(

@@ -12,7 +12,7 @@ function newLeader(ttls: readonly number[]) {
   return { clock, lessor };
 }
 
-it('keeps the leases of a fleet that takes three TTLs to reconnect, and then expires that of a dead host', () => {
+it('keeps the leases of a fleet that takes three TTLs to reconnect, then expires the lease of a dead host', () => {
   const { clock, lessor } = newLeader(Array(901).fill(15));
   lessor.grant(1_000n, 15n);
   for (let id = 1n; id <= 900n; id++) {
@@ -35,7 +35,7 @@ it('keeps the leases of a fleet that reconnects in bursts', () => {
   }
 });
 
-it('never expires a lease early or beyond the limit, and never revives one', () => {
+it('never expires a lease early or later than the grace limit, and never revives an expired lease', () => {
   const count = 5 * RENEWALS_WITHOUT_GRACE;
   const ttls = Array.from({ length: count }, (_, index) => 1 + (index % 20));
   const pause = fc.oneof({ arbitrary: fc.nat(100), weight: 60 }, fc.nat(3_000));

@@ -5,7 +5,7 @@ import { checkRestored } from '../../../core/raft/config.ts';
 import type { MemoryDisk } from '../../support/memory-disk.ts';
 import { ALL, append, close, entries, finish, fresh, hard, IDENTITY, NONE, plain, recovered, SMALL } from './rig.ts';
 
-/** A log of entries 1 to 9 of term 2, committed up to 4. */
+/** Creates a log with entries 1 to 9 in term 2, committed up to index 4. */
 function shortLog(): MemoryDisk {
   const { disk, wal } = fresh();
   append(disk, wal, entries(1, 9, 2), hard(2, 4));
@@ -18,7 +18,8 @@ function recover(disk: MemoryDisk, mark: SnapshotPlace | undefined, appliedIndex
 }
 
 /**
- * Starts on `disk` with a state that carries `mark`, and executes only the disk operations that the start waits for.
+ * Starts up from `disk` with a state that has the snapshot mark `mark`. Runs only the disk operations that startup
+ * waits for.
  */
 function start(disk: MemoryDisk, mark: SnapshotPlace | undefined, appliedIndex?: number): OpenLog {
   const found = recover(disk, mark, appliedIndex);
@@ -35,12 +36,12 @@ function start(disk: MemoryDisk, mark: SnapshotPlace | undefined, appliedIndex?:
   return open;
 }
 
-describe('a start with a state that came from a snapshot', () => {
+describe('startup with a state installed from a snapshot', () => {
   it.each<[string, SnapshotPlace]>([
     ['ends before the state', { index: 20, term: 3 }],
     ['has another entry at its index', { index: 9, term: 3 }],
     ['has other entries at its index and after it', { index: 6, term: 3 }],
-  ])('drops a log that %s, and continues after the state', (_how, mark) => {
+  ])('discards a log that %s, and continues after the state', (_how, mark) => {
     const disk = shortLog();
     const { wal, start: log } = start(disk, mark);
     const expected = { hardState: { term: 3, vote: 0n, commit: mark.index }, prevIndex: mark.index, prevTerm: 3 };
@@ -53,11 +54,11 @@ describe('a start with a state that came from a snapshot', () => {
       prevTerm: 3,
       commit: mark.index + 1,
     });
-    // The next commit removes the mark from the state, and the log starts without it.
+    // The next commit clears the mark from the state, and the log must then open without it.
     expect(start(disk.afterPowerLoss(NONE), undefined, mark.index + 2).start).toEqual(again);
   });
 
-  it('keeps the term and vote of the log, unless the state has a later term', () => {
+  it("keeps the log's term and vote unless the state has a later term", () => {
     const { disk, wal } = fresh();
     append(disk, wal, entries(1, 9, 2), hard(7, 4, 5n));
     expect(start(disk.afterKill(ALL), { index: 20, term: 3 }).start.hardState).toEqual({
@@ -77,7 +78,7 @@ describe('a start with a state that came from a snapshot', () => {
     });
   });
 
-  it.each([9, 6, 5])('keeps a log that contains the last entry of the state, %i', (index) => {
+  it.each([9, 6, 5])("keeps a log that contains the state's last entry (index %i)", (index) => {
     const disk = shortLog();
     const { start: log } = start(disk, { index, term: 2 });
     expect({ prevIndex: log.prevIndex, commit: log.hardState.commit, log: plain(log.entries) }).toEqual({
@@ -87,7 +88,7 @@ describe('a start with a state that came from a snapshot', () => {
     });
   });
 
-  it('keeps a log that begins after the state', () => {
+  it('keeps a log that starts right after the state', () => {
     const { disk, wal } = fresh();
     wal.reset(20, 3, hard(3, 20), () => {});
     disk.settle();
@@ -99,7 +100,7 @@ describe('a start with a state that came from a snapshot', () => {
     });
   });
 
-  it('ends with the same log when it is interrupted at any point', () => {
+  it('produces the same log if interrupted at any point', () => {
     const mark = { index: 20, term: 3 };
     let cuts = 0;
     for (let steps = 0; ; steps++) {
@@ -128,27 +129,27 @@ describe('a start with a state that came from a snapshot', () => {
     expect(cuts).toBeGreaterThan(8);
   });
 
-  it('recovers as usual when the state has no snapshot mark', () => {
+  it('recovers normally if the state has no snapshot mark', () => {
     const disk = shortLog();
     expect(recover(disk, undefined, 9)).toEqual({ ...recovered(disk), resetTo: undefined });
     expect(recover(disk, undefined, 10)).toMatchObject({ kind: 'damaged', reason: 'behind-database' });
     expect(recover(fresh().disk, undefined, 0)).toMatchObject({ kind: 'recovered' });
   });
 
-  it('still refuses a damaged log', () => {
+  it('still rejects a damaged log', () => {
     const damage = (disk: MemoryDisk, mark: SnapshotPlace): DamageReason | undefined => {
       const found = recover(disk, mark);
       return found.kind === 'damaged' ? found.reason : undefined;
     };
-    // The log committed an entry of another term than the state has.
+    // The log has a committed entry whose term differs from the state's.
     expect(damage(shortLog(), { index: 4, term: 1 })).toBe('inconsistent');
     expect(damage(shortLog(), { index: 3, term: 3 })).toBe('inconsistent');
-    // The log begins after the end of the state.
+    // There is a gap between the end of the state and the start of the log.
     const { disk, wal } = fresh();
     wal.reset(30, 3, hard(3, 30), () => {});
     disk.settle();
     expect(damage(disk, { index: 20, term: 3 })).toBe('gap-after-database');
-    // All files are gone.
+    // All segment files are missing.
     const empty = shortLog();
     for (const name of empty.list()) empty.remove(name, () => {});
     empty.settle();

@@ -1,6 +1,6 @@
 /**
- * A log of 256 KiB whose files have all been recycled, as plain bytes that a test may damage. Checks what recovery
- * makes of the damage: it may lose nothing, except records that the damage hit without leaving a later one.
+ * A 256 KiB log whose files have all been recycled, exposed as raw bytes for tests to corrupt. Verifies that recovery
+ * loses nothing, except for corrupted records that no intact record follows.
  */
 import { crc32 } from 'node:zlib';
 import type { LogDisk } from '../../../core/log/disk.ts';
@@ -15,7 +15,7 @@ import { append, close, entry, finish, open } from './rig.ts';
 export const SEGMENT_BYTES = 32 * 1024;
 const SEGMENTS = 8;
 
-/** A record of the log: its place, and the last index and commit of a log that ends with it. */
+/** A log record: its location, and the log's last index and commit index if this is the final record. */
 interface Frame {
   readonly name: string;
   readonly from: number;
@@ -24,7 +24,7 @@ interface Frame {
   readonly commit: number;
 }
 
-/** Bytes that are damaged together. */
+/** A contiguous range of corrupted bytes. */
 export interface Damage {
   readonly name: string;
   readonly from: number;
@@ -33,7 +33,7 @@ export interface Damage {
 
 export type Outcome = 'damaged' | 'whole' | 'lost without a trace';
 
-/** The part of a disk that recovery needs. */
+/** The subset of the disk interface that recovery needs. */
 class PlainDisk implements Pick<LogDisk, 'crc32' | 'list' | 'size' | 'read'> {
   readonly crc32 = crc32;
   readonly files: Map<string, Uint8Array>;
@@ -58,7 +58,7 @@ class PlainDisk implements Pick<LogDisk, 'crc32' | 'list' | 'size' | 'read'> {
 }
 
 export class BigLog {
-  /** Contents by file name, sorted by name. */
+  /** File contents, keyed and sorted by file name. */
   readonly files = new Map<string, Uint8Array>();
   readonly #disk = new PlainDisk(this.files);
   readonly #whole: Recovered;
@@ -125,7 +125,7 @@ export class BigLog {
     return commit + count;
   }
 
-  /** Files that hold records of the log. */
+  /** The files that contain log records. */
   get segments(): string[] {
     return this.#whole.segments.map(({ number }) => segmentName(number));
   }
@@ -138,12 +138,12 @@ export class BigLog {
     return this.#frames.at(-1)!;
   }
 
-  /** Bytes of the headers and records in `name`. */
+  /** Returns the number of bytes used by headers and records in the file `name`. */
   usedBytes(name: string): number {
     return this.#frames.findLast((frame) => frame.name === name)?.to ?? 0;
   }
 
-  /** What recovery reports after `damage`. Throws if the report is wrong. */
+  /** Runs recovery after `damage` and classifies the outcome. Throws if the recovery result is incorrect. */
   judge(damage: Damage): Outcome {
     const found = finish(recover(this.#disk as unknown as LogDisk));
     if (found.kind === 'empty') throw new Error('recovery found no log');
@@ -170,7 +170,7 @@ export class BigLog {
     if (kept < 0) throw new Error(`the log never ended with entry ${lastIndex} and commit ${hardState.commit}`);
     const lost = this.#frames.slice(kept + 1);
     if (lost.length === 0) return 'whole';
-    // The damage must have hit every lost record; any other would have shown that something is missing.
+    // Every lost record must overlap the damage. An intact record would have revealed that data is missing.
     const traces = lost.filter((frame) => frame.name !== name || frame.from >= to || frame.to <= from);
     if (traces.length > 0) throw new Error(`records were lost that the damage did not hit: ${JSON.stringify(lost)}`);
     return 'lost without a trace';

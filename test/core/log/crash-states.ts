@@ -1,12 +1,14 @@
 /**
- * Enumerates the disks that a crash can leave behind: which pending operations happened, which pages of each write
- * reached the medium, at which sector a page was torn, and what the missing part contains.
+ * Enumerates the disk images that a crash can leave behind: which pending operations completed, which pages of each
+ * write were persisted, at which sector a page was torn, and what the unwritten part contains.
  */
 
 import { Prng } from '../../../core/util/prng.ts';
 import type { DiskOperation, MemoryDisk, Survives } from '../../support/memory-disk.ts';
 
-/** Up to this many pending pages and operations, all subsets are tried; beyond that, a random selection. */
+/**
+ * All subsets are tried for up to this many pending pages and operations. Beyond that, subsets are sampled at random.
+ */
 const PIECES_MAX = 8;
 export const DRAWS = 64;
 
@@ -14,10 +16,10 @@ const SECTOR_BYTES = 512;
 
 type Write = DiskOperation & { readonly kind: 'write' };
 
-/** What a file held at an offset before it was recycled; `undefined` if it is new. */
+/** Returns the bytes that a file held at an offset before it was recycled, or `undefined` for a new file. */
 export type Stale = (offset: number, length: number) => Uint8Array | undefined;
 
-/** A part of an operation that happens as a whole or not at all. `from` and `to` are offsets in the file. */
+/** An atomic part of an operation. `from` and `to` are file offsets. */
 interface Piece {
   readonly operation: DiskOperation;
   readonly from: number;
@@ -36,7 +38,7 @@ function piecesOf(operation: DiskOperation, pageBytes: number): Piece[] {
   return pieces;
 }
 
-/** Which pieces happened, for one subset after the other. */
+/** Yields subsets of pieces, each as one flag per piece that is true if the piece took effect. */
 function* subsets(count: number, draws: number): Generator<boolean[]> {
   const all = Array.from({ length: count }, (_, i) => i);
   if (count <= PIECES_MAX) {
@@ -52,7 +54,7 @@ function* subsets(count: number, draws: number): Generator<boolean[]> {
   for (let n = 0; n < draws; n++) yield all.map(() => random.int(8) < 1 + (n % 7));
 }
 
-/** The disk after a crash at which only the pieces marked in `happened` had taken effect. */
+/** Returns the disk image after a crash in which only the pieces flagged in `happened` took effect. */
 function after(disk: MemoryDisk, pieces: readonly Piece[], happened: readonly boolean[], kill: boolean): MemoryDisk {
   const survives: Survives = (operation, sector) => {
     const sectorFrom = operation.kind === 'write' ? Math.floor(operation.offset / SECTOR_BYTES) + sector : 0;
@@ -67,7 +69,7 @@ function after(disk: MemoryDisk, pieces: readonly Piece[], happened: readonly bo
   return kill ? disk.afterKill(survives) : disk.afterPowerLoss(survives);
 }
 
-/** Whether the write changes these bytes. If not, they read the same whether it happened or not. */
+/** Whether the write changes these bytes. If it does not, they read the same regardless of whether it completed. */
 function changes(disk: MemoryDisk, { operation, from, to }: Piece): boolean {
   const { name, offset, bytes } = operation as Write;
   const now = new Uint8Array(to - from);
@@ -82,7 +84,8 @@ function fill(image: MemoryDisk, { operation, from, to }: Piece, bytes: Uint8Arr
 }
 
 /**
- * The disk after a crash as it is, then with zeros and with stale bytes in the pages that a write would have changed.
+ * Yields the crash image unchanged, then with zeros and with stale bytes in the pages that an incomplete write would
+ * have changed.
  */
 function* torn(
   disk: MemoryDisk,
@@ -109,8 +112,8 @@ function zeros(_offset: number, length: number): Uint8Array {
 }
 
 /**
- * The disk after each crash that is possible now. `pageBytes` is 512 or 4096: pages reach the medium as a whole, except
- * that one page of 4096 bytes may be torn between its sectors.
+ * Yields a disk image for every crash that is possible at this point. `pageBytes` is 512 or 4096. Pages are written
+ * atomically, except that one 4096-byte page may be torn at a sector boundary.
  */
 export function* crashStates(
   disk: MemoryDisk,
@@ -127,8 +130,8 @@ export function* crashStates(
 }
 
 /**
- * Tears one page at each of its sectors. Either its first part was written and nothing after it, or its last part and
- * everything after it. The pages before it were written.
+ * Tears one page at each sector boundary. Either its first part is written and nothing after it, or its last part and
+ * everything after it. All earlier pages are written.
  */
 function* tornPages(disk: MemoryDisk, pieces: readonly Piece[], stale: Stale): Generator<MemoryDisk> {
   for (const [at, page] of pieces.entries()) {

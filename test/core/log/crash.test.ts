@@ -6,14 +6,16 @@ import { type DiskOperation, MemoryDisk, type Survives } from '../../support/mem
 import { runs } from '../../support/tier.ts';
 import { Driver } from './model.ts';
 
-/** Power or the process fails at every point of random histories, in many ways at each. */
+/**
+ * Injects power failures and process crashes at every point of random histories, with many variations at each point.
+ */
 
-/** Each test runs at least ten thousand recoveries, also on a slow machine. */
+/** Each test runs at least 10,000 recoveries, even on a slow machine. */
 /** Above this many independent pieces, subsets are drawn at random instead of enumerated. */
 const PIECES_MAX = 6;
 const DRAWS = 24;
 
-/** All (or many) ways in which the pending operations may have taken effect in part. */
+/** Yields every combination (or a large sample) of partially completed pending operations. */
 function* outcomes(disk: MemoryDisk, random: Prng): Generator<Survives> {
   const first = new Map<DiskOperation, number>();
   let pieces = 0;
@@ -37,7 +39,7 @@ function sectorsOf(operation: DiskOperation, sectorBytes: number): number {
 }
 
 describe('crashes', () => {
-  it('lose nothing acknowledged and invent nothing, whichever of the pending pages were written', () => {
+  it('never lose acknowledged data or produce unwritten data, regardless of which pending pages were written', () => {
     let images = 0;
     for (const sectorBytes of [512, 4096]) {
       for (let seed = 1; seed <= runs(20); seed++) {
@@ -60,7 +62,7 @@ describe('crashes', () => {
     expect(images).toBeGreaterThan(runs(10_000));
   });
 
-  it('lose nothing acknowledged in a series of kills, power losses, failed syncs and stops', () => {
+  it('never lose acknowledged data across a series of kills, power losses, failed syncs and shutdowns', () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 2 ** 40 }), fc.constantFrom(512, 4096), (seed, sectorBytes) => {
         const random = new Prng(seed);
@@ -90,7 +92,7 @@ describe('crashes', () => {
             }
             driver.restart(driver.disk.afterKill(chance));
           }
-          // What was recovered must survive the next crash even if nothing more is written.
+          // Recovered data must survive the next crash even if nothing else is written.
           driver.check(driver.disk.afterPowerLoss(chance));
         }
       }),

@@ -4,12 +4,12 @@ import { describe, expect, it } from 'vitest';
 import { crc32 } from '../../../core/util/crc32.ts';
 
 describe('crc32', () => {
-  it('has the check value of the standard', () => {
+  it('produces the standard check value', () => {
     expect(crc32(new TextEncoder().encode('123456789'))).toBe(0xcbf43926);
     expect(crc32(new Uint8Array(0))).toBe(0);
   });
 
-  it('equals the CRC of zlib, in one call and continued over two', () => {
+  it('matches zlib, both in one call and incrementally', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), fc.nat(200), (bytes, cut) => {
         expect(crc32(bytes)).toBe(zlibCrc32(bytes));

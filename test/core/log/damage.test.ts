@@ -5,14 +5,14 @@ import { MemoryDisk } from '../../support/memory-disk.ts';
 import { byTier } from '../../support/tier.ts';
 import { append, close, entry, examine, open } from './rig.ts';
 
-/** Damages every bit and every sector of a small log, one at a time. */
+/** Corrupts every bit and every sector of a small log, one at a time. */
 
-/** Each test runs thousands of recoveries, also on a slow machine. */
+/** Each test runs thousands of recoveries, even on a slow machine. */
 /** The quick tier flips one bit of each byte. */
 const BITS_PER_BYTE = byTier({ quick: 1, ci: 8, soak: 8 });
 const SEGMENT_BYTES = 2048;
 const ENTRIES_PER_FRAME = 2;
-/** Header and state, two entries with 200 and 125 bytes of data. */
+/** Header and state, plus two entries with 200 and 125 bytes of data. */
 const FRAME_BYTES = 72 + 2 * 24 + 325;
 
 interface Sample {
@@ -35,7 +35,10 @@ function sample(sealed: boolean): Sample {
   return { disk, log, files: disk.list() };
 }
 
-/** How many records are missing at the end of the recovered log, or 'damaged'. Fails if recovery invents an entry. */
+/**
+ * Returns the number of records missing from the end of the recovered log, or 'damaged'. Fails if recovery returns an
+ * entry that was never written.
+ */
 function missing({ disk, log }: Sample): number | 'damaged' {
   const found = examine(disk);
   if (found.kind === 'damaged') return 'damaged';
@@ -66,8 +69,8 @@ function flipEach(log: Sample, files: readonly string[]): Map<number | 'damaged'
   return counts;
 }
 
-describe('one flipped bit', () => {
-  it('is reported or has no effect in a closed log; no entry is lost or invented', () => {
+describe('a single flipped bit', () => {
+  it('is either reported or harmless in a closed log, and never loses or fabricates an entry', () => {
     const log = sample(true);
     expect(log.files).toHaveLength(4);
     const counts = flipEach(log, log.files);
@@ -75,7 +78,7 @@ describe('one flipped bit', () => {
     expect(counts.get('damaged')).toBeGreaterThan(3_125 * BITS_PER_BYTE);
   });
 
-  it('costs at most the last record in a log that was not closed', () => {
+  it('loses at most the last record in a log that was not closed', () => {
     const log = sample(false);
     const counts = flipEach(log, log.files.slice(-2));
     expect([...counts.keys()].sort()).toEqual([0, 1, 'damaged']);
@@ -84,7 +87,7 @@ describe('one flipped bit', () => {
 });
 
 describe('a sector that reads as zeros', () => {
-  it('is reported, even if it held the only record of a file', () => {
+  it('is reported, even if it held the only record in a file', () => {
     for (const sealed of [true, false]) {
       const log = sample(sealed);
       const counts = new Map<number | 'damaged', number>();
@@ -99,7 +102,7 @@ describe('a sector that reads as zeros', () => {
         }
       }
       expect([...counts.keys()].sort()).toEqual([0, 'damaged']);
-      // The spare file at the end holds no records, so the loss of its header has no effect.
+      // The trailing spare file holds no records, so losing its header is harmless.
       expect(counts.get('damaged')).toBe(10);
     }
   });

@@ -1,6 +1,6 @@
 /**
- * Damages every bit, sector, page and length of a log of 256 KiB, one at a time, and runs the server's recovery on it.
- * `LOG_STATES=full` tries all of them and prints the results; otherwise a random part is tried.
+ * Corrupts every bit, sector, page and file length of a 256 KiB log, one at a time, and runs the server's recovery on
+ * it. `LOG_STATES=full` runs every case and prints the results; otherwise only a random sample runs.
  */
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../../core/util/prng.ts';
@@ -43,7 +43,7 @@ for (const closed of [true, false]) {
     const log = new BigLog(closed);
     const last = log.segments.at(-1)!;
 
-    it('is 256 KiB of used segments', () => {
+    it('has 256 KiB of used segments', () => {
       expect(log.bytes).toBe(256 * 1024);
       expect(log.files.size).toBe(log.segments.length + 1);
     });
@@ -51,7 +51,7 @@ for (const closed of [true, false]) {
     // The two logs differ only in the last segment.
     for (const [i, name] of log.segments.entries()) {
       if (closed && name !== last) continue;
-      it(`reports a flipped bit in segment ${i + 1}, unless it has no effect or hits the last record`, TIMEOUT, () => {
+      it(`reports a flipped bit in segment ${i + 1} unless it is harmless or in the last record`, TIMEOUT, () => {
         const counts = noCounts();
         const { from, to } = log.lastFrame;
         if (FULL) for (let bit = 0; bit < SEGMENT_BYTES * 8; bit++) flip(log, name, bit, counts);
@@ -64,40 +64,44 @@ for (const closed of [true, false]) {
         tell(`bits of segment ${i + 1}`, counts);
         const lastBits = closed || name !== last ? 0 : (to - from) * 8;
         expect(counts['lost without a trace']).toBeLessThanOrEqual(lastBits);
-        // The rest is padding, where a change has no effect.
+        // The rest is padding, where corruption is harmless.
         if (FULL) expect(counts.damaged).toBeGreaterThan((log.usedBytes(name) * 8 - lastBits) * 0.99);
         else expect(counts.damaged).toBeGreaterThan(100);
       });
     }
 
-    it('loses nothing to a flipped bit in the header of the next, unused segment', TIMEOUT, () => {
+    it('loses nothing when a bit is flipped in the header of the next, unused segment', TIMEOUT, () => {
       const counts = noCounts();
       for (let bit = 0; bit < 64 * 8; bit += FULL ? 1 : 7) flip(log, [...log.files.keys()].at(-1)!, bit, counts);
       tell('bits of the next header', counts);
       expect(counts['lost without a trace']).toBe(0);
     });
 
-    it('loses at most the last record to a sector or page of zeros, ones or older data', TIMEOUT, () => {
-      const counts = noCounts();
-      const names = [...log.files.keys()];
-      for (const size of [512, 4096]) {
-        for (const [i, name] of names.entries()) {
-          for (let from = 0; from < SEGMENT_BYTES; from += size) {
-            const earlier = log.files.get(names[(i + names.length - 1) % names.length]!)!;
-            for (const content of [
-              new Uint8Array(size),
-              new Uint8Array(size).fill(0xff),
-              earlier.slice(from, from + size),
-            ])
-              overwrite(log, name, from, content, counts);
+    it(
+      'loses at most the last record when a sector or page is overwritten with zeros, ones or stale data',
+      TIMEOUT,
+      () => {
+        const counts = noCounts();
+        const names = [...log.files.keys()];
+        for (const size of [512, 4096]) {
+          for (const [i, name] of names.entries()) {
+            for (let from = 0; from < SEGMENT_BYTES; from += size) {
+              const earlier = log.files.get(names[(i + names.length - 1) % names.length]!)!;
+              for (const content of [
+                new Uint8Array(size),
+                new Uint8Array(size).fill(0xff),
+                earlier.slice(from, from + size),
+              ])
+                overwrite(log, name, from, content, counts);
+            }
           }
         }
-      }
-      tell('sectors and pages', counts);
-      const { from, to } = log.lastFrame;
-      const touching = (size: number) => Math.floor((to - 1) / size) - Math.floor(from / size) + 1;
-      expect(counts['lost without a trace']).toBe(traceless * 3 * (touching(512) + touching(4096)));
-    });
+        tell('sectors and pages', counts);
+        const { from, to } = log.lastFrame;
+        const touching = (size: number) => Math.floor((to - 1) / size) - Math.floor(from / size) + 1;
+        expect(counts['lost without a trace']).toBe(traceless * 3 * (touching(512) + touching(4096)));
+      },
+    );
 
     it('reports a file that was truncated to any length', TIMEOUT, () => {
       const counts = noCounts();

@@ -1,4 +1,7 @@
-/** What a log must hold after any crash: the states that its calls led through, and which of them are acknowledged. */
+/**
+ * A model of what a log must contain after any crash: the sequence of states produced by its calls, and which states
+ * are acknowledged.
+ */
 import { expect } from 'vitest';
 import type { Recovered } from '../../../core/log/recover.ts';
 import type { Wal } from '../../../core/log/wal.ts';
@@ -10,7 +13,7 @@ import { entry, hard, open, plain, recovered } from './rig.ts';
 interface State {
   readonly baseIndex: number;
   readonly baseTerm: number;
-  /** From baseIndex + 1 on, including released ones. */
+  /** Entries from baseIndex + 1 onward, including released entries. */
   readonly entries: readonly Entry[];
   readonly hardState: HardState;
 }
@@ -19,11 +22,11 @@ function same(a: Entry, b: Entry): boolean {
   return a.index === b.index && a.term === b.term && a.type === b.type && Buffer.compare(a.data, b.data) === 0;
 }
 
-/** Drives a log with random calls and knows every state in which it may be recovered. */
+/** Drives a log with random calls and tracks every state that it may legally recover to. */
 export class Driver {
   disk: MemoryDisk;
   wal: Wal;
-  /** The test has made the disk fail. */
+  /** True once the test has injected a disk failure. */
   failing = false;
   readonly #random: Prng;
   readonly #segmentBytes: number;
@@ -49,7 +52,7 @@ export class Driver {
     return this.last.baseIndex + this.last.entries.length;
   }
 
-  /** One random call to the log. */
+  /** Makes one random call to the log. */
   act(): void {
     const dice = this.#random.int(20);
     if (dice < 12) this.#append(this.lastIndex + 1);
@@ -90,13 +93,13 @@ export class Driver {
     const { hardState } = this.last;
     const commit = hardState.commit + this.#random.int(this.lastIndex - hardState.commit + 1);
     this.wal.noteCommit(commit);
-    // Nothing is written yet; the next call records the commit.
+    // Nothing is written yet; the next call persists the commit index.
     this.#states[this.#states.length - 1] = { ...this.last, hardState: { ...hardState, commit } };
   }
 
   #release(): void {
     const { commit } = this.last.hardState;
-    // Like the node: only durable entries are applied, and only applied ones are released.
+    // As in the real node, only durable entries are applied, and only applied entries are released.
     const durable = this.#states[this.#acknowledged]!;
     this.#released = Math.max(this.#released, Math.min(commit, durable.baseIndex + durable.entries.length));
     this.wal.release(Math.min(this.#released, this.lastIndex));
@@ -122,7 +125,7 @@ export class Driver {
     });
   }
 
-  /** Checks that `image` recovers to one of the possible states, and returns its position. */
+  /** Checks that `image` recovers to one of the legal states, and returns that state's position. */
   check(image: MemoryDisk): number {
     const found = recovered(image);
     for (let i = this.#states.length - 1; i >= this.#acknowledged; i--) if (this.matches(found, i)) return i;
@@ -147,7 +150,7 @@ export class Driver {
     return found.entries.every((item, i) => same(item, entries[prevIndex - baseIndex + i]!));
   }
 
-  /** Continues on `image`, as a restarted process does. */
+  /** Simulates a process restart from `image`. */
   restart(image: MemoryDisk): void {
     const position = this.check(image);
     const found = recovered(image);

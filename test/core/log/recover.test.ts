@@ -39,7 +39,7 @@ import {
 const FIRST = segmentName(1);
 const FRAME_BYTES = 120; // one entry of 20 bytes: 72 + 24 + 20, aligned
 
-/** Frames 1 to `count` with one entry each; frame n begins at `at(n)` of the first segment. */
+/** Writes frames 1 to `count`, with one entry each. Frame n starts at `frameOffset(n)` in the first segment. */
 function written(count: number): { disk: MemoryDisk; wal: Wal } {
   const log = fresh();
   for (let i = 1; i <= count; i++) append(log.disk, log.wal, [entry(i, 1)], i === 1 ? hard(1, 0) : undefined);
@@ -52,11 +52,11 @@ interface Crafted {
   hardState?: HardState;
   prev?: readonly [number, number];
   kind?: FrameKind;
-  /** The checksum of the frame before, if it is to be wrong. */
+  /** Overrides the previous frame's checksum, to break the chain. */
   chain?: number;
 }
 
-/** A log of the given frames, with correct checksums. */
+/** Builds a log from the given frames, with valid checksums. */
 function crafted(frames: readonly Crafted[]): MemoryDisk {
   const disk = new MemoryDisk();
   const bytes = [
@@ -78,8 +78,8 @@ function crafted(frames: readonly Crafted[]): MemoryDisk {
   return disk;
 }
 
-describe('the end of the log', () => {
-  it('is before a torn write, whichever of its sectors were written', () => {
+describe('end-of-log detection', () => {
+  it('stops before a torn write, regardless of which sectors were written', () => {
     for (const sectorBytes of [512, 4096]) {
       const { disk, wal } = fresh({ segmentBytes: 16384 }, { sectorBytes });
       append(disk, wal, entries(1, 10, 1, 130), hard(1, 0));
@@ -98,7 +98,7 @@ describe('the end of the log', () => {
     }
   });
 
-  it('is found among the stale bytes of a recycled segment', () => {
+  it('finds the end among the stale bytes of a recycled segment', () => {
     const { disk, wal } = fresh({ segmentBytes: 4096 });
     let last = 0;
     while (wal.counters.writes < 200) {
@@ -121,7 +121,7 @@ describe('the end of the log', () => {
     expect(recovered(disk).lastIndex).toBe(last);
   });
 
-  it('is not at an unreadable record that a readable one follows', () => {
+  it('reports damage if an unreadable record is followed by a readable record', () => {
     for (const [offset, mask] of [
       [at(3), 1],
       [at(3) + 4, 0x80],
@@ -141,7 +141,7 @@ describe('the end of the log', () => {
     }
   });
 
-  it('is not at a zeroed record that another one follows', () => {
+  it('reports damage if a zeroed record is followed by another record', () => {
     const { disk } = written(5);
     const bytes = new Uint8Array(FRAME_BYTES);
     disk.write(FIRST, at(3), bytes, { alone: false }, () => {});
@@ -149,7 +149,7 @@ describe('the end of the log', () => {
     expect(damaged(disk)).toMatchObject({ reason: 'damaged-record', offset: at(3) });
   });
 
-  it('is not at an unreadable record when a later segment has a readable one', () => {
+  it('reports damage if a record is unreadable and a later segment has a readable record', () => {
     const { disk, wal } = fresh();
     while (wal.segmentCount < 3) append(disk, wal, [entry(wal.lastIndex + 1, 1)]);
     const inSecond = disk.afterKill(ALL);
@@ -160,7 +160,7 @@ describe('the end of the log', () => {
     expect(damaged(lastOfFirst)).toMatchObject({ reason: 'damaged-record', file: FIRST, offset: at(32) });
   });
 
-  it('cannot move after an orderly stop: the seal proves that the last record existed', () => {
+  it('reports a damaged last record after a clean shutdown, because the seal proves that it existed', () => {
     const { disk, wal } = written(3);
     close(disk, wal);
     for (let offset = at(3); offset < at(3) + 116; offset++) {
@@ -171,11 +171,11 @@ describe('the end of the log', () => {
     expect(recovered(disk).lastIndex).toBe(3);
   });
 
-  it('does not move when a value contains copies of records', () => {
+  it('ignores copies of records embedded in a value', () => {
     const { disk, wal } = written(3);
     const copy = new Uint8Array(4096);
     disk.read(FIRST, 0, copy);
-    // A forged record, made with everything about the log except its nonce.
+    // A forged record that matches the log's identity in everything but the nonce.
     const forged = new Frame(hard(1, 0));
     forged.begin(hard(1, 0), 9, 1);
     const { bytes } = forged.finish(
@@ -188,7 +188,7 @@ describe('the end of the log', () => {
     expect(recovered(lostHeader).lastIndex).toBe(3);
   });
 
-  it('may be before an unfinished first record of the next segment', () => {
+  it('stops before an incomplete first record in the next segment', () => {
     const { disk, wal } = fresh();
     append(disk, wal, [entry(1, 1, 3000)]);
     wal.append([entry(2, 1, 2000)], undefined, () => {});
@@ -203,8 +203,8 @@ describe('the end of the log', () => {
   });
 });
 
-describe('a start after a failed sync', () => {
-  it('writes records again that only the page cache held, before it appends anything', () => {
+describe('startup after a failed sync', () => {
+  it('rewrites records that were only in the page cache before appending anything', () => {
     const { disk, wal } = fresh();
     append(disk, wal, entries(1, 3, 1), hard(1, 0));
     disk.failNext('write', new Error('input/output error'));
@@ -223,7 +223,7 @@ describe('a start after a failed sync', () => {
     );
   });
 
-  it('writes them again in place when there is no space for a copy', () => {
+  it('rewrites records in place if there is no space for a copy', () => {
     const { disk, wal } = fresh();
     append(disk, wal, entries(1, 3, 1), hard(1, 0));
     disk.failNext('write', new Error('input/output error'));
@@ -255,7 +255,7 @@ describe('a start after a failed sync', () => {
     }
   });
 
-  it('loses no later record when only the page cache held the seal', () => {
+  it('does not lose later records if the seal was only in the page cache', () => {
     const { disk, wal } = written(3);
     disk.failNext('write', new Error('input/output error'));
     wal.close(() => {});
@@ -269,14 +269,14 @@ describe('a start after a failed sync', () => {
   });
 });
 
-describe('files', () => {
-  it('an empty folder is a new log, or damage if the database has applied entries', () => {
+describe('segment files', () => {
+  it('an empty directory is a new log, but is reported as damage if the database has applied entries', () => {
     expect(examine(new MemoryDisk())).toEqual({ kind: 'empty', leftovers: [] });
     expect(examine(new MemoryDisk(), { appliedIndex: 0 })).toMatchObject({ kind: 'empty' });
     expect(damaged(new MemoryDisk(), { appliedIndex: 1 })).toMatchObject({ reason: 'missing-segment' });
   });
 
-  it('leftovers of interrupted creations are removed, and unknown files ignored', () => {
+  it('leftovers from interrupted file creation are removed, and unknown files are ignored', () => {
     const { disk } = written(2);
     for (const name of [`${segmentName(7)}.tmp`, 'README', '1.wal']) disk.create(name, 8, [], () => {});
     disk.settle();
@@ -285,7 +285,7 @@ describe('files', () => {
     expect(disk.list()).toEqual([FIRST, segmentName(2), '1.wal', 'README']);
   });
 
-  it('a missing segment is damage', () => {
+  it('a missing segment is reported as damage', () => {
     const { disk, wal } = fresh();
     while (wal.segmentCount < 4) append(disk, wal, [entry(wal.lastIndex + 1, 1)]);
     disk.remove(segmentName(2), () => {});
@@ -297,7 +297,7 @@ describe('files', () => {
     expect(damaged(disk, { appliedIndex: 5 })).toMatchObject({ reason: 'gap-after-database', file: segmentName(3) });
   });
 
-  it('a truncated or extended segment is damage', () => {
+  it('a truncated or extended segment is reported as damage', () => {
     for (const size of [4000, 4104, 64, 63, 0]) {
       const { disk } = written(3);
       disk.resize(FIRST, size);
@@ -305,7 +305,7 @@ describe('files', () => {
     }
   });
 
-  it('a last segment truncated within its header is damage, because it was in use', () => {
+  it('a last segment truncated within its header is reported as damage, because it was in use', () => {
     for (const size of [0, 1, 63]) {
       const { disk, wal } = fresh();
       while (wal.segmentCount < 2) append(disk, wal, [entry(wal.lastIndex + 1, 1)]);
@@ -314,7 +314,7 @@ describe('files', () => {
     }
   });
 
-  it('a last segment that lost its first page is damage', () => {
+  it('a last segment that lost its first page is reported as damage', () => {
     for (const content of [0, 0xff]) {
       const { disk, wal } = fresh();
       while (wal.segmentCount < 2) append(disk, wal, [entry(wal.lastIndex + 1, 1)]);
@@ -331,10 +331,10 @@ describe('files', () => {
     }
   });
 
-  it('a lost page with the last record and the seal is damage, because a copy of the seal remains', () => {
+  it('losing the page with the last record and the seal is reported as damage, because a copy of the seal remains', () => {
     for (const restart of [false, true]) {
       const { disk, wal } = written(20);
-      // Without a seal, a start copies the file up to its last record.
+      // Without a seal, startup copies the file up to its last record.
       close(disk, restart ? open(disk) : wal);
       const { tail, segments } = recovered(disk);
       const name = segmentName(segments.at(-1)!.number);
@@ -346,14 +346,14 @@ describe('files', () => {
     }
   });
 
-  it('a segment that cannot be read is damage', () => {
+  it('an unreadable segment is reported as damage', () => {
     const { disk } = written(3);
     disk.makeUnreadable(FIRST);
     expect(damaged(disk)).toMatchObject({ reason: 'unreadable', file: FIRST });
     expect(damaged(disk).message).toContain('input/output error');
   });
 
-  it('a damaged header is damage only if the segment is in use', () => {
+  it('a corrupt header is reported only if the segment is in use', () => {
     const { disk, wal } = fresh();
     while (wal.segmentCount < 2) append(disk, wal, [entry(wal.lastIndex + 1, 1)]);
     for (const [name, reason] of [
@@ -374,7 +374,7 @@ describe('files', () => {
     expect(recovered(disk).spare?.number).toBe(3);
   });
 
-  it('an unreadable first record of the oldest file is damage after older files were removed', () => {
+  it('an unreadable first record in the oldest file is reported as damage after older files were removed', () => {
     const { disk, wal } = fresh();
     while (wal.segmentCount < 4) append(disk, wal, [entry(wal.lastIndex + 1, 1)]);
     wal.release(wal.lastIndex);
@@ -384,7 +384,7 @@ describe('files', () => {
     disk.corrupt(oldest, 64 + 80, 1);
     expect(damaged(disk)).toMatchObject({ reason: 'damaged-record', file: oldest, offset: 64 });
     disk.corrupt(oldest, 64 + 80, 1);
-    // Also when it is the only file.
+    // The same applies when it is the only file.
     for (const name of disk.list().slice(0, -1)) {
       if (recovered(disk).segments.length === 1) break;
       disk.remove(name, () => {});
@@ -395,7 +395,7 @@ describe('files', () => {
     expect(damaged(disk)).toMatchObject({ reason: 'damaged-record', file: only, offset: 64 });
   });
 
-  it('a stale record of an earlier use does not count as the first record of the oldest file', () => {
+  it('a stale record in a recycled file is not mistaken for the first record of the oldest file', () => {
     const stale = crafted([{ items: entries(1, 3, 1) }]);
     const header = { version: FORMAT_VERSION, number: 9, sizeBytes: 4096, identity: IDENTITY };
     stale.rename(FIRST, segmentName(9), () => {});
@@ -420,7 +420,7 @@ describe('files', () => {
     expect(recovered(disk).lastIndex).toBe(2);
   });
 
-  it('unused segments are removed from the last to the first, so that a crash leaves no gap', () => {
+  it('unused segments are removed in reverse order, so that a crash leaves no gap', () => {
     const { disk } = written(2);
     const blank = [new Uint8Array(64).fill(1)];
     for (const number of [2, 3, 4]) disk.create(segmentName(number), 4096, blank, () => {});
@@ -429,7 +429,7 @@ describe('files', () => {
     expect(leftovers).toEqual([segmentName(4), segmentName(3), segmentName(2)]);
   });
 
-  it('a spare segment that a killed process created is made durable before it is used', () => {
+  it('a spare segment left by a killed process is made durable before use', () => {
     const { disk, wal } = fresh();
     append(disk, wal, [entry(1, 1, 3000)]);
     wal.append([entry(2, 1, 3000)], undefined, () => {});
@@ -470,7 +470,7 @@ describe('files', () => {
     expect([...seen].sort()).toEqual(['remove', 'rename', 'write']);
   });
 
-  it('segments of another member, cluster or log are refused', () => {
+  it('segments from another member, cluster or log are rejected', () => {
     const { disk } = written(1);
     expect(recovered(disk, { clusterId: 0xc1n, memberId: 0x3en }).identity).toEqual(IDENTITY);
     for (const options of [{ clusterId: 2n }, { memberId: 3n }]) {
@@ -488,7 +488,7 @@ describe('files', () => {
     expect(damaged(disk)).toMatchObject({ reason: 'foreign', file: segmentName(2) });
   });
 
-  it('segments of a newer format version are refused', () => {
+  it('segments with a newer format version are rejected', () => {
     const { disk } = written(1);
     const header = { version: FORMAT_VERSION + 1, number: 1, sizeBytes: 4096, identity: IDENTITY };
     disk.write(FIRST, 0, encodeSegmentHeader(header, crc32), { alone: false }, () => {});
@@ -498,7 +498,7 @@ describe('files', () => {
   });
 });
 
-describe('contradictions', () => {
+describe('inconsistencies', () => {
   it('a commit index beyond the log is reported as damage', () => {
     const disk = crafted([{ items: entries(1, 3, 1), hardState: hard(1, 4) }]);
     expect(damaged(disk)).toMatchObject({ reason: 'commit-beyond-log' });
@@ -506,13 +506,13 @@ describe('contradictions', () => {
     expect(recovered(crafted([{ items: entries(1, 3, 1), hardState: hard(1, 3) }])).lastIndex).toBe(3);
   });
 
-  it('a database ahead of the log is damage', () => {
+  it('a database that is ahead of the log is reported as damage', () => {
     const { disk } = written(3);
     expect(recovered(disk, { appliedIndex: 3 }).lastIndex).toBe(3);
     expect(damaged(disk, { appliedIndex: 4 })).toMatchObject({ reason: 'behind-database' });
   });
 
-  it('a record that does not continue the one before it is damage', () => {
+  it('a record that does not chain to its predecessor is reported as damage', () => {
     const frames = [
       { items: entries(1, 3, 2), hardState: hard(2, 0) },
       { prev: [3, 2] as const, chain: 12345 },
@@ -521,7 +521,7 @@ describe('contradictions', () => {
     expect(damaged(crafted(frames)).message).toContain('does not follow the previous record');
   });
 
-  it('entries whose indexes or terms do not continue the log are damage', () => {
+  it('entries with discontinuous indexes or terms are reported as damage', () => {
     const first = { items: entries(1, 3, 2), hardState: hard(2, 0) };
     for (const second of [
       { items: [entry(5, 2)], prev: [4, 2] },

@@ -1,4 +1,4 @@
-/** Drives a log on a memory disk, whose operations finish only when the test lets them. */
+/** Helpers for driving a log on an in-memory disk whose operations complete only when the test steps them. */
 import { expect } from 'vitest';
 import type { WalIdentity } from '../../../core/log/format.ts';
 import { createWal, openWal } from '../../../core/log/open.ts';
@@ -48,7 +48,7 @@ export function damaged(disk: MemoryDisk, options?: RecoverOptions): LogDamage {
   return found;
 }
 
-/** Creates or recovers the log on `disk`, and executes only the disk operations that this waits for. */
+/** Creates or recovers the log on `disk`, running only the disk operations needed to open it. */
 export function open(disk: MemoryDisk, options: WalOptions = SMALL): Wal {
   const found = examine(disk);
   if (found.kind === 'damaged') throw new Error(found.message);
@@ -73,7 +73,7 @@ export function fresh(
   return { disk, wal };
 }
 
-/** Appends and waits; throws the log's error. */
+/** Appends entries and waits for completion. Throws if the log reports an error. */
 export function append(disk: MemoryDisk, wal: Wal, items: readonly Entry[], hardState?: HardState): void {
   let outcome: { error: Error | undefined } | undefined;
   wal.append(items, hardState, (error) => {
@@ -94,7 +94,7 @@ export function close(disk: MemoryDisk, wal: Wal): void {
   expect(closed).toBe(true);
 }
 
-/** Entries as strings, so that a failure shows a readable difference. */
+/** Formats entries as strings, so that a failure shows a readable diff. */
 export function plain(items: readonly Entry[]): string[] {
   return items.map(({ index, term, type, data }) => `${index}/${term}/${type}/${Buffer.from(data).toString('hex')}`);
 }

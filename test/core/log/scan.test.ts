@@ -5,7 +5,7 @@ import { FRAME_BYTES_MIN, SEGMENT_HEADER_BYTES, segmentName } from '../../../cor
 import { loadSegment, SCAN_SLICE_BYTES, scanRemainder } from '../../../core/log/scan.ts';
 import { finish } from './rig.ts';
 
-/** Files of zeros, with the bytes of `marks` at their offsets. */
+/** Creates a disk of zero-filled files, with the bytes in `marks` set at their offsets. */
 function diskOf(...files: { sizeBytes: number; marks: Record<number, number> }[]): LogDisk {
   const contents = new Map<string, Uint8Array>();
   for (const [i, { sizeBytes, marks }] of files.entries()) {
@@ -39,7 +39,7 @@ describe('loading a segment', () => {
     ]);
   });
 
-  it('leaves no old data behind when it reuses the memory of another segment', () => {
+  it("leaves no stale data when it reuses another segment's buffer", () => {
     const marks = { 0: 1, [MIB - 1]: 2, [MIB]: 3, [2 * MIB - 1]: 4, [3 * MIB + 5]: 5 };
     const disk = diskOf(
       { sizeBytes: 3 * MIB + 8, marks },
@@ -61,7 +61,7 @@ describe('loading a segment', () => {
     expect(shorter.bytes.buffer).not.toBe(worn.bytes.buffer);
   });
 
-  it('finds a single byte that is not zero, up to the end of the file', () => {
+  it('finds a single nonzero byte anywhere up to the end of the file', () => {
     const from = SEGMENT_HEADER_BYTES + FRAME_BYTES_MIN;
     const places = [from, MIB + 3, 2 * MIB - 1, 2 * MIB + 4];
     const files = places.map((at) => ({ sizeBytes: 2 * MIB + 5, marks: { 0: 1, [at]: 1 } }));

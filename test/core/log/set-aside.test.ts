@@ -1,6 +1,6 @@
 /**
- * A damaged log is set aside for an empty one that the cluster refills. The new log carries a mark until that is
- * complete.
+ * A damaged log is set aside and replaced with an empty log that the cluster refills. The new log carries a refill mark
+ * until the refill completes.
  */
 import { describe, expect, it } from 'vitest';
 import { FrameKind, SEGMENT_HEADER_BYTES, segmentName } from '../../../core/log/format.ts';
@@ -31,7 +31,7 @@ import {
 const LIFE = 0x1234n;
 const NEW: NewLog = { identity: { ...IDENTITY, nonce: LIFE }, index: 7, term: 3 };
 
-/** A log of three segments with a damaged first record. */
+/** Creates a three-segment log whose first record is corrupt. */
 function broken(): MemoryDisk {
   const { disk, wal } = fresh();
   while (wal.segmentCount < 3) append(disk, wal, [entry(wal.lastIndex + 1, 1)]);
@@ -40,7 +40,7 @@ function broken(): MemoryDisk {
   return disk;
 }
 
-/** Sets the log on `disk` aside and returns the suffix of the old files. */
+/** Sets aside the log on `disk` and returns the suffix added to the old files. */
 function aside(disk: MemoryDisk, log: NewLog = NEW): string {
   let suffix: string | undefined;
   setAside(disk, log, SMALL, (error, result) => {
@@ -56,7 +56,7 @@ function damagedNames(disk: MemoryDisk): string[] {
 }
 
 describe('a damaged log', () => {
-  it('is renamed, and a new log begins after the state', () => {
+  it('is renamed, and a new log starts after the state', () => {
     const disk = broken();
     const bytes = new Uint8Array(4096);
     disk.read(segmentName(2), 0, bytes);
@@ -84,7 +84,7 @@ describe('a damaged log', () => {
     expect(recovered(disk, { appliedIndex: 7 }).hardState.refilling).toBe(LIFE);
   });
 
-  it('is kept, up to a limited number of damaged logs', () => {
+  it('is retained, up to the limit on damaged logs', () => {
     const disk = broken();
     for (let life = 1n; life <= 4n; life++) {
       expect(aside(disk, { ...NEW, identity: { ...IDENTITY, nonce: life } })).toBe(`.damaged-${life}`);
@@ -94,7 +94,7 @@ describe('a damaged log', () => {
     }
   });
 
-  it('keeps its names when the disk has no space for a new log', () => {
+  it('is not renamed if the disk has no space for a new log', () => {
     const disk = broken();
     const names = disk.list();
     disk.capacityBytes = names.length * 4096;
@@ -107,7 +107,7 @@ describe('a damaged log', () => {
     expect(disk.list()).toEqual(names);
   });
 
-  it('is never mistaken for a usable log after a crash, and the next start sets it aside again', () => {
+  it('is never mistaken for a usable log after a crash, and is set aside again on the next startup', () => {
     const disk = broken();
     let states = 0;
     let done = false;
@@ -133,7 +133,7 @@ describe('a damaged log', () => {
     expect(states).toBeGreaterThan(10);
   });
 
-  it('is not replaced if it is foreign, unreadable or of a newer version', () => {
+  it('is not replaced if it belongs to another member, is unreadable, or has a newer format version', () => {
     const verdict = (reason: Parameters<typeof isRefillable>[0]['reason']) =>
       isRefillable({ kind: 'damaged', reason, file: '', offset: 0, message: '' });
     for (const reason of ['foreign', 'newer-version', 'unreadable'] as const) expect(verdict(reason)).toBe(false);
@@ -143,7 +143,7 @@ describe('a damaged log', () => {
 });
 
 describe('the refill mark', () => {
-  /** The refill mark that a start finds after a power loss. */
+  /** Returns the refill mark that recovery finds after a power loss. */
   function life(disk: MemoryDisk): bigint | undefined {
     return recovered(disk.afterPowerLoss(NONE)).hardState.refilling;
   }
@@ -153,7 +153,7 @@ describe('the refill mark', () => {
     aside(disk);
     let wal = open(disk, SMALL);
     const items: Entry[] = [];
-    // Enough entries to release the first segment, with and without hard states, which never mention the mark.
+    // Append enough entries to release the first segment. Some appends include a hard state, but none sets the mark.
     for (let index = 8; index < 100; index++) {
       items.push(entry(index, 4));
       append(disk, wal, [entry(index, 4)], index % 3 === 0 ? hard(4, index - 1) : undefined);
@@ -176,7 +176,7 @@ describe('the refill mark', () => {
     expect(plain(recovered(disk).entries)).toEqual(plain([entry(121, 5)]));
   });
 
-  it('is passed to Raft, which removes it when the refill is complete', () => {
+  it('is passed to Raft, which clears it when the refill is complete', () => {
     const disk = broken();
     aside(disk);
     const { hardState, prevIndex, prevTerm, entries } = recovered(disk);
@@ -188,7 +188,7 @@ describe('the refill mark', () => {
       committed: 7,
     });
     const wal = open(disk, SMALL);
-    // Entry 8 is the fence. First the leader sends it, then the news that it is committed.
+    // Entry 8 is the fence. The leader first sends it, then reports that it is committed.
     const message = { ...newMessage(MessageType.values.APPEND, 3n, 5), from: 1n, index: 7, log_term: 3 };
     raft.step({ ...message, entries: [entry(8, 5)] });
     raft.step({ ...message, index: 8, log_term: 5, refill: LIFE });
@@ -207,7 +207,7 @@ describe('the refill mark', () => {
     expect(() => aside(broken(), { ...NEW, identity: { ...IDENTITY, nonce: 0n } })).toThrow('number');
   });
 
-  it('makes records unreadable to versions that do not know it', () => {
+  it('makes records unreadable to versions that do not support it', () => {
     const disk = broken();
     aside(disk);
     const bytes = new Uint8Array(SEGMENT_HEADER_BYTES + 72);

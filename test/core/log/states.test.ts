@@ -1,7 +1,8 @@
 /**
- * Power or the process fails after every prefix of the disk operations of a real log, in every way that crash-states.ts
- * enumerates, and again while the log is being opened. `LOG_STATES=full` tries far more states and prints their number:
- * LOG_STATES=full npx vitest run test/core/log/states.test.ts
+ * Injects a power failure or process crash after every prefix of a real log's disk operations, in every way that
+ * crash-states.ts enumerates, and again while the log is reopening. `LOG_STATES=full` tests far more states and prints
+ * the count:
+ *   LOG_STATES=full npx vitest run test/core/log/states.test.ts
  */
 import { crc32 } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
@@ -16,7 +17,7 @@ import { append, close, entry, NONE, recovered } from './rig.ts';
 
 const FULL = TIER === 'soak' || process.env.LOG_STATES === 'full';
 const SEEDS = setting('LOG_SEEDS', FULL ? 12 : 1);
-/** One in this many of the crashed disks is opened again, with further crashes meanwhile. */
+/** One in this many crash images is reopened, with additional crashes injected during the open. */
 const OPENED_ONE_IN = FULL ? 3 : 12;
 const AGAIN_DRAWS = FULL ? 8 : 0;
 
@@ -43,7 +44,7 @@ class Run {
     return (offset, length) => this.#givenUp?.slice(offset, offset + length);
   }
 
-  /** Checks every crash that is possible now. */
+  /** Checks every crash that is possible at this point. */
   #crash(): void {
     const { disk } = this.driver;
     for (const operation of disk.pending) {
@@ -59,7 +60,7 @@ class Run {
     }
   }
 
-  /** Opens `image` as a restarted process does, with a crash at each point of that. */
+  /** Reopens `image` as a restarted process would, injecting a crash at each step. */
   #open(image: MemoryDisk, position: number): void {
     this.opened++;
     let wal: Wal | undefined;
@@ -74,7 +75,7 @@ class Run {
       }
       expect(image.step()).toBe(true);
     }
-    // What the log recovered is durable, and entries can be appended.
+    // The recovered data must be durable, and the log must accept appends.
     const found = recovered(image.afterPowerLoss(NONE));
     expect(this.driver.matches(found, position)).toBe(true);
     const next = entry(
@@ -109,7 +110,7 @@ class Run {
 describe('a crash after any disk operation', () => {
   for (const pageBytes of [512, 4096]) {
     it(
-      `loses nothing acknowledged with pages of ${pageBytes} bytes, and the log stays writable`,
+      `loses no acknowledged data with ${pageBytes}-byte pages, and leaves the log writable`,
       FULL ? { timeout: 3_600_000 } : {},
       () => {
         const seen = new Set<DiskOperation['kind']>();
@@ -124,7 +125,7 @@ describe('a crash after any disk operation', () => {
         }
         if (FULL) console.log(`${states} states with pages of ${pageBytes} bytes; ${opened} of them opened again`);
         expect(states).toBeGreaterThan(500 * SEEDS);
-        // A short run may neither rename nor remove a file.
+        // A short run might not rename or remove any file.
         for (const kind of ['create', 'write', ...(FULL ? (['rename', 'remove'] as const) : [])] as const)
           expect([...seen]).toContain(kind);
       },

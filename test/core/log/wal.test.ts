@@ -30,7 +30,7 @@ describe('append', () => {
     expect({ prevIndex: found.prevIndex, prevTerm: found.prevTerm }).toEqual({ prevIndex: big, prevTerm: 2 ** 33 });
   });
 
-  it('writes once for the first call, and once for all calls made during that write', () => {
+  it('issues one write for the first call, and batches all calls made during that write into one more', () => {
     const { disk, wal } = fresh();
     const order: number[] = [];
     for (let i = 1; i <= 10; i++) wal.append([entry(i, 1)], undefined, () => order.push(i));
@@ -59,7 +59,7 @@ describe('append', () => {
     }
   });
 
-  it('tells the disk when a write holds a single entry', () => {
+  it('hints to the disk when a write contains a single entry', () => {
     const hints: boolean[] = [];
     class Watched extends MemoryDisk {
       override write(...args: Parameters<MemoryDisk['write']>): void {
@@ -79,7 +79,7 @@ describe('append', () => {
     expect(hints).toEqual([true, false, false, true]);
   });
 
-  it('copies the data of entries before it returns', () => {
+  it('copies entry data before returning', () => {
     const { disk, wal } = fresh();
     const data = new Uint8Array([1, 2, 3]);
     wal.append([entry(1, 1, data)], undefined, () => {});
@@ -92,7 +92,7 @@ describe('append', () => {
     ]);
   });
 
-  it('asserts that indexes, terms and commits follow the rules of Raft', () => {
+  it('asserts the Raft invariants for indexes, terms and commits', () => {
     const { disk, wal } = fresh();
     append(disk, wal, entries(1, 5, 3), hard(3, 4));
     expect(() => wal.append([entry(7, 3)], undefined, () => {})).toThrow('entry 7 after 5');
@@ -103,7 +103,7 @@ describe('append', () => {
     expect(() => wal.release(6)).toThrow('beyond the last');
   });
 
-  it('asserts its limits in bytes', () => {
+  it('enforces its byte limits', () => {
     const cost = 24 + 20;
     const { wal } = fresh({ ...SMALL, appendBytesMax: 2 * cost, queuedBytesMax: 3 * cost });
     expect(() => wal.append(entries(1, 2, 1), undefined, () => {})).not.toThrow();
@@ -117,7 +117,7 @@ describe('append', () => {
 });
 
 describe('overwriting', () => {
-  it('keeps the later entries, across writes and within one', () => {
+  it('keeps the newer entries, both across writes and within one write', () => {
     const { disk, wal } = fresh();
     append(disk, wal, entries(1, 5, 1), hard(1, 1));
     append(disk, wal, entries(3, 4, 2), hard(2, 1));
@@ -131,7 +131,7 @@ describe('overwriting', () => {
     expect(wal.lastIndex).toBe(6);
   });
 
-  it('drops superseded entries that still wait to be written', () => {
+  it('drops superseded entries that have not been written yet', () => {
     const { disk, wal } = fresh();
     append(disk, wal, entries(1, 4, 1));
     const calls: string[] = [];
@@ -146,7 +146,7 @@ describe('overwriting', () => {
 });
 
 describe('noteCommit', () => {
-  it('causes no write: the next append or the close records the commit', () => {
+  it('does not write, and leaves the commit index to the next append or close', () => {
     const { disk, wal } = fresh();
     append(disk, wal, entries(1, 3, 1), hard(1, 0));
     wal.noteCommit(2);
@@ -174,7 +174,7 @@ describe('noteCommit', () => {
 });
 
 describe('reset', () => {
-  it('replaces the log by a snapshot and frees the files', () => {
+  it('replaces the log with a snapshot and frees the files', () => {
     const { disk, wal } = fresh();
     for (let i = 1; i <= 300; i++) append(disk, wal, [entry(i, 1)]);
     expect(wal.segmentCount).toBeGreaterThan(4);
@@ -194,7 +194,7 @@ describe('reset', () => {
   });
 });
 
-describe('reset, then a restart', () => {
+describe('a restart after a reset', () => {
   it('frees the files of the old log, even if its entries had higher indexes', () => {
     const { disk, wal } = fresh();
     for (let i = 1; i <= 300; i++) append(disk, wal, [entry(i, 1)]);
@@ -211,7 +211,7 @@ describe('reset, then a restart', () => {
 });
 
 describe('segments', () => {
-  it('follow one another, and the next one is created before it is needed', () => {
+  it('are filled in sequence, and the next segment is preallocated', () => {
     const { disk, wal } = fresh();
     expect(disk.list()).toEqual([segmentName(1), segmentName(2)]);
     for (let i = 1; i <= 200; i++) append(disk, wal, [entry(i, 1)]);
@@ -269,7 +269,7 @@ describe('segments', () => {
 });
 
 describe('a full disk', () => {
-  it('is reported early, and appends wait unacknowledged until there is space', () => {
+  it('is reported early, and appends stay unacknowledged until space is available', () => {
     const space: (string | undefined)[] = [];
     const { disk, wal } = fresh({ ...SMALL, onSpace: (error) => space.push(error?.code) }, { capacityBytes: 3 * 4096 });
     let acknowledged = 0;
@@ -319,7 +319,7 @@ describe('a full disk', () => {
     expect(recovered(disk).lastIndex).toBe(300);
   });
 
-  it('does not delay a close', () => {
+  it('does not block close', () => {
     const { disk, wal } = fresh(SMALL, { capacityBytes: 2 * 4096 });
     const errors: (string | undefined)[] = [];
     for (let i = 1; i <= 300; i++) {
@@ -340,7 +340,7 @@ describe('a full disk', () => {
 });
 
 describe('a failed disk', () => {
-  it('fails all pending and later appends, and is not written to any more', () => {
+  it('fails all pending and subsequent appends, and receives no more writes', () => {
     const { disk, wal } = fresh();
     append(disk, wal, [entry(1, 1)]);
     disk.failNext('write', new Error('input/output error'));
@@ -361,7 +361,7 @@ describe('a failed disk', () => {
     expect(disk.pending).toEqual([]);
   });
 
-  it('fails the log for good when a segment cannot be created, renamed or removed', () => {
+  it('fails the log permanently if a segment cannot be created, renamed or removed', () => {
     for (const kind of ['create', 'rename', 'remove'] as const) {
       const { disk, wal } = fresh();
       const errors = new Set<string>();
@@ -377,7 +377,7 @@ describe('a failed disk', () => {
 });
 
 describe('close', () => {
-  it('finishes all appends', () => {
+  it('completes all pending appends', () => {
     const { disk, wal } = fresh();
     let acknowledged = 0;
     for (let i = 1; i <= 200; i++) wal.append([entry(i, 1)], undefined, () => acknowledged++);
@@ -388,7 +388,7 @@ describe('close', () => {
     expect(disk.pending).toEqual([]);
   });
 
-  it('lets the next start continue in the same file without a copy', () => {
+  it('lets the next startup continue in the same file without copying it', () => {
     const { disk, wal } = fresh();
     append(disk, wal, entries(1, 3, 1), hard(1, 2));
     close(disk, wal);
@@ -400,12 +400,12 @@ describe('close', () => {
     expect(plain(recovered(disk).entries)).toEqual(plain(entries(1, 4, 1)));
   });
 
-  it('is optional: the next start copies an unclosed log up to its end and continues in the next file', () => {
+  it('is optional: the next startup copies an unclosed log up to its end and continues in the next file', () => {
     const { disk, wal } = fresh();
     append(disk, wal, entries(1, 3, 1));
     const again = open(disk);
     disk.settle();
-    // One page with the old records, and a copy of the seal behind it.
+    // One page with the old records, followed by a copy of the seal.
     expect(disk.size(segmentName(1))).toBe(4096 + 72);
     append(disk, again, [entry(4, 1)]);
     expect(plain(recovered(disk).entries)).toEqual(plain(entries(1, 4, 1)));

@@ -13,7 +13,7 @@ class Fixture {
     this.membership.onChange = () => this.changes++;
   }
 
-  /** The membership that another process reads from the same disk. */
+  /** Commits, then returns the membership that a new process would read from the same disk. */
   reopened(): Membership {
     this.backend.commit(() => {});
     const again = new Membership(new MemoryBackend((task) => task(), this.backend.disk));
@@ -21,7 +21,7 @@ class Fixture {
     return again;
   }
 
-  /** The members, after a check that memory and disk agree. */
+  /** Returns the members, after checking that memory and disk agree. */
   get members(): Member[] {
     const again = this.reopened();
     expect(again.members).toEqual(this.membership.members);
@@ -38,7 +38,7 @@ function member(id: bigint, more: Partial<Member> = {}): Member {
 const code = (error: RosterError | undefined) => error?.code ?? 'ok';
 
 describe('membership', () => {
-  it('is empty at first', () => {
+  it('is initially empty', () => {
     const f = new Fixture();
     expect(f.members).toEqual([]);
     expect({
@@ -48,7 +48,7 @@ describe('membership', () => {
     }).toEqual({ clusterVersion: '', removedCount: 0, changes: 0 });
   });
 
-  it('is bootstrapped once, sorted by unsigned id', () => {
+  it('can be bootstrapped only once, and sorts members by unsigned ID', () => {
     const f = new Fixture();
     const big = 0xffff_ffff_ffff_ff03n;
     f.membership.bootstrap([member(big), member(2n, { name: 'ü' }), member(0x100n)]);
@@ -79,7 +79,7 @@ describe('membership', () => {
     expect(f.membership.member(2n)).toBeUndefined();
   });
 
-  it('changes only the peer URLs: a learner stays a learner (etcd #21694)', () => {
+  it('updates only the peer URLs, so a learner stays a learner (etcd #21694)', () => {
     const f = new Fixture();
     const learner = member(2n, { isLearner: true, name: 'two', clientURLs: ['http://c:1'] });
     f.membership.bootstrap([member(1n), learner]);
@@ -107,7 +107,7 @@ describe('membership', () => {
     expect(f.members.map(({ ID }) => ID)).toEqual([1n]);
   });
 
-  it('keeps the cluster version', () => {
+  it('persists the cluster version', () => {
     const f = new Fixture();
     f.membership.setClusterVersion('3.6.0');
     f.membership.setClusterVersion('3.7.0');
@@ -115,7 +115,7 @@ describe('membership', () => {
     expect(f.changes).toBe(2);
   });
 
-  it('switches to another backend, as after a snapshot', () => {
+  it('switches to a new backend, as it does after a snapshot', () => {
     const f = new Fixture();
     f.membership.bootstrap([member(1n)]);
     f.membership.remove(1n);
@@ -138,7 +138,7 @@ describe('membership', () => {
     ['members', 'x', 'member'],
     ['members', '\0\0\0\0\0\0\0\x01', 'member'],
     ['members_removed', 'x', 'removed member'],
-  ] as const)('refuses a damaged row in %s', (bucket, key, what) => {
+  ] as const)('rejects a corrupt row in %s', (bucket, key, what) => {
     const f = new Fixture();
     f.backend.put(bucket, key, Buffer.from([0xff]));
     const restore = () => f.membership.restore();

@@ -14,7 +14,7 @@ import { runs } from '../../support/tier.ts';
 
 type Change = Omit<MemberChange, 'id'>;
 
-/** `v` is a voter, `V` a voter that has started; `l` and `L` are learners. Ids count from 1. */
+/** `v` is a voter and `V` is a voter that has started; `l` and `L` are the same for learners. IDs start at 1. */
 function members(kinds: string, removed: bigint[] = []): Members {
   const list = [...kinds].map((kind, i) =>
     member(BigInt(i + 1), { learner: /l/i.test(kind), started: /[VL]/.test(kind) }),
@@ -27,7 +27,7 @@ function member(id: bigint, { learner = false, started = false } = {}): Member {
   return { ID: id, name: started ? `m${id}` : '', peerURLs, clientURLs: [], isLearner: learner };
 }
 
-/** All members but `down` are active; all hold the whole log of 100 entries but those in `match`. */
+/** All members are active except those in `down`. All have the full 100-entry log except those in `match`. */
 function view(down: bigint[] = [], match: Record<string, number> = {}): LeaderView {
   return {
     lastIndex: 100,
@@ -45,7 +45,7 @@ const add = (id: bigint, more: Partial<Member> = {}): Change => ({ add: { ...mem
 const LEARNER = { isLearner: true };
 const LAX = { strictReconfigCheck: false };
 
-describe('adding', () => {
+describe('adding a member', () => {
   it.each([
     ['a voter to one', 'V', 'ok'],
     ['a voter to one that has not started', 'v', 'MemberNotEnoughStarted'],
@@ -55,7 +55,7 @@ describe('adding', () => {
     ['a voter to three of which one has not started', 'VVv', 'MemberNotEnoughStarted'],
     ['a voter to four of which one has not started', 'VVVv', 'ok'],
     ['a voter beside a learner, which does not count', 'VVL', 'ok'],
-  ])('%s', (_what, kinds, expected) => {
+  ])('checks for enough started members when adding %s', (_what, kinds, expected) => {
     expect(check(members(kinds), add(9n))).toBe(expected);
     if (expected === 'ok') return;
     expect(check(members(kinds), add(9n), view(), LAX)).toBe('ok');
@@ -69,13 +69,13 @@ describe('adding', () => {
     ['VVVV', [3n, 4n], 'Unhealthy'],
     ['VVVVV', [5n], 'ok'],
     ['VVVVV', [4n, 5n], 'Unhealthy'],
-  ])('to %s while %s are down: the new member counts as down, too', (kinds, down, expected) => {
+  ])('counts the new member as down (cluster %s, down: %s)', (kinds, down, expected) => {
     expect(check(members(kinds), add(9n), view(down))).toBe(expected);
     expect(check(members(kinds), add(9n, LEARNER), view(down))).toBe(expected);
     expect(check(members(kinds), add(9n), view(down), LAX)).toBe('ok');
   });
 
-  it('refuses ids and URLs in use, and ids of removed members', () => {
+  it('rejects IDs and URLs that are in use, and IDs of removed members', () => {
     const three = members('VVV', [7n]);
     expect(check(three, add(7n))).toBe('MemberNotFound');
     expect(check(three, add(2n))).toBe('MemberExist');
@@ -94,8 +94,8 @@ describe('adding', () => {
   });
 });
 
-describe('promoting', () => {
-  it('refuses unknown members, voters, and learners that lag behind', () => {
+describe('promoting a learner', () => {
+  it('rejects unknown members, voters, and lagging learners', () => {
     expect(check(members('VL'), { promote: 9n })).toBe('MemberNotFound');
     expect(check(members('VL'), { promote: 1n })).toBe('MemberNotLearner');
     expect(check(members('VL'), { promote: 2n }, view([], { 2: 89 }))).toBe('LearnerNotReady');
@@ -103,14 +103,14 @@ describe('promoting', () => {
     expect(check(members('VL'), { promote: 2n }, view([], { 2: 90 }))).toBe('ok');
   });
 
-  it('requires that a quorum of the new size has started, counting the learner', () => {
+  it('requires enough started members for the new quorum, counting the learner', () => {
     expect(check(members('VvL'), { promote: 3n })).toBe('ok');
     expect(check(members('vL'), { promote: 2n })).toBe('MemberNotEnoughStarted');
     expect(check(members('VvvL'), { promote: 4n })).toBe('MemberNotEnoughStarted');
     expect(check(members('VvvL'), { promote: 4n }, view(), LAX)).toBe('ok');
   });
 
-  it('refuses a learner that is down if the new quorum needs it', () => {
+  it('rejects a learner that is down if the new quorum depends on it', () => {
     expect(check(members('VL'), { promote: 2n }, view([2n]))).toBe('LearnerNotReady');
     expect(check(members('VVVL'), { promote: 4n }, view([3n, 4n]))).toBe('LearnerNotReady');
     expect(check(members('VVVL'), { promote: 4n }, view([3n]))).toBe('ok');
@@ -119,8 +119,8 @@ describe('promoting', () => {
   });
 });
 
-describe('removing', () => {
-  it('refuses unknown members, and always the last voter', () => {
+describe('removing a member', () => {
+  it('rejects unknown members, and never allows removing the last voter', () => {
     expect(check(members('VV', [7n]), { remove: 7n })).toBe('MemberNotFound');
     expect(check(members('VV'), { remove: 9n })).toBe('MemberNotFound');
     for (const limits of [{}, LAX]) {
@@ -129,7 +129,7 @@ describe('removing', () => {
     }
   });
 
-  it('allows the removal of a learner in any state of the cluster', () => {
+  it('allows removing a learner regardless of cluster health', () => {
     expect(check(members('VvvL'), { remove: 4n }, view([2n, 3n, 4n]))).toBe('ok');
   });
 
@@ -140,24 +140,27 @@ describe('removing', () => {
     ['VVV', 3n, [], 'ok'],
     ['VVv', 1n, [], 'MemberNotEnoughStarted'],
     ['VVv', 3n, [], 'ok'],
-    // Two of three are active. Without one of them, only one of two would be.
+    // Two of three members are active. Removing an active member would leave only one of two active.
     ['VVV', 2n, [3n], 'Unhealthy'],
     // The inactive member may be removed.
     ['VVV', 3n, [3n], 'ok'],
     ['VVVVV', 3n, [5n], 'ok'],
     ['VVVVV', 3n, [4n, 5n], 'Unhealthy'],
     ['VVVVV', 4n, [4n, 5n], 'ok'],
-  ] as [string, bigint, bigint[], string][])('from %s: member %s, while %s are down', (kinds, id, down, expected) => {
-    expect(check(members(kinds), { remove: id }, view(down))).toBe(expected);
-    expect(check(members(kinds), { remove: id }, view(down), LAX)).toBe('ok');
-  });
+  ] as [string, bigint, bigint[], string][])(
+    'checks for quorum (cluster %s, member %s, down: %s)',
+    (kinds, id, down, expected) => {
+      expect(check(members(kinds), { remove: id }, view(down))).toBe(expected);
+      expect(check(members(kinds), { remove: id }, view(down), LAX)).toBe('ok');
+    },
+  );
 });
 
-it('a change without a member is refused', () => {
+it('rejects a membership change that names no member', () => {
   expect(check(members('V'), {})).toBe('a membership change must name a member');
 });
 
-it('the strict rules never allow a change that leaves no quorum of active members', () => {
+it('strict checks never allow a change that leaves too few active members for a quorum', () => {
   const kinds = fc.string({ unit: fc.constantFrom('V', 'V', 'v', 'L'), minLength: 1, maxLength: 7 });
   const change: fc.Arbitrary<Change> = fc.oneof<fc.Arbitrary<Change>[]>(
     fc.constant(add(99n)),
@@ -169,14 +172,14 @@ it('the strict rules never allow a change that leaves no quorum of active member
       const before = members(which);
       const voters = before.members.filter(({ isLearner }) => !isLearner).map(({ ID }) => ID);
       const up = (ids: bigint[]) => ids.filter((id) => !down.includes(id) && id !== 99n).length;
-      // The leader is a voter, and could not lead without a quorum.
+      // The leader is a voter, and could not be the leader without a quorum.
       fc.pre(voters.includes(1n) && up(voters) > voters.length / 2);
       if (check(before, what, view(down)) !== 'ok') return;
       let after = voters;
       if (what.add !== undefined) after = [...voters, 99n];
       else if (what.promote !== undefined) after = [...voters, what.promote];
       else if (what.remove !== undefined) after = voters.filter((id) => id !== what.remove);
-      // A cluster of one may grow to two, and a learner that caught up may have failed just now.
+      // A single-member cluster may grow to two, and a caught-up learner may have only just failed.
       if (voters.length === 1 || (what.promote !== undefined && down.includes(what.promote))) return;
       expect(up(after)).toBeGreaterThan(after.length / 2);
     }),

@@ -92,7 +92,7 @@ class Run {
     this.authors.set(revision, author);
   }
 
-  /** Exactly the revisions with a stored pair or tombstone have their authors. */
+  /** Checks that a revision has an author if and only if it still has a stored key-value pair or tombstone. */
   check(): void {
     while (!this.store.compactSlice(1000));
     this.commit();
@@ -115,8 +115,8 @@ class Run {
   }
 }
 
-describe('the authors of revisions', () => {
-  it('live as long as a pair or tombstone of their revision, over compactions, commits and crashes', () => {
+describe('revision authors', () => {
+  it('are retained while their revision has a key-value pair or tombstone, across compactions, commits and crashes', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
         const run = new Run();
@@ -127,14 +127,14 @@ describe('the authors of revisions', () => {
     );
   }, 60_000);
 
-  it('take less than four bytes for each put of the same client', () => {
+  it('take less than four bytes per put from the same client', () => {
     const run = new Run();
     run.take({ op: 'fill', puts: 100 * BLOCK_REVISIONS, name: 'ann' });
     run.commit();
     expect(run.store.authors.bytes / (100 * BLOCK_REVISIONS)).toBeLessThan(4);
   });
 
-  it('are unknown when their row is damaged', () => {
+  it('are unknown if their row is corrupt', () => {
     const block = new AuthorBlock(0);
     for (let i = 0; i < 9; i++)
       block.add(i, { time_ms: i, name: 'ann', kind: 2, reason: '', automated: false }, i % 2 === 0);

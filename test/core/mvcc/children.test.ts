@@ -26,7 +26,7 @@ function remove(store: MvccStore, key: string): void {
   writer.end();
 }
 
-/** All children, read in steps of at most `most`. */
+/** Returns all children, read in batches of at most `batchSize`. */
 function childrenOf(store: MvccStore, request: Partial<ChildrenRequest>, most = 100): Child[] {
   const source = { store: () => store, hold: () => () => {} };
   const reader = ChildrenReader.open(source, {
@@ -52,7 +52,7 @@ function childrenOf(store: MvccStore, request: Partial<ChildrenRequest>, most = 
 const names = (children: Child[]) => children.map(({ name }) => name);
 
 describe('children', () => {
-  it('are keys and groups, in key order, each once', () => {
+  it('include keys and groups, in key order and without duplicates', () => {
     const store = newStore();
     put(store, 'app/db', 'app/db-x', 'app/db/1', 'app/db/2/3', 'app/', 'app//x', 'app/port', 'apq', 'a');
     expect(childrenOf(store, { prefix: 'app/' })).toEqual([
@@ -74,7 +74,7 @@ describe('children', () => {
     expect(names(childrenOf(store, { prefix: 'app/', from: 'app/db-', limit: 2 }))).toEqual(['app/db-x', 'app/db/']);
   });
 
-  it('end with a group that reaches the end of the key space', () => {
+  it('can end with a group that extends to the end of the key space', () => {
     const store = newStore();
     put(store, '\xff\xff\xff1', '\xff\xff\xff2');
     expect(childrenOf(store, { delimiter: '\xff\xff' })).toMatchObject([{ name: '\xff\xff', keys: 2 }]);
@@ -106,7 +106,7 @@ describe('children', () => {
     });
   });
 
-  it('stay at the revision at which a reader began, despite later writes', () => {
+  it("are read at the reader's starting revision, despite later writes", () => {
     const store = newStore();
     put(store, 'a/1', 'b/1', 'd');
     const reader = ChildrenReader.open(
@@ -131,7 +131,7 @@ describe('children', () => {
     const query = { prefix: '', delimiter: '/', from: '', to: undefined, revision: store.revision, count: true };
     const slice = store.children(query, { children: 100, looks: 10 });
     expect(slice.children.map(({ keys: count }) => count)).toEqual(Array.from({ length: 10 }, () => 1000));
-    // Nine searches find the groups '0/' to '8/'. The list continues at '80', the first key behind them.
+    // Nine searches find the groups '0/' to '8/'. The listing resumes at '80', the first key after them.
     expect(store.children(query, { children: 100, looks: 9 })).toMatchObject({ next: '80' });
     const nine = store.children(query, { children: 9, looks: 100 });
     expect({ childrenCount: nine.children.length, next: nine.next }).toEqual({ childrenCount: 9, next: '80' });

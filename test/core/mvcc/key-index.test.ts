@@ -4,7 +4,7 @@ import { isTombstoneKey, parseRevision, revisionKey, tombstoneKey } from '../../
 import { AssertionError } from '../../../core/util/assert.ts';
 
 describe('revision keys', () => {
-  it("have etcd's layout", () => {
+  it('use the same layout as etcd', () => {
     expect(revisionKey(1, 2)).toBe('\0\0\0\0\0\0\0\x01_\0\0\0\0\0\0\0\x02');
     expect(tombstoneKey(0x0102030405, 0xfffefdfc)).toBe('\0\0\0\x01\x02\x03\x04\x05_\0\0\0\0\xff\xfe\xfd\xfct');
   });
@@ -24,7 +24,7 @@ describe('revision keys', () => {
 });
 
 describe('KeyIndex', () => {
-  /** put 2, put 4, delete 6; put 6 (same transaction), delete 9; put 12. */
+  /** History: put at 2, put at 4, delete at 6; put at 6 (same transaction), delete at 9; put at 12. */
   function sample() {
     const space = new KeySpace();
     const entry = space.put('k', 2, 0);
@@ -36,7 +36,7 @@ describe('KeyIndex', () => {
     return { space, entry };
   }
 
-  it('finds the revision that a read sees', () => {
+  it('finds the revision visible to a read', () => {
     const { entry } = sample();
     const seen = Array.from({ length: 13 }, (_, main) => entry.find(main)?.main);
     expect(seen).toEqual([undefined, undefined, 2, 2, 4, 4, 6, 6, 6, undefined, undefined, undefined, 12]);
@@ -51,7 +51,7 @@ describe('KeyIndex', () => {
     expect([11, 12, 99].map((main) => third!.superseded(main))).toEqual([0, 0, 0]);
   });
 
-  it('asserts that revisions increase and that no deleted key is deleted again', () => {
+  it('asserts that revisions increase and that a key is not deleted twice', () => {
     const { space, entry } = sample();
     expect(() => space.put('k', 12, 0)).toThrow(AssertionError);
     space.tombstone(entry, 13, 0);

@@ -18,9 +18,9 @@ describe('KeyLookup', () => {
     expect(lookup.size).toBe(4);
   });
 
-  it('empties a part that would exceed its limit', () => {
+  it('clears a shard that would exceed its limit', () => {
     const lookup = new KeyLookup(3);
-    // The keys differ only in the middle, which the hash skips in keys of this length, so all are in one part.
+    // These keys differ only in the middle, which the hash skips for keys of this length, so they all map to one shard.
     const keys = ['b', 'c', 'd', 'e'].map((one) => `${'a'.repeat(50)}${one}${'a'.repeat(49)}`);
     for (const key of keys.slice(0, 3)) lookup.add(entry(key));
     expect(keys.map((key) => lookup.get(key)?.key)).toEqual([...keys.slice(0, 3), undefined]);
@@ -36,18 +36,18 @@ describe('KeyLookup', () => {
       (i: number) => `/registry/pods/namespace-${i * 7}/the-name-of-a-pod-that-is-long`,
     ],
   ])('distributes keys that differ only in %s', (_what, key) => {
-    // A part holds 100 keys on average, and none has reached 400.
+    // A shard holds 100 keys on average, and none should reach 400.
     const lookup = new KeyLookup(400);
     for (let i = 0; i < 6400; i++) lookup.add(entry(key(i)));
     expect(lookup.size).toBe(6400);
   });
 });
 
-describe('a key space', () => {
+describe('KeySpace', () => {
   const key = fc.constantFrom('a', 'b', 'c', 'd', 'e');
   const step = fc.record({ what: fc.constantFrom('put', 'delete', 'compact', 'ask'), key });
 
-  /** The results that a faulty lookup would change, step by step. */
+  /** Runs the steps and returns, for each step, the results that a faulty lookup would affect. */
   function answers(space: KeySpace, steps: readonly { what: string; key: string }[]): unknown[] {
     let main = 10;
     return steps.map(({ what, key: name }) => {
@@ -76,7 +76,7 @@ describe('a key space', () => {
     return space;
   }
 
-  it('gives the same results with a lookup of one key per part', () => {
+  it('returns the same results when the lookup holds only one key per shard', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
         expect(answers(restored(new KeyLookup(1)), steps)).toEqual(answers(restored(new KeyLookup()), steps));
@@ -84,7 +84,7 @@ describe('a key space', () => {
     );
   });
 
-  it('finds the keys that a start has restored', () => {
+  it('finds keys restored at startup', () => {
     const space = restored(new KeyLookup());
     expect(['a', 'b', 'c', 'd', 'e'].map((name) => space.live(name)?.lastMain)).toEqual([
       4,

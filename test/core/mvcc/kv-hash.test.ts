@@ -46,7 +46,7 @@ class Fixture {
     return result;
   }
 
-  /** After a crash, with everything committed. */
+  /** Commits everything, then simulates a restart after a crash. */
   reopened(): Fixture {
     this.backend.commit(() => {});
     return new Fixture(this.backend.disk);
@@ -60,14 +60,14 @@ function run(hash: KvHash): KvHashResult | string {
   }
 }
 
-it('crc32c computes the CRC of RFC 3720', () => {
+it('crc32c computes the CRC specified in RFC 3720', () => {
   expect(crc32c(Buffer.from('123456789'))).toBe(0xe3069283);
   expect(crc32c(new Uint8Array(32))).toBe(0x8a9136aa);
   expect(crc32c(Buffer.from('6789'), crc32c(Buffer.from('12345')))).toBe(0xe3069283);
 });
 
 describe('HashKV', () => {
-  it('equals the hash of etcd 3.4.23 after the same commands', () => {
+  it('matches the etcd 3.4.23 hash after the same commands', () => {
     const f = new Fixture();
     expect(f.hash()).toEqual({ hash: 1084519789, revision: 1, compactRevision: -1 });
     f.put(['a', '1']).put(['b', '22']);
@@ -90,7 +90,7 @@ describe('HashKV', () => {
     expect(f.put(['d', 'new']).hash().hash).toBe(697256550);
   });
 
-  it('omits pairs from before the compaction that have changed since, as etcd 3.4 and 3.8 do', () => {
+  it('omits pre-compaction key-value pairs that have since changed, as etcd 3.4 and 3.8 do', () => {
     const f = new Fixture().put(['a', '1']).put(['b', '2']).put(['c', '3']);
     f.store.compact(3);
     f.put(['a', '4']);
@@ -103,7 +103,7 @@ describe('HashKV', () => {
     expect(f.compactAll().hash().hash).toBe(1717531876);
   });
 
-  it('covers, between members, all that is readable at any revision since the compaction, as in Roster 0.1', () => {
+  it('covers everything readable since the compaction when comparing members, as in Roster 0.1', () => {
     const f = new Fixture().put(['a', '1']).put(['b', '2']);
     f.store.compact(3);
     f.put(['a', '4']);
@@ -115,7 +115,7 @@ describe('HashKV', () => {
     expect(run(f.store.hash(0, 'members') as KvHash)).toEqual({ hash: expected, revision: 4, compactRevision: 3 });
   });
 
-  it('refuses compacted and future revisions', () => {
+  it('rejects compacted and future revisions', () => {
     const f = new Fixture().put(['a', '1']).put(['a', '2']).put(['a', '3']);
     f.store.compact(3);
     expect(f.store.hash(2)).toBe('Compacted');
@@ -136,7 +136,7 @@ describe('HashKV', () => {
     expect([byBytes.step(), byBytes.step()]).toMatchObject([undefined, { revision: 5 }]);
   });
 
-  it('hashes one revision despite later writes, and starts again when a compaction is requested', () => {
+  it('hashes a fixed revision despite later writes, and restarts when a compaction is requested', () => {
     const f = new Fixture();
     for (let i = 0; i < 3 * HASH_SLICE_ROWS; i++) f.put([`k${i % 50}`, `${i}`]);
     const { revision } = f.store;
@@ -160,7 +160,7 @@ describe('HashKV', () => {
     expect(third.step()).toBe('Compacted');
   });
 
-  it('is equal on all members at the same revision and compaction, however many rows each has removed', () => {
+  it('is equal on all members with the same revision and compact revision, regardless of compaction progress', () => {
     const key = fc.constantFrom('a', 'b', 'c', 'd');
     const op = fc.oneof(
       { weight: 6, arbitrary: fc.record({ puts: fc.uniqueArray(key, { minLength: 1 }), deletes: fc.constant([]) }) },

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { Liveness } from '../../../core/mvcc/liveness.ts';
 
 describe('Liveness', () => {
-  it('returns by how many keys a range has grown since a revision', () => {
+  it("returns the net change in a range's key count since a revision", () => {
     const liveness = new Liveness();
     liveness.born(2, 'a');
     liveness.born(3, 'b');
@@ -13,7 +13,7 @@ describe('Liveness', () => {
     expect(liveness.growthSince(1, 'b', undefined)).toBe(2);
   });
 
-  it('drops the older half of its changes beyond its limit, and returns undefined for them', () => {
+  it('drops the older half of its changes when over the limit, and returns undefined for those revisions', () => {
     const liveness = new Liveness(4);
     for (let main = 2; main <= 5; main++) liveness.born(main, 'a');
     expect(liveness.length).toBe(4);

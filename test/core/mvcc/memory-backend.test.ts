@@ -9,7 +9,7 @@ backendConformance('MemoryBackend', () => {
 });
 
 describe('MemoryBackend', () => {
-  it('loses the commits whose tasks never ran', () => {
+  it('loses commits whose tasks never ran', () => {
     const tasks: (() => void)[] = [];
     const backend = new MemoryBackend((task) => tasks.push(task));
     const done: number[] = [];

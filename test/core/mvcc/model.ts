@@ -3,7 +3,7 @@ import { revisionKey, tombstoneKey } from '../../../core/mvcc/revision.ts';
 import { type ByteString, EMPTY_BYTES, fromByteString, toByteString } from '../../../core/util/bytes.ts';
 import { type Event, EventType, type KeyValue } from '../../../core/wire/messages.ts';
 
-/** One change, as the model stores it. */
+/** A single change, as stored by the model. */
 interface Change {
   main: number;
   sub: number;
@@ -12,7 +12,7 @@ interface Change {
   pair: KeyValue | undefined;
 }
 
-/** Leases in a plain map, for comparison. */
+/** Tracks key leases in a plain map, for comparison in tests. */
 export class LeaseMap implements KeyLeases {
   readonly of = new Map<ByteString, bigint>();
   /** Leases that do not exist. */
@@ -29,7 +29,7 @@ export class LeaseMap implements KeyLeases {
   }
 }
 
-/** The store as a list of all changes: slow, and too simple to be wrong. */
+/** Models the store as a list of all changes. Slow, but simple enough to be obviously correct. */
 export class Model {
   changes: Change[] = [];
   current = 1;
@@ -43,7 +43,7 @@ export class Model {
     return copy;
   }
 
-  /** Pairs as they were at `revision`, in key order. */
+  /** Returns the key-value pairs as of `revision`, in key order. */
   stateAt(revision: number): Map<ByteString, KeyValue> {
     const state = new Map<ByteString, KeyValue>();
     for (const { main, key, pair } of this.changes) {
@@ -54,7 +54,7 @@ export class Model {
     return new Map([...state].sort(([a], [b]) => (a < b ? -1 : 1)));
   }
 
-  /** Applies one write of transaction `main`. Returns what the store's writer returns. */
+  /** Applies one put in transaction `main`. Returns the same result as the store's writer. */
   put(main: number, key: ByteString, value: ByteString, lease: bigint): KeyValue {
     const old = this.stateAt(main).get(key);
     const pair: KeyValue = {
@@ -101,7 +101,7 @@ export class Model {
     return undefined;
   }
 
-  /** Events from revision `from` on, which must not be below the compacted revision. */
+  /** Returns events starting at revision `from`, which must not be older than the compacted revision. */
   events(from: number, wanted: (key: ByteString) => boolean): Map<number, Event[]> {
     const events = new Map<number, Event[]>();
     for (const { main, key, pair } of this.changes) {
@@ -123,7 +123,8 @@ export class Model {
   }
 
   /**
-   * The rows that the backend must have after a compaction: those of its revision or later, and the pairs live at it.
+   * Returns the rows that must remain in the backend after a compaction: rows at or after the compacted revision, plus
+   * the key-value pairs that were live at that revision.
    */
   rowsKept(): ByteString[] {
     const newest = new Map<ByteString, Change>();
@@ -150,7 +151,7 @@ function tombstone(key: ByteString, main: number): KeyValue {
   return { key, create_revision: 0, mod_revision: main, version: 0, value: EMPTY_BYTES, lease: 0n };
 }
 
-/** A result without the encodings it carries and with bytes as text, for comparison. */
+/** Normalizes a result for comparison: drops cached encodings and converts bytes to strings. */
 export function plain(value: unknown): unknown {
   if (value instanceof Uint8Array) return toByteString(value);
   if (Array.isArray(value)) return value.map(plain);

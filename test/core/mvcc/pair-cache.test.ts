@@ -2,11 +2,11 @@ import { describe, expect, it } from 'vitest';
 import { KeyIndex } from '../../../core/mvcc/key-index.ts';
 import { CACHED_PAIR_BYTES_MAX, PairCache } from '../../../core/mvcc/pair-cache.ts';
 
-/** An encoded pair. */
+/** A stand-in for an encoded key-value pair of the given size. */
 const pair = (bytes: number) => new Uint8Array(bytes);
 
 describe('PairCache', () => {
-  it('stays within its limit, and keeps recently read pairs longer', () => {
+  it('stays within its limit and favors recently read entries', () => {
     const cache = new PairCache(10_000);
     const entries = Array.from({ length: 50 }, (_, i) => new KeyIndex(`k${i}`, 2, 1, false, 2, 0));
     for (const entry of entries) {
@@ -19,7 +19,7 @@ describe('PairCache', () => {
     expect(entries.filter((entry) => entry.cached !== undefined).length).toBe(9);
   });
 
-  it('holds pairs up to exactly its limit', () => {
+  it('fills up to exactly its limit', () => {
     const one = new KeyIndex('a', 2, 1, false, 2, 0);
     const other = new KeyIndex('b', 2, 1, false, 2, 0);
     const size = 1 + 100 + 300;
@@ -32,7 +32,7 @@ describe('PairCache', () => {
     expect(other.cached!.length).toBe(101);
   });
 
-  it('counts its bytes correctly when pairs are replaced and forgotten', () => {
+  it('tracks its size correctly when entries are replaced and removed', () => {
     const cache = new PairCache(10_000);
     const entry = new KeyIndex('a', 2, 1, false, 2, 0);
     for (let i = 0; i < 1000; i++) cache.keep(entry, pair(i % 500));
@@ -42,7 +42,7 @@ describe('PairCache', () => {
     expect(cache.get(entry)).toBeUndefined();
   });
 
-  it('does not keep a pair larger than the limit for one', () => {
+  it('does not cache a key-value pair that exceeds the per-entry limit', () => {
     const cache = new PairCache(2 * CACHED_PAIR_BYTES_MAX);
     const entry = new KeyIndex('a', 2, 1, false, 2, 0);
     cache.keep(entry, pair(CACHED_PAIR_BYTES_MAX - 301));

@@ -31,8 +31,8 @@ function outcome<T>(read: () => T): T | 'refused' {
   }
 }
 
-describe('the head of a stored pair', () => {
-  it('equals the fields of the fully decoded pair', () => {
+describe('the head of a stored key-value pair', () => {
+  it('matches the fields of the fully decoded pair', () => {
     fc.assert(
       fc.property(pair, (stored) => {
         const bytes = encode(KeyValue, stored);
@@ -41,7 +41,7 @@ describe('the head of a stored pair', () => {
     );
   });
 
-  it('is refused exactly when decoding the pair fails', () => {
+  it('is rejected if and only if the full decode fails', () => {
     fc.assert(
       fc.property(pair, fc.nat(700), fc.nat(255), fc.nat(700), (stored, at, byte, length) => {
         const bytes = encode(KeyValue, stored).slice(0, length);

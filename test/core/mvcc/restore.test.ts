@@ -8,7 +8,7 @@ import { KeyValue } from '../../../core/wire/messages.ts';
 import { MemoryBackend } from '../../../server/storage/memory/memory-backend.ts';
 import { LeaseMap } from './model.ts';
 
-/** A store that contradicts itself is refused with an error that names the problem. */
+/** An inconsistent store is rejected with an error that identifies the problem. */
 
 let backend: MemoryBackend;
 let leases: LeaseMap;
@@ -42,10 +42,10 @@ function refusal(): RosterError {
   throw new Error('the store was not refused');
 }
 
-describe('a store is refused when', () => {
+describe('a store is rejected when', () => {
   beforeEach(() => backend.put('key', revisionKey(2, 0), pair('a', 2)));
 
-  it('the key of a row is not a revision', () => {
+  it('a row key is not a revision', () => {
     backend.put('key', 'x', pair('b', 3));
     expect(refusal().message).toBe('the store is damaged: a key-value record has an invalid revision');
   });
@@ -55,7 +55,7 @@ describe('a store is refused when', () => {
     expect(refusal().message).toBe('the store is damaged: revision 2 occurs twice');
   });
 
-  it('a pair cannot be read', () => {
+  it('a key-value pair cannot be decoded', () => {
     backend.put('key', revisionKey(3, 0), Buffer.from([0x0a, 0x80]));
     expect(refusal().message).toBe('the store is damaged: the key-value pair at revision 3 cannot be read');
     backend.put('key', revisionKey(3, 0), pair('b', 3));
@@ -63,12 +63,12 @@ describe('a store is refused when', () => {
     expect(refusal().message).toBe('the store is damaged: the key-value pair at revision 4 cannot be read');
   });
 
-  it('a pair names another revision than its row', () => {
+  it("a key-value pair's revision differs from its row key", () => {
     backend.put('key', revisionKey(3, 0), pair('b', 4));
     expect(refusal().message).toBe('the store is damaged: the key-value pair at revision 3 is inconsistent');
   });
 
-  it('a key is created while it exists', () => {
+  it('a key is created while it already exists', () => {
     backend.put('key', revisionKey(3, 0), pair('a', 3));
     expect(refusal().message).toBe('the store is damaged: the key-value pair at revision 3 is inconsistent');
   });
@@ -79,21 +79,21 @@ describe('a store is refused when', () => {
   });
 });
 
-describe('a database of etcd is accepted', () => {
+describe('an etcd database is accepted', () => {
   const restored = () => {
     const store = new MvccStore({ backend, leases });
     for (const _ of store.restore());
     return store;
   };
 
-  it('when a key names a missing lease; the key then has none', () => {
+  it('when a key references a missing lease, which is then ignored', () => {
     leases.missing.add(7n);
     backend.put('key', revisionKey(2, 0), pair('a', 2, { lease: 7n }));
     expect(restored().keyCount).toBe(1);
     expect(leases.of.get('a')).toBeUndefined();
   });
 
-  it('when a row without a pair has raised its revision; reads ignore that row', () => {
+  it('when an empty row has bumped its revision, and reads ignore that row', () => {
     backend.put('key', revisionKey(2, 0), pair('a', 2));
     backend.put('key', revisionKey(1002, 0), new Uint8Array(0));
     backend.put('meta', 'scheduledCompactRev', fromByteString(revisionKey(1002, 0)));
@@ -105,7 +105,7 @@ describe('a database of etcd is accepted', () => {
 
 const tombstone = { create_revision: 0, mod_revision: 0, version: 0, value: new Uint8Array(0), lease: 0n };
 
-it('revisionIn recognises the keys of revisions', () => {
+it('revisionIn recognizes revision keys', () => {
   const read = (text: string) => revisionIn(fromByteString(`ab${text}cd`), 2, 2 + text.length);
   for (const [main, sub] of [
     [1, 0],

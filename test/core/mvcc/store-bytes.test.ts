@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { runs } from '../../support/tier.ts';
 import { Harness } from '../apply/harness.ts';
 
-/** The size of the live and the superseded rows in the backend, counted row by row. */
+/** Sums the sizes of the live and superseded rows by scanning the backend. */
 function counted(h: Harness): { live: number; history: number } {
   const { store } = h.machine;
   const kvs = store.range('\0', '\0');
@@ -19,7 +19,7 @@ function counted(h: Harness): { live: number; history: number } {
   });
   expect(newest.size).toBe(kvs.kvs.length);
   for (const kv of kvs.kvs) {
-    // The row that holds this pair, found by revision and key.
+    // Find the row that holds this key-value pair, by revision and key.
     const at = [...pairs].find(([rowKey, bytes]) => {
       const value = h.backend.get('key', rowKey)!;
       return bytes > 0 && rowKey.length === 17 && mainOf(rowKey) === kv.mod_revision && keyOf(value) === kv.key;
@@ -46,8 +46,8 @@ const operation = fc.oneof(
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('restart' as const) }) },
 );
 
-describe('the bytes of a store', () => {
-  it('equal the size of its live and superseded rows after any history', () => {
+describe('store byte counts', () => {
+  it('match the sizes of the live and superseded rows after any history', () => {
     fc.assert(
       fc.property(fc.array(operation, { maxLength: 60 }), (operations) => {
         let h = new Harness();
@@ -67,7 +67,7 @@ describe('the bytes of a store', () => {
     );
   });
 
-  it('shrink to the live rows when history is compacted, slice by slice', () => {
+  it('shrink to the live size, slice by slice, as history is compacted', () => {
     const h = new Harness();
     for (let i = 0; i < 2000; i++) h.put('k', 'v'.repeat(1000));
     const { live, history } = h.machine.store.bytes;

@@ -10,7 +10,7 @@ import { MemoryBackend, MemoryDisk } from '../../../server/storage/memory/memory
 import { runs } from '../../support/tier.ts';
 import { LeaseMap, Model, plain } from './model.ts';
 
-/** Random histories on a real store and on the naive model, compared after every step. */
+/** Runs random histories against a real store and the naive model, and compares them after every step. */
 
 const KEYS = ['a', 'aa', 'b', 'b\0', 'c', 'd\xff', 'e', '\xff'];
 const ENDS = ['', '\0', ...KEYS];
@@ -44,7 +44,7 @@ type Write = typeof write extends fc.Arbitrary<infer T> ? T : never;
 class Run {
   readonly disk = new MemoryDisk();
   readonly tasks: (() => void)[] = [];
-  /** The state in each commit that is not durable yet. */
+  /** The model state of each commit that is not yet durable. */
   readonly underWay: Model[] = [];
   committed = new Model();
   model = new Model();
@@ -175,7 +175,7 @@ class Run {
 }
 
 describe('MvccStore against the model', () => {
-  it('agrees after every step, over compactions, commits and crashes', () => {
+  it('matches after every step, across compactions, commits and crashes', () => {
     fc.assert(
       fc.property(
         fc.array(step, { maxLength: 40 }),

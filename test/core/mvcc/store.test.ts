@@ -11,7 +11,7 @@ import { EventType, KeyValue } from '../../../core/wire/messages.ts';
 import { MemoryBackend } from '../../../server/storage/memory/memory-backend.ts';
 import { LeaseMap } from './model.ts';
 
-/** A memory backend that counts deletions, which the budget of a compaction limits. */
+/** A memory backend that counts deletions, for checking the compaction budget. */
 class CountingBackend extends MemoryBackend {
   deletes = 0;
   override delete(bucket: Bucket, key: ByteString): void {
@@ -45,7 +45,7 @@ function commit(): void {
   for (const task of tasks.splice(0)) task();
 }
 
-/** Loses everything that was not committed. */
+/** Simulates a crash, losing all uncommitted writes. */
 function crash(): void {
   backend = new CountingBackend((task) => tasks.push(task), backend.disk);
   store = open();
@@ -83,7 +83,7 @@ function keyRows(): ByteString[] {
 const all = () => true;
 
 describe('revisions', () => {
-  it('start at 1, and the compact revision at -1', () => {
+  it('start at 1, with the compact revision at -1', () => {
     expect({ revision: store.revision, compactRevision: store.compactRevision, keyCount: store.keyCount }).toEqual({
       revision: 1,
       compactRevision: -1,
@@ -92,7 +92,7 @@ describe('revisions', () => {
     expect(put('a')).toBe(2);
   });
 
-  it('grow by one per transaction that changes something, and not otherwise', () => {
+  it('increase by one per transaction, but only if it changes something', () => {
     put('a');
     const reader = store.write();
     reader.range('a', '');
@@ -119,7 +119,7 @@ describe('revisions', () => {
     ]);
   });
 
-  it('the version of a key restarts at 1 when it is created again', () => {
+  it("restart a key's version at 1 when the key is recreated", () => {
     put('a');
     put('a');
     expect(store.meta('a')).toEqual({ create_revision: 2, mod_revision: 3, version: 2 });
@@ -144,7 +144,7 @@ describe('reads', () => {
     expect(range('\0', '\0').count).toBe(3);
   });
 
-  it('count a past range correctly, also after a restart has dropped the remembered changes', () => {
+  it('count a past range correctly, even after a restart has dropped the in-memory change history', () => {
     for (let i = 0; i < 40; i++) put(`k${i % 10}`);
     for (let i = 0; i < 10; i += 2) remove(`k${i}`);
     put('k0');
@@ -158,7 +158,7 @@ describe('reads', () => {
     expect(count()).toEqual(remembered);
   });
 
-  it('read no values when they only count', () => {
+  it('do not load values for count-only requests', () => {
     for (let i = 0; i < 100; i++) put(`k${i}`);
     commit();
     crash();
@@ -174,7 +174,7 @@ describe('reads', () => {
     expect(gets).toBe(3);
   });
 
-  it('return opaque pairs, which are encoded like others', () => {
+  it('can return opaque key-value pairs that encode like regular pairs', () => {
     for (const value of ['1', '2']) for (const key of ['a', 'b']) put(key, value);
     const encoded = (key: ByteString, end: ByteString, options: object) =>
       range(key, end, options).kvs.map((kv) => toByteString(encode(KeyValue, kv)));
@@ -190,7 +190,7 @@ describe('reads', () => {
     }
   });
 
-  it('refuse future and compacted revisions', () => {
+  it('reject future and compacted revisions', () => {
     put('a');
     put('a');
     expect(store.range('a', '', { revision: 4 })).toBe('FutureRev');
@@ -209,7 +209,7 @@ describe('reads', () => {
     expect(toByteString(range('key').kvs[0]!.value)).toBe('x'.repeat(100));
   });
 
-  it('are not allowed during an open transaction, nor is a second transaction', () => {
+  it('are not allowed during an open transaction, and neither is a second transaction', () => {
     const writer = store.write();
     expect(() => store.range('a', '')).toThrow(AssertionError);
     expect(() => store.write()).toThrow(AssertionError);
@@ -234,7 +234,7 @@ describe('leases', () => {
     expect(leases.of.size).toBe(0);
   });
 
-  it('are restored from the newest pairs after a restart', () => {
+  it('are restored from the latest key-value pairs after a restart', () => {
     put('kept', 'v', 5n);
     put('moved', 'v', 5n);
     put('moved', 'v', 6n);
@@ -254,7 +254,7 @@ describe('leases', () => {
 });
 
 describe('the backend layout', () => {
-  it("is etcd's: pairs in full, tombstones with the key alone, compaction marks in meta", () => {
+  it('matches etcd: full key-value pairs, key-only tombstones, and compaction marks in meta', () => {
     put('a', 'value', 9n);
     remove('a');
     expect(keyRows()).toEqual([revisionKey(2, 0), tombstoneKey(3, 0)]);
@@ -269,7 +269,7 @@ describe('the backend layout', () => {
     }
   });
 
-  it('must be restored before a write, and is refused if its rows contradict each other', () => {
+  it('must be restored before a write, and is rejected if its rows are inconsistent', () => {
     put('a');
     commit();
     const again = new MemoryBackend((task) => tasks.push(task), backend.disk);
@@ -293,7 +293,7 @@ describe('the backend layout', () => {
 });
 
 describe('compaction', () => {
-  it('refuses future and compacted revisions, as etcd does', () => {
+  it('rejects future and compacted revisions, as etcd does', () => {
     put('a');
     expect(store.compact(3)).toBe('FutureRev');
     expect(store.compact(2)).toBeUndefined();
@@ -301,7 +301,7 @@ describe('compaction', () => {
     expect(store.compact(1)).toBe('Compacted');
   });
 
-  it('removes no more rows per call than its budget', () => {
+  it('removes no more rows per call than its budget allows', () => {
     for (let i = 0; i < 50; i++) {
       put('hot');
       put(`k${i % 7}`);
@@ -322,13 +322,13 @@ describe('compaction', () => {
       slices++;
       if (done) break;
     }
-    // 100 puts and 7 tombstones; the newest "hot" and the tombstones at the revision itself stay.
+    // Of the 100 puts and 7 tombstones, the latest "hot" and the tombstones at the compacted revision remain.
     expect(backend.deletes - before).toBe(99);
     expect(slices).toBeGreaterThanOrEqual(27);
     expect(keyRows().length).toBe(8);
   });
 
-  it('ends despite further writes, and a later compaction takes over', () => {
+  it('completes despite concurrent writes, and is superseded by a later compaction', () => {
     for (let i = 0; i < 20; i++) put(`k${i % 4}`);
     store.compact(10);
     store.compactSlice(2);
@@ -347,7 +347,7 @@ describe('compaction', () => {
     expect(store.compactSlice(1)).toBe(true);
   });
 
-  it('drops keys without remaining revisions', () => {
+  it('drops keys that have no remaining revisions', () => {
     put('a');
     remove('a');
     put('b');
@@ -385,7 +385,7 @@ describe('bugs found in etcd', () => {
     expect(put('c')).toBe(revision + 1);
   });
 
-  it('etcd #18089: a compaction at a delete keeps its event', () => {
+  it('etcd #18089: compacting at the revision of a delete keeps the delete event', () => {
     put('a');
     const deleted = remove('a');
     put('b');
@@ -396,7 +396,7 @@ describe('bugs found in etcd', () => {
     ).toEqual([[[EventType.values.DELETE, 'a', deleted]], [[EventType.values.PUT, 'b', deleted + 1]]]);
   });
 
-  it('etcd #19179: a watch from the compacted revision receives a delete at that revision, also after a restart', () => {
+  it('etcd #19179: a watch from the compacted revision receives a delete at that revision, even after a restart', () => {
     const writer = store.write();
     writer.put('a', EMPTY_BYTES, 0n);
     writer.put('b', EMPTY_BYTES, 0n);
@@ -410,7 +410,7 @@ describe('bugs found in etcd', () => {
     expect(next).toBe(deleted + 1);
   });
 
-  it('etcd #17529: a slow reader of history misses no event when a compaction stays behind it', () => {
+  it('etcd #17529: a slow history reader misses no events as long as compaction does not overtake it', () => {
     for (let i = 0; i < 10; i++) put('a', String(i));
     const first = store.events(2, 4, all);
     compactFully(first.next);
@@ -448,7 +448,7 @@ describe('bugs found in etcd', () => {
     expect(store.at('a', 4)).toBeUndefined();
   });
 
-  it('etcd #18667: a range at a compacted revision in a transaction is refused before anything is written', () => {
+  it('etcd #18667: a range at a compacted revision in a transaction is rejected before anything is written', () => {
     put('a');
     put('a');
     compactFully(3);

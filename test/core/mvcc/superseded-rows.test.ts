@@ -9,7 +9,7 @@ function all(rows: SupersededRows): SupersededRow[] {
 }
 
 describe('superseded rows', () => {
-  it('are returned in the order of their revisions, whatever the order they were added in', () => {
+  it('are returned in revision order, regardless of insertion order', () => {
     const row = fc.record({
       main: fc.oneof(fc.nat(50), fc.maxSafeNat()),
       sub: fc.oneof(fc.nat(3), fc.nat(2 ** 31)),
@@ -25,10 +25,10 @@ describe('superseded rows', () => {
     );
   });
 
-  it('may fill any number of runs, the last one in part', () => {
+  it('can span any number of runs, with the last run partially filled', () => {
     const rows = new SupersededRows();
     const count = 5 * RUN_ROWS + 7;
-    // Key by key, as a compaction finds them.
+    // Add rows key by key, in the order that a compaction finds them.
     for (let key = 0; key < 10; key++) for (let main = key; main < count; main += 10) rows.add(main, 0, false);
     expect(all(rows).map(({ main }) => main)).toEqual(Array.from({ length: count }, (_, i) => i));
     expect(rows.take()).toBeUndefined();

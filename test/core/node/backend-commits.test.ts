@@ -1,9 +1,9 @@
-/** When a node commits its backend, and releases the log behind it. */
+/** Tests when a node commits its backend and releases the committed part of the log. */
 import { describe, expect, it } from 'vitest';
 import { Bench, member, put } from './world.ts';
 
 describe('the backend', () => {
-  it('commits at a tick if there are changes, one commit at a time', () => {
+  it('commits on a tick if there are changes, one commit at a time', () => {
     const bench = new Bench().lead();
     bench.tick();
     expect(bench.machine.commits).toEqual([]);
@@ -29,7 +29,7 @@ describe('the backend', () => {
     expect(bench.machine.commits).toHaveLength(1);
   });
 
-  it('commits between ticks when the log has grown a lot', () => {
+  it('commits between ticks when the log has grown past the byte limit', () => {
     const bench = new Bench({ limits: { commitBytesMax: 2000, commitTicks: 1000 } }).lead();
     const after: number[] = [];
     for (let i = 0; i < 6; i++) {
@@ -40,11 +40,11 @@ describe('the backend', () => {
     }
     expect(after[0]).toBe(0);
     expect(after[3]).toBe(1);
-    // The next commit counts from there.
+    // The byte count restarts after the commit.
     expect(after.slice(4)).toEqual([0, 0]);
   });
 
-  it('does not count removals', () => {
+  it('does not count removals toward the write limit', () => {
     const bench = new Bench({ limits: { commitWritesMax: 3 } }).lead();
     bench.machine.pendingWrites = bench.machine.pendingRemovals = 5;
     for (const key of ['a', 'b', 'c']) {
@@ -58,7 +58,7 @@ describe('the backend', () => {
   it.each([
     ['writes', { tickCommitWrites: 3 }],
     ['bytes', { tickCommitBytes: 2500 }],
-  ])('commits at the next tick, before its interval is over, when enough %s are pending', (_what, limits) => {
+  ])('commits on the next tick, before the interval elapses, when enough %s are pending', (_what, limits) => {
     const bench = new Bench({ limits: { commitTicks: 1000, ...limits } }).lead();
     for (let i = 0; i < 3; i++) {
       bench.put('x'.repeat(900), []);
@@ -69,7 +69,7 @@ describe('the backend', () => {
     expect(bench.machine.commits).toHaveLength(1);
   });
 
-  describe('for background work', () => {
+  describe('during background work', () => {
     function working(wish: 'due' | 'now', isBusy: boolean) {
       const bench = new Bench({ limits: { commitTicks: 1000 } }).lead();
       bench.put('a', []);
@@ -84,17 +84,17 @@ describe('the backend', () => {
       return bench;
     }
 
-    it('commits at once if there are no writes, or if a caller waits', () => {
+    it('commits immediately if there are no writes or a caller is waiting', () => {
       for (const bench of [working('due', false), working('now', true)]) {
         expect(bench.machine.commits).toHaveLength(1);
         bench.machine.finishCommit();
-        // The wish remains, so another commit follows.
+        // The state machine still requests a commit, so another one follows.
         expect(bench.machine.commits).toHaveLength(1);
         expect(bench.delayed).toEqual([]);
       }
     });
 
-    it('pauses beside writes, and longer on a slow disk', () => {
+    it('pauses between commits under write load, and pauses longer on a slow disk', () => {
       const bench = working('due', true);
       const pauses = [20, 5000, -60_000, 0].map((tookMs) => {
         expect([bench.machine.commits.length, bench.delayed.length]).toEqual([0, 1]);
@@ -134,7 +134,7 @@ describe('the backend', () => {
     expect({ values: bench.machine.values.length, released: bench.wal.released }).toEqual({ values: 11, released: 2 });
   });
 
-  it('also commits entries without effect after a while, so that their log can be released', () => {
+  it('eventually commits no-op entries too, so that the log can be released', () => {
     const bench = new Bench({ limits: { commitWritesMax: 5, catchupEntries: 0 } }).lead();
     bench.machine.apply = (index) => {
       bench.machine.appliedIndex = index;

@@ -1,11 +1,11 @@
-/** Three nodes: what a client sees when leadership moves, and what a restart keeps. */
+/** Three-node tests: what clients observe during leader changes, and what survives a restart. */
 import { describe, expect, it } from 'vitest';
 import { MessageType } from '../../../core/raft/messages.ts';
 import { Cluster } from './cluster.ts';
 import type { Bench } from './world.ts';
 
 describe('three members', () => {
-  it('a write is applied by all members, and only one machine acts as leader', () => {
+  it('a write is applied by all members, and only one state machine acts as leader', () => {
     const trio = new Cluster();
     const leader = trio.elect();
     const outcomes: string[] = [];
@@ -16,7 +16,7 @@ describe('three members', () => {
     expect(trio.benches.filter(({ machine }) => machine.leading.at(-1) === true)).toEqual([leader]);
   });
 
-  it('the leader sends entries to the followers while it still writes them', () => {
+  it('the leader sends entries to followers while its own write is still in progress', () => {
     const trio = new Cluster();
     const leader = trio.elect();
     leader.put('a', []);
@@ -25,7 +25,7 @@ describe('three members', () => {
     expect(leader.sentRaft.filter((message) => message.type === MessageType.values.APPEND)).toHaveLength(2);
   });
 
-  it('a follower forwards writes and reads to the leader, and answers after applying them itself', () => {
+  it('a follower forwards writes and reads to the leader, and responds after applying them locally', () => {
     const trio = new Cluster();
     const leader = trio.elect();
     const [follower] = trio.followers;
@@ -40,7 +40,7 @@ describe('three members', () => {
     for (const { machine } of trio.benches) expect(machine.values).toEqual(['a']);
   });
 
-  it('a read waits until a majority confirms the leader; reads of one turn share the round', () => {
+  it('a read waits for a quorum to confirm the leader, and reads in the same event loop turn share a round', () => {
     const trio = new Cluster();
     const leader = trio.elect();
     const outcomes: string[] = [];
@@ -54,7 +54,7 @@ describe('three members', () => {
     expect(outcomes).toEqual(['one', 'two', 'three']);
   });
 
-  it('a read on a new leader with a slow disk waits until the machine acts as leader', () => {
+  it('a read on a new leader with a slow disk waits until the state machine acts as leader', () => {
     const trio = new Cluster();
     const leading: (boolean | undefined)[] = [];
     let leader: Bench | undefined;
@@ -79,7 +79,7 @@ describe('three members', () => {
     ['the catch-up entries', {}, false, 2],
     ['fewer when they are large', { catchupBytesMax: 0 }, false, 0],
     ['none while the disk has no space for more log', {}, true, 0],
-  ])('keep for followers: %s', (_, limits, lacksSpace, kept) => {
+  ])('the leader retains entries for followers: %s', (_, limits, lacksSpace, kept) => {
     const trio = new Cluster({ limits: { catchupEntries: 2, commitTicks: 1, ...limits } });
     const leader = trio.elect();
     for (let i = 0; i < 9; i++) leader.put(`${i}`, []);
@@ -90,7 +90,7 @@ describe('three members', () => {
     expect({ appliedIndex, released: leader.wal.released }).toEqual({ appliedIndex: 10, released: 10 - kept });
   });
 
-  it('a follower with a slow database accepts no more log than its memory limit', () => {
+  it('a follower with a slow database accepts entries only up to its memory limit', () => {
     const trio = new Cluster({ limits: { logBytesMax: 300, catchupEntries: 0 } });
     const leader = trio.elect();
     const [follower] = trio.followers;
@@ -106,7 +106,7 @@ describe('three members', () => {
     expect(follower.machine.values).toEqual(leader.machine.values);
   });
 
-  it('an isolated leader answers nothing; writes that its successor overwrote are applied later, once', () => {
+  it('an isolated leader does not respond, and writes overwritten by its successor are later applied exactly once', () => {
     const trio = new Cluster();
     const old = trio.elect();
     trio.cut.add(old.node.id);
@@ -132,19 +132,19 @@ describe('three members', () => {
   it('writes overwritten by entries of an older term are proposed again', () => {
     const trio = new Cluster();
     const first = trio.elect();
-    // Entries of the first term that no other member has.
+    // Append first-term entries that no other member has.
     trio.cut.add(first.node.id);
     const outcomes: string[] = [];
     for (const key of ['a', 'b', 'c']) first.put(key, outcomes);
     trio.settle();
-    // Entries of the second term at the same indexes that no other member has.
+    // Append second-term entries at the same indexes, again on only one member.
     trio.lose(({ raft }) => raft?.type === MessageType.values.APPEND && raft.from !== first.node.id);
     const second = trio.elect();
     trio.cut.add(second.node.id);
     for (const key of ['x', 'y', 'z']) second.put(key, outcomes);
     trio.settle();
     expect(second.node.term).toBeGreaterThan(first.node.term);
-    // The third member has neither, so the first can lead again with its entries.
+    // The third member has neither set of entries, so the first member can be reelected with its own.
     trio.cut.delete(first.node.id);
     trio.tick(40);
     expect(trio.leader).toBe(first);
@@ -154,7 +154,7 @@ describe('three members', () => {
     for (const { machine } of trio.benches) expect(machine.values).toEqual(['a', 'b', 'c', 'x', 'y', 'z']);
   });
 
-  it('a leader without a majority steps down, and its requests wait until they time out', () => {
+  it('a leader without quorum steps down, and its requests wait until they time out', () => {
     const trio = new Cluster();
     const leader = trio.elect();
     trio.cut.add(leader.node.id);

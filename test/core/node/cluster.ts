@@ -1,6 +1,6 @@
 /**
- * Members and a simulated network. The test decides when messages arrive, and may lose, hold back, double or change any
- * of them. All messages pass through their wire format.
+ * Cluster members on a simulated network. The test controls when messages arrive, and can drop, delay, duplicate or
+ * modify any of them. All messages are round-tripped through the wire format.
  */
 import { type PeerMessage, PeerMessage as PeerMessageFormat } from '../../../core/node/peer-message.ts';
 import { assert } from '../../../core/util/assert.ts';
@@ -8,10 +8,10 @@ import { decode, encode } from '../../../core/wire/binary.ts';
 import { Bench, type Harness } from './world.ts';
 
 export type Matches = (message: PeerMessage) => boolean;
-/** What arrives instead of a message; `undefined` if the rule does not apply to it. */
+/** Returns the messages to deliver in place of `message`, or `undefined` if the rule does not apply. */
 type Rule = (message: PeerMessage) => readonly PeerMessage[] | undefined;
 
-/** Messages held back, and a way to stop holding them. */
+/** Messages that are being held back, and a function that stops holding new messages. */
 export interface Held {
   readonly messages: PeerMessage[];
   end(): void;
@@ -22,9 +22,9 @@ const TICKS_MAX = 200;
 
 export class Cluster {
   readonly benches: Bench[] = [];
-  /** Members without a connection to the others. */
+  /** Members that are partitioned from the rest of the cluster. */
   readonly cut = new Set<bigint>();
-  /** Whether the commits and snapshot installations of a member finish as soon as they begin. */
+  /** Whether a member's commits and snapshot installations complete as soon as they start. */
   disksFinish: (bench: Bench) => boolean = () => true;
   readonly #harness: Harness;
   #rules: Rule[] = [];
@@ -37,7 +37,7 @@ export class Cluster {
 
   #begin(harness: Harness & { id: bigint }): Bench {
     const { id } = harness;
-    // Each start has a later time, because request ids contain it.
+    // Each start gets a later timestamp, because request IDs include the start time.
     const nowMs = 1_700_000_000_000 + 1000 * this.#starts++;
     const bench = new Bench({ seed: Number(id), nowMs, ...this.#harness, ...harness });
     const at = this.benches.findIndex(({ node }) => node.id === id);
@@ -64,12 +64,12 @@ export class Cluster {
     return leader;
   }
 
-  /** Connected members that do not lead. */
+  /** Connected members other than the leader. */
   get followers(): [Bench, Bench, ...Bench[]] {
     return this.benches.filter(({ node, isLeader }) => !this.cut.has(node.id) && !isLeader) as [Bench, Bench];
   }
 
-  /** Ends the process at once and starts it again. Of its pending writes, the oldest `keep` had reached the disk. */
+  /** Crashes and restarts a member. Only the oldest `keep` of its pending writes reach the disk. */
   restart(id: bigint | number, keep = 0, harness: Harness = {}): Bench {
     const { wal, machine, node } = this.bench(id);
     wal.keep(keep);
@@ -86,7 +86,7 @@ export class Cluster {
     };
   }
 
-  /** Loses the next `count` matching messages. */
+  /** Drops the next `count` matching messages. */
   lose(matches: Matches, count = Number.POSITIVE_INFINITY): () => void {
     return this.#rule((message) => (matches(message) && count-- > 0 ? [] : undefined));
   }
@@ -102,12 +102,12 @@ export class Cluster {
     return { messages, end };
   }
 
-  /** Replaces matching messages by what `change` returns. */
+  /** Replaces each matching message with the messages that `change` returns. */
   change(matches: Matches, change: (message: PeerMessage) => readonly PeerMessage[]): () => void {
     return this.#rule((message) => (matches(message) ? change(message) : undefined));
   }
 
-  /** Copies of all matching messages sent from now on. The messages themselves still arrive. */
+  /** Records all matching messages sent from now on. The messages are still delivered. */
   watch(matches: Matches): PeerMessage[] {
     const seen: PeerMessage[] = [];
     this.#rule((message) => {
@@ -117,7 +117,7 @@ export class Cluster {
     return seen;
   }
 
-  /** Delivers sent messages, as far as cuts and rules allow. Returns whether any was deliverable. */
+  /** Delivers sent messages, subject to partitions and rules. Returns whether any message was deliverable. */
   carry(): boolean {
     let moved = false;
     for (const bench of this.benches)
@@ -137,7 +137,7 @@ export class Cluster {
     return [message];
   }
 
-  /** Delivers messages now, whatever the cuts and rules are. */
+  /** Delivers messages immediately, bypassing partitions and rules. */
   deliver(...messages: readonly PeerMessage[]): void {
     for (const message of messages) {
       const target = this.benches.find(({ node }) => node.id === message.to);
@@ -147,7 +147,7 @@ export class Cluster {
 
   // ---- time
 
-  /** Runs all members and the network, without passing time, until nothing is left to do. */
+  /** Runs all members and the network until they are idle, without advancing time. */
   settle(): void {
     for (let round = 0; this.#round(); round++) assert(round < ROUNDS_MAX, 'the members do not stop sending messages');
   }
@@ -165,7 +165,7 @@ export class Cluster {
     return this.carry() || moved;
   }
 
-  /** Passes time for all members, or only for `benches`. */
+  /** Advances time on all members, or only on `benches`. */
   tick(count = 1, benches: readonly Bench[] = this.benches): void {
     for (let i = 0; i < count; i++) {
       for (const bench of benches) bench.tick();
@@ -173,7 +173,7 @@ export class Cluster {
     }
   }
 
-  /** Passes time until a connected member leads and has applied its first entry. */
+  /** Advances time until a connected member is the leader and has applied its first entry. */
   elect(benches: readonly Bench[] = this.benches): Bench {
     for (let tick = 0; tick < TICKS_MAX; tick++) {
       const leader = this.benches.find(({ node, isLeader }) => !this.cut.has(node.id) && isLeader);
@@ -183,14 +183,14 @@ export class Cluster {
     throw new Error('no connected member leads');
   }
 
-  /** Disconnects the leader and elects another one before the old one notices. */
+  /** Isolates the leader and elects a new leader before the old one notices. */
   depose(): Bench {
     const old = this.leader;
     this.cut.add(old.node.id);
     return this.elect(this.benches.filter((bench) => bench !== old));
   }
 
-  /** Connects all members again, removes all rules, and gives the old leader time to notice. */
+  /** Reconnects all members, removes all rules, and gives the old leader time to notice. */
   heal(): void {
     this.cut.clear();
     this.#rules = [];
@@ -198,7 +198,7 @@ export class Cluster {
   }
 }
 
-/** Matches messages that have this field: `part('forward')`. */
+/** Matches messages that have the given field, for example `hasField('forward')`. */
 export function part(name: Exclude<keyof PeerMessage, 'from' | 'to' | 'snapshot'>): Matches {
   return (message) => message[name] !== undefined;
 }

@@ -1,6 +1,6 @@
 /**
- * One member, crashed at any point. It loses no acknowledged write, and applies again what it had applied before. A
- * crash keeps what is durable, and possibly some of the pending writes.
+ * Crashes a single member at arbitrary points. It must lose no acknowledged write, and must reapply everything that it
+ * had applied before. A crash preserves durable data and possibly some pending writes.
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -30,7 +30,7 @@ const action: fc.Arbitrary<Action> = fc.oneof(
 
 class Run {
   bench: Bench;
-  /** Values in the order of their acknowledgement. */
+  /** Values in the order they were acknowledged. */
   readonly acknowledged: string[] = [];
   readonly #limits: { catchupEntries: number; applyEntriesMax: number; batchBytesMax: number };
   #count = 0;
@@ -91,7 +91,7 @@ class Run {
     this.#restart();
   }
 
-  /** Checks that every value was applied once, and that the acknowledged ones exist in their order. */
+  /** Checks that every value was applied once, and that all acknowledged values are present and in order. */
   end(): void {
     this.bench.settle();
     const { values } = this.bench.machine;
@@ -103,8 +103,8 @@ class Run {
   }
 }
 
-describe('crashes and restarts of one member', () => {
-  it('lose no acknowledged write and change no applied one', () => {
+describe('crashes and restarts of a single member', () => {
+  it('never lose an acknowledged write or change an applied write', () => {
     const limits = fc.record({
       catchupEntries: fc.integer({ min: 0, max: 5 }),
       applyEntriesMax: fc.integer({ min: 1, max: 4 }),

@@ -1,4 +1,7 @@
-/** Requests that a follower forwards to the leader. Whatever is lost, doubled or late, each is applied at most once. */
+/**
+ * Requests that a follower forwards to the leader. Each is applied at most once, even if messages are lost, duplicated
+ * or delayed.
+ */
 import { describe, expect, it } from 'vitest';
 import {
   FORWARD_RUNS_REMEMBERED_MAX,
@@ -22,7 +25,7 @@ function appendsTo(id: bigint): (message: PeerMessage) => boolean {
   return ({ raft, to }) => raft?.type === APPEND && to === id;
 }
 
-/** Sends `bench` a message of a leader of a later term. */
+/** Deposes `bench` by sending it a heartbeat from a leader with a later term. */
 function deposeByHand(bench: Bench, by: bigint): void {
   const raft = { ...newMessage(HEARTBEAT, bench.node.id, bench.node.term + 1), from: by };
   bench.node.step({ from: by, to: bench.node.id, raft, snapshot: 0n });
@@ -43,7 +46,7 @@ function valuesEverywhere(cluster: Cluster): string[] {
 }
 
 describe('a forwarded request', () => {
-  it('shares a message with the other requests of the same turn', () => {
+  it('is batched with other requests from the same event loop turn', () => {
     const { cluster, follower } = led();
     const forwards = cluster.watch(isForward);
     const outcomes: string[] = [];
@@ -53,7 +56,7 @@ describe('a forwarded request', () => {
     expect(outcomes).toEqual(['a', 'b', 'c']);
   });
 
-  it('goes into another message when one would be too large', () => {
+  it('goes into a separate message if the batch would be too large', () => {
     const { cluster, follower } = led();
     const forwards = cluster.watch(isForward);
     const outcomes: string[] = [];
@@ -79,7 +82,7 @@ describe('a forwarded request', () => {
     expect(valuesEverywhere(cluster)).toEqual(['a', 'b']);
   });
 
-  it('is sent again under the same number when it was lost', () => {
+  it('is resent with the same batch number if it was lost', () => {
     const { cluster, follower } = led();
     const forwards: PeerMessage[] = [];
     cluster.change(isForward, (message) => {
@@ -100,7 +103,7 @@ describe('a forwarded request', () => {
     expect(valuesEverywhere(cluster)).toEqual(['a']);
   });
 
-  it('is sent again when the reply was lost, and is applied once', () => {
+  it('is resent if the reply was lost, and is applied only once', () => {
     const { cluster, leader, follower } = led();
     cluster.lose(part('forward_reply'), 1);
     const late = cluster.hold(appendsTo(follower.node.id));
@@ -114,7 +117,7 @@ describe('a forwarded request', () => {
       machine: ['a'],
       outcomes: [],
     });
-    // Another request keeps getting lost meanwhile.
+    // Meanwhile, another request is repeatedly dropped.
     const { batch } = forwards[0]!.forward!;
     const end = cluster.lose(({ forward }) => forward !== undefined && forward.batch !== batch);
     follower.put('b', []);
@@ -130,7 +133,7 @@ describe('a forwarded request', () => {
     expect(valuesEverywhere(cluster)).toEqual(['a', 'b']);
   });
 
-  it('is not applied again from a late copy, before and after the leader forgets its number', () => {
+  it('is not reapplied from a delayed duplicate, before or after the leader forgets its batch number', () => {
     const { cluster, follower } = led();
     const forwards = cluster.watch(isForward);
     const outcomes: string[] = [];
@@ -147,7 +150,7 @@ describe('a forwarded request', () => {
     expect(valuesEverywhere(cluster)).toEqual(['a', 'b']);
   });
 
-  it('is answered when its entry is applied, even before the leader replies', () => {
+  it('completes when its entry is applied, even before the leader replies', () => {
     const { cluster, follower } = led();
     const replies = cluster.hold(part('forward_reply'));
     const outcomes: string[] = [];
@@ -170,7 +173,7 @@ describe('a forwarded request', () => {
     expect(outcomes.sort()).toEqual(['1', '2', '3']);
   });
 
-  it('is refused if it cannot be decoded, and does not stop the cluster', () => {
+  it('is rejected if it cannot be decoded, and does not stop the cluster', () => {
     const { cluster, leader, follower } = led();
     const replies = cluster.watch(part('forward_reply'));
     const forward: Forward = {
@@ -190,8 +193,8 @@ describe('a forwarded request', () => {
   });
 });
 
-describe('a refusal', () => {
-  it('reaches the caller and applies to copies; the next attempt has a new number', () => {
+describe('a rejection', () => {
+  it('reaches the caller and also applies to duplicates, and the retry gets a new batch number', () => {
     const { cluster, leader, follower } = led({ limits: { proposalsPendingMax: 1 } });
     const forwards = cluster.watch(isForward);
     const [outcomes, own]: string[][] = [[], []];
@@ -201,7 +204,7 @@ describe('a refusal', () => {
     cluster.carry();
     cluster.settle();
     expect({ outcomes, own }).toEqual({ outcomes: ['RequestTooManyRequests'], own: ['own'] });
-    // By now there is room, but the refusal stands.
+    // There is capacity now, but the duplicate is still rejected.
     cluster.deliver(forwards[0]!);
     cluster.settle();
     follower.put('a', outcomes!);
@@ -229,7 +232,7 @@ describe('a refusal', () => {
     expect(outcomes.at(-1)).toBe('later');
   });
 
-  it('does not end a request of a later term', () => {
+  it('does not fail a request from a later term', () => {
     const { cluster, follower } = led();
     cluster.lose(part('forward_reply'));
     const late = cluster.hold(appendsTo(follower.node.id));
@@ -256,7 +259,7 @@ describe('when the leader changes', () => {
     const { cluster, leader, follower } = led();
     const forwards = cluster.watch(isForward);
     if (loses !== undefined) cluster.lose(loses, 1);
-    // Nothing that the old leader appends reaches the others.
+    // None of the old leader's appends reach the other members.
     const end = cluster.lose(({ raft, from }) => raft?.type === APPEND && from === leader.node.id);
     const outcomes: string[] = [];
     follower.put('a', outcomes);
@@ -274,7 +277,7 @@ describe('when the leader changes', () => {
     else expect(forwards.map(({ to }) => to)).toEqual([leader.node.id, next.node.id]);
   });
 
-  it('a request that is in the log of the new leader is not forwarded again', () => {
+  it("a request already in the new leader's log is not forwarded again", () => {
     const { cluster, leader, follower, other } = led();
     const late = cluster.hold(appendsTo(follower.node.id));
     cluster.lose(({ raft, from }) => raft?.type === APPEND_RESPONSE && from === other.node.id);
@@ -309,7 +312,7 @@ describe('when the leader changes', () => {
     leader.turn();
     const passedOn = leader.sent.filter(isForward);
     expect(passedOn.map(({ forward }) => forward!.requests.length)).toEqual([1]);
-    // The old leader must not propose them in a later term of its own.
+    // The old leader must not propose these requests if it is reelected in a later term.
     cluster.tick(60);
     expect(outcomes).toEqual(['a']);
     expect([...valuesEverywhere(cluster)].sort()).toEqual(['a', 'own', 'too']);
@@ -342,7 +345,7 @@ describe('when the leader changes', () => {
       });
   });
 
-  it('a leader that is stopping accepts no more requests, but its successor does', () => {
+  it('a leader that is shutting down accepts no more requests, but its successor does', () => {
     const { cluster, leader, follower } = led();
     const late = cluster.hold(({ raft }) => raft?.type === APPEND_RESPONSE);
     const [own, outcomes]: string[][] = [[], []];
@@ -364,7 +367,7 @@ describe('when the leader changes', () => {
 });
 
 describe('after a restart', () => {
-  it('a member can forward requests, even if its clock went back', () => {
+  it('a member can forward requests even if its clock moved backward', () => {
     const { cluster, follower } = led();
     const outcomes: string[] = [];
     follower.put('a', outcomes);
@@ -394,8 +397,8 @@ describe('after a restart', () => {
   });
 });
 
-describe('a forwarded request that waits', () => {
-  it('times out once, whatever happens to it', () => {
+describe('a pending forwarded request', () => {
+  it('times out only once, even if it is applied later', () => {
     const { cluster, follower } = led({ config: { requestTimeoutMs: 500 } });
     const held = cluster.hold(isForward);
     const outcomes: string[] = [];
@@ -411,7 +414,7 @@ describe('a forwarded request that waits', () => {
     expect(valuesEverywhere(cluster)).toEqual(['a']);
   });
 
-  it('times out at the follower, while a leader with a slow disk keeps what it accepted', () => {
+  it('times out on the follower, but is still applied by a slow leader that accepted it', () => {
     const { cluster, leader, follower } = led({
       config: { requestTimeoutMs: 500 },
       limits: { proposalsPendingMax: 2 },
@@ -429,8 +432,8 @@ describe('a forwarded request that waits', () => {
       }
     expect({ own, outcomes }).toEqual({ own: ['Timeout'], outcomes: ['Timeout'] });
     cluster.tick();
-    // The leader had accepted the request, so it applies it. Otherwise the follower would wait for it until the term
-    // ends.
+    // The leader had accepted the request, so it applies it. Otherwise, the follower would wait for it until the end of
+    // the term.
     expect(valuesEverywhere(cluster)).toEqual(['own', 'a']);
     for (const key of ['b', 'c']) follower.put(key, outcomes!);
     cluster.settle();
@@ -442,7 +445,7 @@ describe('a forwarded request that waits', () => {
     probe.follower.put('a', []);
     probe.cluster.settle();
     const bytes = probe.leader.wal.entries.at(-1)!.data.length;
-    // Two requests may wait, but only one fits into the log at a time.
+    // Two requests may be pending, but only one fits in the log at a time.
     const { cluster, leader, follower } = led({
       limits: { proposalBytesPendingMax: 2 * bytes + ENTRY_OVERHEAD_BYTES },
     });
@@ -479,7 +482,7 @@ describe('a forwarded request that waits', () => {
 });
 
 describe('limits', () => {
-  it('requests beyond the limit of unanswered messages wait and share the next message', () => {
+  it('requests over the in-flight message limit are queued and batched into the next message', () => {
     const { cluster, follower } = led();
     const forwards = cluster.hold(isForward);
     const outcomes: string[] = [];
@@ -496,7 +499,7 @@ describe('limits', () => {
     expect(outcomes).toHaveLength(FORWARDS_UNANSWERED_MAX + 2);
   });
 
-  it('the leader ignores requests of a member beyond those it can remember, until some are settled', () => {
+  it("the leader ignores a member's requests beyond its tracking limit until some are settled", () => {
     const inbox = new ForwardInbox();
     const term = 3;
     const run = 5n;
@@ -515,16 +518,16 @@ describe('limits', () => {
     expect(look(3n, 1)).toBe('new');
     expect(look(2n, FORWARDS_REMEMBERED_MAX + 1, 2)).toBe('new');
     expect(look(2n, 1)).toBe('ignore');
-    // A message for the leader of another term is ignored, and so is its floor.
+    // A message addressed to another term's leader is ignored, along with its floor.
     for (const other of [2, 4])
       expect(inbox.look(2n, { term: other, run, batch: 7n, floor: 9n, requests: [] }, term)).toBe('ignore');
     expect(look(2n, 2)).toBe('taken');
-    // Another term starts with an empty memory.
+    // A new term starts with an empty inbox.
     expect(inbox.look(2n, { term: 4, run, batch: 1n, floor: 1n, requests: [] }, 4)).toBe('new');
     expect(look(2n, 2)).toBe('new');
   });
 
-  it('the leader remembers a limited number of runs of a member, and forgets the oldest first', () => {
+  it('the leader tracks a limited number of runs per member, and evicts the oldest first', () => {
     const inbox = new ForwardInbox();
     const look = (run: number, batch: bigint) =>
       inbox.look(2n, { term: 3, run: BigInt(run), batch, floor: batch, requests: [] }, 3);
@@ -533,12 +536,12 @@ describe('limits', () => {
       inbox.remember(2n, { term: 3, run: BigInt(run), batch: 9n }, 'taken');
     }
     expect([look(0, 9n), look(0, 8n)]).toEqual(['taken', 'ignore']);
-    // With one run more, the first is forgotten.
+    // One more run evicts the first.
     expect(look(FORWARD_RUNS_REMEMBERED_MAX, 1n)).toBe('new');
     expect([look(1, 9n), look(0, 9n)]).toEqual(['taken', 'new']);
   });
 
-  it('requests that wait for a leader are limited in number', () => {
+  it('the number of requests waiting for a leader is limited', () => {
     const cluster = new Cluster({ limits: { proposalsPendingMax: 3 } });
     const { node } = cluster.bench(1);
     const outcomes: string[] = [];

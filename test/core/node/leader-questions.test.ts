@@ -1,4 +1,4 @@
-/** Queries that only the leader can answer: reads at followers, and the remaining time of leases. */
+/** Queries that only the leader can answer: follower reads and lease time-to-live. */
 import { describe, expect, it } from 'vitest';
 import { RosterError } from '../../../core/errors.ts';
 import { LeaderQuestions } from '../../../core/node/leader-questions.ts';
@@ -29,8 +29,8 @@ function renew(bench: Bench, lease: bigint, outcomes: string[]): void {
   bench.node.renewLease(lease, (result) => outcomes.push(told(result)));
 }
 
-describe('a read at a follower', () => {
-  it('sees every write that was acknowledged before it began', () => {
+describe('a follower read', () => {
+  it('sees every write that was acknowledged before it started', () => {
     const { cluster, leader, follower } = led();
     const late = cluster.hold(({ raft, to }) => raft?.type === APPEND && to === follower.node.id);
     const outcomes: string[] = [];
@@ -46,7 +46,7 @@ describe('a read at a follower', () => {
     expect(outcomes).toEqual(['a', 'saw a']);
   });
 
-  it('is answered without waiting for a tick', () => {
+  it('completes without waiting for a tick', () => {
     const { cluster, follower } = led();
     const outcomes: string[] = [];
     follower.read(outcomes);
@@ -54,7 +54,7 @@ describe('a read at a follower', () => {
     expect(outcomes).toEqual(['read']);
   });
 
-  it('shares a query with the other reads of the same turn, but not with later ones', () => {
+  it('shares a query with other reads from the same event loop turn, but not with later reads', () => {
     const { cluster, follower } = led();
     const asks = cluster.watch(isAsk);
     const outcomes: string[] = [];
@@ -69,7 +69,7 @@ describe('a read at a follower', () => {
   it.each([
     ['query', isAsk],
     ['answer', isAnswer],
-  ])('sends the query again when the %s was lost', (_, matches) => {
+  ])('resends the query if the %s was lost', (_, matches) => {
     const { cluster, follower } = led();
     const asks = cluster.watch(isAsk);
     cluster.lose(matches, 1);
@@ -85,7 +85,7 @@ describe('a read at a follower', () => {
     expect(asks).toHaveLength(2);
   });
 
-  it('is answered once when every message arrives twice', () => {
+  it('completes only once when every message is duplicated', () => {
     const { cluster, follower } = led();
     cluster.change(
       () => true,
@@ -98,7 +98,7 @@ describe('a read at a follower', () => {
     expect(outcomes).toEqual(['read']);
   });
 
-  it('is not answered by a deposed leader, which cannot reach a majority', () => {
+  it('is not served by a deposed leader that cannot reach a quorum', () => {
     const { cluster, leader, follower } = led();
     const asks = cluster.hold(isAsk);
     const answers = cluster.watch(isAnswer);
@@ -108,7 +108,7 @@ describe('a read at a follower', () => {
     const next = cluster.depose();
     next.put('a', []);
     cluster.settle();
-    // The old leader has not noticed, and only the query reaches it.
+    // The old leader has not noticed that it was deposed, and receives only the query.
     cluster.deliver(...asks.messages.filter(({ to }) => to === leader.node.id));
     for (const bench of cluster.benches) bench.settle();
     const said = leader.sent.filter(isAnswer).map(({ answer }) => answer?.read_index);
@@ -119,7 +119,7 @@ describe('a read at a follower', () => {
     expect(new Set(answers.map(({ from }) => from))).not.toContain(leader.node.id);
   });
 
-  it('is answered by the next leader', () => {
+  it('is served by the next leader', () => {
     const { cluster, leader, follower } = led();
     cluster.cut.add(leader.node.id);
     const outcomes: string[] = [];
@@ -131,7 +131,7 @@ describe('a read at a follower', () => {
     expect(outcomes).toEqual(['saw a']);
   });
 
-  it('asks again after the answer of a member that does not lead', () => {
+  it('retries after a response from a member that is not the leader', () => {
     const { cluster, follower, other } = led();
     let astray = 0;
     cluster.change(isAsk, (message) => [astray++ === 0 ? { ...message, to: other.node.id } : message]);
@@ -145,7 +145,7 @@ describe('a read at a follower', () => {
     expect(outcomes).toEqual(['read']);
   });
 
-  it('waits until a new leader knows what is committed', () => {
+  it('waits until a new leader knows its commit index', () => {
     const { cluster, leader, follower } = led();
     const outcomes: string[] = [];
     leader.put('a', outcomes);
@@ -162,7 +162,7 @@ describe('a read at a follower', () => {
     expect(outcomes).toEqual(['a', 'saw a']);
   });
 
-  it('times out once, and ignores a later answer', () => {
+  it('times out only once and ignores a late response', () => {
     const { cluster, follower } = led({ config: { requestTimeoutMs: 500 } });
     const answers = cluster.hold(isAnswer);
     const outcomes: string[] = [];
@@ -180,7 +180,7 @@ describe('a read at a follower', () => {
 });
 
 describe('a lease', () => {
-  it('is renewed by the leader only, also for followers', () => {
+  it('is renewed only by the leader, even when requested through a follower', () => {
     const { cluster, leader, follower } = led();
     leader.machine.leases.set(5n, 60);
     const outcomes: string[] = [];
@@ -195,7 +195,7 @@ describe('a lease', () => {
     }).toEqual({ leaderMachineRenewed: [5n, 5n, 6n], followerMachineRenewed: [] });
   });
 
-  it('has the remaining time that the leader reports', () => {
+  it('has the remaining TTL that the leader reports', () => {
     const { cluster, leader, follower } = led();
     leader.machine.leases.set(5n, 60);
     const found: unknown[] = [];
@@ -215,7 +215,7 @@ describe('a lease', () => {
     ]);
   });
 
-  it('is not renewed by a deposed leader, but by its successor', () => {
+  it('is renewed by the new leader, not by a deposed leader', () => {
     const { cluster, leader } = led();
     leader.machine.leases.set(5n, 60);
     cluster.cut.add(leader.node.id);
@@ -234,7 +234,7 @@ describe('a lease', () => {
     });
   });
 
-  it('is renewed locally if the member has become leader since it asked', () => {
+  it('is renewed locally if the member became leader after sending the query', () => {
     const { cluster, leader, follower } = led();
     follower.machine.leases.set(5n, 60);
     cluster.lose(isAsk);
@@ -261,7 +261,7 @@ describe('a lease', () => {
     expect(outcomes).toEqual(['60 s', '60 s', '60 s']);
   });
 
-  it('is renewed by the next leader when the current one is stopping', () => {
+  it('is renewed by the next leader if the current leader is shutting down', () => {
     const { cluster, leader, follower } = led();
     for (const { machine } of cluster.benches) machine.leases.set(5n, 60);
     cluster.hold(({ raft }) => raft?.type === APPEND_RESPONSE);
@@ -281,7 +281,7 @@ describe('a lease', () => {
     expect(outcomes).toEqual(['60 s']);
   });
 
-  it('can be neither renewed nor read without a leader: both requests time out', () => {
+  it('cannot be renewed or queried without a leader, so both requests time out', () => {
     const cluster = new Cluster({ config: { requestTimeoutMs: 500 } });
     const { node } = cluster.bench(1);
     const outcomes: string[] = [];
@@ -293,7 +293,7 @@ describe('a lease', () => {
 });
 
 describe('a query', () => {
-  it('is answered with an error if its kind is unknown', () => {
+  it('fails with an error if its kind is unknown', () => {
     const { cluster, leader, follower } = led();
     const ask: PeerMessage = { from: follower.node.id, to: leader.node.id, ask: { number: 1n }, snapshot: 0n };
     const answers = cluster.watch(isAnswer);
@@ -304,7 +304,7 @@ describe('a query', () => {
 });
 
 describe('limits', () => {
-  it('waiting queries are limited in number, and answered ones make room', () => {
+  it('pending queries are limited, and completed queries free up capacity', () => {
     const { cluster, follower } = led({ limits: { readsPendingMax: 2 } });
     const outcomes: string[] = [];
     for (const lease of [1n, 2n, 3n]) renew(follower, lease, outcomes);
@@ -315,7 +315,7 @@ describe('limits', () => {
     expect(outcomes).toEqual(['RequestTooManyRequests', '0 s', '0 s', '0 s']);
   });
 
-  it('reads wait while there is no room for their query, and send it when there is', () => {
+  it('reads wait for capacity before sending their query', () => {
     const { cluster, follower } = led({ limits: { readsPendingMax: 1 } });
     const held = cluster.hold(isAsk);
     const outcomes: string[] = [];
@@ -329,7 +329,7 @@ describe('limits', () => {
     expect(outcomes).toEqual(['0 s', 'read']);
   });
 
-  it('queries that time out before there is a leader are forgotten', () => {
+  it('queries that time out before a leader is elected are discarded', () => {
     const asks = new LeaderQuestions(2);
     const outcomes: string[] = [];
     for (let tick = 0; tick < 10; tick++) {
@@ -340,7 +340,7 @@ describe('limits', () => {
     expect(outcomes).toEqual(Array.from({ length: 9 }, () => 'Timeout'));
   });
 
-  it('the leader keeps a limited number of reads of followers', () => {
+  it('the leader limits the number of pending follower reads', () => {
     const reads = new Reads(2);
     const answered: string[] = [];
     for (const name of ['a', 'b', 'c']) reads.askForOther((index) => answered.push(`${name} ${index}`));

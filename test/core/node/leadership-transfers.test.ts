@@ -1,4 +1,4 @@
-/** Transfers of leadership, and the stop of a member. */
+/** Leadership transfers and member shutdown. */
 import { describe, expect, it } from 'vitest';
 import { GrpcStatus, type RosterError } from '../../../core/errors.ts';
 import { MessageType } from '../../../core/raft/messages.ts';
@@ -21,8 +21,8 @@ function transfer(bench: Bench, to: bigint, outcomes: string[]): void {
   bench.node.transferLeadership(to, (error) => outcomes.push(error?.message ?? 'done'));
 }
 
-describe('a transfer of leadership', () => {
-  it('is complete when the target leads', () => {
+describe('a leadership transfer', () => {
+  it('completes when the target becomes leader', () => {
     const { cluster, leader, follower } = led();
     const outcomes: string[] = [];
     transfer(leader, follower.node.id, outcomes);
@@ -41,14 +41,14 @@ describe('a transfer of leadership', () => {
     });
   });
 
-  it('is complete at once if the leader is the target', () => {
+  it('completes immediately if the target is already the leader', () => {
     const { leader } = led();
     const outcomes: string[] = [];
     transfer(leader, leader.node.id, outcomes);
     expect({ outcomes, isLeader: leader.isLeader }).toEqual({ outcomes: ['done'], isLeader: true });
   });
 
-  it('is refused by a member that does not lead', () => {
+  it('is rejected by a member that is not the leader', () => {
     const { follower, other } = led();
     const outcomes: string[] = [];
     transfer(follower, other.node.id, outcomes);
@@ -57,7 +57,7 @@ describe('a transfer of leadership', () => {
     expect(outcomes).toEqual(['etcdserver: not leader', 'etcdserver: no leader']);
   });
 
-  it('is refused if the target is unknown or a learner', () => {
+  it('is rejected if the target is unknown or a learner', () => {
     const { cluster, leader } = led();
     leader.node.changeMembers({ add: member(4n, true) }, () => {});
     cluster.settle();
@@ -66,7 +66,7 @@ describe('a transfer of leadership', () => {
     expect(outcomes).toEqual(['etcdserver: bad leader transferee', 'etcdserver: bad leader transferee']);
   });
 
-  it('times out if the target is unreachable, and the leader keeps leading', () => {
+  it('times out without a leader change if the target is unreachable', () => {
     const { cluster, leader, follower } = led();
     cluster.cut.add(follower.node.id);
     const outcomes: string[] = [];
@@ -117,7 +117,7 @@ describe('a transfer of leadership', () => {
     expect(outcomes).toEqual([TOO_LONG]);
   });
 
-  it('delays requests and forwards them to the next leader, each once', () => {
+  it('delays requests and forwards each to the next leader exactly once', () => {
     const { cluster, leader, follower, other } = led();
     const held = cluster.hold(({ raft }) => raft?.type === TIMEOUT_NOW);
     transfer(leader, follower.node.id, []);
@@ -134,7 +134,7 @@ describe('a transfer of leadership', () => {
     for (const { machine } of cluster.benches) expect([...machine.values].sort()).toEqual(['a', 'b']);
   });
 
-  it('waits until the target has the whole log', () => {
+  it('waits until the target has caught up', () => {
     const { cluster, leader, follower } = led();
     const late = cluster.hold(({ raft, to }) => raft?.type === APPEND && to === follower.node.id);
     leader.put('a', []);
@@ -170,7 +170,7 @@ describe('a transfer to a successor', () => {
     }
   });
 
-  it('chooses neither an inactive member, however long its log, nor a learner', () => {
+  it('never chooses a learner or an inactive member, regardless of log length', () => {
     const { cluster, leader, follower, other } = led();
     leader.node.changeMembers({ add: member(4n, true) }, () => {});
     cluster.join(4n);
@@ -188,7 +188,7 @@ describe('a transfer to a successor', () => {
     expect({ outcomes, isLeader: other.isLeader }).toEqual({ outcomes: ['done'], isLeader: true });
   });
 
-  it('is complete at once if there is no successor or the member does not lead', () => {
+  it('completes immediately if there is no successor or the member is not the leader', () => {
     const outcomes: string[] = [];
     const { cluster, leader, follower } = led();
     follower.node.transferToSuccessor(() => outcomes.push('follower'));
@@ -198,7 +198,7 @@ describe('a transfer to a successor', () => {
     expect({ outcomes, isLeader: leader.isLeader }).toEqual({ outcomes: ['follower', 'last'], isLeader: true });
   });
 
-  it('lets all requests succeed when the leader stops afterwards', () => {
+  it('lets all requests succeed if the leader then shuts down', () => {
     const { cluster, leader, follower } = led();
     const outcomes: string[] = [];
     for (const bench of cluster.benches) bench.put(`${bench.node.id}`, outcomes);
@@ -213,8 +213,8 @@ describe('a transfer to a successor', () => {
   });
 });
 
-describe('a stop', () => {
-  /** Makes every kind of request that can wait, and returns their number. */
+describe('shutdown', () => {
+  /** Submits every kind of request that can be left pending, and returns the request count. */
   function askEverything(bench: Bench, outcomes: string[]): number {
     const tell = (result: unknown) => outcomes.push(result instanceof Error ? outcome(result as RosterError) : 'ok');
     bench.put('a', outcomes);
@@ -229,7 +229,7 @@ describe('a stop', () => {
   }
 
   it.each(['leader', 'follower'] as const)(
-    'is complete on an isolated %s after every pending request has timed out once',
+    'completes on an isolated %s after every pending request has timed out once',
     (whom) => {
       const scene = led({ config: { requestTimeoutMs: 500 } });
       const { cluster } = scene;
@@ -251,7 +251,7 @@ describe('a stop', () => {
     },
   );
 
-  it('is complete on a member that never knew a leader, after the same timeouts', () => {
+  it('completes on a member that has never seen a leader, after pending requests time out', () => {
     const cluster = new Cluster({ config: { requestTimeoutMs: 500 } });
     const bench = cluster.bench(1);
     const outcomes: string[] = [];
@@ -291,7 +291,7 @@ describe('a stop', () => {
     expect(outcomes).toHaveLength(2);
   });
 
-  it('a failed write ends every pending request, on a leader and on a follower', () => {
+  it('after a failed write fails every pending request, on both leader and follower', () => {
     for (const whom of ['leader', 'follower'] as const) {
       const scene = led();
       const bench = scene[whom];

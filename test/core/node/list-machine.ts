@@ -1,6 +1,6 @@
 /**
- * A state machine whose state is a list of keys, so that tests can read it at a glance. Commits and snapshot
- * installations finish when the test says so. `crash` returns what a restart finds.
+ * A state machine whose state is a list of keys, so that tests can inspect it easily. The test controls when commits
+ * and snapshot installations complete. `crash` returns the state that a restart would recover.
  */
 import { headerAt } from '../../../core/apply/header.ts';
 import { GrpcStatus, otherError, type RosterError } from '../../../core/errors.ts';
@@ -21,13 +21,13 @@ import { decode } from '../../../core/wire/binary.ts';
 import type { LeaseTimeToLiveResponse } from '../../../core/wire/messages.ts';
 import { type InternalRequest, type LeaseCheckpoint, MemberChange } from '../../../core/wire/stored.ts';
 
-/** What survives a restart. */
+/** The state that survives a restart. */
 interface ListState {
   index: number;
   term: number;
   conf: ConfState;
   values: readonly string[];
-  /** Set if the state came from a snapshot and the log may not be reset yet. */
+  /** Set if the state came from a snapshot and the log might not have been reset yet. */
   mark: { index: number; term: number } | undefined;
 }
 
@@ -35,10 +35,10 @@ interface Commit extends ListState {
   done: (error?: Error) => void;
 }
 
-/** The rows of a snapshot that is being received. */
+/** Collects the rows of an incoming snapshot. */
 export class ListWriter implements StateWriter {
   congested = false;
-  /** Makes it refuse the next rows. */
+  /** If set, `write` rejects all rows. */
   refusesRows = false;
   readonly rows: string[] = [];
   readonly #onDiscard: () => void;
@@ -72,12 +72,12 @@ export class ListMachine implements Machine {
   pendingRemovals = 0;
   commitWish: CommitWish = 'none';
   workLeft = 0;
-  /** What reached the disk, in order. A bench lets its log write here too. */
+  /** Disk events, in order. `Bench` also records the log's events here. */
   events: string[] = [];
 
   commits: Commit[] = [];
   installs: { writer: ListWriter; point: StatePoint; done: (error?: Error) => void }[] = [];
-  /** The snapshot that is being received. */
+  /** The writer for the incoming snapshot. */
   writer: ListWriter | undefined;
   openReaders = 0;
   #durable: ListState;
@@ -86,11 +86,11 @@ export class ListMachine implements Machine {
   revoked: bigint[] = [];
   dueCheckpoints: LeaseCheckpoint[] = [];
   checkpointed: bigint[] = [];
-  /** Granted seconds by lease. */
+  /** Granted TTL in seconds, by lease ID. */
   leases = new Map<bigint, number>();
   renewed: bigint[] = [];
 
-  /** The rules for membership changes. */
+  /** Validates membership changes. Tests override this. */
   judge: (change: MemberChange, view: ClusterView) => RosterError | undefined = () => undefined;
 
   constructor(voters: readonly bigint[] = [1n]) {
@@ -148,7 +148,7 @@ export class ListMachine implements Machine {
     return this.#result(index, key);
   }
 
-  /** Tests look at which entry a result belongs to. */
+  /** Includes the index and key so that tests can match a result to its entry. */
   #result(index: number, key: string): ApplyResult & { readonly index: number; readonly key: string } {
     return { header: headerAt(index), index, key };
   }
@@ -223,7 +223,7 @@ export class ListMachine implements Machine {
 
   // ---- snapshots
 
-  /** Rows are addressed by their number. */
+  /** Read positions are row numbers. */
   read(): StateReader {
     const { index, term, conf, values } = this.#durable;
     this.openReaders++;
@@ -289,7 +289,7 @@ export class ListMachine implements Machine {
   }
 }
 
-/** `add 4`, `promote 4`, `remove 4`. */
+/** Formats a change as `add 4`, `promote 4` or `remove 4`. */
 function nameOf({ add, promote, remove }: MemberChange): string {
   if (add !== undefined) return `add ${add.ID}`;
   return promote === undefined ? `remove ${remove}` : `promote ${promote}`;

@@ -1,4 +1,7 @@
-/** Membership changes: one at a time, checked by the rules of the leader, whichever member they were requested at. */
+/**
+ * Membership changes are applied one at a time and validated by the leader, regardless of which member received the
+ * request.
+ */
 import { describe, expect, it } from 'vitest';
 import { rosterError } from '../../../core/errors.ts';
 import type { ClusterView } from '../../../core/machine/machine.ts';
@@ -29,7 +32,7 @@ function change(bench: Bench, what: Change, outcomes: string[]): void {
 
 describe('a membership change', () => {
   it.each(['leader', 'follower'] as const)(
-    'is answered at the %s that it was requested from, when it is applied',
+    'completes on the %s that received the request, once it is applied',
     (whom) => {
       const scene = led();
       const outcomes: string[] = [];
@@ -43,7 +46,7 @@ describe('a membership change', () => {
     },
   );
 
-  it('waits for the one before it, and is checked against its result', () => {
+  it('waits for the previous change and is validated against its result', () => {
     const { cluster, leader } = led();
     const judged: [string, string[], number[]][] = [];
     leader.machine.judge = ({ add, promote, remove }) => {
@@ -66,7 +69,7 @@ describe('a membership change', () => {
     ]);
   });
 
-  it('is refused at once unless it names exactly one action', () => {
+  it('is rejected immediately unless it specifies exactly one action', () => {
     const { leader, follower } = led();
     const texts: string[] = [];
     for (const { node } of [leader, follower])
@@ -77,7 +80,7 @@ describe('a membership change', () => {
     );
   });
 
-  it('leaves no log entry if the rules forbid it, and is refused where it was requested', () => {
+  it('is rejected on the requesting member, without a log entry, if validation fails', () => {
     const { cluster, leader, follower } = led();
     leader.machine.judge = () => rosterError('TooManyLearners');
     const outcomes: string[] = [];
@@ -92,7 +95,7 @@ describe('a membership change', () => {
     expect(outcomes.at(-1)).toBe('add 5');
   });
 
-  it('is refused by Raft if it would leave no voter', () => {
+  it('is rejected by Raft if it would leave no voters', () => {
     const cluster = new Cluster({}, [1n]);
     cluster.settle();
     const outcomes: string[] = [];
@@ -101,7 +104,7 @@ describe('a membership change', () => {
     expect(outcomes).toEqual(['a configuration needs a voter']);
   });
 
-  it('is checked against the activity and the log position of each member', () => {
+  it("is validated against each member's liveness and log position", () => {
     const { cluster, leader, follower, other } = led();
     const late = cluster.hold(({ raft, to }) => raft?.type === APPEND && to === follower.node.id);
     leader.put('a', []);
@@ -126,7 +129,7 @@ describe('a membership change', () => {
     late.end();
   });
 
-  it('is applied once when messages are lost, repeated and doubled', () => {
+  it('is applied only once when messages are lost, resent and duplicated', () => {
     const { cluster, leader, follower } = led();
     let judged = 0;
     leader.machine.judge = () => {
@@ -150,7 +153,7 @@ describe('a membership change', () => {
     });
   });
 
-  it('is refused again, without another check, when a copy of a refused request arrives', () => {
+  it('is rejected again, without revalidation, when a duplicate of a rejected request arrives', () => {
     const { cluster, leader, follower } = led();
     const forwards = cluster.watch(isChange);
     const replies = cluster.watch(part('forward_reply'));
@@ -168,11 +171,12 @@ describe('a membership change', () => {
     expect({ outcomes, machine: leader.machine.values }).toEqual({ outcomes: ['Unhealthy'], machine: [] });
   });
 
-  it('times out once', () => {
+  it('times out only once', () => {
     const { cluster, leader, follower } = led({ config: { requestTimeoutMs: 500 } });
     const late = cluster.hold(({ raft }) => raft?.type === APPEND_RESPONSE);
     const outcomes: string[] = [];
-    // The first is in the log, the second waits for it, and the third waits for the leader's answer at another member.
+    // The first change is in the log, the second is queued behind it, and the third was forwarded by a follower and
+    // awaits the leader's response.
     change(leader, addLearner(4n), outcomes);
     change(leader, addLearner(5n), outcomes);
     change(follower, addLearner(6n), outcomes);
@@ -185,7 +189,8 @@ describe('a membership change', () => {
     cluster.deliver(...late.messages);
     cluster.tick(6);
     expect(outcomes).toHaveLength(3);
-    // The leader had accepted the third, so it makes it. The second was its own and not in the log, so it was dropped.
+    // The leader had accepted the third change, so it applies it. The second was a local request that never reached the
+    // log, so it was dropped.
     expect(leader.machine.values).toEqual(['add 4', 'add 6']);
     change(follower, addLearner(7n), outcomes);
     cluster.settle();
@@ -194,7 +199,7 @@ describe('a membership change', () => {
 });
 
 describe('when the leader changes', () => {
-  it.each(['leader', 'follower'] as const)('an overwritten change fails with LeaderChanged at the %s', (whom) => {
+  it.each(['leader', 'follower'] as const)('an overwritten change fails with LeaderChanged on the %s', (whom) => {
     const scene = led();
     const { cluster, leader } = scene;
     cluster.lose(({ raft, from }) => raft?.type === APPEND && from === leader.node.id);
@@ -211,7 +216,7 @@ describe('when the leader changes', () => {
       });
   });
 
-  it('a change that survives is reported as done', () => {
+  it('a change that survives is reported as successful', () => {
     const { cluster, leader, follower } = led();
     cluster.lose(({ raft, to }) => raft?.type === APPEND_RESPONSE && to === leader.node.id);
     const outcomes: string[] = [];
@@ -220,15 +225,15 @@ describe('when the leader changes', () => {
     cluster.settle();
     cluster.depose();
     cluster.heal();
-    // The second waited for the first and was in no log.
+    // The second change was queued behind the first and never reached a log.
     expect(outcomes.sort()).toEqual(['LeaderChanged', 'add 4']);
     for (const { machine } of cluster.benches) expect(machine.values).toEqual(['add 4']);
   });
 
-  it('a waiting change is forwarded, unless another member requested it', () => {
+  it('a queued change is forwarded unless another member requested it', () => {
     const { cluster, leader, follower, other } = led();
     const outcomes: string[] = [];
-    // The changes wait for the first request, whose write is not finished.
+    // The changes queue behind the first request, whose write has not completed.
     leader.put('busy', []);
     leader.turn();
     change(leader, addLearner(4n), outcomes);
@@ -244,7 +249,7 @@ describe('when the leader changes', () => {
     expect(passedOn).toEqual([5n]);
   });
 
-  it('a waiting change of another member is not made in a later term of the same leader', () => {
+  it('a queued change from another member is not applied if the same leader is reelected', () => {
     const { cluster, leader, follower, other } = led();
     const end = cluster.lose(({ raft, from }) => raft?.type === APPEND && from === leader.node.id);
     const outcomes: string[] = [];
@@ -265,7 +270,7 @@ describe('when the leader changes', () => {
     for (const { machine } of cluster.benches) expect(machine.values).toEqual(['add 4']);
   });
 
-  it('a change that waits for a transfer is forwarded to the next leader', () => {
+  it('a change queued during a transfer is forwarded to the next leader', () => {
     const { cluster, leader, follower } = led();
     const held = cluster.hold(({ raft }) => raft?.type === TIMEOUT_NOW);
     leader.node.transferLeadership(follower.node.id, () => {});
@@ -282,7 +287,7 @@ describe('when the leader changes', () => {
 });
 
 describe('a removed member', () => {
-  it('is notified, and no other member is', () => {
+  it('is the only member notified of the removal', () => {
     const { cluster, leader, follower, other } = led();
     const outcomes: string[] = [];
     change(other, { remove: follower.node.id }, outcomes);
@@ -295,7 +300,7 @@ describe('a removed member', () => {
     });
   });
 
-  it('hands its leadership over without waiting for an election', () => {
+  it('hands off leadership without waiting for an election timeout', () => {
     const { cluster, leader } = led();
     const outcomes: string[] = [];
     change(leader, { remove: leader.node.id }, outcomes);
@@ -315,7 +320,7 @@ describe('a removed member', () => {
 });
 
 describe('an added member', () => {
-  it('receives the whole state, becomes a voter, and can lead', () => {
+  it('receives the full state, becomes a voter, and can become leader', () => {
     const { cluster, leader, follower } = led({ limits: { catchupEntries: 0, snapshotChunkBytes: 1 } });
     for (const key of ['a', 'b', 'c']) leader.put(key, []);
     cluster.tick(2);
@@ -337,7 +342,7 @@ describe('an added member', () => {
     expect(joined.isLeader).toBe(true);
   });
 
-  it('catches up when the log of the leader begins after its addition', () => {
+  it('catches up even if the leader has compacted past the entry that added it', () => {
     const { cluster, leader } = led({ limits: { catchupEntries: 0, followerBytesMax: 0 } });
     change(leader, addLearner(4n), []);
     cluster.tick(2);
@@ -353,7 +358,7 @@ describe('an added member', () => {
 });
 
 describe('limits', () => {
-  it('waiting changes are limited in number', () => {
+  it('the number of queued changes is limited', () => {
     const cluster = new Cluster();
     const outcomes: string[] = [];
     for (let i = 0; i <= MEMBER_CHANGES_WAITING_MAX; i++)
@@ -365,7 +370,7 @@ describe('limits', () => {
     expect(cluster.leader.machine.values).toHaveLength(MEMBER_CHANGES_WAITING_MAX);
   });
 
-  it('waiting changes of other members are limited too', () => {
+  it('changes forwarded by other members count toward the limit', () => {
     const { cluster, leader, follower } = led();
     const [own, outcomes]: string[][] = [[], []];
     for (let i = 0; i < MEMBER_CHANGES_WAITING_MAX; i++) change(leader, addLearner(BigInt(10 + i)), own!);

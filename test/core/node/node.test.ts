@@ -1,4 +1,4 @@
-/** A single node with a disk whose operations finish when the test says so. */
+/** Tests a single node, with disk operations that the test completes manually. */
 import { describe, expect, it } from 'vitest';
 import { IdGenerator } from '../../../core/node/id-generator.ts';
 import { NODE_LIMITS } from '../../../core/node/world.ts';
@@ -6,8 +6,8 @@ import { entryBytes } from '../../../core/raft/log.ts';
 import { ListMachine } from './list-machine.ts';
 import { Bench, FakeWal, put } from './world.ts';
 
-describe('starting', () => {
-  it('a sole voter elects itself, and its machine leads after applying the first entry of the term', () => {
+describe('startup', () => {
+  it("a sole voter elects itself, and its state machine becomes leader after applying the term's first entry", () => {
     const bench = new Bench();
     expect(bench.node.status()).toEqual({
       id: 1n,
@@ -50,13 +50,13 @@ describe('starting', () => {
     expect(outcomes.sort()).toEqual(['a', 'read']);
   });
 
-  it('a log that ends before the stored state is refused with an explanation', () => {
+  it('a log that ends before the stored state is rejected with a descriptive error', () => {
     const machine = new ListMachine();
     machine.appliedIndex = 3;
     expect(() => new Bench({ machine })).toThrow(/log on disk ends at entry 0, but the stored state includes entry 3/);
   });
 
-  it('replays the entries beyond the stored state, decoded, in slices', () => {
+  it('decodes and replays entries after the stored state, in slices', () => {
     const first = new Bench().lead();
     const outcomes: string[] = [];
     for (const key of ['a', 'b', 'c', 'd']) first.put(key, outcomes);
@@ -77,7 +77,7 @@ describe('starting', () => {
     expect(second.machine.requests[1]?.id).toBe(first.machine.requests[1]?.id);
   });
 
-  it('an entry that cannot be decoded stops the member with an explanation', () => {
+  it('an entry that cannot be decoded stops the member with a descriptive error', () => {
     const wal = new FakeWal();
     wal.entries = [{ index: 1, term: 1, type: 0, data: new Uint8Array([0xff]) }];
     wal.hardState = { term: 1, vote: 1n, commit: 1 };
@@ -91,7 +91,7 @@ describe('starting', () => {
 });
 
 describe('proposals', () => {
-  it('those of one turn share a write; those made during that write share the next', () => {
+  it('are batched into one write per event loop turn, and queue for the next write while one is in progress', () => {
     const bench = new Bench().lead();
     const outcomes: string[] = [];
     bench.put('a', outcomes);
@@ -112,7 +112,7 @@ describe('proposals', () => {
     expect(outcomes).toEqual(['a', 'b', 'c', 'd']);
   });
 
-  it('the next write begins before the results of the last one are delivered', () => {
+  it("the next write starts before the previous write's results are delivered", () => {
     const bench = new Bench().lead();
     let writesSeen = -1;
     bench.node.propose(put('a'), () => {
@@ -124,7 +124,7 @@ describe('proposals', () => {
     expect(writesSeen).toBe(1);
   });
 
-  it('the results of a page are delivered after all of it is applied', () => {
+  it('results are delivered only after the whole batch is applied', () => {
     const bench = new Bench().lead();
     const seen: number[] = [];
     for (const key of ['a', 'b', 'c']) bench.node.propose(put(key), () => void seen.push(bench.machine.values.length));
@@ -132,7 +132,7 @@ describe('proposals', () => {
     expect(seen).toEqual([3, 3, 3]);
   });
 
-  it('the proposing node applies the original request object, with an id of its own', () => {
+  it('the proposing node applies the original request object, with a unique ID', () => {
     const bench = new Bench().lead();
     const request = put('a');
     bench.node.propose(request, () => {});
@@ -142,7 +142,7 @@ describe('proposals', () => {
     expect(bench.machine.requests[1]!.id).not.toBe(bench.machine.requests[2]!.id);
   });
 
-  it('a proposal made in a result callback is taken in the next turn', () => {
+  it('a proposal made in a result callback is processed in the next event loop turn', () => {
     const bench = new Bench().lead();
     const outcomes: string[] = [];
     bench.node.propose(put('a'), () => bench.put('b', outcomes));
@@ -150,7 +150,7 @@ describe('proposals', () => {
     expect(outcomes).toEqual(['b']);
   });
 
-  it('a request of exactly the size limit is accepted, one byte more is refused', () => {
+  it('a request at exactly the size limit is accepted, and a larger request is rejected', () => {
     const probe = new Bench().lead();
     probe.put('aaaa', []);
     probe.settle();
@@ -162,7 +162,7 @@ describe('proposals', () => {
     expect(outcomes).toEqual(['RequestTooLarge', 'aaaa']);
   });
 
-  it('pending requests are limited in number', () => {
+  it('the number of pending requests is limited', () => {
     const bench = new Bench({ limits: { proposalsPendingMax: 3 } }).lead();
     const outcomes: string[] = [];
     for (const key of ['a', 'b', 'c', 'd']) bench.put(key, outcomes);
@@ -173,7 +173,7 @@ describe('proposals', () => {
     expect(outcomes).toEqual(['RequestTooManyRequests', 'a', 'b', 'c', 'e']);
   });
 
-  it('pending requests are limited in bytes', () => {
+  it('the total size of pending requests is limited', () => {
     const probe = new Bench().lead();
     probe.put('a', []);
     probe.settle();
@@ -190,7 +190,7 @@ describe('proposals', () => {
     }
   });
 
-  it('a batch is limited in bytes; the rest follows in the next write', () => {
+  it('batch size is limited, and the remainder goes into the next write', () => {
     const bench = new Bench({ limits: { batchBytesMax: 1 } }).lead();
     const outcomes: string[] = [];
     for (const key of ['a', 'b', 'c']) bench.put(key, outcomes);
@@ -200,7 +200,7 @@ describe('proposals', () => {
     expect(outcomes).toEqual(['a', 'b', 'c']);
   });
 
-  it('new requests are refused while the log in memory cannot be trimmed fast enough', () => {
+  it('new requests are rejected while the in-memory log cannot be trimmed fast enough', () => {
     const probe = new Bench().lead();
     for (const key of ['a', 'b']) probe.put(key, []);
     probe.settle();
@@ -233,7 +233,7 @@ describe('deadlines', () => {
     bench.tick();
     expect(outcomes).toEqual(['Timeout', 'Timeout']);
     bench.settle();
-    // "a" was in the log already, "b" was not.
+    // "a" was already in the log, but "b" was not.
     expect(bench.machine.values).toEqual(['a', 'c']);
     expect(outcomes).toEqual(['Timeout', 'Timeout', 'c']);
   });
@@ -251,7 +251,7 @@ describe('deadlines', () => {
     expect(outcomes).toEqual(['Timeout', 'RequestTooManyRequests', 'c']);
   });
 
-  it('the default is 7 s', () => {
+  it('the default request timeout is 7 s', () => {
     const bench = new Bench({ voters: [1n, 2n, 3n] });
     const outcomes: string[] = [];
     bench.node.start();
@@ -265,7 +265,7 @@ describe('deadlines', () => {
 });
 
 describe('linearizable reads', () => {
-  it('are answered at once by a sole voter, without waiting for unfinished writes', () => {
+  it('are served immediately by a sole voter, without waiting for pending writes', () => {
     const bench = new Bench().lead();
     const outcomes: string[] = [];
     bench.put('a', outcomes);
@@ -288,7 +288,7 @@ describe('linearizable reads', () => {
     expect(outcomes).toEqual(['a', 'b', 'read']);
   });
 
-  it('are limited in number while they wait', () => {
+  it('are rejected when too many are pending', () => {
     const bench = new Bench({ limits: { readsPendingMax: 2 } });
     const outcomes: string[] = [];
     bench.node.start();
@@ -301,7 +301,7 @@ describe('linearizable reads', () => {
 });
 
 describe('expired leases', () => {
-  it('are revoked through the log, limited in number per write and per tick', () => {
+  it('are revoked through the log, subject to per-write and per-tick limits', () => {
     const bench = new Bench().lead();
     const perTick = NODE_LIMITS.revokesPerSecondMax / 10;
     const all = Array.from({ length: 2 * perTick + 1 }, (_, i) => BigInt(i + 1));
@@ -319,7 +319,7 @@ describe('expired leases', () => {
     expect(bench.machine.revoked).toEqual(all);
   });
 
-  it('are not requested from the machine of a member that does not lead', () => {
+  it('are not collected on a member that is not the leader', () => {
     const bench = new Bench({ voters: [1n, 2n, 3n] });
     bench.machine.expired = [1n];
     bench.node.start();
@@ -342,7 +342,7 @@ describe('background work', () => {
 });
 
 describe('stopping', () => {
-  it('refuses new requests, finishes accepted ones, makes the state durable and closes the log', () => {
+  it('rejects new requests, completes accepted requests, persists the state and closes the log', () => {
     const bench = new Bench().lead();
     const outcomes: string[] = [];
     bench.put('a', outcomes);
@@ -405,7 +405,7 @@ describe('stopping', () => {
     expect([stopped, bench.machine.appliedIndex < 20]).toEqual([true, true]);
   });
 
-  it('works before the start', () => {
+  it('works before the node has started', () => {
     const bench = new Bench();
     let stopped = false;
     bench.node.stop(() => {
@@ -427,7 +427,7 @@ describe('stopping', () => {
 });
 
 describe('a failed write', () => {
-  it('is reported once, ends every request, and lets no later one succeed', () => {
+  it('is reported once, and fails all pending and subsequent requests', () => {
     const bench = new Bench().lead();
     const outcomes: string[] = [];
     bench.put('a', outcomes);
@@ -454,7 +454,7 @@ describe('a failed write', () => {
     });
   });
 
-  it('names a full disk as the cause', () => {
+  it('reports a full disk as the cause', () => {
     const bench = new Bench().lead();
     bench.put('a', []);
     bench.turn();
@@ -463,8 +463,8 @@ describe('a failed write', () => {
   });
 });
 
-describe('request ids', () => {
-  it('begin with the member and the time, and count up', () => {
+describe('request IDs', () => {
+  it('start with the member ID and a timestamp, then increment', () => {
     const ids = new IdGenerator(0x12_3456n, 1_700_000_000_123);
     const first = ids.next();
     expect(first >> 48n).toBe(0x3456n);
@@ -473,7 +473,7 @@ describe('request ids', () => {
     expect(new IdGenerator(0x12_3456n, 1_700_000_000_124).next()).toBe(first + 256n);
   });
 
-  it('keep the part of the member when the count overflows', () => {
+  it('preserve the member ID bits when the counter overflows', () => {
     const ids = new IdGenerator(7n, 2 ** 40 - 1);
     let last = 0n;
     for (let i = 0; i < 300; i++) last = ids.next();

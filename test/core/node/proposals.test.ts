@@ -1,4 +1,4 @@
-/** The bookkeeping of pending requests, for cases that are hard to reach with a whole node. */
+/** Tests pending-request bookkeeping for cases that are hard to reach through a full node. */
 import { describe, expect, it } from 'vitest';
 import { type Proposal, Proposals } from '../../../core/node/proposals.ts';
 import { NODE_LIMITS } from '../../../core/node/world.ts';
@@ -20,14 +20,14 @@ function proposals(outcomes: string[], ...names: string[]): Proposal[] {
 }
 
 describe('Proposals', () => {
-  it('requests overwritten by another leader wait again, and later ones keep their entries', () => {
+  it('requeues requests overwritten by another leader, and keeps the entries of later requests', () => {
     const outcomes: string[] = [];
     const pending = new Proposals(NODE_LIMITS);
     const [a, b, c, d] = proposals(outcomes, 'a', 'b', 'c', 'd') as [Proposal, Proposal, Proposal, Proposal];
     for (const proposal of [a, b, c, d]) pending.add(proposal);
     pending.takeBatch(TERM, BYTES);
     pending.appended([a, b, c], 5, 1);
-    // Entry 5 survived; entry 6 is another leader's, of term 2; entry 7 began this node's term 3.
+    // Entry 5 survived, entry 6 came from another leader in term 2, and entry 7 started this node's term 3.
     pending.appended([d], 8, 3);
     expect(pending.take(5, 1)).toBe(a);
     expect(pending.take(6, 2)).toBeUndefined();
@@ -38,7 +38,7 @@ describe('Proposals', () => {
     expect(outcomes).toEqual([]);
   });
 
-  it('counts each request once, whatever happens to it', () => {
+  it('counts each request once, regardless of its outcome', () => {
     const outcomes: string[] = [];
     const pending = new Proposals(NODE_LIMITS);
     for (const proposal of proposals(outcomes, 'a', 'b')) pending.add(proposal);
@@ -49,18 +49,18 @@ describe('Proposals', () => {
     expect({ pending: pending.count, bytes: pending.bytes }).toEqual({ pending: 1, bytes: 10 });
     pending.take(2, 1);
     expect({ pending: pending.count, bytes: pending.bytes }).toEqual({ pending: 0, bytes: 0 });
-    // "a" had been taken to be answered by its applier, but its deadline came first.
+    // "a" was already taken for applying, but its deadline passed before it got a response.
     expect(outcomes).toEqual(['a Timeout', 'b Timeout', 'c Timeout']);
   });
 
-  it('asserts that none of its entries is skipped', () => {
+  it('asserts that none of its entries are skipped', () => {
     const pending = new Proposals(NODE_LIMITS);
     for (const proposal of proposals([], 'a')) pending.add(proposal);
     pending.appended(pending.takeBatch(TERM, BYTES), 1, 1);
     expect(() => pending.take(2, 1)).toThrow(/left out/);
   });
 
-  it('refuseAll() leaves out requests that were taken', () => {
+  it('skips requests that were already taken when rejecting all requests', () => {
     const outcomes: string[] = [];
     const pending = new Proposals(NODE_LIMITS);
     for (const proposal of proposals(outcomes, 'a', 'b')) pending.add(proposal);
@@ -74,20 +74,20 @@ describe('Proposals', () => {
     });
   });
 
-  it('requests overwritten by entries of an older term wait until their own term has passed', () => {
+  it('holds requests overwritten by older-term entries until their own term has passed', () => {
     const outcomes: string[] = [];
     const pending = new Proposals(NODE_LIMITS);
     const [a, b] = proposals(outcomes, 'a', 'b') as [Proposal, Proposal];
     for (const proposal of [a, b]) pending.add(proposal);
     pending.appended(pending.takeBatch(3, BYTES), 5, 3);
-    // The leader of term 4 had entries of term 2 at these indexes.
+    // The term 4 leader had term 2 entries at these indexes.
     expect([pending.take(5, 2), pending.take(6, 2), pending.take(7, 2)]).toEqual([undefined, undefined, undefined]);
     expect(pending.hasWaiting).toBe(false);
     expect(pending.take(8, 4)).toBeUndefined();
     expect(pending.takeBatch(4, BYTES)).toEqual([a, b]);
   });
 
-  it('an overwritten request is not proposed again if it was answered, belongs to one term, or changes the membership', () => {
+  it('does not repropose an overwritten request that is already complete, bound to a term, or a membership change', () => {
     const outcomes: string[] = [];
     const pending = new Proposals(NODE_LIMITS);
     const [late, bound, change, plain] = proposals(outcomes, 'late', 'bound', 'change', 'plain') as [
@@ -110,7 +110,7 @@ describe('Proposals', () => {
     expect({ pending: pending.count, bytes: pending.bytes }).toEqual({ pending: 1, bytes: 10 });
   });
 
-  it('requests that a snapshot may include time out, and later ones stay', () => {
+  it('times out requests that a snapshot may include, and keeps later requests', () => {
     const outcomes: string[] = [];
     const pending = new Proposals(NODE_LIMITS);
     const [a, b, c] = proposals(outcomes, 'a', 'b', 'c') as [Proposal, Proposal, Proposal];
@@ -124,7 +124,7 @@ describe('Proposals', () => {
     expect(pending.count).toBe(0);
   });
 
-  it('a waiting request of another term fails, and the others are proposed', () => {
+  it('fails a queued request that is bound to another term, and proposes the rest', () => {
     const outcomes: string[] = [];
     const pending = new Proposals(NODE_LIMITS);
     const [here, elsewhere, free] = proposals(outcomes, 'here', 'elsewhere', 'free') as [Proposal, Proposal, Proposal];
@@ -134,7 +134,7 @@ describe('Proposals', () => {
     expect(outcomes).toEqual(['elsewhere LeaderChanged']);
   });
 
-  it('deadlines hold in whatever order requests return to the queue', () => {
+  it('enforces deadlines regardless of the order in which requests are requeued', () => {
     const outcomes: string[] = [];
     const pending = new Proposals(NODE_LIMITS);
     const [early, late] = proposals(outcomes, 'early', 'late') as [Proposal, Proposal];
@@ -142,7 +142,7 @@ describe('Proposals', () => {
     pending.admit(early);
     pending.add({ ...late, deadlineTick: 9 });
     pending.appended(pending.takeBatch(1, BYTES), 1, 1);
-    // It had been forwarded to an earlier leader, which lost it.
+    // This request had been forwarded to a previous leader, which lost it.
     pending.reopen([early]);
     pending.appended(pending.takeBatch(1, BYTES), 2, 1);
     pending.expire(5);
@@ -151,12 +151,12 @@ describe('Proposals', () => {
     expect(outcomes).toEqual(['early Timeout', 'late Timeout']);
   });
 
-  it('deadlines hold for requests that have returned and still wait', () => {
+  it('enforces deadlines for requeued requests that are still waiting', () => {
     const outcomes: string[] = [];
     const pending = new Proposals(NODE_LIMITS);
     const [early, late] = proposals(outcomes, 'early', 'late') as [Proposal, Proposal];
     for (const proposal of [early, late]) pending.admit(proposal);
-    // Two forwarded batches return, the older one first.
+    // Two forwarded batches are requeued, oldest first.
     pending.reopen([early]);
     pending.reopen([{ ...late, deadlineTick: 9 }]);
     pending.expire(5);

@@ -1,6 +1,6 @@
 /**
- * Three members under a random schedule: messages lost, doubled, late and out of order, slow disks, crashes, changes of
- * leader. Records the results that callers received, and compares them at the end with what the members applied.
+ * Runs three members under a random schedule of lost, duplicated, delayed and reordered messages, slow disks, crashes
+ * and leader changes. Records the results that callers receive, then compares them with what the members applied.
  */
 import fc from 'fast-check';
 import { expect } from 'vitest';
@@ -10,9 +10,9 @@ import { Cluster, type Held } from './cluster.ts';
 import { type Bench, outcome, put } from './world.ts';
 
 const IDS = [1, 2, 3] as const;
-/** Limit on messages in transit. Beyond it, the oldest are lost. */
+/** Maximum number of in-flight messages. The oldest are dropped beyond this limit. */
 const POOL_MAX = 60;
-/** Enough ticks for every deadline and an election, and then for the last of the snapshots that were given up. */
+/** Enough ticks for all deadlines and an election, followed by enough for the last abandoned snapshot to time out. */
 const CALM_TICKS = 25;
 const LAST_TICKS_MAX = 3 * SNAPSHOT_IDLE_TICKS;
 
@@ -45,7 +45,7 @@ export const step: fc.Arbitrary<Step> = fc.oneof(
   of(3, fc.record({ do: fc.constant('flow' as const), rounds: fc.integer({ min: 1, max: 8 }) })),
 );
 
-/** Limits that differ from run to run. */
+/** Node limits that vary between runs. */
 export const limits: fc.Arbitrary<Partial<NodeLimits>> = fc.record({
   catchupEntries: fc.constantFrom(0, 2, 1000),
   followerBytesMax: fc.constantFrom(0, 1_000_000),
@@ -57,7 +57,7 @@ export const limits: fc.Arbitrary<Partial<NodeLimits>> = fc.record({
 
 interface Asked {
   key: string;
-  /** The process that was asked. It does not answer after a crash. */
+  /** The process that received the request. It never responds if it crashes. */
   bench: Bench;
   told: string[];
 }
@@ -67,7 +67,7 @@ export class RandomRun {
   readonly asked: Asked[] = [];
   readonly #reads: { bench: Bench; told: string[] }[] = [];
   readonly #held: Held;
-  /** Puts that were reported as done. */
+  /** Puts that were reported as successful. */
   readonly #acknowledged = new Set<string>();
   readonly #dead = new Set<Bench>();
 
@@ -104,7 +104,7 @@ export class RandomRun {
     }
   }
 
-  /** Disconnects the member, or connects it again. */
+  /** Toggles whether the member is isolated. */
   #cut(id: bigint): void {
     const { cut } = this.cluster;
     if (!cut.delete(id)) cut.add(id);
@@ -119,7 +119,7 @@ export class RandomRun {
     if (what !== 'drop') this.cluster.deliver(message);
   }
 
-  /** Everything works for a moment: time passes, disks finish, messages arrive. */
+  /** Runs one fault-free round: time advances, disk operations complete and messages are delivered. */
   #flow(): void {
     for (const bench of this.cluster.benches) {
       bench.tick();
@@ -141,7 +141,7 @@ export class RandomRun {
     });
   }
 
-  /** The read must see every put that any member had acknowledged before. */
+  /** The read must see every put that any member acknowledged before the read started. */
   #read(bench: Bench): void {
     const before = [...this.#acknowledged];
     const read = { bench, told: [] as string[] };
@@ -156,7 +156,7 @@ export class RandomRun {
     return new Set(this.cluster.benches.map(({ machine }) => machine.appliedIndex)).size === 1;
   }
 
-  /** Ends all faults, then checks that every caller received one result, and that it was true. */
+  /** Clears all faults, then checks that every caller received exactly one result and that it was accurate. */
   end(): void {
     this.cluster.cut.clear();
     this.#held.end();

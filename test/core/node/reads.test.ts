@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { rosterError } from '../../../core/errors.ts';
 import { Reads } from '../../../core/node/reads.ts';
 
-it('counts failed reads only', () => {
+it('counts only failed reads', () => {
   const reads = new Reads(10);
   const answers: (string | undefined)[] = [];
   const done = (error?: Error) => answers.push(error?.message);
@@ -24,7 +24,7 @@ it('counts failed reads only', () => {
   ]);
 });
 
-it('counts the rounds that are started again', () => {
+it('counts restarted rounds', () => {
   const reads = new Reads(10);
   reads.ask(() => {}, 5);
   expect(reads.beginRound()).toBe(1n);

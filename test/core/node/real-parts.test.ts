@@ -1,6 +1,7 @@
 /**
- * One member made of its real parts (node, Raft, log, state machine, store) on disks in memory. It loses power at any
- * moment, with any of the unfinished sectors written. Every acknowledged put must still exist at its revision.
+ * A single member built from the real components (node, Raft, log, state machine, store) on in-memory disks. It can
+ * lose power at any point, with any subset of the pending sectors written. Every acknowledged put must still exist at
+ * its revision.
  */
 import { describe, expect, it } from 'vitest';
 import { createStateMachine } from '../../../core/apply/create.ts';
@@ -35,7 +36,7 @@ function run<R>(steps: Generator<unknown, R>): R {
 
 class Member {
   readonly prng: Prng;
-  /** Key of each acknowledged put, and its revision. */
+  /** The revision of each acknowledged put, by key. */
   readonly acknowledged = new Map<string, number>();
   crashes = 0;
   #logDisk = new LogDisk();
@@ -91,7 +92,7 @@ class Member {
     this.#node.start();
   }
 
-  /** Founds the cluster. The membership is durable before there is a log. */
+  /** Bootstraps the cluster. The membership is persisted before the log is created. */
   #found(): void {
     this.#machine.bootstrap([member(1n)], confStateOf([1n]));
     let durable = false;
@@ -127,7 +128,7 @@ class Member {
     this.crashes++;
     const survives = () => this.prng.int(2) === 0;
     this.#logDisk = this.prng.int(2) === 0 ? this.#logDisk.afterPowerLoss(survives) : this.#logDisk.afterKill(survives);
-    // Commits reach the disk whole and in order, or not at all.
+    // Commits reach the disk atomically and in order.
     this.#commits = [];
     this.#turns = [];
     this.#start();
@@ -153,8 +154,8 @@ class Member {
   }
 }
 
-describe('a member of real parts', () => {
-  it(`loses nothing acknowledged over ${SEEDS} seeds of power losses and kills`, () => {
+describe('a member built from real components', () => {
+  it(`loses no acknowledged writes across ${SEEDS} seeds of power losses and kills`, () => {
     let crashes = 0;
     let acknowledged = 0;
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {

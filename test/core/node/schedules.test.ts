@@ -1,4 +1,4 @@
-/** Results are true whatever the network and the disks do: the random runs of random-run.ts. */
+/** Uses the random runs from random-run.ts to check that results stay accurate under any network or disk behavior. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { runs, setting } from '../../support/tier.ts';
@@ -7,7 +7,7 @@ import { limits, RandomRun, step } from './random-run.ts';
 const RUNS = setting('NODE_SCHEDULES', runs(120));
 
 describe('three members under a random schedule', () => {
-  it('apply every request at most once, and exactly once if they report success; reads see all acknowledged writes', () => {
+  it('apply every request at most once (exactly once on success), and serve reads that see all acknowledged writes', () => {
     const seen = { done: 0, timeout: 0, installs: 0 };
     fc.assert(
       fc.property(limits, fc.array(step, { minLength: 50, maxLength: 400, size: 'max' }), (settings, steps) => {

@@ -1,4 +1,4 @@
-/** Snapshots for a follower that is far behind: what may go wrong in transit and on its disk. */
+/** Snapshots for a follower that is far behind, including network and disk failures. */
 import { describe, expect, it } from 'vitest';
 import type { StateReader } from '../../../core/machine/machine.ts';
 import type { ChunkRequest, PeerMessage } from '../../../core/node/peer-message.ts';
@@ -24,18 +24,18 @@ const isRequest = part('chunk_request');
 const isChunk = part('chunk');
 const isTraffic: Matches = (message) => isOffer(message) || isRequest(message) || isChunk(message);
 
-/** One row makes one chunk, and these are more chunks than one request returns. */
+/** Each row becomes one chunk, so these keys need more chunks than a single request returns. */
 const KEYS = Array.from({ length: CHUNKS_PER_REQUEST + 3 }, (_, i) => String.fromCharCode(0x61 + i));
 
 interface Scene {
   cluster: Cluster;
   leader: Bench;
-  /** Far behind, and connected again. */
+  /** Far behind, and just reconnected. */
   follower: Bench;
   other: Bench;
 }
 
-/** A follower that lacks entries which the leader has released. One row makes one chunk. */
+/** Creates a cluster with a follower that is missing entries the leader has released. Each row becomes one chunk. */
 function behind(limits = {}): Scene {
   const cluster = new Cluster({
     limits: { catchupEntries: 0, followerBytesMax: 1_000_000, snapshotChunkBytes: 1, ...limits },
@@ -51,7 +51,7 @@ function leaveBehind(cluster: Cluster, benches: readonly Bench[]): void {
   const { leader } = cluster;
   for (const { node } of benches) cluster.cut.add(node.id);
   for (const key of KEYS.slice(0, -1)) leader.put(key, []);
-  // The leader keeps the log until the follower counts as dead, and releases it with the next commit.
+  // The leader retains the log until it considers the follower dead, then releases it on the next commit.
   cluster.tick(12);
   leader.put(KEYS.at(-1)!, []);
   cluster.tick(2);
@@ -59,7 +59,9 @@ function leaveBehind(cluster: Cluster, benches: readonly Bench[]): void {
   cluster.cut.clear();
 }
 
-/** The same, after `chunks` chunks of the snapshot have arrived. Further ones are held back. */
+/**
+ * Like `startWithLaggingFollower`, but after `chunks` snapshot chunks have arrived. The remaining chunks are held back.
+ */
 function midway(limits = {}, chunks = 3) {
   const scene = behind(limits);
   let left = chunks;
@@ -86,7 +88,7 @@ function expectLevel({ cluster, leader, follower }: Pick<Scene, 'cluster' | 'lea
   expect(follower.machine.writer).toBeUndefined();
 }
 
-describe('a follower that needs entries which the leader has released', () => {
+describe('a follower that needs entries the leader has released', () => {
   it('receives the state in chunks, and continues with the log', () => {
     const scene = behind();
     const { cluster, leader, follower } = scene;
@@ -134,7 +136,7 @@ describe('a follower that needs entries which the leader has released', () => {
   });
 });
 
-describe('a transfer succeeds although', () => {
+describe('a transfer succeeds even if', () => {
   it.each<[string, Matches]>([
     ['the offer', isOffer],
     ['the first request', isRequest],
@@ -175,12 +177,12 @@ describe('a transfer succeeds although', () => {
     cluster.tick(4);
     expectLevel(scene);
     expect(installs(follower)).toBe(1);
-    // Repeated chunks cause no repeated request.
+    // Duplicate chunks do not trigger duplicate requests.
     const asked = requests.filter(({ chunk_request }) => !chunk_request!.complete);
     expect(asked.map(({ chunk_request }) => chunk_request!.from)).toEqual(['', `${CHUNKS_PER_REQUEST}`]);
   });
 
-  it('messages arrive late, repeatedly and out of order', () => {
+  it('messages are delayed, duplicated and reordered', () => {
     const scene = behind();
     const { cluster, follower } = scene;
     const held = cluster.hold(isTraffic);
@@ -196,7 +198,7 @@ describe('a transfer succeeds although', () => {
     expect(installs(follower)).toBe(1);
   });
 
-  it('a chunk is damaged: the receiver requests the rest again from there', () => {
+  it('a chunk is corrupt, because the receiver resumes from that chunk', () => {
     const scene = behind();
     const { cluster, follower } = scene;
     let count = 0;
@@ -211,7 +213,7 @@ describe('a transfer succeeds although', () => {
     expect(installs(follower)).toBe(1);
   });
 
-  it('the content is invalid: the receiver requests another snapshot', () => {
+  it('the content is invalid, because the receiver requests a new snapshot', () => {
     const scene = midway();
     const { cluster, follower, held, writer } = scene;
     writer.refusesRows = true;
@@ -225,7 +227,7 @@ describe('a transfer succeeds although', () => {
 });
 
 describe('the sender', () => {
-  it('reports after a restart that the snapshot is gone, and the receiver discards its part', () => {
+  it('reports after a restart that the snapshot is gone, so the receiver discards its partial copy', () => {
     const scene = midway();
     const { cluster, leader, follower, held, writer } = scene;
     held.end();
@@ -240,7 +242,7 @@ describe('the sender', () => {
     expect(installs(follower)).toBe(1);
   });
 
-  it('is superseded by the offer of the next leader', () => {
+  it("is superseded by the next leader's offer", () => {
     const scene = midway();
     const { cluster, leader, follower, other, held, writer } = scene;
     expect(cluster.depose()).toBe(other);
@@ -248,7 +250,7 @@ describe('the sender', () => {
     cluster.tick(3);
     expectLevel({ cluster: { benches: [follower] } as Cluster, leader: other, follower });
     expect(follower.machine.writer).not.toBe(writer);
-    // Chunks of the first snapshot do not fit the second.
+    // Chunks from the first snapshot are not accepted for the second.
     cluster.deliver(...held.messages);
     cluster.heal();
     expectLevel({ cluster, leader: other, follower });
@@ -258,7 +260,7 @@ describe('the sender', () => {
     });
   });
 
-  it('closes its reader when it no longer leads', () => {
+  it('closes its reader when it loses leadership', () => {
     const { leader, other } = midway();
     expect(leader.machine.openReaders).toBe(1);
     const raft = { ...newMessage(HEARTBEAT, leader.node.id, leader.node.term + 1), from: other.node.id };
@@ -270,7 +272,7 @@ describe('the sender', () => {
     });
   });
 
-  it('gives up a silent receiver, and tries again when it is back', () => {
+  it('abandons an unreachable receiver, and retries when it returns', () => {
     const scene = midway();
     const { cluster, leader, follower, held } = scene;
     cluster.cut.add(follower.node.id);
@@ -285,7 +287,7 @@ describe('the sender', () => {
     expect(installs(follower)).toBe(1);
   });
 
-  it('repeats its offer until the receiver reacts', () => {
+  it('repeats its offer until the receiver responds', () => {
     const { cluster, leader } = behind();
     const offers = cluster.hold(isOffer);
     cluster.tick(30);
@@ -294,7 +296,7 @@ describe('the sender', () => {
     expect(leader.machine.openReaders).toBe(1);
   });
 
-  it(`serves ${SNAPSHOTS_OUT_MAX} members at a time, and the next one afterwards`, () => {
+  it(`serves ${SNAPSHOTS_OUT_MAX} members at a time and queues the rest`, () => {
     const cluster = new Cluster({ limits: { catchupEntries: 0, snapshotChunkBytes: 1 } }, [1n, 2n, 3n, 4n, 5n, 6n, 7n]);
     const leader = cluster.elect();
     cluster.tick();
@@ -329,7 +331,7 @@ describe('the sender', () => {
     });
     sender.offer(wanted(1));
     sender.clear();
-    // Meanwhile it has lost its leadership and won it again.
+    // In the meantime, the sender has lost and regained leadership.
     sender.offer(wanted(3));
     expect({ openingCount: opening.length, sent }).toEqual({ openingCount: 1, sent: [] });
     const machine = new ListMachine([1n, 2n]);
@@ -339,7 +341,7 @@ describe('the sender', () => {
     expect(machine.openReaders).toBe(0);
   });
 
-  it('offers the index of the state that it reads, which may be later than the one that Raft requested', () => {
+  it('offers the index of the state that it reads, which may be newer than the index Raft requested', () => {
     const { cluster, leader, follower } = behind();
     cluster.disksFinish = (bench) => bench !== leader;
     cluster.cut.add(follower.node.id);
@@ -364,7 +366,7 @@ describe('the sender', () => {
 });
 
 describe('the receiver', () => {
-  it('requests nothing while its disk is congested, however long that takes, and then continues', () => {
+  it('pauses requests for as long as its disk is congested, then resumes', () => {
     const scene = midway();
     const { cluster, leader, follower, held, writer } = scene;
     writer.congested = true;
@@ -385,7 +387,7 @@ describe('the receiver', () => {
     expect({ offersCount: offers.length, follower: installs(follower) }).toEqual({ offersCount: 0, follower: 1 });
   });
 
-  it('gives up a silent sender', () => {
+  it('gives up on an unresponsive sender', () => {
     const { cluster, follower, writer } = midway();
     cluster.lose(isTraffic);
     cluster.tick(SNAPSHOT_SILENT_TICKS - 5);
@@ -394,7 +396,7 @@ describe('the receiver', () => {
     expect(follower.machine.writer).toBeUndefined();
   });
 
-  it('accepts one snapshot at a time, and prefers the latest offer in whatever order they arrive', () => {
+  it('accepts one snapshot at a time, and prefers the latest offer regardless of arrival order', () => {
     const requests: ChunkRequest[] = [];
     const writers: ListWriter[] = [];
     const machine = new ListMachine();
@@ -440,7 +442,7 @@ describe('the receiver', () => {
     expect(follower.sentRaft.map(({ type, index }) => [type, index])).toEqual([[APPEND_RESPONSE, appliedIndex]]);
   });
 
-  it('declines a snapshot of an old term, and reports the current one', () => {
+  it('declines a snapshot from an old term, and reports the current term', () => {
     const { cluster, leader, follower } = behind();
     const offers = cluster.hold(isOffer);
     cluster.tick(2);
@@ -455,7 +457,7 @@ describe('the receiver', () => {
     ]);
   });
 
-  it('discards a complete snapshot when the log arrived first', () => {
+  it('discards a complete snapshot if the log entries arrived first', () => {
     const cluster = new Cluster({ limits: { catchupEntries: 0, snapshotChunkBytes: 1 } });
     cluster.elect();
     cluster.tick();
@@ -481,7 +483,7 @@ describe('the receiver', () => {
     );
   });
 
-  it('discards a partial snapshot when it stops, and tells the sender', () => {
+  it('discards a partial snapshot on shutdown and notifies the sender', () => {
     const { cluster, leader, follower } = midway();
     follower.node.stop(() => {});
     expect({ writer: follower.machine.writer, openReaders: leader.machine.openReaders }).toEqual({
@@ -492,7 +494,7 @@ describe('the receiver', () => {
     expect(leader.machine.openReaders).toBe(0);
   });
 
-  it('accepts no snapshot while it is stopping', () => {
+  it('does not accept snapshots while shutting down', () => {
     const { cluster, follower } = behind();
     const outcomes: string[] = [];
     cluster.lose(part('forward'));
@@ -509,8 +511,8 @@ describe('the receiver', () => {
   });
 });
 
-describe('the installation of a snapshot', () => {
-  /** All chunks have arrived, and the disks of the follower wait for the test. */
+describe('snapshot installation', () => {
+  /** Creates a cluster in which all chunks have arrived and the follower's disk operations are pending. */
   function complete(): Scene {
     const scene = behind();
     const { cluster, follower } = scene;
@@ -570,7 +572,7 @@ describe('the installation of a snapshot', () => {
     expect(follower.wal.hardState!.term).toBe(term);
   });
 
-  it('is followed by the entries that arrive meanwhile', () => {
+  it('is followed by entries that arrive during the installation', () => {
     const scene = complete();
     const { cluster, follower, leader } = scene;
     const { index } = follower.machine.installs[0]!.point;
@@ -595,7 +597,7 @@ describe('the installation of a snapshot', () => {
     cluster.cut.add(follower.node.id);
   });
 
-  it('waits for a pending commit, and delays further commits', () => {
+  it('waits for a pending commit, and delays new commits', () => {
     const { cluster, follower } = behind();
     cluster.disksFinish = (bench) => bench !== follower;
     follower.machine.pendingWrites = 1;
@@ -617,7 +619,7 @@ describe('the installation of a snapshot', () => {
     expect(follower.machine.commits).toHaveLength(1);
   });
 
-  it('may take long: the sender keeps its reader, and reads wait', () => {
+  it('can take a long time, during which the sender keeps its reader open and reads wait', () => {
     const scene = complete();
     const { cluster, follower, leader } = scene;
     const outcomes: string[] = [];
@@ -634,7 +636,7 @@ describe('the installation of a snapshot', () => {
     expectLevel(scene);
   });
 
-  it('delays a stop', () => {
+  it('delays shutdown', () => {
     const { follower } = complete();
     let stopped = false;
     follower.node.stop(() => {
@@ -651,7 +653,7 @@ describe('the installation of a snapshot', () => {
     });
   });
 
-  it('stops the member if it fails, before the log is changed', () => {
+  it('stops the member on failure, before the log is modified', () => {
     const { follower } = complete();
     follower.machine.finishInstall(new Error('EIO: i/o error'));
     expect(follower.fatal.map((error) => error.message)).toEqual([
@@ -690,8 +692,8 @@ describe('the installation of a snapshot', () => {
   });
 });
 
-describe('the log that the leader keeps', () => {
-  /** A follower that is active but does not receive entries. */
+describe('log retention', () => {
+  /** Creates a cluster with a follower that is active but receives no entries. */
   function slow(limits = {}): Scene {
     const cluster = new Cluster({ limits: { catchupEntries: 0, ...limits } });
     const leader = cluster.elect();
@@ -702,14 +704,14 @@ describe('the log that the leader keeps', () => {
     return { cluster, leader, follower, other };
   }
 
-  it('reaches back to a follower that is active', () => {
+  it('keeps entries that an active follower needs', () => {
     const { cluster, leader, follower } = slow();
     cluster.tick(20);
     expect(leader.wal.released).toBe(follower.machine.appliedIndex);
     expect(leader.machine.appliedIndex).toBeGreaterThan(leader.wal.released);
   });
 
-  it('does not exceed its limit', () => {
+  it('stays within its byte limit', () => {
     const { cluster, leader, follower } = slow({ followerBytesMax: 150 });
     cluster.tick(20);
     const bytes = leader.wal.recovered().entries.reduce((sum, { data }) => sum + data.length + 32, 0);
@@ -717,7 +719,7 @@ describe('the log that the leader keeps', () => {
     expect([bytes > 100, bytes <= 150]).toEqual([true, true]);
   });
 
-  it('does not reach back to a dead follower', () => {
+  it('does not keep entries for a dead follower', () => {
     const { cluster, leader, follower } = slow();
     cluster.tick(2);
     expect(leader.wal.released).toBe(follower.machine.appliedIndex);
@@ -728,7 +730,7 @@ describe('the log that the leader keeps', () => {
     expect(leader.wal.released).toBe(leader.machine.appliedIndex);
   });
 
-  it('is released by members that do not lead', () => {
+  it('does not hold back log release on followers', () => {
     const { cluster, other } = slow();
     cluster.tick(2);
     expect(other.wal.released).toBe(other.machine.appliedIndex);

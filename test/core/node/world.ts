@@ -1,6 +1,6 @@
 /**
- * A node whose surroundings the test controls: log writes become durable when the test says so, turns of the event loop
- * run on demand, and sent messages are only collected.
+ * A node in a test-controlled environment: the test decides when log writes become durable and when event loop turns
+ * run, and outgoing messages are collected instead of sent.
  */
 import type { RosterError } from '../../../core/errors.ts';
 import type { ApplyResult, ProposedRequest } from '../../../core/machine/machine.ts';
@@ -31,23 +31,23 @@ interface Place {
 interface Write {
   entries: readonly Entry[];
   hardState: HardState | undefined;
-  /** If set, the log is first dropped, and continues after this place. */
+  /** If set, the log is discarded first and continues after this position. */
   resetTo: Place | undefined;
   done: (error?: Error) => void;
 }
 
 export class FakeWal implements NodeWal {
-  /** What survives a crash, together with `entries` and `begin`. */
+  /** Survives a crash, along with `entries` and `base`. */
   hardState: HardState | undefined;
   entries: Entry[] = [];
-  /** The log continues after this place. */
+  /** The log continues after this position. */
   begin: Place = { index: 0, term: 0 };
-  /** Not durable yet, oldest first. */
+  /** Writes that are not yet durable, oldest first. */
   writes: Write[] = [];
   closed = false;
   failure: Error | undefined;
   lacksSpace = false;
-  /** What became durable, in order. */
+  /** Writes that became durable, in order. */
   events: string[] = [];
 
   get released(): number {
@@ -75,7 +75,7 @@ export class FakeWal implements NodeWal {
     }
   }
 
-  /** After a crash: the oldest `count` writes had reached the disk. */
+  /** Simulates a crash in which only the oldest `count` writes reached the disk. */
   keep(count: number): void {
     for (const write of this.writes.splice(0, count)) this.#keep(write);
     this.writes = [];
@@ -117,7 +117,7 @@ export class FakeWal implements NodeWal {
     done();
   }
 
-  /** Makes the log follow a state from a snapshot, as a start does (core/log/after-snapshot.ts). */
+  /** Aligns the log with a state installed from a snapshot, as startup does (core/log/after-snapshot.ts). */
   follow(mark: Place): void {
     if (this.#termOf(mark.index) === mark.term) return;
     assert(this.begin.index <= mark.index, 'the log was cut beyond the state');
@@ -140,7 +140,7 @@ export function put(key: string): ProposedRequest {
   };
 }
 
-/** A member to be added. */
+/** Builds a member to add to the cluster. */
 export function member(id: bigint, isLearner = false): Member {
   return { ID: id, name: '', peerURLs: [`http://m${id}:2380`], clientURLs: [], isLearner };
 }
@@ -153,13 +153,13 @@ export interface Harness {
   id?: bigint;
   voters?: readonly bigint[];
   seed?: number;
-  /** The wall clock when the node is created. */
+  /** The wall-clock time at which the node is created. */
   nowMs?: number;
 }
 
-/** One node and its surroundings. */
+/** Test bench for a single node with fake dependencies. */
 export class Bench {
-  /** Idle work with a delay, which the test runs. */
+  /** Delayed idle tasks, which the test runs manually. */
   readonly delayed: { run: () => void; delayMs: number }[] = [];
   passedMs = 0;
   readonly wal: FakeWal;
@@ -167,10 +167,10 @@ export class Bench {
   readonly node: Node;
   readonly sent: PeerMessage[] = [];
   readonly fatal: RosterError[] = [];
-  /** The leaders that it reported, in order. */
+  /** The leaders that the node has reported, in order. */
   readonly leaders: bigint[] = [];
   removed = 0;
-  /** What happened to the disks of log and state, in order. */
+  /** Disk events for the log and the state machine, in order. */
   readonly events: string[] = [];
   turns: (() => void)[] = [];
   idle: (() => void)[] = [];
@@ -211,12 +211,12 @@ export class Bench {
     return this.node.status().isLeader;
   }
 
-  /** Ends this turn of the event loop: runs what was scheduled for its end. */
+  /** Finishes the current event loop turn by running its scheduled tasks. */
   turn(): void {
     for (const run of this.turns.splice(0)) run();
   }
 
-  /** Runs the tasks that wait for an idle moment. */
+  /** Runs the pending idle tasks. */
   rest(): void {
     for (const run of this.idle.splice(0)) run();
   }
@@ -229,7 +229,7 @@ export class Bench {
     }
   }
 
-  /** Starts the node and waits until it leads and has applied its first entry. */
+  /** Starts the node and waits until it is the leader and has applied its first entry. */
   lead(): this {
     this.node.start();
     this.settle();
@@ -241,12 +241,12 @@ export class Bench {
     for (let i = 0; i < count; i++) this.node.tick();
   }
 
-  /** The Raft messages that it has sent. */
+  /** The Raft messages that the node has sent. */
   get sentRaft(): Message[] {
     return this.sent.flatMap(({ raft }) => (raft === undefined ? [] : [raft]));
   }
 
-  /** Proposes a put and notes the outcome: the key, or the error's code. */
+  /** Proposes a put and records the outcome: the key on success, or the error code. */
   put(key: string, outcomes: string[]): void {
     this.node.propose(put(key), (result) => outcomes.push(outcome(result)));
   }

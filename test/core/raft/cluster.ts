@@ -13,7 +13,7 @@ import { bytesEqual } from '../../../core/util/bytes.ts';
 import { type Entry, EntryType, type HardState } from '../../../core/wire/stored.ts';
 
 export type ClusterOptions = Partial<Omit<RaftConfig, 'id' | 'voters' | 'prng'>> & {
-  /** Randomness of node `id`. By default node N waits electionTicks + N - 1 ticks, so that node 1 campaigns first. */
+  /** The PRNG for node `id`. By default, node N waits electionTicks + N - 1 ticks, so that node 1 campaigns first. */
   prng?: (id: bigint) => RaftPrng;
 };
 
@@ -40,7 +40,7 @@ export function raftConfig(id: bigint, voters: readonly bigint[], options: Clust
 
 export const FRESH: Restored = { hardState: undefined, entries: [], firstIndex: 1, prevTerm: 0, appliedIndex: 0 };
 
-/** What survives a crash. */
+/** The state that survives a crash. */
 export class Disk {
   restored: Restored = FRESH;
 
@@ -72,7 +72,10 @@ export class Disk {
     this.restored = { ...this.restored, appliedIndex: index, confState };
   }
 
-  /** Replaces a damaged log by an empty one with this life, after the saved state (core/log/set-aside.ts). */
+  /**
+   * Replaces a damaged log with an empty log that starts after the saved state and has the refill ID `refillId`
+   * (core/log/set-aside.ts).
+   */
   loseLog(life: bigint): void {
     const { entries, firstIndex, prevTerm, appliedIndex, confState } = this.restored;
     const term = entries[appliedIndex - firstIndex]?.term ?? prevTerm;
@@ -97,10 +100,10 @@ export class Member {
   /** Writes in progress, oldest first. */
   writes: Ready[] = [];
   applied: Entry[] = [];
-  /** Every configuration it has had, with the index of the entry that started it. */
+  /** Every configuration that the member has had, with the index of the entry that introduced it. */
   confs: { index: number; conf: ConfState }[];
   reads: ReadState[] = [];
-  /** Whether all messages from and to it are lost. */
+  /** Whether all messages to and from the member are dropped. */
   cut = false;
   readonly #config: RaftConfig;
 
@@ -142,7 +145,7 @@ export class Member {
     this.crash();
   }
 
-  /** Restarts after a clean stop, with some settings changed. */
+  /** Restarts after a clean shutdown, with the given settings overridden. */
   restart(settings: Partial<RaftConfig>): void {
     Object.assign(this.#config, settings);
     for (const write of this.writes) this.disk.write(write);
@@ -168,7 +171,7 @@ export class Cluster {
     for (const id of ids) this.members.set(id, new Member(raftConfig(id, ids, options)));
   }
 
-  /** Adds a node that is to join and knows no members yet. */
+  /** Adds a joining node, which has no configuration yet. */
   add(id: bigint | number): Member {
     const member = new Member(raftConfig(BigInt(id), [], this.#options));
     this.members.set(member.id, member);
@@ -183,7 +186,7 @@ export class Cluster {
     return this.member(id).raft;
   }
 
-  /** Takes one Ready: starts its write, sends its messages and applies its entries. */
+  /** Processes one Ready: starts its write, sends its messages and applies its entries. */
   ready(id: bigint): Ready {
     const member = this.member(id);
     const ready = member.raft.ready();
@@ -205,7 +208,7 @@ export class Cluster {
       if (this.member(message.from).cut || this.members.get(message.to)?.cut !== false) this.lose(message);
   }
 
-  /** Loses a message in transit. The sender of a snapshot is notified. */
+  /** Drops an in-flight message. If it is a snapshot, the sender is notified. */
   lose(message: Message): void {
     this.network.splice(this.network.indexOf(message), 1);
     if (message.type === MessageType.values.SNAPSHOT) this.raft(message.from).reportSnapshot(message.to, false);
@@ -232,7 +235,7 @@ export class Cluster {
     this.#confs.set(index, text);
   }
 
-  /** Makes the oldest write of the node durable. Returns false if there is none. */
+  /** Makes the node's oldest write durable. Returns false if no write is pending. */
   persist(id: bigint): boolean {
     const member = this.member(id);
     const write = member.writes.shift();
@@ -244,7 +247,7 @@ export class Cluster {
     return true;
   }
 
-  /** Replaces the state by the content of the snapshot, which is taken from the committed entries. */
+  /** Replaces the member's state with the snapshot's contents, which are rebuilt from the committed entries. */
   install(member: Member, { snapshot }: Ready): void {
     if (snapshot === undefined) return;
     const { index, conf_state } = snapshot;
@@ -253,7 +256,7 @@ export class Cluster {
     member.confs = [{ index, conf: conf_state! }];
   }
 
-  /** Delivers the message. The sender of a snapshot is notified. */
+  /** Delivers a message. If it is a snapshot, the sender is notified. */
   deliver(message: Message): void {
     this.network.splice(this.network.indexOf(message), 1);
     this.raft(message.to).step(message);
@@ -301,8 +304,7 @@ export class Cluster {
   }
 
   /**
-   * Checks the properties of figure 3 that are visible from outside. State Machine Safety is checked where entries are
-   * applied.
+   * Checks the externally visible properties from figure 3. State Machine Safety is checked when entries are applied.
    */
   check(): void {
     for (const { id, raft } of this.members.values()) {
@@ -330,14 +332,14 @@ function checkOneChange({ log }: Raft): void {
   assert(changes <= 1, 'two changes of the configuration at a time');
 }
 
-/** Comparing whole logs is expensive, and a mismatch does not disappear, so it is done only every so many steps. */
+/** Comparing whole logs is expensive and a mismatch persists, so logs are compared only once per this many steps. */
 const LOG_CHECK_INTERVAL = 16;
 
 function same(a: Entry, b: Entry): boolean {
   return a.index === b.index && a.term === b.term && a.type === b.type && bytesEqual(a.data, b.data);
 }
 
-/** Log Matching: if two logs have an entry with the same index and term, they are equal up to it. */
+/** Log Matching: if two logs contain an entry with the same index and term, they are identical up to that entry. */
 function checkLogMatching(a: Raft, b: Raft): void {
   let agreed = false;
   const first = Math.max(a.log.firstIndex, b.log.firstIndex);

@@ -41,12 +41,12 @@ describe('configuration changes', () => {
     expect(outcome(three, 'learner 4', 'voter 4')).toBe('voters 1 2 3 4');
   });
 
-  it('only an explicit joint configuration waits for a request to leave it', () => {
+  it('only an explicit joint configuration requires a request to leave it', () => {
     const left = (words: string) => (changed(three, confChange(words)) as ConfState).auto_leave;
     expect([left('joint remove 1'), left('remove 1 remove 2'), left('explicit remove 1')]).toEqual([true, true, false]);
   });
 
-  it('changes survive encoding; damaged ones and duplicate voters throw', () => {
+  it('changes round-trip through encoding, and corrupt changes and duplicate voters throw', () => {
     const change = confChange('explicit voter 4 remove 1');
     const data = encode(ConfChange, change);
     expect(decode(ConfChange, data)).toEqual(change);

@@ -1,6 +1,6 @@
 /**
- * Converts configurations and configuration changes from and to the text form of the transcripts, like `voter 4 remove
- * 1`.
+ * Converts configurations and configuration changes to and from the text format used in transcripts, such as `voter 4
+ * remove 1`.
  */
 import {
   type ConfChange,
@@ -26,7 +26,9 @@ function nameOf(table: Record<string, number>, value: number): string | undefine
   return Object.keys(table).find((name) => table[name] === value);
 }
 
-/** Parses `[joint | explicit] (voter | learner | remove) N ...`. An empty text leaves the joint configuration. */
+/**
+ * Parses `[joint | explicit] (voter | learner | remove) N ...`. An empty string means leaving the joint configuration.
+ */
 export function confChange(words: string): ConfChange {
   const rest = words.split(/\s+/).filter((word) => word !== '');
   const transition = TRANSITIONS[rest[0] ?? ''];

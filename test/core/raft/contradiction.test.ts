@@ -24,14 +24,14 @@ const find = (type: keyof typeof MessageType.values, change: Partial<Message>, s
 };
 
 describe('findContradiction()', () => {
-  it('detects that this member lacks entries which it has acknowledged', () => {
+  it('detects that this member is missing entries that it acknowledged', () => {
     expect(find('HEARTBEAT', { commit: 8 })).toBe('none');
     expect(find('HEARTBEAT', { commit: 9 })).toBe('logWentBack 9');
-    // A member that is refilling its log knows about the loss.
+    // A member that is refilling its log already knows that entries are missing.
     expect(find('HEARTBEAT', { commit: 9 }, { refills: true })).toBe('none');
   });
 
-  it('detects a leader that lacks a committed entry', () => {
+  it('detects a leader that is missing a committed entry', () => {
     expect(find('APPEND', { index: 7, log_term: 2, entries: [entry(8, 5)] })).toBe('none');
     expect(find('APPEND', { index: 7, log_term: 1 })).toBe('unknownToLeader 7');
     expect(find('APPEND', { index: 5, log_term: 1, entries: [entry(6, 5), entry(7, 5)] })).toBe('unknownToLeader 6');
@@ -59,7 +59,7 @@ describe('a leader', () => {
     cluster.settle();
   }
 
-  it('remembers across terms what a member has acknowledged, so that the member notices when its log went back', () => {
+  it("tracks a member's acknowledged index across terms, so that the member detects a rollback of its log", () => {
     const cluster = new Cluster(3);
     cluster.elect(1);
     propose(cluster, 1, 'a');
@@ -75,13 +75,13 @@ describe('a leader', () => {
     cluster.raft(1).tick();
     cluster.settle();
     expect(member.raft.contradiction).toMatchObject({ kind: 'logWentBack', leader: 1n, lastIndex: 2 });
-    // The member ignores all further messages.
+    // The member ignores all subsequent messages.
     const { term } = member.raft;
     member.raft.step({ ...newMessage(MessageType.values.VOTE, 2n, term + 5), from: 3n, index: 100, log_term: term });
     expect(member.raft.term).toBe(term);
   });
 
-  it('notifies a member that has acknowledged an entry which the leader lacks', () => {
+  it('notifies a member that has acknowledged an entry the leader does not have', () => {
     const cluster = new Cluster(3);
     const { term } = cluster.elect(1);
     const claim = { ...newMessage(MessageType.values.APPEND_RESPONSE, 1n, term), from: 2n, index: 99 };

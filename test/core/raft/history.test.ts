@@ -1,6 +1,6 @@
 /**
- * Bugs that other Raft implementations had in elections and membership changes, each as a minimal scenario. Titles
- * begin with the issue or commit: `raft#` and `raft@` belong to etcd-io/raft, `#` to etcd-io/etcd.
+ * Minimal reproductions of election and membership bugs from other Raft implementations. Titles start with the issue or
+ * commit: `raft#` and `raft@` refer to etcd-io/raft, and `#` to etcd-io/etcd.
  */
 import { describe, expect, it } from 'vitest';
 import { MessageType } from '../../../core/raft/messages.ts';
@@ -11,7 +11,7 @@ import { confChange } from './conf-text.ts';
 const T = MessageType.values;
 const STICKY = { preVote: true, checkQuorum: true };
 
-/** Ticks the nodes evenly until one of them leads, and returns its id. */
+/** Ticks the nodes in lockstep until one becomes leader, and returns its ID. */
 function untilLed(cluster: Cluster, ids: readonly number[], ticks = 200): bigint {
   for (let i = 0; i < ticks; i++) {
     for (const id of ids) cluster.raft(id).tick();
@@ -66,9 +66,9 @@ describe('PreVote and CheckQuorum without a leader', () => {
     ['on nodes 2 and 3', [false, true, true]],
     ['on node 1', [true, false, false]],
   ])(
-    '#8501: while PreVote is enabled only %s, the longer log wins the election, although its term is lower',
+    '#8501: with PreVote enabled only %s, the node with the longer log wins the election despite its lower term',
     (_, preVote) => {
-      // Node 3 was cut off without PreVote, so its term is high and its log short.
+      // Node 3 was partitioned without PreVote, so its term is high and its log is short.
       const cluster = new Cluster(3, { checkQuorum: true });
       cluster.elect(1);
       cluster.cut(3);
@@ -85,11 +85,11 @@ describe('PreVote and CheckQuorum without a leader', () => {
     },
   );
 
-  it('#8334, #9586, #10355: two nodes that campaign at once elect one of them; neither waits for the lost leader', () => {
+  it('#8334, #9586, #10355: two nodes that campaign simultaneously elect a leader without waiting for the old leader', () => {
     const cluster = new Cluster(3, STICKY);
     cluster.elect(1);
     cluster.cut(1);
-    // Both election timeouts pass at the same moment.
+    // Both election timeouts elapse at the same time.
     for (const id of [2, 3]) for (let i = 0; i < 10; i++) cluster.raft(id).tick();
     cluster.raft(2).campaign();
     cluster.raft(3).campaign();
@@ -97,11 +97,11 @@ describe('PreVote and CheckQuorum without a leader', () => {
     untilLed(cluster, [2, 3]);
   });
 
-  it('openraft#1796: in a joint configuration, a long log of a low term and a short log of a high term do not block the election', () => {
+  it('openraft#1796: in a joint configuration, a long log with a low term and a short log with a high term do not block the election', () => {
     const cluster = new Cluster(6, STICKY);
     cluster.elect(1);
     propose(cluster, 1, 'a');
-    // The change reaches nodes 1, 2 and 3. Then its leader is lost.
+    // The change reaches nodes 1, 2 and 3, and then the leader becomes unreachable.
     cluster.cut(4, 5, 6);
     expect(cluster.raft(1).proposeConfChange(confChange('joint remove 6'))).toBeUndefined();
     cluster.settle();
@@ -121,7 +121,7 @@ describe('PreVote and CheckQuorum without a leader', () => {
     expect(cluster.raft(led).confState).toMatchObject({ voters: [1n, 2n, 3n, 4n, 5n], voters_outgoing: [] });
   });
 
-  it('raft@a3afec7: a new member that has not responded yet does not depose the leader at once', () => {
+  it('raft@a3afec7: a new member that has not responded yet does not immediately depose the leader', () => {
     const cluster = new Cluster(1, STICKY);
     cluster.elect(1);
     const raft = cluster.raft(1);
@@ -131,12 +131,12 @@ describe('PreVote and CheckQuorum without a leader', () => {
     cluster.change(1, confChange('voter 2'));
     raft.tick();
     expect(raft.role).toBe('leader');
-    // It steps down once the new member has been silent for a full election timeout.
+    // The leader steps down once the new member has been unreachable for a full election timeout.
     for (let i = 0; i < 10; i++) raft.tick();
     expect(raft.role).toBe('follower');
   });
 
-  it('a learner does not campaign when its election timeout passes', () => {
+  it('a learner does not campaign when its election timeout elapses', () => {
     const cluster = new Cluster(3, STICKY);
     cluster.elect(1);
     join(cluster, 1, 'learner', 4);
@@ -146,11 +146,12 @@ describe('PreVote and CheckQuorum without a leader', () => {
 });
 
 describe('configuration changes', () => {
-  it('raft@abb533c: a learner answers vote requests, because it may have been promoted without knowing it', () => {
+  it('raft@abb533c: a learner responds to vote requests, because it may have been promoted without knowing it', () => {
     const cluster = new Cluster(2);
     cluster.elect(1);
     join(cluster, 1, 'learner', 3);
-    // Node 3 receives the entry that promotes it, but not its commit. Then node 1 is lost.
+    // Node 3 receives the entry that promotes it, but never learns that it is committed. Then node 1 becomes
+    // unreachable.
     expect(cluster.raft(1).proposeConfChange(confChange('voter 3'))).toBeUndefined();
     cluster.ready(1n);
     for (const message of [...cluster.network]) cluster.deliver(message);
@@ -244,7 +245,7 @@ describe('configuration changes', () => {
     const cluster = new Cluster(1);
     cluster.elect(1);
     cluster.raft(1).proposeConfChange(confChange('voter 2'));
-    // The entry is on disk, but neither committed on disk nor applied.
+    // The entry is on disk, but its commit is not persisted and it has not been applied.
     const member = cluster.member(1);
     const ready = cluster.ready(1n);
     member.disk.write(ready, ready.entries.length, false);
@@ -256,7 +257,7 @@ describe('configuration changes', () => {
     expect(untilLed(cluster, [1])).toBe(1n);
   });
 
-  it('a voter left alone by a removal commits everything on its disk after a restart, too', () => {
+  it('a node that became the sole voter through a removal also commits everything on its disk after a restart', () => {
     const cluster = new Cluster(2);
     cluster.elect(1);
     const member = cluster.member(1);
@@ -268,7 +269,7 @@ describe('configuration changes', () => {
     expect(member.raft.committed).toBe(ready.entries.at(-1)!.index);
   });
 
-  it('braft#432: a node about to be removed can lead if it alone has the longest log', () => {
+  it('braft#432: a node that is about to be removed can become leader if only it has the longest log', () => {
     const cluster = new Cluster(4);
     cluster.elect(1);
     cluster.raft(1).proposeConfChange(confChange('remove 4'));
@@ -276,7 +277,7 @@ describe('configuration changes', () => {
     for (const message of cluster.network.filter(({ to }) => to === 4n)) cluster.deliver(message);
     cluster.cut(1);
     cluster.settle();
-    // Node 4 leads, completes its own removal and hands over the leadership.
+    // Node 4 becomes leader, completes its own removal and transfers leadership.
     cluster.raft(4).campaign();
     cluster.settle();
     expect([cluster.raft(2).role, cluster.raft(3).role]).toContain('leader');
@@ -284,7 +285,7 @@ describe('configuration changes', () => {
     expect(cluster.raft(4).role).toBe('follower');
   });
 
-  it('when a leader that made itself a learner is gone, the voter with that change in its log goes on alone', () => {
+  it('if a leader that demoted itself to learner fails, the voter with that change in its log continues alone', () => {
     const cluster = new Cluster(2);
     cluster.elect(1);
     cluster.raft(1).proposeConfChange(confChange('learner 1'));
@@ -299,7 +300,7 @@ describe('configuration changes', () => {
     expect(cluster.raft(2).committed).toBe(cluster.raft(2).log.lastIndex);
   });
 
-  it('raft#300, #20967: responses of a removed member do not count, and it does not come back by itself', () => {
+  it('raft#300, #20967: responses from a removed member are not counted, and it does not rejoin on its own', () => {
     const cluster = new Cluster(3, STICKY);
     cluster.elect(1);
     cluster.cut(3);
@@ -358,7 +359,7 @@ describe('snapshots and flow control', () => {
     propose(cluster, 1, 'e', 'f');
     cluster.raft(1).tick();
     cluster.settle();
-    // Cluster asserts the order when it applies entries.
+    // `Cluster` asserts the order as it applies entries.
     expect(cluster.member(3).appliedIndex).toBe(7);
   });
 

@@ -1,4 +1,4 @@
-/** The Raft log with its stable, committed and applied indexes, and the helpers around it. */
+/** Tests the Raft log, with its stable, committed and applied indexes, and related helpers. */
 import { describe, expect, it } from 'vitest';
 import { Inflights } from '../../../core/raft/inflights.ts';
 import { ENTRY_OVERHEAD_BYTES, RaftLog } from '../../../core/raft/log.ts';
@@ -17,7 +17,7 @@ function log(...terms: number[]): RaftLog {
 }
 
 describe('RaftLog', () => {
-  it('hands out each new entry once for writing, and marks it stable when that write completes', () => {
+  it('returns each new entry for writing once, and marks it stable when that write completes', () => {
     const it = log(1);
     it.tryAppend(1, 1, entries(2, 1, 1));
     expect(it.accept(1).map((e) => e.index)).toEqual([2, 3]);
@@ -34,7 +34,7 @@ describe('RaftLog', () => {
     expect(it.stable).toBe(4);
   });
 
-  it('a completed write proves nothing for a later write of the same index and term (ABA)', () => {
+  it('does not treat a completed write as covering a later write with the same index and term (ABA)', () => {
     const it = log(1);
     it.tryAppend(1, 1, entries(2, 1, 1));
     it.accept(1);
@@ -53,7 +53,7 @@ describe('RaftLog', () => {
     expect(it.stable).toBe(3);
   });
 
-  it('overwriting the tail lowers the stable index to the last entry that was kept', () => {
+  it('lowers the stable index to the last retained entry when the tail is overwritten', () => {
     const it = log(1, 1, 1);
     expect(it.stable).toBe(3);
     it.tryAppend(1, 1, entries(2, 2));
@@ -66,11 +66,11 @@ describe('RaftLog', () => {
     expect(() => it.tryAppend(1, 1, entries(2, 2))).toThrow(/committed entry/);
   });
 
-  it('refuses to commit an entry that it does not have', () => {
+  it('throws when asked to commit an entry that it does not have', () => {
     expect(() => log(1).commitTo(2)).toThrow(/lost part of its log/);
   });
 
-  it('applies only entries that are committed and on its own disk', () => {
+  it('applies only entries that are committed and locally durable', () => {
     const it = log();
     it.tryAppend(0, 0, entries(1, 1, 1));
     it.commitTo(2);
@@ -111,7 +111,7 @@ describe('RaftLog', () => {
     [3, 2, { index: 3, term: 1 }],
     [6, 0, { index: 0, term: 0 }],
   ])(
-    'a log with terms 1 1 1 2 3 3 and one that has entry %i of term %i can agree up to %j at most',
+    'with terms 1 1 1 2 3 3 and a peer entry at index %i, term %i, finds the last possible match at %j',
     (index, term, place) => {
       expect(log(1, 1, 1, 2, 3, 3).conflictByTerm(index, term)).toEqual(place);
     },
@@ -139,7 +139,7 @@ describe('majorities', () => {
     }
   });
 
-  it('an election is pending while it can still be won and lost', () => {
+  it('an election is pending while it can still be either won or lost', () => {
     expect([voteResult(5, 2, 2), voteResult(5, 3, 0), voteResult(5, 0, 3), voteResult(4, 2, 2)]).toEqual([
       'pending',
       'won',
@@ -150,7 +150,7 @@ describe('majorities', () => {
 });
 
 describe('Inflights', () => {
-  it('is full at its limit of messages or bytes, but accepts a single oversized message', () => {
+  it('is full at its message or byte limit, but accepts a single oversized message', () => {
     const few = new Inflights(2, 1000);
     few.add(1, 10);
     expect(few.full).toBe(false);
@@ -175,7 +175,7 @@ describe('Inflights', () => {
 });
 
 describe('messages', () => {
-  it('survive encoding, entries included', () => {
+  it('round-trip through encoding, including entries', () => {
     const message: Message = {
       ...newMessage(MessageType.values.APPEND, 2n, 3),
       from: 2n ** 63n + 1n,

@@ -1,5 +1,5 @@
 /**
- * One test for each claim of the Raft paper (extended version; "dissertation" where noted) that is implemented. Longer
+ * One test for each implemented claim in the Raft paper (the extended version, or the dissertation where noted). Longer
  * scenarios are transcripts in testdata/.
  */
 import { describe, expect, it } from 'vitest';
@@ -24,12 +24,12 @@ function node(options: ClusterOptions = {}, terms: number[] = [], term = terms.a
   });
 }
 
-/** Builds a message to node 1. */
+/** Builds a message addressed to node 1. */
 function message(type: MessageType, from: bigint, term: number, fields: Partial<Message> = {}): Message {
   return { ...newMessage(type, 1n, term), from, ...fields };
 }
 
-/** Returns all messages of the node. Its writes are durable at once. */
+/** Returns all of the node's outgoing messages, treating its writes as immediately durable. */
 function drain(raft: Raft): Message[] {
   const messages: Message[] = [];
   while (raft.hasReady()) {
@@ -51,7 +51,7 @@ function leader(raft: Raft): Raft {
 
 describe('5.1 Raft basics', () => {
   for (const role of ['follower', 'candidate', 'leader'] as const) {
-    it(`a ${role} that sees a larger term becomes a follower of that term`, () => {
+    it(`a ${role} that sees a higher term becomes a follower in that term`, () => {
       const raft = node();
       if (role === 'candidate') raft.campaign();
       if (role === 'leader') leader(raft);
@@ -102,12 +102,12 @@ describe('5.2 Leader election', () => {
     expect({ role: raft.role, term: raft.term }).toEqual({ role: 'candidate', term: 2 });
   });
 
-  it('granting a vote restarts the election timeout of a follower, refusing one does not', () => {
+  it("granting a vote resets a follower's election timeout, but denying a vote does not", () => {
     for (const [index, role] of [
       [1, 'candidate'],
       [2, 'follower'],
     ] as const) {
-      // Node 1 waits 10 ticks. The other node requests its vote after 6.
+      // Node 1's election timeout is 10 ticks. The other node requests its vote after 6 ticks.
       const raft = node({}, [1, 1], 1);
       for (let tick = 1; tick <= 12; tick++) {
         raft.tick();
@@ -117,7 +117,7 @@ describe('5.2 Leader election', () => {
     }
   });
 
-  it('election timeouts are spread between one and two times the setting', () => {
+  it('election timeouts are randomized between one and two times the configured value', () => {
     const seen = new Set<number>();
     for (let chance = 0; chance < 10; chance++) {
       const raft = node({ prng: () => ({ int: (bound) => chance % bound }) });
@@ -138,7 +138,7 @@ describe('5.2 Leader election', () => {
     [5, [true, true], 'leader'],
     [5, [false, true, false], 'candidate'],
     [5, [false, false, false], 'follower'],
-  ] as const)('in an election among %i servers, the answers %j make the candidate a %s', (size, answers, role) => {
+  ] as const)('in an election among %i servers, the votes %j make the candidate a %s', (size, answers, role) => {
     const ids = Array.from({ length: size }, (_, i) => BigInt(i + 1));
     const raft = new Raft(raftConfig(1n, ids), FRESH);
     raft.campaign();
@@ -148,14 +148,14 @@ describe('5.2 Leader election', () => {
     expect(raft.role).toBe(role);
   });
 
-  it('a candidate in an old term is refused and learns the current term', () => {
+  it('a candidate with a stale term is rejected and learns the current term', () => {
     const raft = node({}, [1, 1], 5);
     raft.step(message(T.VOTE, 2n, 3, { index: 9, log_term: 3 }));
     expect(drain(raft)).toMatchObject([{ type: T.VOTE_RESPONSE, to: 2n, term: 5, reject: true }]);
     expect({ term: raft.term, role: raft.role }).toEqual({ term: 5, role: 'follower' });
   });
 
-  it('a vote counts once, and only from a member', () => {
+  it('a vote counts only once, and only if it comes from a member', () => {
     const raft = new Raft(raftConfig(1n, [1n, 2n, 3n, 4n, 5n]), FRESH);
     raft.campaign();
     drain(raft);
@@ -182,7 +182,7 @@ describe('5.2 Leader election', () => {
     expect(drain(raft).map((m) => m.reject)).toEqual([true]);
   });
 
-  it('a candidate that receives a message from the leader of its own term becomes a follower', () => {
+  it('a candidate that hears from a leader in the same term becomes a follower', () => {
     const raft = node();
     raft.campaign();
     raft.step(message(T.APPEND, 2n, 1));
@@ -227,7 +227,7 @@ describe('figure 2: persistent state is durable before a response is sent', () =
     expect(raft.ready().messages.map((m) => m.index)).toEqual([2]);
   });
 
-  it('a sole voter leads only once its vote is on disk, and commits an entry only once it is on disk', () => {
+  it('a sole voter becomes leader only once its vote is on disk, and commits an entry only once it is on disk', () => {
     const raft = new Raft(raftConfig(1n, [1n]), FRESH);
     raft.campaign();
     const vote = raft.ready();
@@ -254,7 +254,7 @@ describe('figure 2: persistent state is durable before a response is sent', () =
     }).toEqual({ sequence: 0, hardState: undefined, committedEntriesCount: 1 });
   });
 
-  it('a node that finds entries of a newer term than its hard state joins that term, without a vote', () => {
+  it('a node whose log has a newer term than its hard state adopts that term without a vote', () => {
     const hardState = { term: 1, vote: 3n, commit: 1 };
     const raft = new Raft(raftConfig(1n, VOTERS), { ...FRESH, hardState, entries: [entry(1, 1), entry(2, 4)] });
     expect({ term: raft.term, vote: raft.vote }).toEqual({ term: 4, vote: 0n });
@@ -263,7 +263,7 @@ describe('figure 2: persistent state is durable before a response is sent', () =
 });
 
 describe('5.3 Log replication', () => {
-  it('a leader appends a proposal to its log and sends it to all, with the index and term of the previous entry', () => {
+  it("a leader appends a proposal to its log and sends it to all followers, with the previous entry's index and term", () => {
     const raft = leader(node({}, [1, 1]));
     drain(raft);
     for (const from of [2n, 3n]) raft.step(message(T.APPEND_RESPONSE, from, 2, { index: 3 }));
@@ -298,14 +298,11 @@ describe('5.3 Log replication', () => {
     [1, 1, false],
     [2, 1, true],
     [3, 2, true],
-  ])(
-    'a follower with entries of terms 1, 2 that is asked to append after %i/t%i refuses: %j',
-    (index, term, refused) => {
-      const raft = node({}, [1, 2], 2);
-      raft.step(message(T.APPEND, 2n, 2, { index, log_term: term }));
-      expect(drain(raft).map((m) => m.reject)).toEqual([refused]);
-    },
-  );
+  ])('a follower with log terms 1, 2 checks an append after %i/t%i (rejected: %j)', (index, term, refused) => {
+    const raft = node({}, [1, 2], 2);
+    raft.step(message(T.APPEND, 2n, 2, { index, log_term: term }));
+    expect(drain(raft).map((m) => m.reject)).toEqual([refused]);
+  });
 
   it.each([
     [2, 2, [3], [1, 2, 3]],
@@ -314,7 +311,7 @@ describe('5.3 Log replication', () => {
     [0, 0, [1, 2], [1, 2]],
     [1, 1, [], [1, 2]],
   ])(
-    'a follower with terms 1, 2 that receives, after %i/t%i, terms %j ends with terms %j',
+    'a follower with log terms 1, 2 that appends after %i/t%i entries with terms %j ends up with terms %j',
     (index, logTerm, given, result) => {
       const raft = node({}, [1, 2], 3);
       const entries = given.map((term, i) => entry(index + 1 + i, term));
@@ -331,7 +328,7 @@ describe('5.3 Log replication', () => {
     expect(raft.committed).toBe(2);
   });
 
-  // The logs of figure 7: the leader of term 8 and its possible followers.
+  // The logs from figure 7: the term 8 leader and its possible followers.
   it.each([
     ['a', [1, 1, 1, 4, 4, 5, 5, 6, 6]],
     ['b', [1, 1, 1, 4]],
@@ -339,7 +336,7 @@ describe('5.3 Log replication', () => {
     ['d', [1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 7, 7]],
     ['e', [1, 1, 1, 4, 4, 4, 4]],
     ['f', [1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3]],
-  ])("figure 7 (%s): the leader makes the follower's log equal to its own", (_, terms) => {
+  ])("figure 7 (%s): the leader brings the follower's log in line with its own", (_, terms) => {
     const cluster = new Cluster(3);
     const own = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6];
     for (const [id, log] of [[1, own] as const, [2, terms] as const, [3, []] as const]) {
@@ -367,7 +364,7 @@ describe('5.4 Safety', () => {
     [[1, 2], 2, 1, false],
     [[1, 2], 9, 1, false],
   ])(
-    '5.4.1: a voter with terms %j votes for a candidate whose log ends at %i/t%i: %j',
+    '5.4.1: a voter with log terms %j checks a candidate whose log ends at %i/t%i (granted: %j)',
     (terms, index, term, granted) => {
       const raft = node({}, terms, 2);
       raft.step(message(T.VOTE, 2n, 3, { index, log_term: term }));
@@ -375,7 +372,7 @@ describe('5.4 Safety', () => {
     },
   );
 
-  it('5.4.2, figure 8: an entry of an earlier term is committed only together with one of the current term', () => {
+  it('5.4.2, figure 8: an entry from an earlier term is committed only together with an entry from the current term', () => {
     const raft = leader(node({}, [1, 1]));
     drain(raft);
     raft.step(message(T.APPEND_RESPONSE, 2n, 2, { index: 2 }));
@@ -385,7 +382,7 @@ describe('5.4 Safety', () => {
     expect(raft.committed).toBe(3);
   });
 
-  it('a node refuses to start from a log with gaps or decreasing terms, or one that ends before the commit index', () => {
+  it('a node fails to start if its log has gaps or decreasing terms, or ends before the commit index', () => {
     const lost = { ...FRESH, entries: [entry(1, 1)], hardState: { term: 1, vote: 0n, commit: 2 } };
     expect(checkRestored(lost)?.message).toMatch(/ends at entry 1, but entries up to 2 were committed/);
     expect(() => new Raft(raftConfig(1n, VOTERS), lost)).toThrow(/acknowledged writes are missing/);
@@ -402,7 +399,7 @@ describe('section 8 and dissertation 6.4: clients', () => {
     expect({ termStart: raft.termStart, entry2: raft.log.entry(2) }).toEqual({ termStart: 2, entry2: entry(2, 2) });
   });
 
-  it('a node that is not the leader refuses proposals and reads, and gives the reason', () => {
+  it('a node that is not the leader rejects proposals and reads, and reports why', () => {
     const raft = node();
     expect({ proposeCode: raft.propose([text('x')])?.code, readIndex1Code: raft.readIndex(1n)?.code }).toEqual({
       proposeCode: 'NoLeader',
@@ -415,7 +412,7 @@ describe('section 8 and dissertation 6.4: clients', () => {
     });
   });
 
-  it('a leader answers no read before the first commit of its term', () => {
+  it('a leader does not serve reads before the first commit in its term', () => {
     const raft = leader(node());
     expect(raft.readIndex(5n)).toBeUndefined();
     expect(drain(raft).filter((m) => m.context > 0)).toEqual([]);
@@ -425,7 +422,7 @@ describe('section 8 and dissertation 6.4: clients', () => {
     expect(raft.ready().readStates).toEqual([{ context: 5n, index: 1 }]);
   });
 
-  it('a read needs the responses of a majority, each to its own round or a later one', () => {
+  it("a read needs responses from a majority, each for the read's round or a later round", () => {
     const cluster = new Cluster(5);
     const raft = cluster.elect(1);
     raft.readIndex(5n);
@@ -441,7 +438,7 @@ describe('section 8 and dissertation 6.4: clients', () => {
     expect(raft.ready().readStates).toEqual([{ context: 6n, index: 1 }]);
   });
 
-  it('a read is never answered if its leader is replaced before confirming it', () => {
+  it('a read is never served if the leader is replaced before confirming it', () => {
     const raft = leader(node());
     raft.step(message(T.APPEND_RESPONSE, 2n, 1, { index: 1 }));
     raft.readIndex(5n);
@@ -450,7 +447,7 @@ describe('section 8 and dissertation 6.4: clients', () => {
     expect(raft.ready().readStates).toEqual([]);
   });
 
-  it('after a lost heartbeat, the next one asks again for the waiting read', () => {
+  it('if a heartbeat is lost, the next heartbeat retries the pending read', () => {
     const raft = leader(node());
     raft.step(message(T.APPEND_RESPONSE, 2n, 1, { index: 1 }));
     raft.readIndex(5n);
@@ -459,7 +456,7 @@ describe('section 8 and dissertation 6.4: clients', () => {
     expect(drain(raft).map((m) => m.context)).toEqual([1, 1]);
   });
 
-  it('a sole voter knows the read index without asking, from its first commit on', () => {
+  it('a sole voter determines the read index locally after its first commit', () => {
     const raft = new Raft(raftConfig(1n, [1n]), FRESH);
     raft.campaign();
     const vote = raft.ready();
@@ -472,7 +469,7 @@ describe('section 8 and dissertation 6.4: clients', () => {
 });
 
 describe('limits', () => {
-  it('proposals beyond the limit of uncommitted bytes are refused, except when nothing is uncommitted', () => {
+  it('proposals over the uncommitted byte limit are rejected, unless nothing is uncommitted', () => {
     const limit = { uncommittedBytesMax: 200 };
     const raft = leader(node(limit));
     drain(raft);
@@ -491,7 +488,7 @@ describe('limits', () => {
     expect(raft.propose([new Uint8Array(500)])).toBeUndefined();
   });
 
-  it('committed entries are handed out in pages limited by count and bytes, one page at a time', () => {
+  it('committed entries are returned one page at a time, limited by count and bytes', () => {
     const cut = (options: ClusterOptions) => {
       const raft = node(options, [1, 1, 1, 1, 1], 1);
       raft.step(message(T.HEARTBEAT, 2n, 1, { commit: 5 }));
@@ -511,7 +508,7 @@ describe('limits', () => {
     expect(cut({ committedBytesPerReadyMax: 1 })).toEqual([1, 1, 1, 1, 1]);
   });
 
-  it('a read beyond the limit of waiting reads is refused', () => {
+  it('a read is rejected when too many reads are pending', () => {
     const raft = leader(node({ readsPendingMax: 2 }));
     expect({ readIndex1: raft.readIndex(1n), readIndex2: raft.readIndex(2n) }).toEqual({
       readIndex1: undefined,

@@ -1,7 +1,7 @@
 /**
- * A member with a damaged log fetches it from the others (core/raft/refill.ts). Each test covers one way in which
- * messages or votes from before the damage could do harm. The random schedules lose logs, too; testdata/refill.txt
- * shows a refill step by step.
+ * A member with a damaged log refills it from the other members (core/raft/refill.ts). Each test covers one way in
+ * which messages or votes from before the damage could cause harm. The random schedules also lose logs, and
+ * testdata/refill.txt shows a refill step by step.
  */
 import { describe, expect, it } from 'vitest';
 import { confStateOf } from '../../../core/raft/conf-change.ts';
@@ -18,7 +18,7 @@ function propose(cluster: Cluster, id: number, ...values: string[]): void {
   cluster.settle();
 }
 
-/** Three nodes, led by node 1. All of them have entries 2 and 3. */
+/** Creates a three-node cluster with node 1 as the leader. All nodes have entries 2 and 3. */
 function calm(options: ClusterOptions = {}): Cluster {
   const cluster = new Cluster(3, options);
   cluster.elect(1);
@@ -27,7 +27,7 @@ function calm(options: ClusterOptions = {}): Cluster {
   return cluster;
 }
 
-/** Lets a heartbeat interval of the leader pass and delivers everything that follows. */
+/** Advances the leader by `times` heartbeat intervals and delivers all resulting messages. */
 function beat(cluster: Cluster, leader: number, times = 1): void {
   for (; times > 0; times--) {
     cluster.raft(leader).tick();
@@ -42,7 +42,7 @@ function hold(cluster: Cluster, which: (message: Message) => boolean): Message[]
   return held;
 }
 
-/** Runs until only messages that match `which` are left, and returns those. */
+/** Runs until only messages that satisfy `matches` remain, and returns them. */
 function settleBut(cluster: Cluster, which: (message: Message) => boolean): Message[] {
   const held: Message[] = [];
   for (let moved = true; moved; ) {
@@ -69,7 +69,7 @@ function sameLogs(cluster: Cluster, a: number, b: number): void {
 }
 
 describe('refilling a lost log', () => {
-  it('restores the log from the leader, and then the member counts again', () => {
+  it('restores the log from the leader, after which the member counts toward quorum again', () => {
     const cluster = calm();
     cluster.member(3).loseLog(7n);
     expect({ refilling: cluster.raft(3).refilling, lastIndex: cluster.raft(3).log.lastIndex }).toEqual({
@@ -81,7 +81,7 @@ describe('refilling a lost log', () => {
     sameLogs(cluster, 1, 3);
     expect(cluster.raft(1).progress(3n)).toMatchObject({ match: cluster.raft(1).log.lastIndex, refilling: 0n });
     expect(cluster.member(3).disk.restored.hardState).toMatchObject({ term: 1, vote: 1n, refilling: 0n });
-    // Node 3 counts again, so the other follower is not needed.
+    // Node 3 counts toward quorum again, so the other follower is not needed.
     cluster.cut(2);
     propose(cluster, 1, 'c');
     expect(cluster.raft(1).committed).toBe(cluster.raft(1).log.lastIndex);
@@ -89,7 +89,7 @@ describe('refilling a lost log', () => {
     expect(cluster.raft(3).refilling).toBe(false);
   });
 
-  it('begins after the saved state, which is not fetched again', () => {
+  it('starts after the saved state, which is not fetched again', () => {
     const cluster = calm();
     const member = cluster.member(3);
     member.disk.save(3, member.confAt(3));
@@ -127,7 +127,7 @@ describe('refilling a lost log', () => {
     });
   });
 
-  it('works for a member that was added just before and has received nothing yet', () => {
+  it('works for a newly added member that has not received anything yet', () => {
     const cluster = calm();
     cluster.add(4);
     expect(cluster.raft(1).proposeConfChange(confChange('voter 4'))).toBeUndefined();
@@ -140,7 +140,7 @@ describe('refilling a lost log', () => {
     });
   });
 
-  it('appends one fence entry, however many messages are lost and however often the member restarts', () => {
+  it('appends only one fence entry, regardless of lost messages and member restarts', () => {
     const cluster = calm();
     cluster.member(3).loseLog(7n);
     for (let i = 0; i < 3; i++) {
@@ -170,11 +170,11 @@ describe('refilling a lost log', () => {
     sameLogs(cluster, 1, 3);
   });
 
-  it('starts again under a new leader, with a new fence', () => {
+  it('restarts under a new leader, with a new fence', () => {
     const cluster = calm();
     cluster.member(3).loseLog(7n);
     cluster.raft(1).tick();
-    // Everything arrives except the message that completes the refill, which is lost with its leader.
+    // Deliver everything except the message that completes the refill, which is lost in the leader change.
     settleBut(cluster, (message) => message.refill === 7n && message.type === T.APPEND);
     expect(cluster.raft(1).progress(3n)).toMatchObject({ refilling: 7n, match: 4 });
     cluster.elect(2);
@@ -191,8 +191,8 @@ describe('refilling a lost log', () => {
   });
 });
 
-describe('a member without its log', () => {
-  it('grants no vote or pre-vote and never campaigns, not even when the leader asks it to', () => {
+describe('a member that lost its log', () => {
+  it('never grants a vote or pre-vote and never campaigns, even when the leader asks it to', () => {
     for (const preVote of [false, true]) {
       const cluster = calm({ preVote });
       cluster.member(3).loseLog(7n);
@@ -208,7 +208,7 @@ describe('a member without its log', () => {
     }
   });
 
-  it('does not help to elect a leader that lacks entries which the member had acknowledged', () => {
+  it('does not help elect a leader that is missing entries the member had acknowledged', () => {
     const cluster = calm();
     cluster.cut(2);
     propose(cluster, 1, 'kept by 1 and 3');
@@ -230,7 +230,7 @@ describe('a member without its log', () => {
     expect(cluster.raft(3).refilling).toBe(false);
   });
 
-  it('does not count towards commits, because no other voter may have the entries', () => {
+  it('does not count toward commits, because it may be the only other voter with the entries', () => {
     const cluster = calm();
     cluster.cut(2);
     cluster.member(3).loseLog(7n);
@@ -251,7 +251,7 @@ describe('a member without its log', () => {
     });
   });
 
-  it('does not confirm a leader for reads, because it may have elected another one', () => {
+  it('does not confirm leadership for reads, because it may have elected a different leader', () => {
     const cluster = calm();
     cluster.cut(1);
     cluster.elect(2);
@@ -274,7 +274,7 @@ describe('a member without its log', () => {
     });
   });
 
-  it('does not count towards the quorum that keeps a leader in office', () => {
+  it('does not count toward the CheckQuorum majority', () => {
     const cluster = calm({ checkQuorum: true });
     cluster.cut(2);
     cluster.member(3).loseLog(7n);
@@ -285,7 +285,7 @@ describe('a member without its log', () => {
   it('counts as refilled only when it has all entries up to the fence', () => {
     const cluster = calm({ appendBytesMax: 1, inflightAppendsMax: 1 });
     cluster.member(3).loseLog(7n);
-    // Entries are sent one by one. All but the first are held back, while node 2 commits the fence.
+    // Entries are sent one at a time. Hold back all but the first while node 2 commits the fence.
     const isLater = ({ type, to, index }: Message) => type === T.APPEND && to === 3n && index > 0 && index < 3;
     for (let i = 0; i < 5; i++) {
       cluster.raft(1).tick();
@@ -309,7 +309,7 @@ describe('a member without its log', () => {
     expect(again).not.toBe(raft);
     again.step({ ...newMessage(T.HEARTBEAT, 3n, 1), from: 1n, commit: 3 });
     expect(again.committed).toBe(0);
-    // A leader that still assumes the lost log sends entries, and another one a commit index for that log.
+    // One leader that is unaware of the loss sends entries, and another sends a commit index for the lost log.
     const stale = [1, 2].map((index) => ({ term: 1, index, type: 0, data: text('stale') }));
     again.step({ ...newMessage(T.APPEND, 3n, 1), from: 1n, entries: stale });
     again.step({ ...newMessage(T.HEARTBEAT, 3n, 2), from: 2n, commit: 2, context: 9 });
@@ -334,8 +334,11 @@ describe('a member without its log', () => {
   });
 });
 
-describe('messages from before the loss', () => {
-  /** Five nodes. Node 2 requests votes in term 2. It gets the vote of node 5, which then loses its log. */
+describe('messages from before the log was lost', () => {
+  /**
+   * Creates a five-node cluster in which node 2 requests votes in term 2. Node 5 grants its vote and then loses its
+   * log.
+   */
   function voted(): { cluster: Cluster; requests: Message[] } {
     const cluster = new Cluster(5);
     cluster.elect(1);
@@ -351,7 +354,7 @@ describe('messages from before the loss', () => {
     return { cluster, requests };
   }
 
-  it('a vote in a later term can be given again, because the first one cannot elect a leader any more', () => {
+  it('the member can vote again in a later term, because its first vote can no longer elect a leader', () => {
     const { cluster, requests } = voted();
     beat(cluster, 1, 2);
     expect({ refilling: cluster.raft(5).refilling, term: cluster.raft(5).term, vote: cluster.raft(5).vote }).toEqual({
@@ -399,7 +402,7 @@ describe('messages from before the loss', () => {
     });
   });
 
-  it('in the term of the leader that refilled it, the member votes for no other candidate, even after a restart', () => {
+  it('the member votes for no other candidate in the term of the leader that refilled it, even after a restart', () => {
     const cluster = calm();
     cluster.member(3).loseLog(7n);
     beat(cluster, 1);
@@ -409,7 +412,7 @@ describe('messages from before the loss', () => {
     expect(raft.ready().messages).toMatchObject([{ type: T.VOTE_RESPONSE, to: 2n, reject: true }]);
   });
 
-  it('a late acknowledgement is harmless: the refill starts again', () => {
+  it('a late acknowledgment is harmless, because the refill restarts', () => {
     const cluster = calm();
     expect(cluster.raft(1).propose([text('c')])).toBeUndefined();
     const late = settleBut(cluster, between(3, 1));
@@ -426,7 +429,7 @@ describe('messages from before the loss', () => {
     sameLogs(cluster, 1, 3);
   });
 
-  it('a late acknowledgement does not cover entries that were sent after it', () => {
+  it('a late acknowledgment does not cover entries that were sent after it', () => {
     const cluster = calm();
     expect(cluster.raft(1).propose([text('c')])).toBeUndefined();
     const late = settleBut(cluster, between(3, 1));
@@ -448,7 +451,7 @@ describe('messages from before the loss', () => {
     const cluster = calm();
     cluster.member(3).loseLog(7n);
     cluster.raft(1).tick();
-    // Node 3 has its log back, but none of its messages that would confirm this arrive.
+    // Node 3 has refilled its log, but none of its messages confirming this are delivered.
     const isWhole = (message: Message) => between(3, 1)(message) && message.refill === 0n;
     const late = settleBut(cluster, isWhole);
     expect(cluster.raft(3).refilling).toBe(false);

@@ -1,9 +1,10 @@
 /**
- * Clusters under random schedules: messages are lost, duplicated and reordered, disks are slow, crashes keep a prefix
- * of the writes in progress (even half of one), and the network is partitioned. In addition, members and learners are
- * added and removed, singly and jointly, leadership is transferred, logs are compacted so early that snapshots are
- * needed, and logs are lost. cluster.ts checks the safety properties after each step. At the end, the healed cluster
- * must make progress, and every read must have included everything that was acknowledged before it began.
+ * Runs clusters under random schedules: messages are lost, duplicated and reordered, disks are slow, crashes persist a
+ * prefix of the pending writes (possibly including a partial write), and the network is partitioned. In addition,
+ * members and learners are added and removed (singly and jointly), leadership is transferred, logs are compacted early
+ * enough to require snapshots, and logs are lost. cluster.ts checks the safety properties after each step. At the end,
+ * the healed cluster must make progress, and every read must have included everything that was acknowledged before it
+ * started.
  */
 import { describe, expect, it } from 'vitest';
 import type { ConfState } from '../../../core/raft/messages.ts';
@@ -20,7 +21,7 @@ const FIRST_SEED = setting('RAFT_FROM', 1);
 const STEPS = 2000;
 const MEMBERS_MAX = 9;
 
-/** How often each event has happened. */
+/** The number of times each event has occurred. */
 class Counts {
   reads = 0;
   crashes = 0;
@@ -32,7 +33,7 @@ class Counts {
   refills = 0;
 }
 
-/** Whether it knows no members yet. */
+/** Whether the node has no configuration yet. */
 function isBlank({ confState }: Raft): boolean {
   return confState.voters.length === 0;
 }
@@ -41,7 +42,7 @@ function includes({ voters, voters_outgoing, learners }: ConfState, id: bigint):
   return [...voters, ...voters_outgoing, ...learners].includes(id);
 }
 
-/** Whether a configuration has ever included it. A node that waits to be added has had none. */
+/** Whether the node has ever been part of a configuration. False for a node that is still waiting to be added. */
 function wasMember({ id, confs }: Member): boolean {
   return confs.some(({ conf }) => includes(conf, id));
 }
@@ -103,7 +104,7 @@ class Schedule {
     }
   }
 
-  /** Keeps a prefix of the writes in progress. The last one may be incomplete. */
+  /** Crashes the member, persisting a prefix of its pending writes. The last persisted write may be partial. */
   #crash(member: Member): void {
     this.#counts.crashes++;
     for (let whole = this.prng.int(member.writes.length + 1); whole > 0; whole--) {
@@ -120,8 +121,8 @@ class Schedule {
   }
 
   /**
-   * Damages its log, but only while the others are a majority in every present or pending configuration. Without a
-   * majority the log could not be refilled.
+   * Damages the member's log, but only if the other members form a majority in every current or pending configuration.
+   * Without that majority, the log could not be refilled.
    */
   #loseLog(member: Member): void {
     const whole = (conf: ConfState) =>
@@ -132,7 +133,7 @@ class Schedule {
     member.loseLog(++this.#lives);
   }
 
-  /** Whether a configuration change has not been applied everywhere yet. */
+  /** Whether any member has yet to apply a configuration change. */
   #confIsChanging(): boolean {
     const isChange = ({ type }: Entry) => type === EntryType.values.CONF_CHANGE;
     return (
@@ -144,7 +145,7 @@ class Schedule {
     );
   }
 
-  /** Adds, converts or removes one or several members, or leaves the joint configuration. */
+  /** Adds, converts or removes one or more members, or leaves the joint configuration. */
   #change(leader: Member): void {
     if (this.#members.some(({ raft }) => raft.refilling)) return;
     const { voters, learners, voters_outgoing: outgoing } = leader.raft.confState;
@@ -171,7 +172,7 @@ class Schedule {
     if (words.length % 2 === 1) this.#counts.jointChanges++;
   }
 
-  /** A node that knows no members yet, or a new one. Former members are never added again. */
+  /** Returns the ID of an unconfigured node, or a new ID. Former members are never added again. */
   #newcomer(known: readonly bigint[], touched: ReadonlySet<bigint>): bigint | undefined {
     const waiting = this.#members.find(
       ({ id, raft }) => raft.confState.voters.length === 0 && !known.includes(id) && !touched.has(id),
@@ -217,7 +218,7 @@ class Schedule {
     const dice = this.prng.int(10);
     if (dice < 4) this.#compact(member);
     else if (dice < 7) {
-      // Reports of the driver about a peer may be wrong.
+      // The driver's reports about a peer may be inaccurate.
       member.raft.reportUnreachable(this.#any(this.#members).id);
       member.raft.reportSnapshot(this.#any(this.#members).id, dice === 4);
     }
@@ -242,7 +243,7 @@ class Schedule {
     return leaders.sort((a, b) => b.raft.term - a.raft.term)[0];
   }
 
-  /** The members in the configuration of the leader, including learners. */
+  /** Returns the members in the leader's configuration, including learners. */
   #inCluster(leader: Member): Member[] {
     const { voters, voters_outgoing, learners } = leader.raft.confState;
     return [...new Set([...voters, ...voters_outgoing, ...learners])].map((id) => this.cluster.member(id));
@@ -259,7 +260,7 @@ class Schedule {
     );
   }
 
-  /** Switches off members that have been removed, as an operator would. */
+  /** Shuts down removed members, as an operator would. */
   #removeRemoved(): void {
     const leader = this.#leader;
     if (leader === undefined) return;
@@ -284,11 +285,11 @@ class Schedule {
     }
   }
 
-  /** Ends all faults. The cluster must elect a leader, commit everything on all members and agree. */
+  /** Clears all faults. The cluster must then elect a leader, commit everything on all members, and converge. */
   recover(): void {
     const { cluster } = this;
     cluster.heal();
-    // A member that knows about its removal stops. The others must not need it any more.
+    // A member that knows it was removed shuts down. The others must no longer depend on it.
     for (const member of this.#members)
       if (wasMember(member) && !includes(member.raft.confState, member.id)) cluster.cut(Number(member.id));
     for (let round = 0; round < 600 && !this.#isCalm(); round++) {
@@ -313,7 +314,7 @@ class Schedule {
 }
 
 describe('random schedules', () => {
-  it(`${SEEDS} seeds keep every safety property, and make progress once the faults end`, () => {
+  it(`preserve every safety property across ${SEEDS} seeds, and make progress once faults stop`, () => {
     const counts = new Counts();
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
       const schedule = new Schedule(seed, counts);
@@ -330,7 +331,7 @@ describe('random schedules', () => {
       }
     }
     if (process.env.RAFT_COUNTS === '1') console.log(counts);
-    // The schedules must really have caused these events.
+    // Verify that the schedules actually triggered these events.
     if (SEEDS < 100) return;
     expect(counts.reads).toBeGreaterThan(SEEDS);
     expect(counts.crashes).toBeGreaterThan(SEEDS / 3);

@@ -49,7 +49,7 @@ function messageText(message: Message): string {
 export class Transcript {
   #cluster = new Cluster(1);
   readonly #out: string[] = [];
-  /** Nodes whose writes become durable only with the command `persist`. */
+  /** Nodes whose writes become durable only through the `persist` command. */
   readonly #slowDisks = new Set<bigint>();
 
   /** Runs the commands of one block and returns the output. */
@@ -167,7 +167,7 @@ export class Transcript {
     this.#out.push(line);
   }
 
-  /** Selects messages by `2` (all to node 2), `1->2` or `1->2 VOTE`. */
+  /** Selects messages by route: `2` (all messages to node 2), `1->2` or `1->2 VOTE`. */
   #matching([route, type]: string[]): Message[] {
     const [from, to] = route!.includes('->') ? route!.split('->') : ['', route];
     return this.#cluster.network.filter(

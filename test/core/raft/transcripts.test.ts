@@ -1,4 +1,6 @@
-/** Runs the transcripts in testdata/. REWRITE_TRANSCRIPTS=1 replaces the expected output; check the difference. */
+/**
+ * Runs the transcripts in testdata/. Set REWRITE_TRANSCRIPTS=1 to regenerate the expected output, then review the diff.
+ */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { BTree } from '../../../core/util/btree.ts';
 import { runs } from '../../support/tier.ts';
 
-/** Keys that collide often, and that include the smallest and the largest characters. */
+/** Keys that collide often and include the lowest and highest byte values. */
 const key = fc.oneof(
   fc.integer({ min: 0, max: 400 }).map((n) => String.fromCharCode(n >> 4, n & 15)),
   fc.string({ unit: fc.constantFrom('\0', 'a', 'b', '\xff'), maxLength: 4 }),
@@ -36,7 +36,7 @@ function check(tree: BTree<number>, map: Map<string, number>, from: string, to: 
 }
 
 describe('BTree', () => {
-  it('behaves like a sorted map that can count, under any sequence of changes', () => {
+  it('matches a sorted map, including range counts, under any sequence of changes', () => {
     const change = fc.record({ key, value: fc.nat(), remove: fc.boolean() });
     fc.assert(
       fc.property(fc.array(change, { maxLength: 1500, size: 'max' }), key, key, (changes, from, to) => {
@@ -47,7 +47,7 @@ describe('BTree', () => {
           const changed = remove ? tree.delete(key) : tree.set(key, value);
           if (remove) map.delete(key);
           else map.set(key, value);
-          // `expect` is slower than the tree, so it is only called when something is wrong.
+          // `expect` is slower than the tree, so call it only on a mismatch.
           if (changed !== (was === remove) || tree.get(key) !== map.get(key) || tree.has(key) === remove)
             expect.fail(`${remove ? 'delete' : 'set'} of ${JSON.stringify(key)} went wrong`);
         }
@@ -61,7 +61,7 @@ describe('BTree', () => {
     ['ascending', (i: number) => i],
     ['descending', (i: number) => 9999 - i],
     ['scattered', (i: number) => (i * 7919) % 10_000],
-  ])('can be filled and emptied in any order: filled %s', (_name, order) => {
+  ])('can be emptied in any order after being filled in %s order', (_name, order) => {
     for (const emptying of [(i: number) => i, (i: number) => 9999 - i, (i: number) => (i * 6007) % 10_000]) {
       const tree = new BTree<number>();
       const map = new Map<string, number>();
@@ -75,7 +75,7 @@ describe('BTree', () => {
         if (!tree.delete(name(emptying(i)))) expect.fail('a key was not there');
         map.delete(name(emptying(i)));
         if (i % 2500 === 7) check(tree, map, name(100), name(9000));
-        // A later insertion at the end must find the right place after any removals.
+        // Appending must still find the correct position after any removals.
         if (i % 1000 === 999) {
           tree.set('zzz', i);
           expect(tree.lastKey()).toBe('zzz');

@@ -16,12 +16,12 @@ describe('decodeText()', () => {
     expect(decodeText(bytes)).toBe(text);
   });
 
-  it('reads an empty file, and lines that end with a carriage return alone', () => {
+  it('reads an empty file and lines that end with a bare carriage return', () => {
     expect(decodeText(new Uint8Array())).toBe('');
     expect(decodeText(Buffer.from('# a\rname: b\r'))).toBe('# a\nname: b\n');
   });
 
-  it('refuses another encoding with the line number, but accepts it in a comment', () => {
+  it('rejects other encodings and reports the line number, but tolerates them in comments', () => {
     const latin1 = (value: string) => Buffer.from(value, 'latin1');
     expect(() => decodeText(latin1('a: 1\nname: größe # x\n'))).toThrow(
       'line 2 is not valid UTF-8: save the file as UTF-8',

@@ -17,7 +17,7 @@ function heap(): Heap<Entry> {
 }
 
 describe('Heap', () => {
-  it('returns the smallest item first, whatever is pushed, moved and removed in between', () => {
+  it('returns the smallest item first after any sequence of pushes, updates and removals', () => {
     const step = fc.record({
       op: fc.constantFrom('push', 'pop', 'move', 'remove'),
       at: fc.nat(50),
@@ -53,7 +53,7 @@ describe('Heap', () => {
     );
   });
 
-  it('throws for items that are missing or already in it', () => {
+  it('throws when updating or removing a missing item, or pushing a duplicate', () => {
     const tested = heap();
     const one = entry(1);
     expect(() => tested.update(one)).toThrow(AssertionError);

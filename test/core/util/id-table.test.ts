@@ -3,8 +3,8 @@ import { expect, it } from 'vitest';
 import { IdTable } from '../../../core/util/id-table.ts';
 import { runs } from '../../support/tier.ts';
 
-it('finds the same items as a Map, whatever their ids', () => {
-  // A common difference lets many ids compete for the same slots.
+it('finds the same items as a Map for any set of IDs', () => {
+  // A common stride makes many IDs collide on the same slots.
   const id = fc.tuple(fc.nat({ max: 40 }), fc.constantFrom(2, 2 ** 12, 2 ** 25)).map(([n, step]) => n * step + 1);
   const changes = fc.array(fc.tuple(id, fc.boolean()), { minLength: 100, maxLength: 400, size: 'max' });
   fc.assert(

@@ -4,7 +4,7 @@ import { AssertionError } from '../../../core/util/assert.ts';
 import { Prng } from '../../../core/util/prng.ts';
 
 describe('Prng', () => {
-  it('gives the same sequence for a seed on every machine', () => {
+  it('produces the same sequence for a given seed on every machine', () => {
     const one = new Prng(42);
     const other = new Prng(42);
     const drawn = Array.from({ length: 1000 }, () => one.nextUint32());
@@ -12,7 +12,7 @@ describe('Prng', () => {
     expect(drawn.slice(0, 4)).toEqual(FIRST_OF_42);
   });
 
-  it('gives different sequences for different seeds, including seeds above 32 bits', () => {
+  it('produces different sequences for different seeds, including seeds wider than 32 bits', () => {
     const first = (seed: number) => new Prng(seed).nextUint32();
     const seeds = [0, 1, -1, 2 ** 32, 2 ** 33, 2 ** 32 + 1, Number.MAX_SAFE_INTEGER];
     expect(new Set(seeds.map(first)).size).toBe(seeds.length);
@@ -42,5 +42,5 @@ describe('Prng', () => {
   });
 });
 
-/** Must not change: another sequence would invalidate all recorded seeds. */
+/** Must not change: a different sequence would invalidate all recorded seeds. */
 const FIRST_OF_42 = [1251167922, 656401615, 478193053, 3278332503];

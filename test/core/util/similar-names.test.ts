@@ -12,5 +12,5 @@ describe('similarNames()', () => {
     ['', ['get'], []],
     ['quota-backend-byts', ['quota-backend-bytes'], ['quota-backend-bytes']],
     ['something-else', ['something', 'anything'], []],
-  ])('finds for %j among %j: %j', (word, known, similar) => expect(similarNames(word, known)).toEqual(similar));
+  ])('for %j among %j, suggests %j', (word, known, similar) => expect(similarNames(word, known)).toEqual(similar));
 });

@@ -13,7 +13,7 @@ import { V2Action, V2Op, V2Request } from '../../../core/wire/stored.ts';
 import { runs, setting } from '../../support/tier.ts';
 import { Harness } from '../apply/harness.ts';
 
-/** The v2 tree on a state machine in memory: reads, TTLs and limits. */
+/** Tests the v2 tree on an in-memory state machine: reads, TTLs and limits. */
 
 function write(harness: Harness, request: Partial<V2Request>): V2Answer | V2Refusal | RosterError {
   const v2 = { ...defaults(V2Request), time_ms: harness.clock.ms, ...request };
@@ -34,7 +34,7 @@ function expire(harness: Harness): void {
   for (const ID of harness.machine.expiredLeases(1000)) harness.apply({ lease_revoke: { ID } });
 }
 
-/** Maps the paths of all shown nodes to their values, or to undefined for directories. */
+/** Maps the path of each visible node to its value, or to undefined for a directory. */
 function flat(node: V2Node): Map<string, string | undefined> {
   const all = new Map<string, string | undefined>();
   const visit = (each: V2Node) => {
@@ -45,7 +45,7 @@ function flat(node: V2Node): Map<string, string | undefined> {
   return all;
 }
 
-/** Computes the same result directly from the keys. */
+/** Reference model: computes the result of {@link flattenTree} directly from the keys. */
 function expected(keys: readonly string[], markers: readonly string[], at: string): Map<string, string | undefined> {
   const files = new Set(keys.filter(isNodeKey));
   const dirs = new Set<string>(markers);
@@ -61,7 +61,7 @@ function expected(keys: readonly string[], markers: readonly string[], at: strin
     if (path === '/') return false;
     const name = path.slice(path.lastIndexOf('/') + 1);
     const parent = parentOf(path);
-    // The node that was asked for is shown even if there is a file among its parents.
+    // The requested node is visible even if one of its ancestors is a file.
     return !name.startsWith('_') && (parent === at || !files.has(parent)) && isShown(parent);
   };
   for (const dir of dirs) if (dir !== at && !files.has(dir) && isShown(dir)) shown.set(dir, undefined);
@@ -80,7 +80,7 @@ const keyArbitrary = fc
   .filter((key) => key !== '');
 
 describe('reading the v2 tree', () => {
-  it('shows what follows from the keys, recursively and for one level', () => {
+  it('matches the tree implied by the keys, both recursively and for a single level', () => {
     fc.assert(
       fc.property(fc.array(keyArbitrary, { maxLength: 25 }), fc.array(keyArbitrary, { maxLength: 5 }), (keys, dirs) => {
         const harness = new Harness();
@@ -109,12 +109,12 @@ describe('reading the v2 tree', () => {
     );
   });
 
-  it('takes several steps at a single revision, which compaction leaves alone', () => {
+  it('reads at a single revision across several steps, unaffected by compaction', () => {
     const harness = new Harness();
     const count = 4 * V2_STEP_LOOKS_MAX;
     const fill = () => {
       for (let i = 0; i < count; i++) set(harness, `/d/${i}`);
-      // An update needs metadata that is not part of the key-value pair. It is in the last node, which is read last.
+      // An updated node needs metadata that is not stored in the key-value pair. Update the node that is read last.
       set(harness, '/d/x/y', { value: Buffer.from('old') });
       write(harness, { op: V2Op.values.UPDATE, path: '/d/x/y', value: Buffer.from('v') });
     };
@@ -140,7 +140,7 @@ describe('reading the v2 tree', () => {
     }
   });
 
-  it('reads one level without the levels below', () => {
+  it('reads one level without scanning deeper levels', () => {
     const harness = new Harness();
     for (let dir = 0; dir < 5; dir++) for (let i = 0; i < 2000; i++) harness.put(`/d/${dir}/${i}`, 'v');
     const reader = harness.machine.v2Reader({ path: '/d', recursive: false, sorted: false });
@@ -162,7 +162,7 @@ describe('reading the v2 tree', () => {
   });
 });
 
-describe('a watch of nodes and directory markers', () => {
+describe('a watch on nodes and directory markers', () => {
   it('receives every revision live, from history, and after a snapshot', () => {
     const harness = new Harness();
     const other = new Harness();
@@ -203,7 +203,7 @@ describe('a watch of nodes and directory markers', () => {
 });
 
 describe('paths', () => {
-  it('are cleaned as in Go', () => {
+  it("are normalized like Go's path.Clean", () => {
     for (const [given, clean] of [
       ['', '/'],
       ['/', '/'],
@@ -219,15 +219,15 @@ describe('paths', () => {
     }
   });
 
-  it('can be converted to a marker key and back', () => {
+  it('round-trip through a marker key', () => {
     for (const path of ['/', '/a', '/a/b', '/a-b']) expect(markedPath(markerKey(path))).toBe(path);
     expect(markedPath('/a')).toBeUndefined();
     expect(markedPath('\0roster/v2/file/a')).toBeUndefined();
   });
 });
 
-describe('the TTL of a node', () => {
-  it('is a lease of its own, which is revoked when it is no longer needed', () => {
+describe('node TTL', () => {
+  it('uses a dedicated lease that is revoked once it is no longer needed', () => {
     const harness = new Harness();
     harness.machine.setLeader(true);
     const leases = () => harness.machine.lessor.size;
@@ -246,7 +246,7 @@ describe('the TTL of a node', () => {
     expect(leases()).toBe(0);
   });
 
-  it('is not raised to the minimum of v3 leases, and 0 expires at once', () => {
+  it('is not raised to the v3 lease minimum, and expires immediately if 0', () => {
     const harness = new Harness({ minTtlSeconds: 5 });
     harness.machine.setLeader(true);
     set(harness, '/a', { has_ttl: true, ttl: 0 });
@@ -276,12 +276,12 @@ describe('the TTL of a node', () => {
     expect([...flat(read(harness, '/', true) as V2Node).keys()]).toEqual(['/dd']);
   });
 
-  it('a v3 lease on a directory marker removes only its own keys', () => {
+  it('does not apply to a v3 lease on a directory marker, which deletes only its attached keys', () => {
     const harness = new Harness();
     harness.grant(7n);
     set(harness, '/d', { dir: true });
     set(harness, '/d/x');
-    // Keeps the value, but attaches a lease that the value does not name.
+    // Keep the marker's value, but attach a lease that the value does not reference.
     harness.put(markerKey('/d'), '', { ignore_value: true, lease: 7n });
     harness.put('/f', 'v', { lease: 7n });
     harness.apply({ lease_revoke: { ID: 7n } });
@@ -305,7 +305,7 @@ describe('the TTL of a node', () => {
     expect(read(harness, '/a')).not.toBeInstanceOf(V2Refusal);
   });
 
-  it('has a maximum', () => {
+  it('cannot exceed the maximum', () => {
     const harness = new Harness();
     expect(set(harness, '/a', { has_ttl: true, ttl: 9_000_000_000 })).not.toBeInstanceOf(RosterError);
     const before = harness.machine.store.revision;
@@ -315,7 +315,7 @@ describe('the TTL of a node', () => {
 });
 
 describe('a write', () => {
-  it('is refused while the NOSPACE alarm is raised, unless it is a deletion', () => {
+  it('is rejected while the NOSPACE alarm is active, unless it is a delete', () => {
     const harness = new Harness();
     set(harness, '/a');
     harness.apply({ alarm: { action: 1, memberID: 1n, alarm: 1, automatic: false } });
@@ -323,7 +323,7 @@ describe('a write', () => {
     expect(write(harness, { op: V2Op.values.DELETE, path: '/a' })).toMatchObject({ node: { path: '/a' } });
   });
 
-  it('is refused while the CORRUPT alarm is raised', () => {
+  it('is rejected while the CORRUPT alarm is active', () => {
     const harness = new Harness();
     harness.apply({ alarm: { action: 1, memberID: 1n, alarm: 2, automatic: false } });
     expect(set(harness, '/b')).toMatchObject({ code: 'Corrupt' });

@@ -1,4 +1,4 @@
-/** What a client that returns from an outage costs must not depend on the changes of all others. */
+/** The cost of catching up a client after an outage must not depend on how many changes other clients made. */
 import { afterEach, expect, it, vi } from 'vitest';
 import { SCANNED_ROWS_MAX } from '../../../core/mvcc/history.ts';
 import { Liveness } from '../../../core/mvcc/liveness.ts';
@@ -21,7 +21,7 @@ function afterOutage() {
   return h;
 }
 
-it('resumes watches of small ranges without scanning the history', () => {
+it('resumes watches on small ranges without scanning the history', () => {
   const h = afterOutage();
   const scan = vi.spyOn(h.machine.store, 'events');
   const clients = Array.from({ length: 500 }, () => connect(h));
@@ -36,12 +36,12 @@ it('resumes watches of small ranges without scanning the history', () => {
   expect(scan).not.toHaveBeenCalled();
 });
 
-it('ends a scan after a limited number of rows, at the end of a revision', () => {
+it('stops a scan at a revision boundary once it reaches the row limit', () => {
   const { store } = afterOutage().machine;
   expect(store.events(4, 1_000, () => false).next).toBe(4 + SCANNED_ROWS_MAX / KEYS_PER_HOST);
 });
 
-it('counts a range at an earlier revision from its keys or from the changes, whichever are fewer', () => {
+it('counts a range at a past revision using its keys or the later changes, whichever are fewer', () => {
   const h = afterOutage();
   const changes = vi.spyOn(Liveness.prototype, 'growthSince');
   const count = (name: string, revision: number) =>

@@ -9,7 +9,7 @@ import { brief, connect, connectCopying, harness, PROGRESS_MS, watch } from './f
 const { NOPUT, NODELETE } = m.FilterType.values;
 
 describe('events', () => {
-  it('of one revision are sent in one response, in order', () => {
+  it('from one revision are sent in order in a single response', () => {
     const h = harness();
     const { sink, stream } = connect(h);
     stream.create(watch('a', { range_end: 'z' }));
@@ -19,7 +19,7 @@ describe('events', () => {
     expect(sink.take()).toEqual(['0@3 +b:3 -c:3 +a:3']);
   });
 
-  it('of one batch of entries are sent in one response, with the last revision in the header', () => {
+  it('from one batch of entries are sent in a single response, with the last revision in the header', () => {
     const h = harness();
     const { sink, stream } = connect(h);
     stream.create(watch('a', { range_end: 'c' }));
@@ -30,7 +30,7 @@ describe('events', () => {
     expect(sink.take()).toEqual(['0@5 +a=a:2 +b=b:3 +a=a:5']);
   });
 
-  it('before a revocation in the middle of a batch are sent, also if that blocks the client', () => {
+  it('that precede a mid-batch revocation are sent, even if that blocks the client', () => {
     const h = harness();
     const { sink, stream } = connect(h);
     stream.create(watch('a'));
@@ -71,7 +71,7 @@ describe('events', () => {
     expect(sink.take()).toEqual(['4@4 created', '4@4 -a:3']);
   });
 
-  it('include the previous pair if requested, live and from history, unless it is compacted', () => {
+  it('include prev_kv on request, both live and from history, unless it has been compacted', () => {
     const h = harness();
     const { sink, stream } = connect(h);
     stream.create(watch('a', { prev_kv: true }));
@@ -88,11 +88,11 @@ describe('events', () => {
     h.compact(3);
     stream.create(watch('a', { prev_kv: true, start_revision: 3 }));
     h.settle();
-    // The previous pair of revision 3 is compacted.
+    // The previous value at revision 3 has been compacted.
     expect(sink.take()).toEqual(['3@5 created', '3@5 +a=2:3 -a:4<2 +a=3:5']);
   });
 
-  it('are encoded once for all watches that receive the same', () => {
+  it('are encoded once and shared by all watches that receive them', () => {
     const h = harness();
     const clients = Array.from({ length: 3 }, () => connect(h));
     for (const { stream } of clients) stream.create(watch('a'));
@@ -113,7 +113,7 @@ describe('events', () => {
 describe('large responses', () => {
   const value = 'x'.repeat(100);
 
-  it('are split between revisions, and within one only for clients that accept fragments', () => {
+  it('are split between revisions, and within a revision only if the client accepts fragments', () => {
     const h = harness({ responseBytesMax: 500 });
     const { sink, stream } = connect(h);
     h.txn({ success: ['a', 'b', 'c', 'd', 'e', 'f', 'g'].map((key) => put(key, value)) });
@@ -155,7 +155,7 @@ describe('large responses', () => {
     expect(sink.got.map((r) => [r.events.length, r.fragment])).toEqual([[1, false]]);
   });
 
-  it('pause between fragments if the client is slow, and continue from there', () => {
+  it('pause between fragments for a slow client and resume where they left off', () => {
     const h = harness({ responseBytesMax: 150 });
     const { sink, stream } = connect(h);
     stream.create(watch('a', { range_end: '\0', fragment: true }));
@@ -187,7 +187,7 @@ describe('large responses', () => {
     ]);
   });
 
-  it('delay the progress response of the stream until the last fragment is sent', () => {
+  it("delay the stream's progress response until the last fragment is sent", () => {
     const h = harness({ responseBytesMax: 150 });
     const { sink, stream } = connect(h);
     stream.create(watch('a', { range_end: '\0', fragment: true }));
@@ -205,7 +205,7 @@ describe('large responses', () => {
     ]);
   });
 
-  it('omit the remaining fragments if the watch is cancelled', () => {
+  it('omit the remaining fragments if the watch is canceled', () => {
     const h = harness({ responseBytesMax: 150 });
     const { sink, stream } = connect(h);
     stream.create(watch('a', { range_end: '\0', fragment: true }));
@@ -219,8 +219,8 @@ describe('large responses', () => {
   });
 });
 
-describe('watches of one stream with the same events', () => {
-  it('share one response, also with those of other streams', () => {
+describe('watches on one stream that match the same events', () => {
+  it('share a single response, even across streams', () => {
     const h = harness();
     const clients = [connectCopying(h), connectCopying(h)];
     for (const { stream } of clients) {
@@ -286,7 +286,7 @@ describe('watches of one stream with the same events', () => {
     expect(sizes(1)).toEqual([1, 1, 1, 1, 1, 1, 1]);
   });
 
-  it('read the remaining copies from history if the stream was blocked between them', () => {
+  it('catch up from history if the stream blocks between copies', () => {
     const h = harness({ copiesBytesMax: 200 });
     const { sink, stream } = connectCopying(h);
     for (let i = 0; i < 5; i++) stream.create(watch('a'));
@@ -307,7 +307,7 @@ describe('watches of one stream with the same events', () => {
     expect(sink.take().sort()).toEqual(['0@3 +a=2:3', '1@3 +a=2:3', '2@3 +a=2:3', '3@3 +a=2:3', '4@3 +a=1:2 +a=2:3']);
   });
 
-  it('receive nothing after the stream has been closed halfway', () => {
+  it('receive nothing more once the stream closes mid-delivery', () => {
     const h = harness({ copiesBytesMax: 1 });
     const { sink, stream } = connectCopying(h);
     for (let i = 0; i < 3; i++) stream.create(watch('a'));

@@ -9,7 +9,7 @@ export const PROGRESS_MS = 1_000;
 /** A sink that records all responses and can be blocked. */
 export class RecordingSink {
   readonly got: m.WatchResponse[] = [];
-  /** The number of responses it accepts before it is blocked. Infinity: no limit. */
+  /** Number of responses the sink accepts before it blocks. Infinity means no limit. */
   room = Number.POSITIVE_INFINITY;
   onSend: ((response: m.WatchResponse) => void) | undefined;
 
@@ -19,15 +19,15 @@ export class RecordingSink {
     return --this.room > 0;
   }
 
-  /** Returns the responses since the last call in short form. */
+  /** Returns the responses received since the last call, in compact form. */
   take(): string[] {
     return this.got.splice(0).map(brief);
   }
 }
 
-/** A sink that accepts one response for several watches at once. */
+/** A sink that accepts a single response addressed to multiple watches. */
 export class CopyingSink extends RecordingSink {
-  /** The responses as they were sent, with the ids of their watches. */
+  /** The shared responses as sent, each with its watch IDs. */
   readonly copies: { response: m.WatchResponse; ids: readonly bigint[] }[] = [];
 
   sendCopies(response: m.WatchResponse, ids: readonly bigint[]): boolean {
@@ -62,7 +62,7 @@ export function watch(key: string, more: Partial<m.WatchCreateRequest> = {}): m.
   return { ...defaults(m.WatchCreateRequest), key, ...more };
 }
 
-/** Formats a response as `id@header-revision what`. */
+/** Formats a response as `id@header-revision details`. */
 export function brief(response: m.WatchResponse): string {
   const { watch_id, created, canceled, compact_revision, cancel_reason, fragment, events } = response;
   const words = [`${watch_id}@${response.header!.revision}`];

@@ -12,7 +12,7 @@ interface Interval {
 }
 
 describe('IntervalTree', () => {
-  it('finds the same items as a search through all ranges, while ranges are added and removed', () => {
+  it('matches a linear search as ranges are added and removed', () => {
     const op = fc.record({
       add: fc.oneof({ weight: 3, arbitrary: fc.constant(true) }, fc.constant(false)),
       key,
@@ -60,7 +60,7 @@ describe('IntervalTree', () => {
     expect(found.length).toBe(25_000);
   });
 
-  it('refuses an empty range, and the removal of an unknown one', () => {
+  it('rejects adding an empty range or deleting an unknown range', () => {
     const tree = new IntervalTree<number>();
     expect(() => tree.add('b', 'b', 1)).toThrow('empty');
     tree.add('a', 'b', 1);

@@ -3,7 +3,7 @@ import { RosterError } from '../../../core/errors.ts';
 import { connect, harness, PROGRESS_MS, watch } from './fixture.ts';
 
 describe('a slow client', () => {
-  it('is sent nothing while it is blocked, without a queue, and receives everything later', () => {
+  it('has nothing sent or queued while blocked, and catches up afterward', () => {
     const h = harness();
     const { sink, stream } = connect(h);
     const other = connect(h);
@@ -16,7 +16,7 @@ describe('a slow client', () => {
     h.settle();
     expect(sink.take()).toEqual(['0@2 +a=2:2']);
     expect(other.sink.got).toHaveLength(6);
-    // The other watch of the stream has missed no event, so it does not need to catch up.
+    // The stream's other watch has not missed any events, so it does not need to catch up.
     expect(h.machine.hub.counts).toEqual({ streams: 2, watchers: 3, unsynced: 1 });
     expect(h.machine.hub.waiting).toBe(false);
     sink.room = 100;
@@ -26,7 +26,7 @@ describe('a slow client', () => {
     expect(sink.take()).toEqual(['0@6 +a=3:3 +a=4:4 +a=5:5 +a=6:6', '0@7 +a=7:7']);
   });
 
-  it('gets responses to its requests while it is blocked, and is disconnected above the limit', () => {
+  it('gets responses to its requests while blocked, and is disconnected once it exceeds the limit', () => {
     const h = harness({ unreadAnswersMax: 3 });
     const { sink, stream } = connect(h);
     sink.room = 1;
@@ -42,7 +42,7 @@ describe('a slow client', () => {
     expect(h.machine.hub.counts.streams).toBe(0);
   });
 
-  it('can make as many requests again once it has read', () => {
+  it('has its unread response count reset once the stream drains', () => {
     const h = harness({ unreadAnswersMax: 2 });
     const { sink, stream } = connect(h);
     for (let round = 0; round < 5; round++) {
@@ -55,7 +55,7 @@ describe('a slow client', () => {
 });
 
 describe('progress responses', () => {
-  it('are sent once per request and stream, if all its watches are up to date', () => {
+  it('are sent once per request, and only if all watches on the stream are synced', () => {
     const h = harness();
     const { sink, stream } = connect(h);
     stream.requestProgress();
@@ -71,7 +71,7 @@ describe('progress responses', () => {
     expect(sink.take()).toEqual(['1@2 +a=1:2', '-1@2']);
   });
 
-  it('are not sent before the start revision of a watch', () => {
+  it("are not sent before a watch's start revision", () => {
     const h = harness();
     const { sink, stream } = connect(h);
     stream.create(watch('a', { start_revision: 3, progress_notify: true }));
@@ -113,7 +113,7 @@ describe('progress responses', () => {
     expect(sink.take()).toEqual(['0@3 +a=2:3', '-1@3']);
   });
 
-  it('are sent after an interval without events to the watches that requested them', () => {
+  it('are sent after an idle interval to watches that requested them', () => {
     const h = harness();
     const { sink, stream } = connect(h);
     stream.create(watch('a', { progress_notify: true }));
@@ -130,7 +130,7 @@ describe('progress responses', () => {
     expect(wait(PROGRESS_MS - 1)).toEqual([]);
     h.put('a');
     sink.take();
-    // An interval with events needs no progress response. The next one does.
+    // An interval with events needs no progress response, but the following idle interval does.
     expect(wait(1)).toEqual([]);
     expect(wait(PROGRESS_MS)).toEqual(['0@3']);
     stream.cancel(0n);

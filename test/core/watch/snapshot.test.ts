@@ -4,9 +4,9 @@ import { runs } from '../../support/tier.ts';
 import type { Harness } from '../apply/harness.ts';
 import { briefEvent, connect, harness, PROGRESS_MS, watch } from './fixture.ts';
 
-/** Watches on a follower that replaces its state by a snapshot (etcd #15271). */
+/** Tests watches on a follower that replaces its state with a snapshot (etcd #15271). */
 
-/** A leader and a follower that has applied only a part of the log. */
+/** A leader and a follower that has applied only part of the log. */
 class Pair {
   readonly leader: Harness = harness({ sliceRevisionsMax: 3 });
   readonly follower: Harness = harness({ sliceRevisionsMax: 3, responseBytesMax: 200 });
@@ -22,7 +22,7 @@ class Pair {
     this.do((h) => h.put(key, value));
   }
 
-  /** The follower applies the next entries. */
+  /** Applies the next `entries` log entries on the follower. */
   hear(entries = Number.POSITIVE_INFINITY): void {
     for (const entry of this.#log.slice(this.#heard, this.#heard + entries)) {
       entry(this.follower);
@@ -30,7 +30,7 @@ class Pair {
     }
   }
 
-  /** The follower installs a snapshot of the leader. */
+  /** Installs a snapshot of the leader on the follower. */
   install(): void {
     if (this.#heard === this.#log.length) return;
     this.leader.commit();
@@ -63,7 +63,7 @@ describe('watches on a follower that installs a snapshot', () => {
     expect(got.filter((line) => line.startsWith('1'))).toEqual(['1 +b=1:4', '1 +a=3:5<2', '1 -a:6<3', '1 +a=4:7']);
   });
 
-  it('keep waiting if their start revision is still to come', () => {
+  it('keep waiting if their start revision is in the future', () => {
     const p = new Pair();
     p.put('a');
     p.hear();
@@ -81,7 +81,7 @@ describe('watches on a follower that installs a snapshot', () => {
     expect(sink.take()).toEqual(['1@4 +a=3:3 +a=4:4', '0@5 +a=5:5', '1@5 +a=5:5']);
   });
 
-  it('are cancelled if the events they missed are compacted, also if they were behind before', () => {
+  it('are canceled if the events they missed have been compacted, even if they were already behind', () => {
     const p = new Pair();
     for (let i = 0; i < 4; i++) p.put('a', String(i));
     p.hear();
@@ -105,7 +105,7 @@ describe('watches on a follower that installs a snapshot', () => {
     expect(behind.sink.take()).toEqual(['0@0 canceled compact=8']);
   });
 
-  it('are not affected if they missed no event', () => {
+  it('are unaffected if they missed no events', () => {
     const p = new Pair();
     p.put('a');
     p.hear();
@@ -135,7 +135,7 @@ describe('watches on a follower that installs a snapshot', () => {
     expect(sink.take()).toEqual(['0@3 +a:2', '-1@3']);
   });
 
-  it('queue nothing while their client is slow, and continue when it reads again', () => {
+  it('queue nothing while the client is blocked, and resume when it reads again', () => {
     const p = new Pair();
     const { sink, stream } = connect(p.follower);
     stream.create(watch('a'));
@@ -227,7 +227,7 @@ describe('watches on a follower that installs a snapshot', () => {
           const all = history.filter((past) => past.key >= first && past.revision >= from).map((past) => past.revision);
           const mine = got[id]!;
           tally.events += mine.length;
-          // A cancelled watch has received the first events, the others have received all.
+          // A canceled watch receives a prefix of its events. Every other watch receives all of them.
           expect(mine).toEqual(canceled.has(id) ? all.slice(0, mine.length) : all);
         }
       }),

@@ -8,8 +8,8 @@ import { del, type Harness, put } from '../apply/harness.ts';
 import { briefEvent, harness, PROGRESS_MS, watch } from './fixture.ts';
 
 /**
- * Runs writes, watches, slow clients, compactions and requests in random order, and checks the documented guarantees of
- * a watch: ordered, unique, complete, atomic and resumable, with progress responses never ahead of events.
+ * Runs writes, watches, slow clients, compactions and requests in random order, and checks the documented watch
+ * guarantees: events are ordered, unique, complete, atomic and resumable, and progress responses never overtake them.
  */
 
 const RESPONSE_BYTES_MAX = 220;
@@ -20,12 +20,12 @@ interface Past {
   live: Map<string, m.KeyValue>;
 }
 
-/** What a client knows about one of its watches. */
+/** Client-side state of one watch. */
 interface Seen {
   request: m.WatchCreateRequest;
   from: number;
   events: m.Event[];
-  /** Events of a response whose last fragment has not arrived yet. */
+  /** Events from a fragmented response whose last fragment has not arrived yet. */
   partial: m.Event[];
   ended: 'no' | 'canceled' | 'compacted';
 }
@@ -42,18 +42,18 @@ const tally = {
   copies: 0,
 };
 
-/** The number of responses that were sent together with equal ones. */
+/** Number of responses delivered as additional copies of a shared response. */
 let together = 0;
 
 class Peer {
   readonly stream: WatchStream;
   readonly watches = new Map<bigint, Seen>();
   readonly finished: Seen[] = [];
-  /** Ids of watches that a compaction has cancelled. They remain in use until the client cancels them, too. */
+  /** IDs of watches canceled by compaction. They stay reserved until the client also cancels them. */
   readonly #compactedIds = new Set<bigint>();
   readonly #h: Harness;
   readonly #past: Past;
-  /** The create request that waits for its response. */
+  /** The create request that is awaiting a response. */
   #asked: m.WatchCreateRequest | undefined;
   #canceling: bigint | undefined;
   blocked = false;
@@ -107,7 +107,7 @@ class Peer {
     return !this.blocked;
   }
 
-  /** A response for several watches may block the stream halfway, but is always delivered completely. */
+  /** A shared response may block the stream partway through, but is always delivered to all of its watches. */
   readonly #receiveCopies = (response: m.WatchResponse, ids: readonly bigint[]): boolean => {
     expect(this.blocked).toBe(false);
     tally.copies += ids.length;
@@ -185,7 +185,7 @@ class Peer {
     else {
       seen.events.push(...seen.partial);
       seen.partial = [];
-      // The watch must be resumable after every response: only whole revisions, and none missing.
+      // The watch must be resumable after every response: only complete revisions, with no gaps.
       this.checkSeen(seen, lastRevision(seen));
     }
   }
@@ -215,7 +215,7 @@ class Peer {
     }
   }
 
-  /** Checks that `seen` has received exactly the events that it requested, up to `revision`. */
+  /** Asserts that the watch has received exactly the events it requested, up to `revision`. */
   checkSeen(seen: Seen, revision: number): void {
     expect(seen.partial).toEqual([]);
     const expected = this.#past.events.filter((e) => e.kv!.mod_revision <= revision && wants(seen, e));
@@ -223,7 +223,7 @@ class Peer {
   }
 }
 
-/** The revision of the last complete event, or 0. */
+/** Returns the revision of the last fully delivered event, or 0. */
 function lastRevision(seen: Seen): number {
   return seen.events.at(-1)?.kv?.mod_revision ?? 0;
 }
@@ -234,7 +234,7 @@ function wants({ request, from }: Seen, { type, kv }: m.Event): boolean {
   return inRange && kv!.mod_revision >= from && !filters.includes(type);
 }
 
-/** Applies puts and deletes of different keys in one transaction, and records the expected events. */
+/** Applies puts and deletes on distinct keys in one transaction and records the expected events. */
 function write(h: Harness, past: Past, changes: readonly { key: string; value: string | undefined }[]): void {
   const revision = h.machine.store.revision + 1;
   const ops: m.RequestOp[] = [];
@@ -321,7 +321,7 @@ function run(h: Harness, past: Past, peers: Peer[], s: Step): void {
   } else ask(peers[s.who]!, s);
 }
 
-/** Whether the peer's transport accepts one response for several watches. */
+/** Whether the client's transport accepts a single response for multiple watches. */
 const isCopying = (who: number): boolean => who > 0;
 
 function ask(peer: Peer, s: Extract<Step, { do: 'create' | 'cancel' | 'read' | 'limit' | 'ask' }>): void {
@@ -332,7 +332,7 @@ function ask(peer: Peer, s: Extract<Step, { do: 'create' | 'cancel' | 'read' | '
   else if (!peer.blocked) peer.room = s.room;
 }
 
-it('every watch receives its part of the history once, in order and completely', () => {
+it('delivers every matching event to each watch exactly once and in order', () => {
   fc.assert(
     fc.property(fc.array(step, { minLength: 40, maxLength: 150, size: 'max' }), (steps) => {
       const h = harness({
@@ -346,7 +346,7 @@ it('every watch receives its part of the history once, in order and completely',
       for (const s of steps) run(h, past, peers, s);
       const { revision } = h.machine.store;
       for (const peer of peers) {
-        // Even a slow client must receive everything in the end.
+        // Even a slow client must eventually receive everything.
         for (let i = 0; peer.blocked && i < 1_000; i++) {
           peer.read(2);
           h.settle();
@@ -366,7 +366,7 @@ it('every watch receives its part of the history once, in order and completely',
     }),
     { numRuns: runs(300), seed: 7 },
   );
-  // The random steps must have caused all of these events often enough.
+  // Verify that the random steps exercised each case often enough.
   const countMin = byTier({ quick: 0, ci: 100, soak: 1_000 });
   for (const [what, count] of Object.entries(tally)) expect(count, what).toBeGreaterThan(countMin);
   expect(together).toBeGreaterThan(countMin / 5);

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { connect, harness, PROGRESS_MS, watch } from './fixture.ts';
 
 describe('creating a watch', () => {
-  it('returns the current revision, and later events follow', () => {
+  it('returns the current revision and then streams later events', () => {
     const h = harness();
     h.put('a', '1');
     const { sink, stream } = connect(h);
@@ -13,14 +13,14 @@ describe('creating a watch', () => {
     expect(sink.take()).toEqual(['0@2 created', '0@3 +a=2:3', '0@5 -a:5']);
   });
 
-  it('fills in only the revision of the header', () => {
+  it('sets only the revision in the header', () => {
     const h = harness();
     const { sink, stream } = connect(h);
     stream.create(watch('a'));
     expect(sink.got[0]!.header).toEqual({ cluster_id: 0n, member_id: 0n, revision: 1, raft_term: 0 });
   });
 
-  it('assigns ids from 0, skips those that clients chose, and accepts any free id', () => {
+  it('assigns IDs from 0, skips client-chosen IDs, and accepts any unused ID', () => {
     const h = harness();
     const { sink, stream } = connect(h);
     for (const watch_id of [0n, 2n, 0n, 0n, -7n, 2n, 0n]) stream.create(watch('a', { watch_id }));
@@ -40,7 +40,7 @@ describe('creating a watch', () => {
     ]);
   });
 
-  it('assigns ids per stream', () => {
+  it('assigns IDs per stream', () => {
     const h = harness();
     const [one, two] = [connect(h), connect(h)];
     one.stream.create(watch('a'));
@@ -56,7 +56,7 @@ describe('creating a watch', () => {
     ['b', 'a'],
     ['b', 'b'],
     ['', '\0\0'],
-  ])('refuses the range [%j, %j) only if it is empty', (key, range_end) => {
+  ])('rejects the range [%j, %j) only if it is empty', (key, range_end) => {
     const h = harness();
     const { sink, stream } = connect(h);
     stream.create(watch(key, { range_end }));
@@ -64,14 +64,14 @@ describe('creating a watch', () => {
     expect(sink.take()).toEqual([fine ? '0@1 created' : '-1@1 created canceled (mvcc: watcher range is empty)']);
   });
 
-  it('refuses a negative start revision with the error of etcd', () => {
+  it('rejects a negative start revision with the same error as etcd', () => {
     const h = harness();
     const { sink, stream } = connect(h);
     stream.create(watch('a', { start_revision: -1 }));
     expect(sink.take()).toEqual(['-1@1 created canceled (etcdserver: mvcc: required revision has been compacted)']);
   });
 
-  it('accepts a key, a range, an open range, and the empty key as the first possible one', () => {
+  it('accepts a key, a range, an open-ended range, and the empty key as the lowest key', () => {
     const h = harness();
     const { sink, stream } = connect(h);
     stream.create(watch('b'));
@@ -93,7 +93,7 @@ describe('creating a watch', () => {
     ]);
   });
 
-  it('is refused while the watches of all streams need too much memory', () => {
+  it('is rejected while watches across all streams are at the memory limit', () => {
     const h = harness({ watchersBytesMax: 2000 });
     const [one, two] = [connect(h), connect(h)];
     for (const { stream } of [one, two, one, two]) stream.create(watch('a'));
@@ -111,7 +111,7 @@ describe('creating a watch', () => {
     expect(h.machine.hub.watchersBytes).toBe(0);
   });
 
-  it('is refused above the limit of watches per stream', () => {
+  it('is rejected above the per-stream watch limit', () => {
     const h = harness({ watchersPerStreamMax: 2 });
     const { sink, stream } = connect(h);
     for (let i = 0; i < 3; i++) stream.create(watch('a'));
@@ -122,8 +122,8 @@ describe('creating a watch', () => {
   });
 });
 
-describe('cancelling a watch', () => {
-  it('is confirmed for a known id and ignored for an unknown one, and no event follows', () => {
+describe('canceling a watch', () => {
+  it('confirms a known ID, ignores an unknown ID, and stops further events', () => {
     const h = harness();
     const { sink, stream } = connect(h);
     stream.create(watch('a'));
@@ -135,7 +135,7 @@ describe('cancelling a watch', () => {
     expect(sink.take()).toEqual(['0@1 created', '1@1 created', '0@1 canceled', '1@2 +a:2']);
   });
 
-  it('closing the stream ends all watches without further responses', () => {
+  it('by closing the stream ends all watches without further responses', () => {
     const h = harness();
     const { sink, stream } = connect(h);
     h.put('a');
@@ -156,7 +156,7 @@ describe('cancelling a watch', () => {
     expect(h.machine.hub.counts).toEqual({ streams: 0, watchers: 0, unsynced: 0 });
   });
 
-  it('is possible while a response is being sent', () => {
+  it('works while a response is being sent', () => {
     const h = harness();
     const { sink, stream } = connect(h);
     for (let i = 0; i < 3; i++) stream.create(watch('a'));
@@ -188,7 +188,7 @@ describe('catching up', () => {
     expect(sink.take()).toEqual(['0@6 +a=6:6']);
   });
 
-  it('reads no history for the next revision, and sends nothing early for a future one', () => {
+  it('reads no history when starting at the next revision, and sends nothing before a future start revision', () => {
     const h = harness();
     h.put('a');
     const { sink, stream } = connect(h);
@@ -221,7 +221,7 @@ describe('catching up', () => {
     expect(sink.take().slice(2)).toEqual(['0@5 +a=4:4 +a=5:5']);
   });
 
-  it('reads at most sliceRevisionsMax revisions at a time, and none of them twice', () => {
+  it('reads at most sliceRevisionsMax revisions at a time and never reads a revision twice', () => {
     const h = harness({ sliceRevisionsMax: 3 });
     for (let i = 2; i <= 9; i++) h.put(i % 2 ? 'b' : 'a', String(i));
     const { sink, stream } = connect(h);
@@ -240,12 +240,12 @@ describe('catching up', () => {
     for (const [i, { stream }] of clients.entries()) stream.create(watch('a', { start_revision: 2 + i }));
     let slices = 1;
     while (h.machine.hub.work()) slices++;
-    // The first slice serves the watch that is closest to the end, the second one all others.
+    // The first slice serves the most up-to-date watch, and the second serves all the others.
     expect(slices).toBe(2);
     for (const [i, { sink }] of clients.entries()) expect(sink.got[1]!.events).toHaveLength(49 - i);
   });
 
-  it('serves a watch that is almost up to date next to one that is far behind', () => {
+  it('serves a nearly synced watch alongside one that is far behind', () => {
     const h = harness({ sliceRevisionsMax: 2 });
     for (let i = 2; i <= 100; i++) h.put('a', String(i));
     const [far, near] = [connect(h), connect(h)];
@@ -257,7 +257,7 @@ describe('catching up', () => {
     expect(far.sink.take()).toHaveLength(2);
   });
 
-  it('reads smaller slices if there is much to send', () => {
+  it('shrinks the slices when there is a lot of data to send', () => {
     const h = harness({ sliceCostMax: 10, sliceRevisionsMax: 64 });
     for (let i = 2; i <= 400; i++) h.put('a', 'x'.repeat(512));
     const { sink, stream } = connect(h);
@@ -268,7 +268,7 @@ describe('catching up', () => {
     expect(sizes.reduce((a, b) => a + b)).toBe(399);
   });
 
-  it('asks for work only if none was pending', () => {
+  it('schedules work only if none is pending', () => {
     const h = harness();
     let wakes = 0;
     h.machine.onWork = () => wakes++;
@@ -291,7 +291,7 @@ describe('catching up', () => {
 });
 
 describe('compaction', () => {
-  it('cancels a watch that starts before it, after confirming the creation, without reason and revision', () => {
+  it('confirms and then cancels a watch that starts at a compacted revision, with no reason or header revision', () => {
     const h = harness();
     for (let i = 2; i <= 6; i++) h.put('a', String(i));
     h.compact(4);
@@ -304,7 +304,7 @@ describe('compaction', () => {
     expect(sink.take()).toEqual(['-1@6']);
   });
 
-  it('leaves the id of a cancelled watch in use until the client cancels it, too', () => {
+  it("keeps a canceled watch's ID reserved until the client also cancels it", () => {
     const h = harness({ watchersPerStreamMax: 3 });
     for (let i = 2; i <= 6; i++) h.put('a', String(i));
     h.compact(4);
@@ -328,7 +328,7 @@ describe('compaction', () => {
     expect(sink.take()).toEqual(['1@6 canceled', '1@6 created']);
   });
 
-  it('at the revision of a delete keeps that delete (etcd #18089, #19179)', () => {
+  it('preserves a delete at the compaction revision (etcd #18089, #19179)', () => {
     const h = harness();
     h.put('a', '1');
     h.del('a');
@@ -356,7 +356,7 @@ describe('compaction', () => {
     expect(stream.size).toBe(0);
   });
 
-  it('does not affect watches that are up to date', () => {
+  it('does not affect synced watches', () => {
     const h = harness();
     const { sink, stream } = connect(h);
     stream.create(watch('b'));

@@ -40,7 +40,7 @@ function failure(action: () => unknown): RosterError {
 describe.each(allTypes.map((type) => [type.name, type] as const))('%s against protobufjs', (_, type) => {
   const oracle = oracleOf(type);
 
-  it('encodes to the same bytes, decodes to the same message', () => {
+  it('encodes to the same bytes and decodes to the same message', () => {
     fc.assert(
       fc.property(messageOf(type), (message) => {
         const bytes = encode(type, message);
@@ -53,7 +53,7 @@ describe.each(allTypes.map((type) => [type.name, type] as const))('%s against pr
     );
   });
 
-  it('reads damaged bytes or fails with a RosterError, and can encode again what it has read', () => {
+  it('either decodes corrupt input to a message that round-trips, or throws a RosterError', () => {
     const damage = fc.array(fc.tuple(fc.nat(), fc.nat({ max: 255 })), { minLength: 1, maxLength: 4 });
     fc.assert(
       fc.property(messageOf(type), damage, fc.nat(), (message, changes, cut) => {
@@ -87,11 +87,11 @@ describe('encode', () => {
     expect(toHex(encode(PutRequest, { key: 'k' }))).toBe('0a016b');
   });
 
-  it('packs lists of numbers', () => {
+  it('packs repeated numeric fields', () => {
     expect(toHex(encode(WatchCreateRequest, { filters: [0, 1, 300] }))).toBe('2a040001ac02');
   });
 
-  it('copies the encoding of a message that carries it, also of nested ones', () => {
+  it("reuses a message's cached encoding, including for nested messages", () => {
     const kv = { ...defaults(KeyValue), key: 'a' };
     const event = withEncoded({ ...defaults(Event), kv }, hex('120301 0203'));
     expect(toHex(encode(Event, event))).toBe('1203010203');
@@ -99,13 +99,13 @@ describe('encode', () => {
     expect(toHex(encode(RangeResponse, { kvs: [pair, kv, pair] }))).toBe('1203aabbcc12030a01611203aabbcc');
   });
 
-  it('leaves room before the encoding if requested', () => {
+  it('reserves space before the encoded bytes on request', () => {
     const bytes = encode(PutRequest, { key: 'k' }, 5);
     expect(bytes).toHaveLength(8);
     expect(toHex(bytes.subarray(5))).toBe('0a016b');
   });
 
-  it('encodeLent() gives the same bytes, in a buffer that the next message reuses', () => {
+  it('produces the same bytes as the borrowed-buffer variant, which reuses its buffer for the next message', () => {
     for (const size of [3, 65_530, 3_000_000]) {
       const message = { key: 'k', value: new Uint8Array(size).fill(7) };
       const own = encode(PutRequest, message, 5);
@@ -115,7 +115,7 @@ describe('encode', () => {
     }
   });
 
-  it('encodes messages larger than its scratch buffer, each into memory of its own', () => {
+  it('allocates a separate buffer for each message larger than the scratch buffer', () => {
     for (const size of [65_530, 65_536, 3_000_000]) {
       const value = new Uint8Array(size).fill(7);
       const first = encode(PutRequest, { key: 'k', value });
@@ -125,7 +125,7 @@ describe('encode', () => {
     }
   });
 
-  it('throws on text that is not a byte string, and on numbers that are not safe integers', () => {
+  it('throws on a key that is not a byte string, and on numbers that are not safe integers', () => {
     expect(() => encode(PutRequest, { key: '\u20ac' })).toThrow(/byte string/);
     expect(() => encode(RangeRequest, { limit: 1.5 })).toThrow(/integer/);
     expect(() => encode(RangeRequest, { limit: 2 ** 53 })).toThrow(/safe integer/);
@@ -133,7 +133,7 @@ describe('encode', () => {
 });
 
 describe('decode', () => {
-  it('fills in all defaults, with new lists each time', () => {
+  it('fills in all defaults, with fresh arrays on every call', () => {
     const first = decode(RangeResponse, new Uint8Array(0));
     expect(first).toEqual({ header: undefined, kvs: [], more: false, count: 0 });
     expect(Object.keys(first)).toEqual(['header', 'kvs', 'more', 'count']);
@@ -157,7 +157,7 @@ describe('decode', () => {
     expect(decode(PutRequest, hex(`${unknown}0a016b${unknown}`)).key).toBe('k');
   });
 
-  it('treats a known field with another wire type as unknown', () => {
+  it('treats a known field with the wrong wire type as unknown', () => {
     expect(decode(PutRequest, hex('0805 0a016b'))).toEqual({ ...defaults(PutRequest), key: 'k' });
     expect(decode(LeaseGrantRequest, hex('0a016b'))).toEqual(defaults(LeaseGrantRequest));
     expect(decode(WatchCreateRequest, hex('2d01020304 2801'))).toEqual({
@@ -166,7 +166,7 @@ describe('decode', () => {
     });
   });
 
-  it('reads lists packed, unpacked, and mixed', () => {
+  it('reads packed, unpacked and mixed repeated fields', () => {
     expect(decode(WatchCreateRequest, hex('2800 2a020100 2801')).filters).toEqual([0, 1, 0, 1]);
     expect(decode(WatchCreateRequest, hex('2a00')).filters).toEqual([]);
   });
@@ -177,7 +177,7 @@ describe('decode', () => {
     expect(merged).toEqual({ ...defaults(KeyValue), key: 'b', create_revision: 5 });
   });
 
-  it('replaces a oneof member by a later one, and merges two of the same', () => {
+  it('replaces a oneof member with a later one, and merges repeats of the same member', () => {
     const later = decode(RequestOp, hex('0a03 0a0161 1203 0a0162'));
     expect(later.request_range).toBeUndefined();
     expect(later.request_put?.key).toBe('b');
@@ -186,7 +186,7 @@ describe('decode', () => {
     expect(decode(Compare, hex('2005 2800'))).toMatchObject({ version: undefined, create_revision: 0 });
   });
 
-  it('keeps unknown enum numbers, also negative ones', () => {
+  it('preserves unknown enum values, including negative ones', () => {
     expect(decode(Event, hex('0863')).type).toBe(99);
     expect(decode(Event, hex('08ffffffffffffffffff01')).type).toBe(-1);
   });
@@ -201,7 +201,7 @@ describe('decode', () => {
     expect(decode(LeaseGrantRequest, hex('1080808080808080808001')).ID).toBe(-(2n ** 63n));
   });
 
-  it('accepts integers with superfluous bytes, and truncates 32-bit ones', () => {
+  it('accepts overlong varints, and truncates values in 32-bit fields', () => {
     expect(decode(RangeRequest, hex('18 8580808000')).limit).toBe(5);
     const Small = message('test.Small', { a: int32(1), b: uint32(2), c: repeated(uint32(3)) });
     expect(decode(Small, hex('08ffffffff1f 10ffffffff1f'))).toEqual({ a: -1, b: 0xffffffff, c: [] });
@@ -217,7 +217,7 @@ describe('decode', () => {
     expect(decode(PutRequest, hex('20 8000')).prev_kv).toBe(false);
   });
 
-  it('keeps a byte order mark, and refuses text that is not UTF-8', () => {
+  it('preserves a byte order mark, and rejects invalid UTF-8', () => {
     expect(decode(Member, hex('1204 efbbbf61')).name).toBe('\ufeffa');
     expect(decode(Member, hex('1203 efbfbd')).name).toBe('\ufffd');
     for (const bad of ['ff', 'c080', 'eda080', 'e282', 'f4908080']) {
@@ -244,18 +244,18 @@ describe('decode', () => {
     ['wire type 7', '0f'],
     ['a fixed64 cut short', '7101020304050607'],
     ['a fixed32 cut short', '75010203'],
-  ])('refuses %s', (_, text) => {
+  ])('rejects %s', (_, text) => {
     const error = failure(() => decode(RangeRequest, hex(text)));
     expect(error.status).toBe(GrpcStatus.INTERNAL);
     expect(error.message).toMatch(/^proto: cannot parse invalid wire-format data: .* at byte \d+$/);
   });
 
-  it('refuses a nested value that extends beyond its message', () => {
+  it('rejects a nested value that extends past the end of its message', () => {
     expect(failure(() => decode(Event, hex('1202 0a05 6161616161'))).message).toContain('exceeds the message size');
     expect(failure(() => decode(WatchCreateRequest, hex('2a01 80 01'))).message).toContain('truncated integer');
   });
 
-  it('accepts messages nested up to the limit, and refuses deeper ones', () => {
+  it('accepts messages nested up to the limit, and rejects deeper ones', () => {
     interface Nest {
       next?: Nest | undefined;
       mark: number;
@@ -270,7 +270,7 @@ describe('decode', () => {
     expect(failure(() => decode(Nest as never, bytes(MESSAGE_DEPTH_MAX + 1))).message).toContain('deeper than 100');
   });
 
-  it('accepts the deepest nested transaction, also inside a log entry', () => {
+  it('accepts a maximally nested transaction, even inside a log entry', () => {
     let txn = defaults(TxnRequest);
     for (let depth = 1; depth + 2 <= MESSAGE_DEPTH_MAX; depth += 2) txn = { ...txn, success: [{ request_txn: txn }] };
     expect(() => decode(TxnRequest, encode(TxnRequest, txn))).not.toThrow();

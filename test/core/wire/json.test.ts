@@ -35,7 +35,7 @@ function failure(action: () => unknown): RosterError {
 }
 
 describe.each(allTypes.map((type) => [type.name, type] as const))('%s', (_, type) => {
-  it('is the same after conversion to JSON and back', () => {
+  it('round-trips through JSON', () => {
     fc.assert(
       fc.property(messageOf(type), (message) => {
         const text = toJson(type, message);
@@ -49,7 +49,7 @@ describe.each(allTypes.map((type) => [type.name, type] as const))('%s', (_, type
 });
 
 describe('toJson', () => {
-  it('writes the same JSON as the gateway of etcd', () => {
+  it('writes the same JSON as the etcd gateway', () => {
     expect(
       toJson(RangeResponse, {
         header: { cluster_id: 14841639068965178418n, member_id: 10276657743932975437n, revision: 3, raft_term: 2 },
@@ -76,7 +76,7 @@ describe('toJson', () => {
     );
   });
 
-  it('omits zero values, names enums, and keeps a oneof member that is zero', () => {
+  it('omits zero values, writes enums by name, and keeps a oneof member that is zero', () => {
     expect(toJson(RangeResponse, defaults(RangeResponse))).toBe('{}');
     expect(toJson(Event, { type: 0 })).toBe('{}');
     expect(toJson(Event, { type: 1 })).toBe('{"type":"DELETE"}');
@@ -116,7 +116,7 @@ describe('fromJson', () => {
     expect(fromJson(PutRequest, '{"x":[1.12345678901234567890, 12345678901234567e2],"key":"aw=="}').key).toBe('k');
   });
 
-  it('limits revisions to safe integers', () => {
+  it('clamps revisions to safe integers', () => {
     expect(fromJson(RangeRequest, '{"limit":"9223372036854775807"}').limit).toBe(Number.MAX_SAFE_INTEGER);
     expect(fromJson(RangeRequest, '{"limit":9223372036854775807}').limit).toBe(Number.MAX_SAFE_INTEGER);
     expect(fromJson(RangeRequest, '{"limit":"-9223372036854775808"}').limit).toBe(Number.MIN_SAFE_INTEGER);
@@ -141,7 +141,7 @@ describe('fromJson', () => {
     });
   });
 
-  it('treats __proto__ and other names that every object has as unknown fields', () => {
+  it('treats __proto__ and other Object.prototype properties as unknown fields', () => {
     const text = '{"__proto__":{"key":"aw==","polluted":true},"constructor":1,"toString":2,"hasOwnProperty":3}';
     const message = fromJson(PutRequest, text);
     expect(message).toEqual(defaults(PutRequest));
@@ -200,7 +200,7 @@ describe('fromJson', () => {
     expect(error.message).toBe(`proto: ${message}`);
   });
 
-  it('quotes only the beginning of a long value in the error', () => {
+  it('truncates a long value in the error message', () => {
     const error = failure(() => fromJson(PutRequest, `{"lease":${'9'.repeat(400)}}`));
     expect(error.message).toMatch(/field lease: 9{256}\.\.\.$/);
   });
@@ -230,12 +230,12 @@ describe('fromJson', () => {
     ['{"a":trie}', "invalid character 'i' in literal true (expecting 'u')"],
     ['{"a":nulx}', "invalid character 'x' in literal null (expecting 'l')"],
     ['é', "invalid character 'Ã' looking for beginning of value"],
-  ])('refuses %j with the error of encoding/json', (text, message) => {
+  ])('rejects %j with the same error as encoding/json', (text, message) => {
     const error = failure(() => fromJson(LeaseGrantRequest, text));
     expect({ status: error.status, message: error.message }).toEqual({ status: GrpcStatus.INVALID_ARGUMENT, message });
   });
 
-  it('reports invalid JSON before a value of the wrong type', () => {
+  it('reports a syntax error in preference to a type error', () => {
     expect(failure(() => fromJson(PutRequest, '{"key":5,"value":x}')).message).toMatch(/^invalid character 'x'/);
   });
 
@@ -257,7 +257,7 @@ describe('fromJson', () => {
           valid = false;
         }
         const read = () => fromJson(LeaseGrantRequest, object);
-        // Data after the first value is ignored, so a text that JSON.parse refuses may still begin with a valid value.
+        // Data after the first value is ignored, so input that JSON.parse rejects may still start with a valid value.
         if (valid) expect(read()).toEqual(defaults(LeaseGrantRequest));
         else {
           let end = -1;
@@ -273,7 +273,7 @@ describe('fromJson', () => {
     );
   });
 
-  it('reads whole numbers in any notation, and treats unknown enum names as unset', () => {
+  it('parses integers in any notation, and treats unknown enum names as unset', () => {
     const id = (text: string) => fromJson(LeaseGrantRequest, `{"ID":${text}}`).ID;
     expect([id('1e3'), id('"1e3"'), id('1.0'), id('15.00e1'), id('100e-2'), id('-0')]).toEqual([
       1000n,
@@ -288,11 +288,11 @@ describe('fromJson', () => {
     expect(fromJson(WatchCreateRequest, '{"filters":["NOPE","NODELETE"]}').filters).toEqual([1]);
   });
 
-  it('ignores what follows the first value, like a stream decoder', () => {
+  it('ignores trailing data after the first value, like a stream decoder', () => {
     expect(fromJson(LeaseGrantRequest, ' {"ID":1}} x').ID).toBe(1n);
   });
 
-  it('limits the nesting of known and unknown fields', () => {
+  it('limits the nesting depth of known and unknown fields', () => {
     const txn = (levels: number) => `${'{"success":[{"request_txn":'.repeat(levels)}{}${'}]}'.repeat(levels)}`;
     expect(() => fromJson(TxnRequest, txn(MESSAGE_DEPTH_MAX / 2 - 1))).not.toThrow();
     expect(failure(() => fromJson(TxnRequest, txn(MESSAGE_DEPTH_MAX / 2))).message).toContain('deeper than 100');
@@ -304,7 +304,7 @@ describe('fromJson', () => {
     expect(() => fromJson(InternalRequest, `{"txn":${txn(MESSAGE_DEPTH_MAX / 2 - 1)}}`)).not.toThrow();
   });
 
-  it('gives the same message as the binary encoding', () => {
+  it('produces a message with the expected binary encoding', () => {
     const fromText = fromJson(WatchRequest, '{"create_request":{"key":"Zm9v","prevKv":true,"startRevision":"7"}}');
     const inMemory = {
       create_request: { ...defaults(WatchCreateRequest), key: 'foo', prev_kv: true, start_revision: 7 },

@@ -4,7 +4,10 @@ import * as messages from '../../../core/wire/messages.ts';
 import type { Field, Fields, Kind, MessageType } from '../../../core/wire/schema.ts';
 import * as stored from '../../../core/wire/stored.ts';
 
-/** All message types of messages.ts and stored.ts, the same types for protobufjs, and random messages of each type. */
+/**
+ * Exposes every message type in messages.ts and stored.ts, along with its protobufjs equivalent and a random message
+ * generator.
+ */
 
 export type AnyType = MessageType<object>;
 export type AnyMessage = Record<string, unknown>;
@@ -54,7 +57,7 @@ function makeOracle(type: AnyType): protobuf.Type {
 for (const type of allTypes) makeOracle(type);
 root.resolveAll();
 
-/** The protobufjs type that corresponds to `type`. */
+/** Returns the protobufjs type that corresponds to `type`. */
 export function oracleOf(type: AnyType): protobuf.Type {
   return oracles.get(type.name)!;
 }
@@ -95,7 +98,7 @@ function valueToOracle(field: Field, value: unknown): unknown {
   }
 }
 
-/** Converts a message that protobufjs has decoded. */
+/** Converts a message decoded by protobufjs back to our representation. */
 export function fromOracle(type: AnyType, decoded: AnyMessage): AnyMessage {
   const result: AnyMessage = {};
   for (const [name, field] of Object.entries(type.fields)) {
@@ -165,7 +168,10 @@ function randomValue(field: Field, depth: number): fc.Arbitrary<unknown> {
   return scalars[field.kind];
 }
 
-/** Random messages of a type, complete as `decode` returns them, nested at most `depth` deep. */
+/**
+ * Generates random messages of `type`, fully populated like the output of `decode` and nested at most `depth` levels
+ * deep.
+ */
 export function messageOf(type: AnyType, depth = 3): fc.Arbitrary<AnyMessage> {
   const entries: Record<string, fc.Arbitrary<unknown>> = {};
   const unions = new Map<string, string[]>();

@@ -4,7 +4,7 @@ import { bool, message, repeated, uint64 } from '../../../core/wire/schema.ts';
 
 afterEach(() => void vi.unstubAllGlobals());
 
-it.each([true, false])('makes empty messages with lists of their own; code from strings allowed: %s', (isAllowed) => {
+it.each([true, false])('creates empty messages that do not share arrays (code generation allowed: %s)', (isAllowed) => {
   const type = message('test.Empty', { id: uint64(1), flags: repeated(bool(2)) });
   if (!isAllowed) vi.stubGlobal('Function', undefined);
   const [first, second] = [defaults(type), defaults(type)];

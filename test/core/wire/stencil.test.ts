@@ -14,7 +14,7 @@ const ids = fc.array(
   fc.oneof(
     fc.bigInt({ min: INT64_MIN, max: INT64_MAX }),
     fc.bigInt({ min: -2n, max: 20_000n }),
-    // Values around which the length of a varint changes.
+    // Boundary values at which the varint length changes.
     fc
       .tuple(fc.integer({ min: 0, max: 62 }), fc.constantFrom(-1n, 0n))
       .map(([bits, less]) => 2n ** BigInt(bits) + less),
@@ -40,7 +40,7 @@ it('a stencil writes the same bytes as the encoder, for any message and value', 
   );
 });
 
-it('a stencil leaves room before each message and fills in its length', () => {
+it('a stencil reserves space before each message for a length prefix', () => {
   const header = { cluster_id: 0n, member_id: 3n, revision: 5, raft_term: 1 };
   const stencil = new Stencil(ResponseHeader, header, 'cluster_id', 2, (bytes) => {
     bytes[0] = 0xaa;

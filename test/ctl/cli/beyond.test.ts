@@ -10,7 +10,7 @@ import { findPeer } from '../../support/peers.ts';
 import { startRoster } from '../../support/roster.ts';
 import { type Outcome, type RunOptions, rosterctl } from '../run-ctl.ts';
 
-/** Commands that etcdctl does not have, and commands whose output cannot be compared with that of etcdctl. */
+/** Tests commands that etcdctl lacks, and commands whose output cannot be compared with etcdctl's. */
 
 interface Store {
   readonly endpoint: string;
@@ -74,7 +74,7 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
     await said('del /app/zoo');
   });
 
-  it('get --children accepts keys of any bytes', async () => {
+  it('get --children handles keys with arbitrary bytes', async () => {
     await said(['put', 'bin\u{10ffff}/x', '1']);
     await said(['put', 'bin\u{10ffff}/y', '1']);
     await said(['put', 'zz', '1']);
@@ -83,7 +83,7 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
     await said('del zz');
   });
 
-  it('du counts keys and bytes below each prefix', async () => {
+  it('du counts keys and bytes under each prefix', async () => {
     expect(await said('du /app')).toBe(
       '/app/db/, 2, 24 B, 5 B\n/app/name, 1, 9 B, 4 B\n/app/web/, 2, 30 B, 2 B\ntotal, 5, 63 B, 11 B\n',
     );
@@ -99,7 +99,7 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
     expect(lease).not.toBe('0');
     const left = await said(`lease timetolive ${BigInt.asUintN(64, BigInt(lease)).toString(16)} --keys`);
     expect(left).toMatch(/granted with TTL\(600s\), remaining\(5\d\ds\), attached keys\(\[\/brief\]\)/);
-    // A failed put leaves no lease behind.
+    // A failed put does not leak its lease.
     const leases = await said('lease list');
     expect((await ctl(['put', '', 'x', '--ttl', '600'])).code).toBe(1);
     expect(await said('lease list')).toBe(leases);
@@ -126,7 +126,7 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
     expect((await ctl(`diff --from ${to} --to ${from}`)).code).toBe(2);
   });
 
-  it('history lists the changes of a key', async () => {
+  it('history lists the changes to a key', async () => {
     await said('put /h one');
     await said('put /h two');
     await said('del /h');
@@ -148,7 +148,7 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
     expect(never.stderr).toContain('no history found for "/never"');
   });
 
-  it('watch --resume first prints the keys that changed in compacted revisions and still exist', async () => {
+  it('watch --resume first prints surviving keys that changed in compacted revisions', async () => {
     const from = await revision();
     await said('put /w/a 1');
     await said('put /w/a 2');
@@ -174,7 +174,7 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
     expect(before.stderr).toContain(`revisions before ${from + 4} have been compacted`);
   });
 
-  it('top --count 1 prints the state of the endpoints once', async () => {
+  it('top --count 1 prints endpoint status once', async () => {
     const text = await said('top --count 1 --interval 200ms');
     expect(text).toContain('ENDPOINT');
     expect(text).toMatch(new RegExp(`${store.endpoint} \\|\\s+leader \\|\\s+3\\.`));
@@ -183,19 +183,19 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
     expect((await ctl('top --interval 1')).code).toBe(128);
   });
 
-  it('doctor finds nothing wrong with a healthy single member', async () => {
+  it('doctor reports no problems for a healthy single-member cluster', async () => {
     const { stdout, code } = await ctl('doctor');
     expect({ code, stdout }).toEqual({ code: 0, stdout: '1/1 members healthy\n' });
   });
 
-  it('doctor counts a member once when several endpoints lead to it', async () => {
+  it('doctor counts a member once when several endpoints point to it', async () => {
     const alias = store.endpoint.replace('127.0.0.1', 'localhost');
     expect(alias).not.toBe(store.endpoint);
     const { stdout, code } = await ctlOf(() => `${alias},${store.endpoint}`)('doctor');
     expect({ code, stdout }).toEqual({ code: 0, stdout: '1/1 members healthy\n' });
   });
 
-  it('make-mirror copies the keys and follows their changes', async () => {
+  it('make-mirror copies existing keys and replicates later changes', async () => {
     const copy = await startRoster();
     try {
       const interrupt = new AbortController();
@@ -221,7 +221,7 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
     }
   });
 
-  it('lock exits with the code of its command and releases the lock', async () => {
+  it("lock exits with its command's exit code and releases the lock", async () => {
     const failed = await ctl(['lock', 'l', '--', 'sh', '-c', 'echo $ETCD_LOCK_KEY; exit 3']);
     expect(failed.code).toBe(3);
     expect(failed.stdout).toMatch(/^l\/[0-9a-f]+\n$/);
@@ -259,11 +259,11 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
     expect((await leading).code).toBe(0);
   });
 
-  it('check perf measures writes, removes its keys, and refuses a prefix that has keys', {
+  it('check perf measures writes, cleans up its keys, and rejects a non-empty prefix', {
     timeout: 60_000,
   }, async () => {
     const { stdout } = await ctl('check perf --duration 1');
-    // The result depends on the load of the machine, so PASS and FAIL are both accepted.
+    // The result depends on machine load, so accept both PASS and FAIL.
     expect(stdout).toMatch(
       /Throughput (?:is|too low:) \d+ writes\/s\n.*lowest request took.*\n.*Stddev.*\n(?:PASS|FAIL)\n$/,
     );
@@ -283,7 +283,7 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
     expect((await ctl('downgrade cancel')).code).toBe(_name === 'Roster' ? 0 : 1);
   });
 
-  it('endpoint status ends with the release of Roster', async () => {
+  it('endpoint status shows the Roster version last', async () => {
     const [, head, , row] = (await said('endpoint status -w table')).split('\n');
     expect(head).toMatch(/\| +RELEASE +\|$/);
     expect(row).toMatch(_name === 'Roster' ? /\| +\d+\.\d+\.\d+( \(\w+\))? \|$/ : /\| +- \|$/);
@@ -303,20 +303,23 @@ describe.each(stores)('rosterctl on %s', (_name, start) => {
     ['/app/', 'hint: this permission covers a single key; to cover the whole prefix, grant /app/ --prefix\n'],
     ['/app/ --prefix', ''],
     ['/app', ''],
-  ])('role grant-permission tells whether %s is more than a key', async (key, hint) => {
-    await ctl('role add reader');
-    expect((await ctl(`role grant-permission reader read ${key}`)).stderr).toBe(hint);
-    await ctl('role delete reader');
-  });
+  ])(
+    'role grant-permission prints a hint only if %s looks like a prefix but covers a single key',
+    async (key, hint) => {
+      await ctl('role add reader');
+      expect((await ctl(`role grant-permission reader read ${key}`)).stderr).toBe(hint);
+      await ctl('role delete reader');
+    },
+  );
 
-  it('member list --hex prints ids in hexadecimal', async () => {
+  it('member list --hex prints IDs in hexadecimal', async () => {
     const list = await said('member list -w json --hex');
     expect(list).toMatch(
       /^\{"header":\{"cluster_id":"[0-9a-f]+","member_id":"[0-9a-f]+".*"members":\[\{"ID":"[0-9a-f]+"/,
     );
   });
 
-  it('snapshot save writes a private file that ends with its checksum', async () => {
+  it('snapshot save writes an owner-only file with a trailing checksum', async () => {
     const folder = await mkdtemp(join(tmpdir(), 'rosterctl-'));
     try {
       const file = join(folder, 'snap.db');
@@ -378,7 +381,7 @@ describe('rosterctl on Roster only', () => {
       expect((await ctl(`snapshot status ${file}.bad`)).stderr).toContain('SHA-256');
       expect((await ctl(`defrag --data-dir ${folder}/data`)).stdout).toContain('Nothing to do');
       expect((await ctl('migrate --data-dir x')).stdout).toContain('Nothing to migrate');
-      // `backup` of an unused data directory, and of one in use.
+      // Run `backup` on an idle data directory, then on one that is in use.
       const copied = await ctl(`backup --data-dir ${folder}/data --backup-dir ${folder}/copy`);
       expect({ code: copied.code, stdout: copied.stdout }).toEqual({
         code: 0,
@@ -401,8 +404,8 @@ describe('rosterctl on Roster only', () => {
   });
 });
 
-describe('help and completion of rosterctl', () => {
-  it('fits into 80 columns', async () => {
+describe('rosterctl help and completion', () => {
+  it('fit in 80 columns', async () => {
     const wide: string[] = [];
     const read = async (...path: string[]) => {
       const { stdout } = await rosterctl([...path, '--help']);
@@ -415,7 +418,7 @@ describe('help and completion of rosterctl', () => {
     expect(wide).toEqual([]);
   });
 
-  it('describe every command of both API versions', async () => {
+  it('cover every command in both API versions', async () => {
     for (const [api, groups] of [
       ['3', [...version3, ...beyond]],
       ['2', version2],
@@ -464,7 +467,7 @@ describe('help and completion of rosterctl', () => {
     }
   });
 
-  it('support zsh and fish with every command, and reject other shells', async () => {
+  it('cover every command in zsh and fish, and reject other shells', async () => {
     for (const shell of ['zsh', 'fish']) {
       const { stdout, code } = await rosterctl(['completion', shell]);
       expect(code).toBe(0);

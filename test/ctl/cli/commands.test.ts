@@ -8,7 +8,7 @@ import { freePort } from '../../support/ports.ts';
 import { type RunningRoster, startRoster } from '../../support/roster.ts';
 import { rosterctl } from '../run-ctl.ts';
 
-describe('number formats', () => {
+describe('number formatting', () => {
   it.each([
     [0, '0 B'],
     [9, '9 B'],
@@ -69,7 +69,7 @@ describe('the command line', () => {
     ['get a --cert=/nonexistent', 1, 'cannot read --cert'],
     ['watch a b --prefix', 128, 'mutually exclusive'],
     ['watch a b c', 128, 'bad number of arguments'],
-  ])('reports the mistake in: %s', async (line, code, text) => {
+  ])('reports an error for: %s', async (line, code, text) => {
     const outcome = await rosterctl(line.split(' '));
     expect(outcome.stderr).toContain(text);
     expect(outcome.stderr).toMatch(/^Error: /);
@@ -93,7 +93,7 @@ describe('the command line', () => {
     });
   });
 
-  it('prints the connection error of a watch once, and keeps trying', async () => {
+  it('prints a watch connection error once and keeps retrying', async () => {
     const over = new AbortController();
     const { code, stderr } = await rosterctl(['watch', 'a', '--endpoints=127.0.0.1:1'], {
       signal: over.signal,
@@ -109,7 +109,7 @@ describe('the command line', () => {
     });
   });
 
-  it('prints help for --help and for a group without a command', async () => {
+  it('prints help for --help and for a command group without a subcommand', async () => {
     const help = await rosterctl(['put', '--help']);
     expect(help.stdout).toContain('rosterctl put [options] <key> <value>');
     expect(help.code).toBe(0);
@@ -130,7 +130,7 @@ it('rosterctl prints its version', async () => {
   );
 });
 
-describe('rosterctl on a store', () => {
+describe('rosterctl against a running server', () => {
   let store: RunningRoster;
   beforeAll(async () => {
     store = await startRoster();
@@ -139,7 +139,7 @@ describe('rosterctl on a store', () => {
   const ctl = (line: string, options: Parameters<typeof rosterctl>[1] = {}) =>
     rosterctl(line.split(' '), { ...options, env: { ETCDCTL_ENDPOINTS: store.endpoint, ...options.env } });
 
-  /** Runs a watch until `enough` of its output is there, then interrupts it. */
+  /** Runs a watch until its output satisfies `isDone`, then interrupts it. */
   async function watched(line: string, enough: (text: string) => boolean, env?: Record<string, string>) {
     const interrupt = new AbortController();
     return ctl(line, {
@@ -151,7 +151,7 @@ describe('rosterctl on a store', () => {
     });
   }
 
-  it('watches prefixes with previous values, and the range of the environment variables', async () => {
+  it('watches a prefix with previous values, and a range set through environment variables', async () => {
     await ctl('put w/a 1');
     await ctl('put w/a 2');
     await ctl('put w/b 3');
@@ -211,7 +211,7 @@ describe('rosterctl on a store', () => {
     expect((await ctl('get f/ --prefix --max-create-rev=1000000')).stdout).toBe('f/a\n1\n');
   });
 
-  it('asks every endpoint, and reports one that is down beside the others', async () => {
+  it('queries every endpoint, and reports an unreachable endpoint alongside the healthy ones', async () => {
     const dead = `127.0.0.1:${await freePort()}`;
     const flags = `--endpoints=${store.endpoint},${dead} --dial-timeout=3s`;
     const status = await ctl(`endpoint status ${flags}`);
@@ -237,7 +237,7 @@ describe('rosterctl on a store', () => {
     expect((await ctl('get g/a --hex=false', { env: { ETCDCTL_HEX: 'false' } })).stdout).toBe('g/a\n1\n');
   });
 
-  it('prompts for the lists of a transaction, accepts quoted keys and rejects malformed lines', async () => {
+  it('prompts for each section of a transaction, accepts quoted keys and rejects malformed lines', async () => {
     const stdin = 'value("\\x74/\\u00e9") = `x`\n\n\nput "t/a b" \'c d\'\nget --prefix=true t/\n\n';
     const outcome = await ctl('txn -i', { stdin });
     expect(outcome.stdout).toBe(
@@ -262,7 +262,7 @@ describe('rosterctl on a store', () => {
     }
   });
 
-  it('runs the watch commands of standard input line by line', async () => {
+  it('runs watch commands from stdin line by line', async () => {
     await ctl('put i/a 1');
     const stdin =
       'nonsense\n\nwatch\nwatch i/a --rev=1\nwatch "i/b" --rev=1 -- sh -c "echo ran $ETCD_WATCH_KEY"\nprogress\n';
@@ -291,7 +291,7 @@ describe('rosterctl on a store', () => {
     expect(wrong.code).toBe(128);
   });
 
-  it('prints the progress of a watch on request', async () => {
+  it('prints watch progress on request', async () => {
     const interrupt = new AbortController();
     const outcome = await ctl('watch -i', {
       stdin: 'watch p/none\n',
@@ -326,7 +326,7 @@ describe('rosterctl on a store', () => {
     expect((await ctl('watch pb/a --rev 1 -w table')).code).toBe(4);
   });
 
-  it('warns before it deletes a range, so that it can be interrupted', async () => {
+  it('warns before deleting a range so that the user can interrupt it', async () => {
     for (const key of ['v/a', 'v/b', 'v/c']) await ctl(`put ${key} 1`);
     const interrupt = new AbortController();
     const stopped = await ctl('del v/a v/c', { signal: interrupt.signal, onStderr: () => interrupt.abort() });

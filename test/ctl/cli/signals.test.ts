@@ -32,7 +32,7 @@ describe('rosterctl as a process', () => {
     return { child, ended, text: () => text };
   }
 
-  it('ends every long-running command at the first SIGTERM or SIGINT', async () => {
+  it('exits every long-running command on the first SIGTERM or SIGINT', async () => {
     const client = new Client({ endpoints: [store.endpoint], timeoutMs: 30_000 });
     const { ID } = await client.leaseGrant(600);
     const commands = [
@@ -50,7 +50,7 @@ describe('rosterctl as a process', () => {
       '--endpoints 127.0.0.1:1 watch a',
     ];
     const running = commands.map(start);
-    // Three of the commands write a key when they have started: two locks and an election.
+    // Three of the commands write a key on startup: the two locks and the election.
     await expect.poll(async () => (await client.getPrefix('')).kvs.length, { timeout: 30_000 }).toBe(3);
     const told = await Promise.all(
       running.map(async ({ child, ended, text }, i) => {
@@ -63,7 +63,7 @@ describe('rosterctl as a process', () => {
     expect(told.join('')).not.toMatch(/Error|at .*\.js/);
   });
 
-  it('mirrors when the first endpoint of each store is down, and rejects an invalid destination', async () => {
+  it('mirrors when the first endpoint of each cluster is down, and rejects an invalid destination', async () => {
     const dead = `127.0.0.1:${await freePort()}`;
     const [from, to] = [store, other].map(({ endpoint }) => new Client({ endpoints: [endpoint], timeoutMs: 30_000 }));
     await from!.put('mirror/a', '1');

@@ -11,7 +11,7 @@ import { named } from '../../../ctl/input/arguments.ts';
 import { argify, goQuote, goUnquote, parseUnsigned } from '../../../ctl/input/go-text.ts';
 import { ProgressBar } from '../../../ctl/output/progress-bar.ts';
 
-describe('strings and numbers of Go', () => {
+describe('Go-style strings and numbers', () => {
   it.each([
     ['plain', '"plain"'],
     ['a "b"\\\n\t\x07', '"a \\"b\\"\\\\\\n\\t\\a"'],
@@ -46,7 +46,7 @@ describe('strings and numbers of Go', () => {
 });
 
 describe('command names', () => {
-  it('may be abbreviated while they are unambiguous', () => {
+  it('can be abbreviated to any unambiguous prefix', () => {
     expect(named(['lease', 'lock'], 'le')).toBe('lease');
     expect(named(['lease', 'lock'], 'l')).toBeUndefined();
     expect(named(['get', 'getter'], 'get')).toBe('get');
@@ -64,11 +64,11 @@ describe('command names', () => {
     ['-w json mem list', {}, 3, 'member'],
     ['setd x', {}, 2, 'setdir'],
     ['lock x -- echo --api 2', {}, 3, 'lock'],
-  ])('select command and API version: %s with %j', (line, env, generation, name) => {
+  ])('determine the command and API version: %s with %j', (line, env, generation, name) => {
     expect(chosen(line.split(' '), env)).toMatchObject({ generation, name });
   });
 
-  it('are found behind the value of every global flag', () => {
+  it('are recognized after any global flag that takes a value', () => {
     const older = new Command();
     addGlobals2(older, new Context({ env: {} } as unknown as Io));
     for (const { required, long, short } of [...globalOptions(), ...older.options]) {
@@ -81,7 +81,7 @@ describe('command names', () => {
   });
 });
 
-it('a table fits its columns to the cells, and wraps long cells', () => {
+it('a table sizes its columns to fit the cells and wraps long cells', () => {
   expect(tableLines(['a_b', 'c'], [['1', 'two words '.repeat(5).trim()]])).toEqual([
     '+-----+-------------------------------+',
     '| A B |               C               |',
@@ -109,7 +109,7 @@ describe('a progress bar', () => {
     }
   }
 
-  it('is drawn on a terminal, and erased at the end', () => {
+  it('is drawn on a terminal and cleared when done', () => {
     const terminal = new Terminal(true);
     const bar = new ProgressBar(terminal, 'saving');
     bar.show(500, 1_000);
@@ -122,7 +122,7 @@ describe('a progress bar', () => {
     );
   });
 
-  it('is not written to a file', () => {
+  it('is not drawn when the output is not a terminal', () => {
     const file = new Terminal(false);
     const bar = new ProgressBar(file, 'saving');
     bar.show(1, 1);
@@ -141,7 +141,7 @@ describe('load generation', () => {
     expect(await new Pace(1, 60).next(AbortSignal.abort())).toBe(false);
   });
 
-  it('summarises results and errors', () => {
+  it('summarizes results and errors', () => {
     const results = new Results();
     for (const seconds of [0.1, 0.2, 0.3]) results.add(seconds, undefined);
     results.add(9, 'failed');

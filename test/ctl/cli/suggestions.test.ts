@@ -1,4 +1,4 @@
-/** Suggested commands and exported files, run through real shells. */
+/** Runs suggested commands and exported files through real shells. */
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import fc from 'fast-check';
@@ -22,7 +22,7 @@ const SYNTAX = [...'\'"`\\$!#&;|<>(){}[]*?~=- ', '$(echo x)', '$HOME', 'a', 'é'
 const INVISIBLE = ['\n', '\r', '\t', '\x1b', '\x7f', '\u0085', '\u00a0', '\u202e', '\u{e0001}'];
 const textOf = (units: readonly string[]) => fc.string({ unit: fc.constantFrom(...units), maxLength: 8 });
 
-/** The arguments that the programs in `command` would receive. */
+/** Runs `command` in the shell `program` with stubbed commands, and returns the arguments that the stubs receive. */
 function paste(program: string, command: string): string[] {
   const standIns = ['rosterctl', 'mkdir', 'mv'].map((name) => `${name}() { printf '%s\\0' "$@"; };`).join(' ');
   const output = execFileSync(program, ['-c', `${standIns} ${command}`], { cwd: directory });
@@ -30,7 +30,7 @@ function paste(program: string, command: string): string[] {
 }
 
 const folder = temporaryFolders();
-/** Takes the files of a redirection that was not quoted. */
+/** Working directory for the shell. Catches any files created by an unquoted redirection. */
 let directory: string;
 let store: RunningRoster;
 beforeAll(async () => {
@@ -42,7 +42,7 @@ const ctl = (...args: string[]) => rosterctl(args, { isTerminal: true, env: { ET
 
 it.for(['bash', 'zsh', 'sh'])('%s receives every quoted word unchanged', (name, context) => {
   const program = name === 'zsh' ? requirePeers(context, name).zsh : name;
-  // dash has no quoting for control characters.
+  // dash has no escape syntax for control characters.
   const word = textOf(name === 'sh' ? SYNTAX : [...SYNTAX, ...INVISIBLE, '\udcff']);
   fc.assert(
     fc.property(fc.array(word, { minLength: 1, maxLength: 30, size: 'max' }), (words) => {
@@ -60,7 +60,7 @@ it('separates operands that look like flags', () => {
   );
 });
 
-/** Checks the suggested commands of a scenario for hostile names. Each name is unique, so scenarios share the store. */
+/** Runs a scenario with generated hostile names. Each name is unique, so all scenarios can share one store. */
 async function forHostileNames(scenario: (name: string) => Promise<void>): Promise<void> {
   let count = 0;
   const text = fc.oneof(textOf(SYNTAX), textOf([...SYNTAX, ...INVISIBLE]));
@@ -70,7 +70,7 @@ async function forHostileNames(scenario: (name: string) => Promise<void>): Promi
   );
 }
 
-/** Pastes the first group of each match. A suggestion runs to the end of its line, unless the pattern says otherwise. */
+/** Runs the first capture group of each match in bash. By default, a suggestion extends to the end of its line. */
 function pasteAll(text: string, pattern = /(rosterctl .*)/g): string[][] {
   return Array.from(text.matchAll(pattern), ([, command]) => paste('bash', command!));
 }
@@ -166,7 +166,7 @@ it('suggests commands with the exact member name and path', () =>
 it('copies commands from the console with the exact user, role, key, value and reason', async () => {
   vi.stubGlobal('location', new URL('http://127.0.0.1:2379/console/'));
   onTestFinished(() => void vi.unstubAllGlobals());
-  // Modules for a browser, whose types the tests do not have.
+  // Import dynamically, because these are browser modules whose types are not available to the tests.
   const load = (name: string) => import(`../../../console/store/${name}.ts`);
   const [{ saveCommands }, { callCommands }] = await Promise.all([load('commands'), load('call-commands')]);
   await forHostileNames(async (name) => {
@@ -177,13 +177,13 @@ it('copies commands from the console with the exact user, role, key, value and r
   });
 });
 
-it('escapes terminal controls in reasons and properties', async () => {
+it('escapes terminal control characters in reasons and properties', async () => {
   await ctl('put', '/config/plain/color', '\x1b[31m', '-m', 'safe\u202eevil');
   expect((await ctl('history', '/config/plain/color', '--changes')).stdout).toContain('safe?evil');
   expect((await ctl('config', 'show', '/config/plain/', '-w', 'properties')).stdout).toContain('\\u001b[31m');
 });
 
-it('writes .env lines that a shell and the import read back', () => {
+it('writes .env lines that both a shell and the importer parse correctly', () => {
   fc.assert(
     fc.property(textOf([...SYNTAX, '\n', 'n']), (value) => {
       const line = formatAssignment('A', value);
@@ -192,11 +192,11 @@ it('writes .env lines that a shell and the import read back', () => {
     }),
     { numRuns: runs(100) },
   );
-  // Docker Compose and node --env-file do not join quoted parts.
+  // Docker Compose and node --env-file do not concatenate adjacent quoted strings.
   expect(formatAssignment('A', "it's")).toBe(`A="it's"`);
 });
 
-it.each(['configFile', 'dataDir', 'user'])('rejects a line break in the %s of a unit', async (field) => {
+it.each(['configFile', 'dataDir', 'user'])('rejects a newline in the %s of a systemd unit', async (field) => {
   const options = {
     configFile: '/etc/roster.yaml',
     dataDir: '/data',

@@ -39,7 +39,7 @@ describe.skipIf(!hasOpenssl)('rosterctl over TLS', () => {
     files?.remove();
   });
 
-  it('presents a client certificate and verifies that of the server', async () => {
+  it('presents a client certificate and verifies the server certificate', async () => {
     const { ca, cert, key } = paths;
     for (const scheme of ['https://', '']) {
       const put = await ctl(`put a b --cacert ${ca} --cert ${cert} --key ${key}`, scheme);
@@ -52,7 +52,7 @@ describe.skipIf(!hasOpenssl)('rosterctl over TLS', () => {
     expect(JSON.parse(top.stdout)[0]).toMatchObject({ role: 'leader', 'requests/s': expect.stringMatching(/^\d+$/) });
   });
 
-  it('explains certificate errors and names the flag that helps', async () => {
+  it('explains certificate errors and suggests the relevant flag', async () => {
     const { ca, cert, key } = paths;
     const leaf = (name: string, { cert: own, key: secret }: Leaf) =>
       `--cert ${files.write(`${name}-cert`, own)} --key ${files.write(`${name}-key`, secret)}`;

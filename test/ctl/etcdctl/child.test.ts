@@ -3,7 +3,7 @@ import { Client } from '../../../client/index.ts';
 import { type RunningRoster, startRoster } from '../../support/roster.ts';
 import { rosterctl } from '../run-ctl.ts';
 
-describe('a value that does not fit into a variable', () => {
+describe('a value that does not fit in an environment variable', () => {
   let store: RunningRoster;
   let client: Client;
   beforeAll(async () => {
@@ -21,7 +21,7 @@ describe('a value that does not fit into a variable', () => {
   // biome-ignore lint/suspicious/noTemplateCurlyInString: a shell script
   const script = 'echo "run:${ETCD_WATCH_VALUE-$(wc -c)}"';
 
-  /** Runs the command until it has seen the last value. Returns what the script has printed. */
+  /** Runs the command until it has seen the last value, and returns the script's output. */
   async function runsOf(...args: string[]) {
     const interrupt = new AbortController();
     const { stdout, stderr } = await rosterctl([...args, '--', 'sh', '-c', script], {
@@ -34,18 +34,18 @@ describe('a value that does not fit into a variable', () => {
     return { runs: stdout.match(/run:.*/g), stderr };
   }
 
-  it('reaches the command of watch on standard input, and the watch goes on', async () => {
+  it('is passed to the watch command on stdin, and the watch continues', async () => {
     const { runs, stderr } = await runsOf('watch', '/a', '--rev', '1');
     expect(runs).toEqual(['run:200000', 'run:"a\\x00b"', 'run:"last"']);
     expect(stderr).toContain('ETCD_WATCH_VALUE cannot hold this value (200 kB)');
   });
 
-  it('reaches the command of exec-watch on standard input', async () => {
+  it('is passed to the exec-watch command on stdin', async () => {
     const { runs } = await runsOf('exec-watch', '/a', '--after-index', '1');
     expect(runs).toEqual(['run:200000', 'run:3', 'run:last']);
   });
 
-  it('is an error of lock if it is the name of the lock', async () => {
+  it('makes lock fail when used as the lock name', async () => {
     const { code, stderr } = await rosterctl(['lock', 'l'.repeat(200_000), '--', 'true'], {
       env: { ETCDCTL_ENDPOINTS: store.endpoint },
     });

@@ -17,7 +17,7 @@ function member(name: string, peer: string, client = 'http://localhost:2379'): L
 const alone = [member('a', 'http://localhost:2380', 'http://10.0.0.1:2379')];
 const far = [member('a', 'http://10.0.0.1:2380'), member('b', 'http://10.0.0.2:2380')];
 
-/** Returns the result of the check and what it has printed, or the error with its hint. */
+/** Returns the check's result and output, or the error and its hint. */
 async function check(members: readonly Listed[], name: string, url: string, flags: AddFlags = {}) {
   const [stdin, stdout, stderr] = [new PassThrough(), new PassThrough(), new PassThrough()];
   const context = new Context({ stdin, stdout, stderr, env: {}, signal: new AbortController().signal });
@@ -41,7 +41,7 @@ describe('a new member', () => {
     expect(await check(members, 'c', url)).toEqual({ reached: true, text: '' });
   });
 
-  it('is refused where it could not reach the others, with the commands that mend it', async () => {
+  it('is rejected if it could not reach the other members, with the commands to fix it', async () => {
     expect(await check(alone, 'b', 'http://10.0.0.2:2380')).toEqual({
       refused: true,
       text: `b cannot reach member a at http://localhost:2380
@@ -57,7 +57,7 @@ If all members run on the same host, pass --force.`,
     expect(await check(alone, 'b', 'http://10.0.0.2:2380', { force: true })).toEqual({ reached: true, text: '' });
   });
 
-  it('may be a learner there, which starts after the others have moved', async () => {
+  it('can be added to a loopback cluster as a learner that starts once the peer URLs are updated', async () => {
     const { reached, text } = await check(alone, 'b', 'http://10.0.0.2:2380', { learner: true });
     expect({ reached, text }).toEqual({ reached: false, text: expect.stringMatching(/^Warning: b cannot reach/) });
     const members = [...alone, member('', 'http://10.0.0.2:2380')];
@@ -65,24 +65,24 @@ If all members run on the same host, pass --force.`,
     expect(await check(far, 'c', 'http://localhost:2380', { learner: true })).toHaveProperty('refused');
   });
 
-  it('is refused with the name or the address of another member', async () => {
+  it("is rejected if it reuses another member's name or address", async () => {
     expect((await check(far, 'b', 'http://10.0.0.3:2380')).text).toContain('member id-of-b is already named b');
     expect((await check(alone, 'b', 'http://127.0.0.1:2380')).text).toContain('is already used by member a');
     expect((await check(far, 'c,d', 'http://10.0.0.3:2380')).text).toContain('cannot contain ","');
   });
 
-  it('gets a list in which members that never started have a name, too', () => {
+  it('gets an initial cluster list in which unstarted members also have names', () => {
     const members = [member('a', 'http://a:1'), { ...member('', 'http://b:1'), id: 'b0' }, member('', 'http://c:1')];
     expect(initialCluster(members, 'id-of-', 'c')).toBe('a=http://a:1,b0=http://b:1,c=http://c:1');
   });
 
-  it('listens on its address, or on all of them if it has a host name', () => {
+  it('listens on its own address, or on all interfaces if its URL has a hostname', () => {
     const urls = ['http://10.0.0.1:2380', 'https://db-1.example.com:2380', 'http://localhost:1', 'http://[fd00::3]:1'];
     expect(listenUrls(urls)).toBe('http://10.0.0.1:2380,https://0.0.0.0:2380,http://localhost:1,http://[fd00::3]:1');
   });
 });
 
-it('a member cannot move where the others do not reach it, but away from there', () => {
+it('a member can move away from an address that other members cannot reach, but not to one', () => {
   const moved = { name: 'c', urls: ['http://localhost:2380'] };
   expect(() => checkMovedMember(far, moved)).toThrow('member a cannot reach c at http://localhost:2380');
   expect(() => checkMovedMember([], moved)).not.toThrow();

@@ -9,7 +9,7 @@ import { bytesToText } from '../../../lib/text/byte-text.ts';
 import { type RunningRoster, rosterctlMain, startRoster } from '../../support/roster.ts';
 import { runs } from '../../support/tier.ts';
 
-/** Keys that become the same one if U+FFFD replaces their last byte. */
+/** Two keys that would collide if their last byte were replaced with U+FFFD. */
 const [FE, FF] = [Buffer.from('k\xfe', 'latin1'), Buffer.from('k\xff', 'latin1')];
 const [fe, ff] = [bytesToText(FE), bytesToText(FF)];
 
@@ -30,7 +30,7 @@ interface Outcome {
   stderr: string;
 }
 
-/** Runs another process. */
+/** Runs a child process and collects its output. */
 function outcomeOf(file: string, args: readonly string[], stdin: Buffer = Buffer.alloc(0)): Promise<Outcome> {
   const child = spawn(file, args, { env: { PATH: process.env.PATH } });
   child.stdin.end(stdin);
@@ -46,13 +46,16 @@ function outcomeOf(file: string, args: readonly string[], stdin: Buffer = Buffer
   });
 }
 
-/** Runs rosterctl with these arguments. Node.js cannot pass them on; xargs does. */
+/** Runs rosterctl with raw byte arguments. Node.js cannot pass non-UTF-8 arguments, so this goes through xargs. */
 function withArguments(...args: readonly Uint8Array[]): Promise<Outcome> {
   const command = ['-0', process.execPath, '--no-warnings', rosterctlMain, '--endpoints', store.endpoint];
   return outcomeOf('xargs', command, Buffer.concat(args.flatMap((arg) => [arg, Buffer.of(0)])));
 }
 
-/** Runs rosterctl in this process, with arguments as exactInput returns them. Ends it when the output has `until`. */
+/**
+ * Runs rosterctl in-process, with arguments in the form that exactInput returns. Interrupts it once the output contains
+ * `until`.
+ */
 async function rosterctl(args: readonly string[], stdin: Buffer = Buffer.alloc(0), until?: Buffer): Promise<Outcome> {
   const interrupt = new AbortController();
   const collected = () => {
@@ -76,8 +79,8 @@ async function rosterctl(args: readonly string[], stdin: Buffer = Buffer.alloc(0
 
 const latin1 = (text: string): Buffer => Buffer.from(text, 'latin1');
 
-describe('bytes that are not UTF-8', () => {
-  it('go in and come out unchanged as arguments', async () => {
+describe('non-UTF-8 bytes', () => {
+  it('round-trip unchanged through command-line arguments', async () => {
     const typical = fc.constantFrom(0xff, 0x80, 0xc3, 0xa9, 0xe2, 0x82, 0xac, 0xed, 0xa0, 0xf0, 0x0a, 0x20, 0x2d);
     const bytes = fc.array(fc.oneof(fc.integer({ min: 1, max: 255 }), typical), { minLength: 1, maxLength: 12 });
     const texts = fc.oneof(bytes.map(Buffer.from), fc.string({ unit: 'grapheme', minLength: 1 }).map(Buffer.from));
@@ -99,7 +102,7 @@ describe('bytes that are not UTF-8', () => {
     );
   });
 
-  it('are kept by every command that takes keys, values or prefixes', async () => {
+  it('are preserved by every command that takes keys, values or prefixes', async () => {
     const ok = async (args: readonly string[], stdin?: Buffer, until?: Buffer) => {
       const outcome = await rosterctl(args, stdin, until);
       expect(outcome.stderr).toBe('');
@@ -125,7 +128,7 @@ describe('bytes that are not UTF-8', () => {
     expect((await client.getPrefix('k')).kvs).toHaveLength(1);
   });
 
-  it('are kept by locks, elections and the commands that they run', async () => {
+  it('are preserved by locks, elections and the commands they run', async () => {
     // biome-ignore lint/suspicious/noTemplateCurlyInString: a shell script
     const script = 'printf "%s:%s:%s" "${ETCD_LOCK_KEY%/*}" "$1" "$2"';
     const { stdout } = await rosterctl(['lock', ff, '--', 'sh', '-c', script, 'sh', fe, 'a\n\n']);
@@ -134,7 +137,7 @@ describe('bytes that are not UTF-8', () => {
     expect(leader.stdout.subarray(0, 3)).toEqual(latin1('k\xff/'));
   });
 
-  it('are kept in the permissions of a role', async () => {
+  it('are preserved in role permissions', async () => {
     await rosterctl(['role', 'add', 'r']);
     await rosterctl(['role', 'grant-permission', 'r', 'read', ff]);
     expect((await rosterctl(['role', 'get', 'r'])).stdout).toEqual(latin1('Role r\nKV Read:\n\tk\xff\nKV Write:\n'));
@@ -142,7 +145,7 @@ describe('bytes that are not UTF-8', () => {
     expect(revoked.stdout).toEqual(latin1('Permission of key k\xff is revoked from role r\n'));
   });
 
-  it('are kept by lines of standard input', async () => {
+  it('are preserved in lines read from stdin', async () => {
     const lines = latin1('\nput x "\xe9t"\nput "y\\xff" \xff\xa0z\nput z "a\xe2\x80\xa8b"\n\n\n');
     expect(await rosterctl(['txn'], lines)).toMatchObject({ code: 0, stderr: '' });
     expect(Buffer.from((await client.get('x'))!.value)).toEqual(latin1('\xe9t'));
@@ -152,7 +155,7 @@ describe('bytes that are not UTF-8', () => {
     expect(watched.stdout).toEqual(latin1('PUT\ny\xff\n\xff\xa0z\n'));
   });
 
-  it('are kept in variables', async () => {
+  it('are preserved in environment variables', async () => {
     await client.put(FF, 'here');
     const command = `'${process.execPath}' '${rosterctlMain}' --endpoints ${store.endpoint} watch --rev 1`;
     const script = `export ETCDCTL_WATCH_KEY=$(printf 'k\\377'); exec ${command} -- sh -c 'printf %s "$ETCDCTL_WATCH_KEY"; kill $PPID'`;
@@ -170,7 +173,7 @@ describe('bytes that are not UTF-8', () => {
     ['--api', '2', 'set', '/a', '\udcff'],
     ['--api', '2', '-u', '\udcff:x', 'get', '/a'],
     ['member', 'add', '\udcff', '--peer-urls', 'http://127.0.0.1:1'],
-  ])('are refused where text is needed: %s %s %s', async (...args) => {
+  ])('are rejected where UTF-8 is required: %s %s %s', async (...args) => {
     const { code, stderr } = await rosterctl(args);
     expect({ code: code !== 0, stderr }).toEqual({
       code: true,
@@ -178,7 +181,7 @@ describe('bytes that are not UTF-8', () => {
     });
   });
 
-  it('are refused where the system does not tell them from U+FFFD', () => {
+  it('are rejected on platforms that cannot distinguish them from U+FFFD', () => {
     const env = { ETCDCTL_USER: 'root' };
     expect(() => exactInput(['get', 'a\ufffd'], env, 'darwin')).toThrow('"a\ufffd" may have contained non-UTF-8 bytes');
     expect(() => exactInput(['get'], { ETCDCTL_WATCH_KEY: '\ufffd' }, 'darwin')).toThrow(

@@ -1,4 +1,4 @@
-/** How rosterctl finds the services that its user may read. */
+/** Tests how rosterctl discovers which services its user can read. */
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { stores } from '../../ctl/stores.ts';
@@ -34,7 +34,7 @@ describe.each(stores)('on %s', (_name, start) => {
   });
 });
 
-it.skipIf(!hasOpenssl)('takes the name of the user from the client certificate', async () => {
+it.skipIf(!hasOpenssl)('takes the username from the client certificate', async () => {
   const authority = new Authority('ours');
   const files = new TlsFolder();
   const [own, ann] = [authority.issue('server'), authority.issue('ann')];

@@ -1,4 +1,7 @@
-/** Real programs under each preset. test/ctl/commands/releases/teams.test.ts covers releases, also on etcd. */
+/**
+ * Runs real processes under each role preset. Releases are covered by test/ctl/commands/releases/teams.test.ts, which
+ * also runs against etcd.
+ */
 import { readdirSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../../client/index.ts';
@@ -123,7 +126,7 @@ describe('a preset is sufficient', () => {
 });
 
 describe('a preset denies', () => {
-  // One column for each of USERS.
+  // One column per entry in USERS.
   it.each([
     ['/secret/x', '- - - - - r - - - -'],
     ['/config/web-admin/x', '- - - - - r - - - -'],
@@ -152,7 +155,7 @@ describe('a preset denies', () => {
     expect((await Promise.all(access)).join(' ')).toBe(expected);
   });
 
-  it('administration', async () => {
+  it('administrative operations', async () => {
     for (const user of Object.keys(USERS)) {
       for (const line of [`user add ${user} --preset backup`, 'compaction 1', 'auth disable']) {
         expect((await ctl(line, user)).stderr).toContain('permission denied');
@@ -160,7 +163,7 @@ describe('a preset denies', () => {
     }
   });
 
-  it('snapshots to anyone without both the backup role and read access to all keys', async () => {
+  it('snapshots to any user who lacks either the backup role or read access to all keys', async () => {
     const save = async (user: string) => (await ctl(`snapshot save ${site.folder}/s.db`, user)).stderr;
     for (const line of ['user add all:pw', 'role add backup', 'user grant-role all backup']) await succeed(line);
     await succeed('role grant-permission --prefix backup readwrite ');
@@ -173,7 +176,7 @@ describe('a preset denies', () => {
 });
 
 describe('user add --preset', () => {
-  it('changes nothing when it is repeated, and reports permissions beyond the scope', async () => {
+  it('is idempotent, and warns about permissions outside the requested scope', async () => {
     const before = await succeed('auth status');
     expect(await ctl(`user add viewer:other --preset ${USERS.viewer}`)).toMatchObject({
       code: 0,
@@ -185,18 +188,18 @@ describe('user add --preset', () => {
     expect(await succeed('auth status', 'viewer')).toBe(before);
   });
 
-  it('grants all renderer reports without a team scope, or on request', async () => {
+  it('grants access to all renderer reports if there is no team scope, or on request', async () => {
     for (const [i, flags] of ['viewer', 'renderer', 'viewer --service api --prefix /_roster/renderers/'].entries()) {
       await succeed(`user add wide${i}:pw --preset ${flags}`);
       await succeed('get --prefix /_roster/renderers/', `wide${i}`);
     }
-    // docs/keys.md narrows the users of 0.3.0 with these commands.
+    // docs/keys.md recommends these commands to narrow the permissions of users created by version 0.3.0.
     await succeed('role revoke-permission --prefix roster:viewer:wide0 /_roster/renderers/');
     await succeed('role grant-permission --prefix roster:renderer:wide1 write /_roster/renderers/');
     for (const user of ['wide0', 'wide1']) expect((await ctl('get /_roster/renderers/a/b', user)).code).toBe(1);
   });
 
-  it('does not give a new user the wider role of a deleted one', async () => {
+  it("does not let a new user inherit a deleted user's broader role", async () => {
     const add = (prefix: string) => `user add bob:pw --preset publisher --prefix ${prefix}`;
     for (const line of [add('/secret'), 'user delete bob', add('/secret'), 'user delete bob']) await succeed(line);
     expect(await ctl(add('/other'))).toMatchObject({ code: 1, stderr: expect.stringContaining('delete it first') });

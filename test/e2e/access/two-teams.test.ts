@@ -1,4 +1,7 @@
-/** Each preset at its narrowest scope, next to a second team: what its read commands and console screens show. */
+/**
+ * Checks what rosterctl read commands and console screens show for each preset at its narrowest scope, when a second
+ * team shares the cluster.
+ */
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../../client/index.ts';
@@ -11,7 +14,7 @@ import { startTeams, USERS } from './two-teams.ts';
 const chromium = findPeer('chromium');
 
 const OTHER_TEAM = /pay-only/;
-/** Every one of these claims is false for both teams. */
+/** Messages that are false for both teams, and so must never appear. */
 const FALSE_CLAIM =
   /no (?:healthy )?instances|no (?:failing|services|nodes|renderers?|releases|schemas|keys|user activity)|not found|expired:|no longer reported|services healthy/i;
 
@@ -23,7 +26,7 @@ const READS_NODES = ['any-renderer', ...VIEWERS];
 const READS_FILES = ['renderer', 'viewer'];
 const READS_SCHEMAS = ['application', 'publisher', ...VIEWERS];
 
-/** What the listed users see. The others must be told that they lack a permission. */
+/** The output expected for the listed users. All other users must get a permission error. */
 type Expectation = readonly [subject: string, expected: RegExp, users?: readonly string[]];
 
 let store: RunningRoster;
@@ -44,7 +47,7 @@ function login(user: string) {
   return client.etcd;
 }
 
-it.each(USERS)('%s cannot read any key with a value of the other team', async (user) => {
+it.each(USERS)("%s cannot read any key that contains the other team's data", async (user) => {
   const { kvs } = await login('root').getPrefix('/');
   const keys = kvs.filter(({ value }) => OTHER_TEAM.test(Buffer.from(value).toString())).map(({ key }) => key);
   expect(keys).toContain('/_roster/renderers/pay-proxy/good.toml');
@@ -92,7 +95,7 @@ describe('rosterctl', () => {
     return stdout + stderr;
   }
 
-  it.each(USERS)('shows %s their own team, and nothing of the other', async (user) => {
+  it.each(USERS)("shows %s their own team's data and none of the other team's", async (user) => {
     for (const [line, expected, users = USERS] of COMMANDS) {
       const output = await run(line, `web-${user}`);
       expect.soft(output, line).toMatch(users.includes(user) ? expected : /permission/);
@@ -101,14 +104,14 @@ describe('rosterctl', () => {
     }
   });
 
-  it('does not confirm a file whose report the user may not read', async () => {
+  it('does not report a file as up to date if the user cannot read its report', async () => {
     await run('user add partial:pw --preset viewer --service web --service pay --node web-proxy', 'root');
     expect(await run('service wait pay --rendered', 'partial')).toContain(
       'Error: the renderer on pay-proxy: unknown without read permission on /_roster/renderers/pay-proxy/',
     );
   });
 
-  it('does not drain a node for a user who may read only some of its services', async () => {
+  it('does not drain a node if the user can read only some of its services', async () => {
     expect(await run('node drain web-host', 'web-viewer')).toContain('needs read permission on /services/ and');
   });
 });
@@ -141,7 +144,7 @@ describe.skipIf(chromium === undefined)('the console', () => {
   });
   afterAll(() => browser?.close());
 
-  it.each(USERS)('shows %s their own team, and nothing of the other', async (user) => {
+  it.each(USERS)("shows %s their own team's data and none of the other team's", async (user) => {
     const url = `http://${store.endpoint}/console/#/`;
     const { page } = await openTab(browser, url);
     onTestFinished(() => page.context().close());
@@ -152,7 +155,7 @@ describe.skipIf(chromium === undefined)('the console', () => {
     for (const [route, expected, users = USERS] of SCREENS) {
       await page.goto(url + route);
       const main = page.locator(`[data-screen=${route.split('/')[0]}] main`);
-      // Includes what the screen shows while it is loading.
+      // Collects every text that the screen displays, including while it is loading.
       const seen = new Set<string>();
       const read = async (): Promise<string> => {
         const text = (await main.allInnerTexts()).join().replace(/\s+/g, ' ');

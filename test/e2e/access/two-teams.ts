@@ -1,4 +1,4 @@
-/** Teams web and pay, each with its own users, service, configuration and renderer, in one store. */
+/** Sets up two teams, web and pay, in one cluster. Each has its own users, service, configuration and renderer. */
 import { expect } from 'vitest';
 import { PRESETS, type Preset } from '../../../model/access/presets.ts';
 import { freePort } from '../../support/ports.ts';
@@ -6,10 +6,10 @@ import type { Site } from '../fleet/site.ts';
 
 type Team = 'web' | 'pay';
 
-/** The backup preset has no scope, and reads all keys. */
+/** Excludes the backup preset, which has no scope and can read all keys. */
 const TEAM_PRESETS = PRESETS.filter((preset) => preset !== 'backup');
 
-/** The narrowest scope of each preset, and the two that leave out `--node`. */
+/** Returns one user per preset at its narrowest scope, plus a viewer and a renderer without `--node`. */
 function listUsers(team: Team): Record<string, string> {
   const scope = `--prefix /config/${team} --service ${team}`;
   const nodes: Partial<Record<Preset, string>> = { agent: 'host', renderer: 'proxy', viewer: 'proxy' };
@@ -22,7 +22,7 @@ function listUsers(team: Team): Record<string, string> {
 
 export const USERS = Object.keys(listUsers('web'));
 
-/** Everything that a team stores or reports contains `<team>-only`. */
+/** Starts both teams. Everything that a team stores or reports contains `<team>-only`. */
 export async function startTeams(site: Site): Promise<void> {
   for (const line of ['user add root:pw', 'auth enable']) await site.ctl(line);
   site.users = { operator: 'root:pw' };

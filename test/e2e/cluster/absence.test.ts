@@ -5,20 +5,20 @@ import { beAway, type Returned } from './absence.ts';
 import { Cluster } from './cluster.ts';
 
 /**
- * A member returns to a cluster whose leader it does not know. The test prints the times, and asserts only a limit for
- * slow machines. To measure: `ABSENCE_ROUNDS=20 ABSENCE_LIMIT_MS=10000 npx vitest run
- * test/e2e/cluster/absence.test.ts`.
+ * Tests a member that rejoins a cluster whose current leader it has never seen. The test prints the timings, but only
+ * asserts a limit generous enough for slow machines.
+ * To benchmark: `ABSENCE_ROUNDS=20 ABSENCE_LIMIT_MS=10000 npx vitest run test/e2e/cluster/absence.test.ts`.
  */
 const rounds = setting('ABSENCE_ROUNDS', byTier({ ci: 2, soak: 20 }));
 const limitMs = setting('ABSENCE_LIMIT_MS', 60_000);
 const ROUND_MS = 60_000;
 
-describe('a member that returns after others were replaced', () => {
+describe('a member that restarts after other members were replaced', () => {
   let cluster: Cluster;
   const returns: Returned[] = [];
   const ledger = new Ledger();
   beforeAll(async () => {
-    // With one of three members down, the strict check refuses to replace another one.
+    // With one of three members down, the strict reconfiguration check would reject replacing another member.
     cluster = await Cluster.start({ kind: 'roster', size: 3, flags: ['--strict-reconfig-check=false'] });
   }, ROUND_MS);
   afterAll(async () => {
@@ -31,7 +31,7 @@ describe('a member that returns after others were replaced', () => {
 
   it(`rejoins with every acknowledged write, ${rounds} times`, { timeout: rounds * ROUND_MS }, async () => {
     for (let round = 0; round < rounds; round++) {
-      // The oldest member leaves; one or both of the others are replaced.
+      // Stop the oldest member, and replace one or both of the others.
       const absent = cluster.members[0]!;
       const returned = await beAway(cluster, absent, 1 + (round % 2), ledger);
       returns.push(returned);

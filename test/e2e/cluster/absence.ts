@@ -1,6 +1,6 @@
 /**
- * Stops a member, replaces others, makes a new member the leader, and keeps clients writing. Then starts the member
- * again, measures how long it needs, and checks that it has every acknowledged write.
+ * Stops a member, replaces other members and transfers leadership to a new one, all under client writes. Then restarts
+ * the stopped member, measures how long it takes to rejoin, and checks that it has every acknowledged write.
  */
 import { Client } from '../../../client/etcd/client.ts';
 import { RosterError } from '../../../core/errors.ts';
@@ -16,17 +16,17 @@ const CHANGE_TIMEOUT_MS = 60_000;
 
 export interface Returned {
   readonly name: string;
-  /** From the start of the process to a linearizable read through it. */
+  /** Time from process start until the member serves a linearizable read. */
   readonly backMs: number;
-  /** From the moment at which it listens for other members. */
+  /** Like `backMs`, but measured from when the member starts listening for peers. */
   readonly sinceListeningMs: number;
-  /** Acknowledged writes that are missing or wrong in the content that the member serves. */
+  /** Acknowledged writes that are missing or incorrect on the member. */
   readonly problems: readonly string[];
 }
 
 /**
- * One round: `replaced` members that `absent` knows are replaced while it is stopped, and one of the new members leads
- * when it returns.
+ * Runs one round: while `absent` is stopped, `replaced` of its peers are replaced, and one of the new members is the
+ * leader by the time it restarts.
  */
 export async function beAway(cluster: Cluster, absent: Member, replaced: number, ledger: Ledger): Promise<Returned> {
   const known = cluster.members.filter((member) => member !== absent);
@@ -43,7 +43,7 @@ export async function beAway(cluster: Cluster, absent: Member, replaced: number,
   try {
     let newcomer: Member | undefined;
     for (const old of known.slice(0, replaced)) {
-      // Added as a learner, because one more voter would raise the quorum while a member is down.
+      // Add it as a learner, because an additional voter would raise the quorum size while a member is down.
       newcomer = await cluster.addMember(true);
       await cluster.removeMember(old);
     }
@@ -71,7 +71,7 @@ export async function beAway(cluster: Cluster, absent: Member, replaced: number,
   }
 }
 
-/** Moves leadership to `member`, and waits until it leads. */
+/** Transfers leadership to `member` and waits until it is the leader. */
 async function lead(cluster: Cluster, member: Member): Promise<void> {
   const { header } = await cluster
     .admin(member)

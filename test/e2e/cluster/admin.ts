@@ -1,4 +1,4 @@
-/** Maintenance and membership calls to one member. */
+/** A client for maintenance and membership RPCs to a single member. */
 
 import { Endpoint } from '../../../client/transport/endpoint.ts';
 import type { Callable } from '../../../core/rpc/rpc.ts';
@@ -49,7 +49,7 @@ const methods = {
 export class Admin {
   readonly #endpoint: Endpoint;
 
-  /** `token` is the login, if the cluster needs one. */
+  /** `token` is the auth token, required if authentication is enabled. */
   constructor(endpoint: string, token?: string) {
     this.#endpoint = new Endpoint(endpoint, undefined, {}, () => token);
   }
@@ -58,7 +58,7 @@ export class Admin {
     return this.#call(methods.status, {}, timeoutMs);
   }
 
-  /** `revision` 0 is the newest one. */
+  /** A `revision` of 0 means the latest revision. */
   hashKv(revision: number): Promise<HashKVResponse> {
     return this.#call(methods.hashKv, { revision });
   }
@@ -83,7 +83,7 @@ export class Admin {
     await this.#call(methods.memberRemove, { ID: id });
   }
 
-  /** All keys at `revision` as this member has them, without asking the leader. */
+  /** Reads all keys at `revision` from this member's local state, without contacting the leader. */
   async content(revision: number): Promise<RangeResponse['kvs']> {
     const kvs: RangeResponse['kvs'] = [];
     for (let key = '\0'; ; ) {
@@ -111,7 +111,7 @@ export class Admin {
     timeoutMs = CALL_TIMEOUT_MS,
   ): Promise<Res> {
     const deadline = Date.now() + timeoutMs;
-    // After a refused connection, gRPC waits before its next attempt. Meanwhile the member may have started.
+    // gRPC backs off after a refused connection. Keep retrying, because the member may have started in the meantime.
     while (!(await this.#endpoint.connect(deadline))) {
       if (Date.now() > deadline) throw new Error(`${this.#endpoint.name}: no connection`);
       await sleep(50);

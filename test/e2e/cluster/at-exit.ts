@@ -1,25 +1,25 @@
 /**
- * Removes children, mounts and folders when a test process exits before the test has done so. A test that cleans up
- * itself withdraws its entry.
+ * Cleans up child processes, mounts and directories if a test process exits before the test has done so. A test that
+ * cleans up after itself unregisters its action.
  */
 const undo = new Set<() => void>();
 let registered = false;
 
 /**
- * Runs `action` when the process exits, the latest first. It must be synchronous; its errors are ignored. Returns a
- * function that withdraws it.
+ * Registers `action` to run at process exit, in reverse order of registration. The action must be synchronous, and its
+ * errors are ignored. Returns a function that unregisters it.
  */
 export function atExit(action: () => void): () => void {
   if (!registered) {
     registered = true;
-    // The test runner ends a worker with SIGTERM when a test hangs.
+    // The test runner terminates a worker with SIGTERM when a test hangs.
     process.once('SIGTERM', () => process.exit(143));
     process.once('exit', () => {
       for (const entry of [...undo].reverse()) {
         try {
           entry();
         } catch {
-          // An error must not prevent the other actions.
+          // A failing action must not prevent the others from running.
         }
       }
     });

@@ -5,13 +5,13 @@ import { type ChaosOptions, type ChaosReport, runChaos } from './chaos.ts';
 import type { ClusterKind } from './processes.ts';
 
 /**
- * Clusters of real processes under load while members are killed, paused, partitioned, stopped, replaced, and run out
- * of disk space. No acknowledged write may be lost, the responses must be linearizable, and every watcher must receive
- * every event once.
+ * Runs clusters of real processes under load while members are killed, paused, partitioned, stopped, replaced, and
+ * starved of disk space. No acknowledged write may be lost, responses must be linearizable, and every watcher must
+ * receive every event exactly once.
  *
- * A long run: `CHAOS_KILLS=300 CHAOS_PAUSES=100 CHAOS_PARTITIONS=100 npx vitest run test/e2e/cluster/chaos.test.ts`.
- * `CHAOS_KIND=etcd` tests etcd, `CHAOS_SEED=n` changes the order of faults, and `CLUSTER_LOGS=folder` keeps the
- * members' logs.
+ * For a long run: `CHAOS_KILLS=300 CHAOS_PAUSES=100 CHAOS_PARTITIONS=100 npx vitest run
+ * test/e2e/cluster/chaos.test.ts`. `CHAOS_KIND=etcd` tests etcd, `CHAOS_SEED=n` changes the order of faults, and
+ * `CLUSTER_LOGS=DIR` saves the member logs.
  */
 const number = (name: string, otherwise: number): number => setting(`CHAOS_${name}`, otherwise);
 const long =
@@ -20,9 +20,9 @@ const kind = (process.env.CHAOS_KIND ?? 'roster') as ClusterKind;
 const seed = number('SEED', 20_261_122);
 const sizes = (process.env.CHAOS_SIZES ?? (long ? '3,5' : '3')).split(',').map(Number);
 
-/** Time for the faults. A busy machine needs many times as long as an idle one. */
+/** Time budget for the faults. A busy machine takes many times longer than an idle one. */
 const secondsMax = long ? 4 * 3600 : 120;
-/** Time to recover from the last fault, to settle and to check the history. */
+/** Time budget for recovering from the last fault, settling, and checking the history. */
 const SETTLE_SECONDS = long ? 240 : 60;
 
 const lines: string[] = [];

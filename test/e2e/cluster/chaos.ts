@@ -1,6 +1,6 @@
 /**
- * Runs faults against a cluster of real processes under load, then checks what clients were promised, and reports
- * figures and problems.
+ * Injects faults into a cluster of real processes under load, then verifies the client-facing guarantees and reports
+ * metrics and violations.
  */
 import { rmSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -24,11 +24,11 @@ export interface ChaosOptions {
   kills: number;
   pauses: number;
   partitions: number;
-  /** How often to run each fault that is neither a kill, a pause nor a partition. */
+  /** Number of times to inject each fault other than kills, pauses and partitions. */
   others: Readonly<Partial<Record<FaultKind, number>>>;
-  /** Time for all faults. The run fails when it takes longer. */
+  /** Time budget for all faults. The run fails if it is exceeded. */
   secondsMax: number;
-  /** Called with a line of progress after each round of faults. */
+  /** Called with a progress line after each round of faults. */
   onRound?: (line: string) => void;
 }
 
@@ -42,17 +42,17 @@ export interface ChaosReport {
   readonly revisions: number;
   readonly watchStreams: number;
   readonly compactions: number;
-  /** From the end of a fault until every running member acknowledged a write again. */
+  /** Time from the end of each fault until every running member acknowledged a write again. */
   readonly recoveryMs: readonly number[];
   readonly seconds: number;
-  /** Why the faults of a full and a slow disk were not possible, if so. */
+  /** The reason the full-disk and slow-disk faults were skipped, if they were. */
   readonly noDisk: string | undefined;
 }
 
 const DISK_MEGABYTES = 600;
-/** Time in which every member must serve writes after the faults of a round. */
+/** Every member must serve writes within this time after a round of faults. */
 const RECOVERY_TIMEOUT_MS = 60_000;
-/** Percentage of rounds with two faults at the same time. */
+/** Percentage of rounds that inject two faults concurrently. */
 const TWO_AT_ONCE_PERCENT = 35;
 const NO_REST_PERCENT = 20;
 
@@ -66,7 +66,7 @@ const timing = ['--heartbeat-interval', '50', '--election-timeout', '500'];
 const killKinds: readonly FaultKind[] = ['kill', 'kill leader', 'kill all'];
 const pauseKinds: readonly FaultKind[] = ['pause', 'pause leader'];
 const partitionKinds: readonly FaultKind[] = ['partition', 'one-way partition', 'leader isolated', 'cut links'];
-/** Faults that never run together with another one: a change of members needs a healthy majority. */
+/** Faults that never run concurrently with another fault. A membership change needs a healthy quorum. */
 const alone: ReadonlySet<FaultKind> = new Set(['replace member', 'kill all']);
 
 export async function runChaos(options: ChaosOptions): Promise<ChaosReport> {
@@ -158,7 +158,7 @@ async function rounds(
   }
 }
 
-/** The kinds of faults that have not yet run often enough. */
+/** Returns the fault kinds that have not yet reached their target count. */
 function dueFaults(options: ChaosOptions, tally: Tally, hasDisk: boolean): FaultKind[] {
   const due: FaultKind[] = [];
   if (tally.kills < options.kills) due.push(...killKinds);
@@ -171,7 +171,7 @@ function dueFaults(options: ChaosOptions, tally: Tally, hasDisk: boolean): Fault
   return due;
 }
 
-/** Compares the hashes of all members, and checks that each one has every acknowledged write. */
+/** Compares the hashes of all members, and checks that each member has every acknowledged write. */
 export async function atTheEnd(cluster: Cluster, workload: Workload, revision: number): Promise<string[]> {
   const problems: string[] = [];
   const hashes = new Map<string, string[]>();
@@ -188,7 +188,7 @@ export async function atTheEnd(cluster: Cluster, workload: Workload, revision: n
   return problems;
 }
 
-/** A small disk in its own folder, or the reason why it cannot be mounted. */
+/** A small disk in its own temporary directory, or the reason it could not be mounted. */
 class DiskFolder {
   readonly #folder: string;
   readonly #forget: () => void;
@@ -204,7 +204,7 @@ class DiskFolder {
 
   static async make(): Promise<DiskFolder> {
     const folder = await mkdtemp(join(tmpdir(), 'roster-disk-'));
-    // Registered before the disk, so that it runs after the unmount.
+    // Register this before the disk's own cleanup, so that it runs after the unmount.
     const forget = atExit(() => rmSync(folder, { recursive: true, force: true }));
     return new DiskFolder(folder, await SmallDisk.make(folder, DISK_MEGABYTES), forget);
   }

@@ -1,6 +1,6 @@
 /**
- * A cluster of real processes on loopback: starts it, finds the leader, replaces members, and removes everything at the
- * end. With `links`, all traffic between members passes proxies of the test.
+ * Manages a cluster of real processes on loopback: starts it, finds the leader, replaces members, and cleans up
+ * afterward. With `links`, all peer traffic goes through test-controlled proxies.
  */
 import { mkdirSync, rmSync } from 'node:fs';
 import { cp, mkdtemp, rm } from 'node:fs/promises';
@@ -14,17 +14,17 @@ import { type ClusterKind, Member, type MemberPlace, placeMember } from './proce
 
 const LEADER_TIMEOUT_MS = 30_000;
 const CHANGE_TIMEOUT_MS = 60_000;
-/** Short, because the member may be paused. */
+/** Kept short because the member may be paused. */
 const STATUS_TIMEOUT_MS = 500;
 
 export interface ClusterOptions {
   kind: ClusterKind;
   size: number;
-  /** Flags of every member. */
+  /** Flags passed to every member. */
   flags?: readonly string[];
   /** Puts a proxy in front of the peer port of each member. */
   links?: boolean;
-  /** Data directory of the first member, instead of one in the folder of the cluster. */
+  /** Overrides the first member's data directory, which defaults to a subdirectory of the cluster's directory. */
   firstDataDir?: string;
   /** See {@link Launch.main}. */
   main?: string;
@@ -35,7 +35,7 @@ export class Cluster {
   readonly folder: string;
   readonly links: Links | undefined;
   readonly members: Member[] = [];
-  /** The login of the test, for a cluster with auth on. Set it before the first call. */
+  /** The auth token to use if authentication is enabled. Set it before the first call. */
   token: string | undefined;
   readonly #flags: readonly string[];
   readonly #admins = new Map<string, Admin>();
@@ -50,7 +50,7 @@ export class Cluster {
     this.links = options.links ? new Links(() => this.#pids()) : undefined;
   }
 
-  /** Starts a cluster and waits until every member is healthy. Removes everything when that fails. */
+  /** Starts a cluster and waits until every member is healthy. Cleans up if startup fails. */
   static async start(options: ClusterOptions): Promise<Cluster> {
     const cluster = new Cluster(options, await mkdtemp(join(tmpdir(), `roster-cluster-${options.kind}-`)));
     try {
@@ -70,7 +70,7 @@ export class Cluster {
     }
   }
 
-  /** Chooses ports and a folder for another member, and adds its proxy if the cluster has proxies. */
+  /** Allocates ports and a directory for a new member, and adds its proxy if the cluster uses proxies. */
   async place(dataDir?: string): Promise<MemberPlace> {
     const name = `m${this.#named++}`;
     const place = await placeMember(this.kind, name, this.folder, dataDir);
@@ -88,7 +88,7 @@ export class Cluster {
     return admin;
   }
 
-  /** The member that reports itself as leader in the highest term, if any. */
+  /** Returns the member that reports itself as leader in the highest term, if any. */
   async currentLeader(): Promise<Member | undefined> {
     const asked = this.members.filter((member) => member.running && !member.paused);
     const answers = await Promise.all(
@@ -119,7 +119,7 @@ export class Cluster {
     }
   }
 
-  /** Adds and starts a member without data. Resolves when it is a healthy voter. */
+  /** Adds and starts a new, empty member. Resolves once it is a healthy voter. */
   async addMember(asLearner: boolean, main?: string): Promise<Member> {
     const place = await this.place();
     const peerUrl = `http://127.0.0.1:${place.advertisedPeerPort}`;
@@ -154,12 +154,15 @@ export class Cluster {
     await rm(member.place.dataDir, { recursive: true, force: true });
   }
 
-  /** The last lines of all logs, for error messages. */
+  /** Returns the last lines of every member's log, for use in error messages. */
   tails(lines = 15): string {
     return this.members.map((member) => `--- ${member.name} (pid ${member.pid})\n${member.tail(lines)}`).join('\n');
   }
 
-  /** Kills all members and removes their folders. `CLUSTER_LOGS=folder` keeps the logs there. */
+  /**
+   * Kills all members and removes their directories. If `CLUSTER_LOGS` is set, the logs are first copied to that
+   * directory.
+   */
   async stop(): Promise<void> {
     await Promise.all(this.members.map((member) => member.kill()));
     this.links?.close();
@@ -176,8 +179,8 @@ export class Cluster {
   }
 
   /**
-   * Requests a change from one member after another until the member list shows it. Right after a fault the request may
-   * fail, or succeed without a response.
+   * Retries a membership change against each member in turn until the member list reflects it. Right after a fault, the
+   * request may fail, or succeed without a response.
    */
   async #untilListed(
     peerUrl: string,

@@ -1,6 +1,6 @@
 /**
- * A small disk for one member: a file with an ext4 file system, mounted through a loop device. A test can fill it, or
- * freeze it so that every write blocks. Needs root and permission to mount.
+ * A small disk for one member: an ext4 image file mounted through a loop device. A test can fill it, or freeze it so
+ * that every write blocks. Requires root and permission to mount.
  */
 import { execFile, execFileSync } from 'node:child_process';
 import { mkdir, rm, truncate, writeFile } from 'node:fs/promises';
@@ -17,7 +17,6 @@ async function run(file: string, ...args: string[]): Promise<void> {
 
 export class SmallDisk {
   readonly #image: string;
-  /** Where it is mounted. */
   readonly folder: string;
   readonly #forget: () => void;
   #frozen = false;
@@ -25,7 +24,7 @@ export class SmallDisk {
   private constructor(image: string, folder: string) {
     this.#image = image;
     this.folder = folder;
-    // A process that writes to a frozen file system cannot end, not even by SIGKILL.
+    // A process blocked on a frozen file system cannot exit, even on SIGKILL.
     this.#forget = atExit(() => {
       const env = { ...process.env, PATH };
       if (this.#frozen) execFileSync('fsfreeze', ['--unfreeze', folder], { env });
@@ -33,7 +32,7 @@ export class SmallDisk {
     });
   }
 
-  /** Creates a disk in `parent`, or returns the reason why that is not possible. */
+  /** Creates a disk in `parent`, or returns the reason it cannot be created. */
   static async make(parent: string, megabytes: number): Promise<SmallDisk | string> {
     if (process.platform !== 'linux' || process.getuid?.() !== 0) return 'a disk of its own needs root on Linux';
     const image = join(parent, 'disk.img');
@@ -51,7 +50,7 @@ export class SmallDisk {
     return new SmallDisk(image, folder);
   }
 
-  /** Fills the disk to the last byte. */
+  /** Fills the disk completely. */
   async fill(): Promise<void> {
     // dd fails with "No space left on device", as intended.
     await run('dd', 'if=/dev/zero', `of=${this.#ballast}`, 'bs=1M', 'oflag=append', 'conv=notrunc').catch(() => {});
@@ -62,7 +61,7 @@ export class SmallDisk {
     await rm(this.#ballast, { force: true });
   }
 
-  /** Blocks every write until `thaw`. */
+  /** Blocks every write until `thaw` is called. */
   async freeze(): Promise<void> {
     this.#frozen = true;
     await run('fsfreeze', '--freeze', this.folder);
@@ -73,7 +72,7 @@ export class SmallDisk {
     this.#frozen = false;
   }
 
-  /** All processes that use the disk must have ended. */
+  /** Unmounts and deletes the disk. All processes that use it must have exited. */
   async remove(): Promise<void> {
     if (this.#frozen) await this.thaw();
     await run('umount', this.folder).catch(() => run('umount', '--lazy', this.folder));

@@ -1,7 +1,7 @@
 /**
- * Runs Debian's `etcdctl` against a cluster of three: all commands about members and endpoints, with valid and invalid
- * arguments. New members start with the environment that `member add` prints. The transcript masks everything that
- * differs between two clusters, and replaces ids and addresses by names.
+ * Runs every member and endpoint command of Debian's `etcdctl` against a three-member cluster, with both valid and
+ * invalid arguments. New members start with the environment that `member add` prints. The transcript masks everything
+ * that varies between clusters, and replaces IDs and addresses with names.
  */
 import { execFile } from 'node:child_process';
 import { expect } from 'vitest';
@@ -13,9 +13,9 @@ const COMMAND_TIMEOUT_MS = 20_000;
 const RETRY_TIMEOUT_MS = 30_000;
 
 interface Options {
-  /** Repeats the command while its output matches, and records only the last output. */
+  /** Retries the command while its output matches, and records only the final output. */
   while?: RegExp;
-  /** The members to ask, instead of the first one. */
+  /** The members to connect to. Defaults to the first member. */
   endpoints?: readonly Member[];
 }
 
@@ -23,7 +23,7 @@ class Session {
   readonly cluster: Cluster;
   readonly transcript: string[] = [];
   readonly #etcdctl: string;
-  /** Maps ids (decimal and hexadecimal) and addresses to the names that replace them. */
+  /** Maps IDs (decimal and hexadecimal) and addresses to the names that replace them. */
   readonly #names = new Map<string, string>();
   readonly #ids = new Map<string, bigint>();
   readonly #hashes = new Map<string, string>();
@@ -41,7 +41,7 @@ class Session {
     }
   }
 
-  /** Learns the ids of all members by their peer URLs, because a member has no name before its first start. */
+  /** Looks up all member IDs by peer URL, because a member has no name until it first starts. */
   async learn(): Promise<void> {
     const admin = this.cluster.admin(this.cluster.members[0]!);
     const status = await admin.status();
@@ -58,7 +58,7 @@ class Session {
     return this.#ids.get(name)!.toString(16);
   }
 
-  /** Runs a command, in which `$name` stands for the id of a member. Resolves with its output before masking. */
+  /** Runs a command, expanding `$name` to that member's ID. Resolves with the unmasked output. */
   async run(line: string, options: Options = {}): Promise<string> {
     const args = line.split(' ').map((word) => word.replace(/^\$(\w+)$/, (_, name: string) => this.idOf(name)));
     const deadline = Date.now() + RETRY_TIMEOUT_MS;
@@ -79,7 +79,7 @@ class Session {
     for (;;) {
       const leader = await this.cluster.leader();
       if (leader === wanted) return;
-      // Fails during an election.
+      // The transfer fails during an election, so retry.
       await this.cluster
         .admin(leader)
         .moveLeader(this.#ids.get(name)!)
@@ -115,7 +115,8 @@ class Session {
       this.#hashes.set(hash, known);
       return before + known;
     });
-    // Members are sorted by their ids, which differ between clusters. The number of retries also differs.
+    // Sort the lines because members are ordered by ID, which varies between clusters. Deduplicate log lines because
+    // the number of retries varies too.
     const lines = text.split('\n').map((line) => sortedJson(line).trimEnd());
     return lines
       .filter((line, i) => line !== '' && !(line.startsWith('{"level"') && lines.indexOf(line) < i))
@@ -137,16 +138,16 @@ const masks: readonly [RegExp, string][] = [
   [/"took":"[^"]+"/g, '"took":"#"'],
   [/\{"level":"warn","ts":"[^"]*","caller":"[^"]*"/g, '{"level":"warn"'],
   [/"target":"[^"]*","attempt":\d+/g, '"target":"#","attempt":#'],
-  // etcd 3.4 has another code for this error than 3.7, which Roster follows.
+  // etcd 3.4 uses a different code for this error than etcd 3.7, which Roster matches.
   [/code = Unavailable(?= desc = etcdserver: rpc not supported for learner)/g, 'code = FailedPrecondition'],
-  // Ids of members that were just added or already removed, which `learn` has not seen.
+  // IDs of newly added or already removed members, which `refreshMemberIds` has not seen.
   [/\b(?=\w*\d)[0-9a-f]{11,16}\b/g, '<new id>'],
-  // The width of a column depends on the text that was masked.
+  // Column widths depend on the text that was masked.
   [/[-+]{3,}/g, '---'],
   [/ {2,}/g, ' '],
 ];
 
-/** Sorts all arrays of a JSON line; returns other text as it is. */
+/** Sorts every array in a JSON line. Returns non-JSON lines unchanged. */
 function sortedJson(line: string): string {
   if (!/^[[{]/.test(line)) return line;
   const sorted = (value: unknown): unknown => {
@@ -155,14 +156,14 @@ function sortedJson(line: string): string {
     return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, sorted(inner)]));
   };
   try {
-    // The names that have replaced numbers need quotes in JSON.
+    // Quote the placeholders that replaced numbers, so that the line parses as JSON.
     return JSON.stringify(sorted(JSON.parse(line.replace(/(?<=[:[,])(<[^<>]+>|#)(?=[,\]}])/g, '"$1"'))));
   } catch {
     return line;
   }
 }
 
-/** The environment that `member add` prints. */
+/** Parses the environment variables that `member add` prints. */
 function environmentOf(output: string): Record<string, string> {
   return Object.fromEntries([...output.matchAll(/^(ETCD_\w+)="(.*)"$/gm)].map((match) => [match[1]!, match[2]!]));
 }
@@ -304,7 +305,8 @@ async function removeVoter(session: Session, voter: Member): Promise<void> {
 }
 
 /**
- * Kills and removes one of four members, then kills one of three. Changes that would endanger the majority must fail.
+ * Kills and removes one of four members, then kills one of the remaining three. Changes that would put quorum at risk
+ * must fail.
  */
 async function unhealthy(session: Session, down: Member): Promise<void> {
   await down.kill();
@@ -314,7 +316,7 @@ async function unhealthy(session: Session, down: Member): Promise<void> {
   await session.run('member remove $m4 -w json');
   await session.run('member list -w fields');
   await session.cluster.members[2]!.kill();
-  // Until the members have noticed that, they refuse this change for another reason.
+  // Until the other members detect the failure, they reject this change for a different reason.
   const taken = session.cluster.members[0]!.peerUrl;
   await session.run(`member add m6 --peer-urls=${taken}`, { while: /already exists/ });
   await session.run('member add m6 --peer-urls=http://127.0.0.1:9');

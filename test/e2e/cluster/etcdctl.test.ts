@@ -3,9 +3,9 @@ import { requirePeers } from '../../support/peers.ts';
 import { expectSameCommands } from '../../support/transcripts.ts';
 import { memberSession } from './etcdctl-session.ts';
 
-it('the member commands of etcdctl print the same for Roster as for etcd', async (context) => {
+it('etcdctl member commands print the same output for Roster as for etcd', async (context) => {
   const { etcdctl } = requirePeers(context, 'etcd', 'etcdctl');
-  // The sessions run in parallel, because they mostly wait. Both must clean up even if one fails.
+  // Run the sessions in parallel, because they spend most of their time waiting. Both must clean up even if one fails.
   const sessions = [memberSession('etcd', etcdctl), memberSession('roster', etcdctl)];
   await Promise.allSettled(sessions);
   const [expected, actual] = (await Promise.all(sessions)) as [string[], string[]];

@@ -6,9 +6,10 @@ import { killLeader, terminateLeader } from './failover.ts';
 import type { ClusterKind } from './processes.ts';
 
 /**
- * Kills or stops the leader, and measures how long writes wait. The test prints the times, and asserts only a bound for
- * slow machines. To measure: `FAILOVER_KILLS=50 FAILOVER_TERMS=20 npx vitest run test/e2e/cluster/failover.test.ts`,
- * with `FAILOVER_KIND=etcd` for etcd.
+ * Kills or stops the leader and measures how long writes stall. The test prints the timings, but only asserts a bound
+ * generous enough for slow machines.
+ * To benchmark: `FAILOVER_KILLS=50 FAILOVER_TERMS=20 npx vitest run test/e2e/cluster/failover.test.ts`. Add
+ * `FAILOVER_KIND=etcd` to measure etcd.
  */
 const kills = setting('FAILOVER_KILLS', byTier({ ci: 2, soak: 50 }));
 const terms = setting('FAILOVER_TERMS', byTier({ ci: 2, soak: 20 }));
@@ -34,7 +35,7 @@ describe.skipIf(!installed)('failover', () => {
     lines.push(`${kind}, ${what}: p50 ${at(0.5)} ms, p99 ${at(0.99)} ms, longest ${at(1)} ms of ${times.length}`);
   };
 
-  it(`accepts writes again after a kill of the leader, ${kills} times`, {
+  it(`accepts writes again after the leader is killed, ${kills} times`, {
     timeout: 60_000 + kills * BOUND_MS,
   }, async () => {
     const times: number[] = [];
@@ -55,7 +56,7 @@ describe.skipIf(!installed)('failover', () => {
       silences.push(handover.silenceMs);
       failed += handover.failed;
       expect(handover.acknowledged).toBeGreaterThan(10);
-      // A leader sends heartbeats until it exits, so it learns of a successor only through a transfer.
+      // A leader sends heartbeats until it exits, so it only sees a successor if it transferred leadership.
       expect(handover.log).toMatch(kind === 'roster' ? /following leader/ : /finished leadership transfer/);
     }
     tell(`longest gap of a writer around SIGTERM of the leader (${failed} writes failed)`, gaps);

@@ -1,6 +1,6 @@
 /**
- * Measures how long writers wait when the leader is killed or stopped. Writers use only the other members, so the time
- * a client needs to find another member does not count.
+ * Measures how long writers stall when the leader is killed or stopped. Writers connect only to the other members, so
+ * client-side failover time is excluded.
  */
 import { Client } from '../../../client/etcd/client.ts';
 import { RosterError } from '../../../core/errors.ts';
@@ -8,36 +8,36 @@ import { sleep } from '../../../lib/host/wait.ts';
 import type { Cluster } from './cluster.ts';
 import type { Member } from './processes.ts';
 
-/** Interval of new attempts through each remaining member, whether or not earlier ones have finished. */
+/** Interval between write attempts on each surviving member, regardless of whether earlier attempts have finished. */
 const ATTEMPT_EVERY_MS = 5;
 const ATTEMPT_TIMEOUT_MS = 10_000;
 const FAILOVER_TIMEOUT_MS = 60_000;
-/** Time of normal writing before and after a handover. */
+/** Duration of steady-state writes before and after a handover. */
 const STEADY_MS = 500;
-/** Writers through each remaining member. Each makes one call at a time. */
+/** Number of writers per surviving member. Each makes one call at a time. */
 const WRITERS_EACH = 2;
 
 export interface Handover {
-  /** Longest time between two acknowledgements of one writer. */
+  /** Longest gap between two consecutive acknowledgments for a single writer. */
   readonly longestGapMs: number;
-  /** Longest time without an acknowledgement for any writer. */
+  /** Longest period in which no writer received an acknowledgment. */
   readonly silenceMs: number;
   readonly acknowledged: number;
   readonly failed: number;
-  /** What the leader logged between SIGTERM and its exit. */
+  /** The leader's log output between SIGTERM and its exit. */
   readonly log: string;
 }
 
 /**
- * Kills the leader. Resolves with the milliseconds until the first acknowledgement of a write that was sent afterwards,
- * once the member is healthy again.
+ * Kills the leader and restarts it. Once it is healthy again, resolves with the milliseconds from the kill until the
+ * first write sent after it was acknowledged.
  */
 export async function killLeader(cluster: Cluster): Promise<number> {
   const leader = await cluster.leader();
   const others = cluster.members.filter((member) => member !== leader);
   const client = new Client({ endpoints: others.map(({ endpoint }) => endpoint) });
   try {
-    // Connects before the kill, as a client in use would be.
+    // Connect before the kill, as a long-running client already would have.
     for (const { endpoint } of others) await client.put('/failover/before', '', { endpoint });
     const killedMs = performance.now();
     const dead = leader.kill();
@@ -121,7 +121,7 @@ interface Written {
   readonly failed: number;
 }
 
-/** Writes one value after another until `stop` fires. Failed writes extend the gap. */
+/** Writes values sequentially until `stop` is aborted. Failed writes count toward the gap. */
 async function write(client: Client, member: Member, key: string, stop: AbortSignal): Promise<Written> {
   const acknowledgedMs: number[] = [];
   let failed = 0;

@@ -1,6 +1,6 @@
 /**
- * The faults of a chaos run. Each one starts, lasts for a random time and is undone, possibly beside another one.
- * Counts the faults that took place.
+ * Injects and counts the faults of a chaos run. Each fault lasts for a random time and is then reverted, possibly
+ * overlapping with another fault.
  */
 
 import type { Prng } from '../../../core/util/prng.ts';
@@ -25,13 +25,13 @@ export type FaultKind =
   | 'full disk'
   | 'slow disk';
 
-/** Number of faults by kind, and of the kills, pauses and partitions they caused. */
+/** Counts of faults by kind, and of the kills, pauses and partitions that they caused. */
 export interface Tally {
   readonly byKind: Map<FaultKind, number>;
   kills: number;
   pauses: number;
   partitions: number;
-  /** How often the member with the small disk exited by itself. */
+  /** Number of times the member on the small disk exited on its own. */
   gaveUp: number;
 }
 
@@ -41,7 +41,7 @@ export function newTally(): Tally {
 
 const PAUSE_MIN_MS = 100;
 const PAUSE_MAX_MS = 5_000;
-/** Up to several election timeouts. */
+/** A partition lasts up to several election timeouts. */
 const PARTITION_MIN_MS = 300;
 const PARTITION_MAX_MS = 4_000;
 const DOWN_MAX_MS = 2_000;
@@ -55,10 +55,10 @@ export class Faults {
   readonly #prng: Prng;
   readonly #disk: SmallDisk | undefined;
   readonly #bulk: (signal: AbortSignal) => Promise<void>;
-  /** Members that a fault uses now. Two faults never stop or start the same process. */
+  /** Members currently affected by a fault. Two faults never stop or start the same process. */
   readonly #busy = new Set<Member>();
 
-  /** `bulk` writes large values until its signal fires, so that the disks fill up. */
+  /** `writeBulk` writes large values until its signal is aborted, so that the disks fill up. */
   constructor(cluster: Cluster, prng: Prng, disk: SmallDisk | undefined, bulk: (signal: AbortSignal) => Promise<void>) {
     this.#cluster = cluster;
     this.#prng = prng;
@@ -66,7 +66,7 @@ export class Faults {
     this.#bulk = bulk;
   }
 
-  /** Resolves when the fault has been undone; the cluster may still be recovering. */
+  /** Resolves once the fault has been reverted. The cluster may still be recovering. */
   async run(kind: FaultKind): Promise<void> {
     this.tally.byKind.set(kind, (this.tally.byKind.get(kind) ?? 0) + 1);
     switch (kind) {
@@ -94,8 +94,8 @@ export class Faults {
   }
 
   /**
-   * Restarts a member that has exited by itself, as a service manager would, until `signal` fires. A member may exit
-   * when it cannot write to its disk.
+   * Restarts the member whenever it exits on its own, as a service manager would, until `signal` is aborted. A member
+   * may exit when it cannot write to its disk.
    */
   async lookAfter(member: Member, signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
@@ -195,7 +195,7 @@ export class Faults {
     });
   }
 
-  /** Blocks all writes for short times, repeatedly. */
+  /** Repeatedly blocks all writes for short periods. */
   async #slowDisk(): Promise<void> {
     const disk = this.#disk;
     const member = this.#cluster.members[0]!;
@@ -225,7 +225,7 @@ export class Faults {
       } else links.set(one, other, { kind: 'stalled' });
     }
     await sleep(this.#between(PARTITION_MIN_MS, PARTITION_MAX_MS));
-    // Either delivers the delayed bytes late, or drops them with the connection.
+    // Either deliver the delayed bytes late, or drop them by resetting the connection.
     const late = this.#prng.int(2) === 0;
     for (const [one, other] of pairs) {
       if (!late) links.reset(one, other);
@@ -233,7 +233,7 @@ export class Faults {
     }
   }
 
-  /** The pairs `[from, to]` of members whose direction is disturbed. */
+  /** Returns the `[from, to]` member pairs whose traffic is disrupted in that direction. */
   #pairsOf(kind: FaultKind, names: readonly string[], leader: string | undefined): [string, string][] {
     const shuffled = [...names].sort(() => this.#prng.int(3) - 1);
     const alone = leader ?? shuffled[0]!;

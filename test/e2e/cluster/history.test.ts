@@ -12,7 +12,10 @@ function event(revision: number, key: string, value?: string): Event {
   return { type, kv, prev_kv: undefined } as Event;
 }
 
-/** Each call is `[key, request, reply]`, in order. Without a reply, its outcome is unknown. */
+/**
+ * Checks a sequence of `[key, request, reply]` calls and returns the problems found. A call without a reply has an
+ * unknown outcome.
+ */
 function judge(timeline: Timeline, ...told: readonly (readonly [string, Request, Reply?])[]): string[] {
   const history = new History();
   for (const [key, request, reply] of told) {
@@ -32,7 +35,7 @@ function timelineOf(...events: readonly Event[]): Timeline {
   return timeline;
 }
 
-describe('History.judge()', () => {
+describe('History.check()', () => {
   it('accepts a correct history', () => {
     const timeline = timelineOf(
       event(2, 'k', 'a'),
@@ -81,7 +84,7 @@ describe('History.judge()', () => {
     ).toEqual([expect.stringContaining('saw b, at revision 3 there is a'), expect.stringContaining('no order')]);
   });
 
-  it('reports a compare-and-swap that succeeded on another value', () => {
+  it('reports a compare-and-swap that succeeded against the wrong value', () => {
     const timeline = timelineOf(event(2, 'k', 'a'), event(3, 'k', 'b'), event(4, 'k', 'c'));
     expect(
       judge(
@@ -93,14 +96,14 @@ describe('History.judge()', () => {
     ).toEqual([expect.stringContaining('saw a, at revision 3 there is b'), expect.stringContaining('no order')]);
   });
 
-  it('reports a write that took effect twice, and one that no client made', () => {
+  it('reports a write that was applied twice, and a write that no client issued', () => {
     const timeline = timelineOf(event(2, 'k', 'a'), event(3, 'k', 'a'), event(4, 'k', 'x'));
     expect(judge(timeline, ['k', put('a')])).toEqual(['"a" was written at 2 and again at 3', 'no client wrote "x"']);
   });
 });
 
 describe('Timeline', () => {
-  it('reports repeated events, and events that a progress notification had ruled out', () => {
+  it('reports duplicate events, and events at or before an earlier progress notification', () => {
     const timeline = new Timeline();
     const one = new WatchPlace('one', timeline);
     one.take([event(2, 'k', 'a')]);
@@ -121,7 +124,7 @@ describe('Timeline', () => {
     expect(timeline.problems).toEqual(['the first watcher to report revision 4 has missed 3']);
   });
 
-  it('reports a transaction of which a watcher received only a part', () => {
+  it('reports a transaction that a watcher received only partially', () => {
     const timeline = new Timeline();
     new WatchPlace('one', timeline).take([event(2, 'k', 'a'), event(2, 'l', 'b')]);
     new WatchPlace('two', timeline).take([event(2, 'k', 'a')]);

@@ -1,22 +1,22 @@
 /**
- * Records the requests and responses of clients, and checks them in two ways: against the events of all revisions, and,
- * for single keys, by a search for an order of operations that explains the responses, without revisions.
+ * Records client requests and responses, and checks them in two ways: against the watch events of every revision, and
+ * per key with a linearizability search that does not rely on revisions.
  */
 import { isLinearizable, type Step } from '../../simulation/cluster/linearizability.ts';
 import type { Timeline } from './timeline.ts';
 
 export type Request =
   | { readonly kind: 'read' /** Served without asking the leader, so it may be stale. */; readonly local: boolean }
-  /** Every `value` is unique, here and below. */
+  /** Each `value` is unique across all write requests. */
   | { readonly kind: 'put'; readonly value: string }
   | { readonly kind: 'cas'; readonly expected: string | undefined; readonly value: string }
-  /** The same transaction writes `value` to another key, which marks its revision. */
+  /** The same transaction writes `value` to a marker key, which identifies the revision of the delete. */
   | { readonly kind: 'delete'; readonly value: string };
 
 export interface Reply {
-  /** The revision in the header of the response. */
+  /** The revision in the response header. */
   readonly revision: number;
-  /** The value found by a read, or by a `cas` that did not write. */
+  /** The value returned by a read or by a failed `cas`. */
   readonly seen?: string | undefined;
   /** For `cas`, whether it wrote; for `delete`, whether the key existed. */
   readonly done?: boolean;
@@ -25,7 +25,7 @@ export interface Reply {
 export interface Operation {
   readonly key: string;
   readonly request: Request;
-  /** A counter of calls and returns, not a time. */
+  /** A logical timestamp that counts calls and returns, not wall-clock time. */
   readonly calledAt: number;
   /** The highest revision that any client had seen before the call. */
   readonly floor: number;
@@ -36,9 +36,9 @@ export interface Operation {
 
 export interface Judgement {
   readonly problems: string[];
-  /** Number of keys for which an order was searched. */
+  /** Number of keys checked for linearizability. */
   readonly keys: number;
-  /** Number of keys for which the search was abandoned. */
+  /** Number of keys for which the linearizability search gave up. */
   readonly undecided: number;
 }
 
@@ -67,12 +67,15 @@ export class History {
     this.observed(reply.revision);
   }
 
-  /** Records that a client has seen `revision`. Later requests must not be answered at an older one. */
+  /** Records that a client has seen `revision`. Later requests must not be served at an older revision. */
   observed(revision: number): void {
     this.#floor = Math.max(this.#floor, revision);
   }
 
-  /** `timeline` must be complete. `searched` selects the keys for which an order is searched. */
+  /**
+   * Checks the history against `timeline`, which must be complete. `shouldSearch` selects the keys to check for
+   * linearizability.
+   */
   judge(timeline: Timeline, searched: (key: string) => boolean): Judgement {
     const problems = [...timeline.problems];
     const attempted = new Set<string>();
@@ -129,7 +132,10 @@ function mismatch(seen: string | undefined, timeline: Timeline, key: string, rev
   return value === seen ? undefined : `saw ${seen}, at revision ${revision} there is ${value}`;
 }
 
-/** The operation for the search of an order. Without a response, it counts only if its value was written. */
+/**
+ * Converts an operation to a step for the linearizability search. An operation without a response counts only if its
+ * value was written.
+ */
 function stepOf(operation: Operation, timeline: Timeline): Step | undefined {
   const { key, request, reply, calledAt, returnedAt } = operation;
   const step = (action: Step['action']): Step => ({ calledAt, returnedAt, action });

@@ -10,12 +10,15 @@ import { InternalRequest } from '../../../core/wire/stored.ts';
 import { MemoryBackend } from '../../../server/storage/memory/memory-backend.ts';
 import { buildRelease, hasRelease, type Release } from './releases.ts';
 
-/** What a new release may store and send while members of 0.1.0 run: the list in CONTRIBUTING.md, tried on their code. */
+/**
+ * Verifies the compatibility rules in CONTRIBUTING.md against the actual 0.1.0 code. The rules define what a newer
+ * version may store and send while 0.1.0 members are running.
+ */
 const COMMIT = '80910da';
 
 const Extra = message('test.Extra', { text: string(1) });
 
-describe.skipIf(!hasRelease(COMMIT))('a member of 0.1.0', () => {
+describe.skipIf(!hasRelease(COMMIT))('a member running 0.1.0', () => {
   let build: Release;
   // biome-ignore lint/suspicious/noExplicitAny: modules of another release have no types here.
   let old: Record<string, any>;
@@ -36,7 +39,7 @@ describe.skipIf(!hasRelease(COMMIT))('a member of 0.1.0', () => {
   });
   afterAll(() => build?.remove());
 
-  /** A state machine of that release, with one key. */
+  /** Creates a 0.1.0 state machine that contains one key. */
   function start() {
     const backend = new old.MemoryBackend((task: () => void) => task(), new old.MemoryDisk());
     const machine = old.createStateMachine({ backend, clock: { nowMs: () => 0 } });
@@ -52,18 +55,18 @@ describe.skipIf(!hasRelease(COMMIT))('a member of 0.1.0', () => {
     return { backend, machine, apply, hash };
   }
 
-  it('skips new fields of a log entry', () => {
+  it('ignores unknown fields in a log entry', () => {
     const { machine, apply } = start();
     apply(encode(InternalRequest, { cluster_version: { version: '3.7.0', release: '0.2.0' } }));
     expect(machine.membership.clusterVersion).toBe('3.7.0');
   });
 
-  it('stops at a new kind of request', () => {
+  it('halts on an unknown request type', () => {
     const entry = encode(message('test.Entry', { newest: sub(900, () => Extra) }), { newest: { text: 'x' } });
     expect(() => start().apply(entry)).toThrow('an entry holds a request this version knows');
   });
 
-  it('refuses a state with a new bucket, and takes new rows in meta', () => {
+  it('rejects state with an unknown bucket, but accepts new rows in meta', () => {
     const Rows = message('test.Rows', {
       rows: repeated(sub(1, () => message('test.Row', { bucket: counter(1), key: key(2), value: bytes(3) }))),
     });
@@ -74,7 +77,7 @@ describe.skipIf(!hasRelease(COMMIT))('a member of 0.1.0', () => {
     expect(old.decodeRows(rows(old.BUCKETS.indexOf('meta')))).toHaveLength(1);
   });
 
-  it('works on a state with authors, and leaves it to a later release', () => {
+  it('runs on state that contains authors, and preserves them for a later version', () => {
     const fresh = () => new MemoryBackend((task) => task());
     const machine = createStateMachine({ backend: fresh(), clock: { nowMs: () => 0 } });
     const entries: Uint8Array[] = [];
@@ -105,7 +108,7 @@ describe.skipIf(!hasRelease(COMMIT))('a member of 0.1.0', () => {
     copy(machine.backend, before);
     const member = old.createStateMachine({ backend: before, clock: { nowMs: () => 0 } });
     for (const _ of member.restore());
-    // The same entries lead to the same pairs.
+    // Replaying the same entries produces the same key-value pairs.
     const replayed = old.createStateMachine({
       backend: new old.MemoryBackend(() => {}, new old.MemoryDisk()),
       clock: { nowMs: () => 0 },
@@ -129,7 +132,7 @@ describe.skipIf(!hasRelease(COMMIT))('a member of 0.1.0', () => {
     expect(names).toEqual([undefined, undefined, 'writer2', 'writer3', undefined]);
   });
 
-  it('hashes every byte of a stored pair', () => {
+  it('hashes every byte of a stored key-value pair', () => {
     const { backend, hash } = start();
     const before = hash();
     const stored: [string, Uint8Array][] = [];

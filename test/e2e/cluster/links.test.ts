@@ -5,7 +5,7 @@ import { sleep } from '../../../lib/host/wait.ts';
 import { freePort } from '../../support/ports.ts';
 import { Links } from './links.ts';
 
-/** Tests the proxies between members. This process plays both members. */
+/** Tests the proxies between members. This process acts as both members. */
 
 let echo: Server;
 let links: Links;
@@ -55,7 +55,7 @@ it('stalls one direction without losing bytes or closing the connection', async 
   await expect.poll(said).toBe('before ');
   links.set('you', 'me', { kind: 'stalled' });
   socket.write('meanwhile ');
-  // Only the way back is stalled: the other end receives the bytes.
+  // Only the return direction is stalled, so the other end still receives the bytes.
   const other = sockets.find((one) => one !== socket)!;
   await expect.poll(() => other.bytesRead).toBe('before meanwhile '.length);
   await sleep(50);
@@ -65,7 +65,7 @@ it('stalls one direction without losing bytes or closing the connection', async 
   await expect.poll(said).toBe('before meanwhile ');
 });
 
-it('holds back the end of a stalled stream', async () => {
+it('delays the end of a stalled stream', async () => {
   const { socket } = await dial();
   socket.write('x');
   await expect.poll(() => sockets.length).toBe(2);
@@ -78,7 +78,7 @@ it('holds back the end of a stalled stream', async () => {
   await expect.poll(() => other.destroyed).toBe(true);
 });
 
-it('cuts connections and refuses new ones until restored', async () => {
+it('drops connections and rejects new ones until the link is restored', async () => {
   const { closed } = await dial();
   await expect.poll(() => sockets.length).toBe(2);
   links.cut('you', 'me');
@@ -100,7 +100,7 @@ it('delays bytes on a slow link', async () => {
   expect(performance.now() - started).toBeGreaterThanOrEqual(99);
 });
 
-it('drops connections of processes that are not members', async () => {
+it('drops connections from processes that are not members', async () => {
   links.close();
   links = new Links(() => new Map());
   port = await links.add('you', (echo.address() as { port: number }).port);

@@ -1,24 +1,24 @@
 /**
- * The network between members: a TCP proxy in front of each member's peer port. It identifies the process that
- * connects, so that each direction between two members can be stalled, slowed or cut separately. It never reads the
- * content.
+ * Simulates the network between members with a TCP proxy in front of each member's peer port. The proxy identifies the
+ * connecting process, so that each direction between two members can be stalled, slowed or cut independently. It never
+ * inspects the traffic.
  */
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { freePort } from '../../support/ports.ts';
 import { socketOwner } from './socket-owner.ts';
 
-/** How one direction between two members treats bytes. */
+/** The behavior of one direction of the link between two members. */
 export type LinkState =
   | { readonly kind: 'open' }
-  /** Delivers nothing, and hides it: no reset, no end of stream, and new connections succeed. */
+  /** Silently delivers nothing: there is no reset or end of stream, and new connections still succeed. */
   | { readonly kind: 'stalled' }
   /** Delays each chunk by `delayMs` plus its size divided by the rate. */
   | { readonly kind: 'slow'; readonly delayMs: number; readonly bytesPerSecond: number };
 
 const OPEN: LinkState = { kind: 'open' };
 
-/** One direction between two members. */
+/** One direction of the link between two members. */
 class Link {
   state: LinkState = OPEN;
   #waiting: (() => void)[] = [];
@@ -60,7 +60,7 @@ export class Links {
   readonly #pidsByName: () => ReadonlyMap<string, number>;
   #closed = false;
 
-  /** `pidsByName` returns the running members. */
+  /** `pidsByName` returns the process IDs of the running members. */
   constructor(pidsByName: () => ReadonlyMap<string, number>) {
     this.#pidsByName = pidsByName;
   }
@@ -82,12 +82,12 @@ export class Links {
     this.#drop((carried) => carried.from === name || carried.to === name);
   }
 
-  /** Sets the state for bytes from `from` to `to`, whichever of the two has connected. */
+  /** Sets the state for traffic from `from` to `to`, regardless of which member opened the connection. */
   set(from: string, to: string, state: LinkState): void {
     this.#link(from, to).set(state);
   }
 
-  /** Resets the connections between two members, and refuses new ones until `restore`. */
+  /** Resets the connections between two members, and rejects new ones until `restore` is called. */
   cut(one: string, other: string): void {
     this.#refused.add(pair(one, other));
     this.reset(one, other);
@@ -108,7 +108,7 @@ export class Links {
     for (const server of this.#servers.values()) server.close();
     this.#drop(() => true);
     for (const socket of this.#arriving) socket.destroy();
-    // Lets stalled connections finish.
+    // Reopen all links so that stalled connections can finish.
     for (const link of this.#links.values()) link.set(OPEN);
   }
 
@@ -136,7 +136,7 @@ export class Links {
     const pid = await socketOwner(near.remotePort ?? 0, port, [...pids.values()]);
     this.#arriving.delete(near);
     const from = [...pids].find(([, known]) => known === pid)?.[0];
-    // The process has been killed since, or is not a member.
+    // The process has since been killed or is not a member, or the link is cut or closed.
     if (from === undefined || this.#closed || this.#refused.has(pair(from, to))) {
       if (!near.destroyed) near.resetAndDestroy();
       return;
@@ -150,7 +150,7 @@ export class Links {
     this.#carried.delete(carried);
   }
 
-  /** Forwards bytes at the pace of the link, and then the end of the stream. */
+  /** Forwards bytes at the link's pace, then forwards the end of the stream. */
   async #pump(source: Socket, sink: Socket, link: Link): Promise<void> {
     try {
       for await (const chunk of source as AsyncIterable<Buffer>) {
@@ -159,7 +159,7 @@ export class Links {
         if (!sink.write(chunk)) await drained(sink);
       }
     } catch {
-      // A reset is passed on like the end of the stream, once the link allows it.
+      // Like an end of stream, a reset is forwarded once the link allows it.
     }
     await link.passable();
     if (source.errored === null) sink.end();

@@ -1,6 +1,6 @@
 /**
- * One member of a cluster as a real process of etcd or Roster, with the same flags for both. Has its own ports, data
- * directory and log, and does not know the other members.
+ * Runs one cluster member as a real etcd or Roster process, with the same flags for both. A member has its own ports,
+ * data directory and log, and is unaware of the other members.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync } from 'node:fs';
@@ -12,10 +12,10 @@ import { atExit } from './at-exit.ts';
 export type ClusterKind = 'roster' | 'etcd';
 
 const HEALTHY_TIMEOUT_MS = 60_000;
-/** Lines of the log in error messages. */
+/** Number of log lines to include in error messages. */
 const LOG_TAIL_LINES = 30;
 
-/** Kills the child when this process is killed and cannot do so itself. */
+/** Command prefix that kills the child if this process is killed before it can clean up. */
 const ORPHANS_DIE = existsSync('/usr/bin/setpriv') ? ['/usr/bin/setpriv', '--pdeathsig', 'KILL', '--'] : [];
 
 export interface MemberPlace {
@@ -25,24 +25,24 @@ export interface MemberPlace {
   readonly dataDir: string;
   readonly logFile: string;
   readonly clientPort: number;
-  /** The port on which it listens for other members. */
+  /** The port on which the member listens for peers. */
   readonly peerPort: number;
-  /** The port that other members use: that of a proxy, or `peerPort`. */
+  /** The port that other members connect to: either a proxy's port or `peerPort`. */
   readonly advertisedPeerPort: number;
 }
 
 export interface Launch {
-  /** Flags in addition to those for ports and directories. */
+  /** Additional flags, beyond those for ports and directories. */
   flags: readonly string[];
   /**
-   * If set, it provides the name and the advertised peer URL, like the environment that `etcdctl member add` prints.
+   * If set, supplies the member name and advertised peer URL, like the environment that `etcdctl member add` prints.
    */
   env?: Readonly<Record<string, string>>;
-  /** The compiled `server/main.js` of another release of Roster, or an executable file; default: this release's. */
+  /** The compiled `server/main.js` of another Roster version, or an executable. Defaults to the current build. */
   main?: string;
 }
 
-/** Chooses ports and a folder for another member. */
+/** Allocates ports and a directory for a new member. */
 export async function placeMember(
   kind: ClusterKind,
   name: string,
@@ -80,7 +80,7 @@ export class Member {
     return `http://127.0.0.1:${this.place.advertisedPeerPort}`;
   }
 
-  /** Undefined while the process does not run. */
+  /** Undefined while the process is not running. */
   get pid(): number | undefined {
     return this.#child?.pid;
   }
@@ -89,7 +89,7 @@ export class Member {
     return this.#child !== undefined;
   }
 
-  /** Applies to the next start. */
+  /** Takes effect on the next start. */
   set main(path: string | undefined) {
     const { main: _, ...launch } = this.#launch;
     this.#launch = path === undefined ? launch : { ...launch, main: path };
@@ -99,12 +99,12 @@ export class Member {
     return this.#paused;
   }
 
-  /** Resolves with the exit code of the current process, or null after a signal. */
+  /** Resolves with the current process's exit code, or null if it was killed by a signal. */
   get gone(): Promise<number | null> {
     return this.#gone;
   }
 
-  /** Starts the process without waiting for `healthy`. `launch` also applies to later starts. */
+  /** Starts the process without waiting for it to become healthy. `launch` also applies to later starts. */
   start(launch: Launch = this.#launch): void {
     if (this.#child !== undefined) throw new Error(`${this.name} is running already`);
     this.#launch = launch;
@@ -128,8 +128,8 @@ export class Member {
   }
 
   /**
-   * Resolves when /health reports success, which requires a leader. Rejects with the end of the log when the process
-   * exits or the time is up.
+   * Resolves when /health reports success, which requires a leader. Rejects with the tail of the log if the process
+   * exits or the timeout elapses.
    */
   async healthy(timeoutMs = HEALTHY_TIMEOUT_MS): Promise<void> {
     const deadline = Date.now() + timeoutMs;
@@ -166,7 +166,7 @@ export class Member {
     this.#paused = false;
   }
 
-  /** The last lines of the log, which continues over restarts. */
+  /** Returns the last lines of the log, which persists across restarts. */
   tail(lines = LOG_TAIL_LINES): string {
     return readFileSync(this.place.logFile, 'utf8').trimEnd().split('\n').slice(-lines).join('\n');
   }

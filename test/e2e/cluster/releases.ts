@@ -1,4 +1,4 @@
-/** Builds earlier releases from the history of the repository, to run them beside this one. */
+/** Builds earlier versions from the Git history, so that they can run alongside the current version. */
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -12,12 +12,12 @@ const EMIT_ONLY = ['--noCheck', '--declaration', 'false', '--sourceMap', 'false'
 
 export interface Release {
   readonly folder: string;
-  /** The compiled `roster`. */
+  /** Path to the compiled `roster` entry point. */
   readonly main: string;
   remove(): void;
 }
 
-/** Whether the sources of the commit are here. They are missing in an archive and in a shallow clone. */
+/** Whether the commit exists locally. It is missing from source archives and shallow clones. */
 export function hasRelease(commit: string): boolean {
   try {
     execFileSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: ROOT, stdio: 'ignore' });
@@ -27,7 +27,7 @@ export function hasRelease(commit: string): boolean {
   }
 }
 
-/** Compiles the commit with the packages of this checkout. */
+/** Compiles the commit using this checkout's node_modules. */
 export function buildRelease(commit: string): Release {
   const folder = mkdtempSync(join(tmpdir(), `roster-${commit}-`));
   const forget = atExit(() => rmSync(folder, { recursive: true, force: true }));

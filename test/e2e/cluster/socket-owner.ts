@@ -1,9 +1,9 @@
-/** Finds the process that opened a connection, from the tables of the Linux kernel. */
+/** Finds the process that opened a connection, using Linux's /proc tables. */
 import { readdir, readFile, readlink } from 'node:fs/promises';
 
 /**
- * The one of `pids` that has the client side of a TCP connection on 127.0.0.1 from `localPort` to `remotePort`.
- * Undefined if none has it, or the connection is gone.
+ * Returns the process in `pids` that owns the client side of the TCP connection from `localPort` to `remotePort` on
+ * 127.0.0.1. Returns undefined if none does, or if the connection is gone.
  */
 export async function socketOwner(
   localPort: number,
@@ -16,7 +16,10 @@ export async function socketOwner(
   return undefined;
 }
 
-/** A line is `sl local_address rem_address st tx:rx tr:tm retrnsmt uid timeout inode ...`, addresses in hexadecimal. */
+/**
+ * Each line of /proc/net/tcp has the form `sl local_address rem_address st tx:rx tr:tm retrnsmt uid timeout inode ...`,
+ * with addresses in hexadecimal.
+ */
 async function inodeOf(localPort: number, remotePort: number): Promise<string | undefined> {
   const address = (port: number) => `0100007F:${port.toString(16).toUpperCase().padStart(4, '0')}`;
   const table = await readFile('/proc/net/tcp', 'utf8');
@@ -29,7 +32,7 @@ async function inodeOf(localPort: number, remotePort: number): Promise<string | 
 async function holds(pid: number, target: string): Promise<boolean> {
   const folder = `/proc/${pid}/fd`;
   const names = await readdir(folder).catch(() => []);
-  // A descriptor may close meanwhile.
+  // A descriptor may be closed between readdir and readlink.
   const targets = await Promise.all(names.map((name) => readlink(`${folder}/${name}`).catch(() => '')));
   return targets.includes(target);
 }

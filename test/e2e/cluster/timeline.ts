@@ -1,10 +1,10 @@
 /**
- * The changes of all keys by revision, collected from the events of watchers. Every watcher must report each revision
+ * Records the changes to all keys by revision, as reported by watchers. Every watcher must report each revision exactly
  * once, completely and in order.
  */
 import { type Event, EventType } from '../../../core/wire/messages.ts';
 
-/** `undefined` if the key was deleted. */
+/** A change to one key. `value` is undefined if the key was deleted. */
 export interface Change {
   readonly revision: number;
   readonly value: string | undefined;
@@ -14,11 +14,11 @@ export class Timeline {
   readonly problems: string[] = [];
   readonly #revisions = new Map<number, string>();
   readonly #byKey = new Map<string, Change[]>();
-  /** The revision of each value. No value is written twice. */
+  /** Maps each value to the revision that wrote it. No value is written twice. */
   readonly #byValue = new Map<string, number>();
   #last = 0;
 
-  /** The newest revision that a watcher has reported. */
+  /** The latest revision reported by any watcher. */
   get last(): number {
     return this.#last;
   }
@@ -27,7 +27,7 @@ export class Timeline {
     return this.#revisions.size;
   }
 
-  /** Records the events of one revision from one watcher, and compares them with those of other watchers. */
+  /** Records one watcher's events for a revision, and compares them with what other watchers received. */
   record(watcher: string, revision: number, events: readonly Event[]): void {
     const text = events.map(textOf).join(' ');
     const known = this.#revisions.get(revision);
@@ -42,12 +42,12 @@ export class Timeline {
     for (const event of events) this.#add(event, revision);
   }
 
-  /** The revision that wrote `value`, or undefined if it was never written. */
+  /** Returns the revision that wrote `value`, or undefined if it was never written. */
   revisionOf(value: string): number | undefined {
     return this.#byValue.get(value);
   }
 
-  /** The last change of a key up to and including `revision`, if any. */
+  /** Returns the last change to `key` at or before `revision`, if any. */
   at(key: string, revision: number): Change | undefined {
     const changes = this.#byKey.get(key) ?? [];
     let low = 0;
@@ -78,7 +78,7 @@ export class Timeline {
   }
 }
 
-/** The position of one watcher, which continues from `next` on its next stream. */
+/** Tracks one watcher's position, so that its next stream can resume from `next`. */
 export class WatchPlace {
   readonly name: string;
   readonly #timeline: Timeline;
@@ -100,7 +100,7 @@ export class WatchPlace {
     return this.#last;
   }
 
-  /** Takes the events of one response. Their revisions must be newer than all earlier ones. */
+  /** Records the events from one response. Their revisions must be newer than all previously received revisions. */
   take(events: readonly Event[]): void {
     for (let from = 0; from < events.length; ) {
       const revision = events[from]!.kv!.mod_revision;
@@ -115,7 +115,7 @@ export class WatchPlace {
     }
   }
 
-  /** Takes a progress notification: the watcher has received all events up to `revision`. */
+  /** Records a progress notification, which guarantees that the watcher has received all events up to `revision`. */
   progress(revision: number): void {
     this.#promised = Math.max(this.#promised, revision);
   }

@@ -10,8 +10,8 @@ import { buildRelease, hasRelease, type Release } from './releases.ts';
 import { Workload } from './workload.ts';
 
 /**
- * The members of a cluster go from an earlier release to this one and back, one by one, while clients read, write and
- * watch. Each release also joins a cluster that the other one leads, and receives the whole state from it.
+ * Performs a rolling upgrade from an earlier version to the current one and back, while clients read, write and watch.
+ * Each version also joins a cluster led by the other and receives the full state from it.
  */
 const PREVIOUS = { commit: '0057cb10', version: '0.3.0', program: 'npm' };
 const OLDER = [
@@ -35,7 +35,7 @@ afterAll(() => {
   for (const build of builds) build.remove();
 });
 
-/** A busy machine can lose its leader at any time, so calls are repeated until a member can answer them. */
+/** A cluster on a busy machine can lose its leader at any time, so retry until a member can serve the call. */
 async function patiently(call: () => Promise<Response>): Promise<Response> {
   const deadline = Date.now() + PROGRESS_MS;
   for (;;) {
@@ -45,7 +45,7 @@ async function patiently(call: () => Promise<Response>): Promise<Response> {
   }
 }
 
-/** Calls the JSON gateway, which every release has. */
+/** Calls the JSON gateway, which every version supports. */
 async function ask(member: Member, path: string, body: object, token = ''): Promise<Record<string, unknown>> {
   const init = { method: 'POST', body: JSON.stringify(body), headers: { authorization: token } };
   const response = await patiently(() => fetch(`http://${member.endpoint}/v3/${path}`, init));
@@ -56,7 +56,7 @@ async function ask(member: Member, path: string, body: object, token = ''): Prom
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
-/** Turns auth on, and returns the token of root. */
+/** Enables authentication and returns root's token. */
 async function protect(member: Member): Promise<string> {
   for (const name of ['root', 'reader']) await ask(member, 'auth/user/add', { name, password: 'secret' });
   await ask(member, 'auth/role/add', { name: 'books' });
@@ -68,7 +68,7 @@ async function protect(member: Member): Promise<string> {
   return (await ask(member, 'auth/authenticate', { name: 'root', password: 'secret' })).token as string;
 }
 
-/** Uses leases, logins, rights and the v2 API, each through two members of the cluster. */
+/** Exercises leases, authentication, permissions and the v2 API, each across two cluster members. */
 async function useAll(cluster: Cluster, round: string): Promise<void> {
   const [first, second] = [cluster.members[0]!, cluster.members.at(-1)!];
   const { token } = cluster;
@@ -83,7 +83,7 @@ async function useAll(cluster: Cluster, round: string): Promise<void> {
   await expect(ask(second, 'kv/put', books, login.token as string)).rejects.toThrow('permission denied');
 
   const authorization = `Basic ${base64('root:secret')}`;
-  // Without `quorum`, a member answers from its own copy, which may be behind.
+  // Without `quorum`, a member serves the read from its local state, which may be stale.
   const v2 = (member: Member, init: object) =>
     patiently(() =>
       fetch(`http://${member.endpoint}/v2/keys/old/${round}?quorum=true`, { headers: { authorization }, ...init }),
@@ -95,13 +95,13 @@ async function useAll(cluster: Cluster, round: string): Promise<void> {
 
 const SIGNED = '/books/signed';
 
-/** Who wrote the key last, as `member` knows it. */
+/** Returns the key's last author, as recorded on `member`. */
 async function authorOf(member: Member, token: string): Promise<object> {
   const { authors } = await ask(member, 'history/authors', { changes: [{ key: base64(SIGNED) }] }, token);
   return (authors as object[])[0]!;
 }
 
-/** Writes the key until the members have agreed that all of them keep authors, and returns the author. */
+/** Rewrites the key until the members agree that they all support recording authors, then returns the author. */
 async function signed(cluster: Cluster, token: string): Promise<object> {
   const [first, last] = [cluster.members[0]!, cluster.members.at(-1)!];
   const deadline = Date.now() + PROGRESS_MS;
@@ -115,9 +115,9 @@ async function signed(cluster: Cluster, token: string): Promise<object> {
   }
 }
 
-// Data format 1 is that of the first release.
+// The first version uses data format 1.
 for (const { commit } of byTier({ ci: OLDER.slice(-1), soak: OLDER })) {
-  it.skipIf(!hasRelease(commit))(`this release opens the data of ${commit}`, async () => {
+  it.skipIf(!hasRelease(commit))(`the current version opens data written by ${commit}`, async () => {
     const build = buildRelease(commit);
     builds.push(build);
     const cluster = await Cluster.start({ kind: 'roster', size: 1, flags: FLAGS, main: build.main });
@@ -160,7 +160,7 @@ for (const { commit } of byTier({ ci: OLDER.slice(-1), soak: OLDER })) {
 for (const { commit, version, program } of RELEASES) {
   const current = program === 'npm' ? rosterMain : findExecutable();
   it.skipIf(!hasRelease(commit) || current === undefined)(
-    `members go from ${commit} to this release (${program}) and back`,
+    `members upgrade from ${commit} to the current version (${program}) and downgrade again`,
     { timeout: TIMEOUT_MS },
     async () => {
       const build = buildRelease(commit);
@@ -187,7 +187,7 @@ for (const { commit, version, program } of RELEASES) {
           await member.healthy();
           await workload!.progress(PROGRESS_MS);
         };
-        /** A member of another release than the leader's joins, and leaves again. */
+        /** Adds a member that runs a different version than the leader, then removes it. */
         const visit = async (main: string): Promise<void> => {
           const guest = await cluster.addMember(true, main);
           await workload!.progress(PROGRESS_MS);
@@ -210,10 +210,10 @@ for (const { commit, version, program } of RELEASES) {
           await useAll(cluster, `back-${member.name}`);
         }
         await ask(cluster.members[0]!, 'maintenance/downgrade', { action: 'CANCEL' }, token);
-        // Members of the earlier release have left the authors alone.
+        // Members running the earlier version must have preserved the author records.
         await restart(cluster.members[0]!, current!);
         expect(await authorOf(cluster.members[0]!, token)).toEqual(author);
-        // Only members of one release can be compared.
+        // Hashes are only comparable between members that run the same version.
         await restart(cluster.members[0]!, old);
 
         const revision = await workload.settle();

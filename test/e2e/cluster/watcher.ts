@@ -1,6 +1,6 @@
 /**
- * Watches one member after another, and continues each time at the next revision. Uses raw streams, so that no client
- * library can hide an error of the server.
+ * Watches a series of random members, resuming at the next revision each time. Uses raw streams so that no client
+ * library can mask a server error.
  */
 
 import { prefixRange } from '../../../client/kv/key.ts';
@@ -13,7 +13,7 @@ import { sleep } from '../../../lib/host/wait.ts';
 import type { WatchPlace } from './timeline.ts';
 
 const CONNECT_MS = 300;
-/** Minimum and maximum time with one member. */
+/** Minimum and maximum time spent watching one member. */
 const STAY_MIN_MS = 1_000;
 const STAY_MAX_MS = 6_000;
 const PROGRESS_EVERY_MS = 250;
@@ -26,7 +26,7 @@ export interface WatcherOptions {
   endpoints: () => readonly string[];
   onStream: () => void;
   onRevision: (revision: number) => void;
-  /** Requests progress regularly, and checks later events against the notifications. */
+  /** Whether to request progress notifications periodically and check later events against them. */
   progress: boolean;
   token: string | undefined;
   signal: AbortSignal;
@@ -49,7 +49,7 @@ export async function watchOn(options: WatcherOptions): Promise<void> {
   }
 }
 
-/** Reads one stream until it ends, fails, or `forMs` have passed. */
+/** Reads one stream until it ends or fails, or until `durationMs` elapses. */
 function stay(endpoint: Endpoint, options: WatcherOptions, forMs: number): Promise<void> {
   const { place, prefix, signal } = options;
   const stream = endpoint.stream(rpcs.watch, { requireLeader: true });
@@ -72,7 +72,7 @@ function stay(endpoint: Endpoint, options: WatcherOptions, forMs: number): Promi
     stream.on('error', stop);
     stream.on('end', stop);
     stream.on('data', (response: WatchResponse) => {
-      // Ignores responses after the end: the next stream delivers their events again.
+      // Ignore responses that arrive after cancellation. The next stream redelivers their events.
       if (over) return;
       const { events, header } = response;
       if (response.compact_revision > 0) end(new Error(`${place.name} at ${place.next}: compacted`));

@@ -1,7 +1,7 @@
 /**
- * Clients of a cluster under test. Writers write their own keys and record them in a ledger, others read and write
- * shared keys, and watchers follow all changes. Each call goes to a random member. After an error, the outcome is
- * unknown.
+ * Client workload for a cluster under test. Writers write their own keys and record them in a ledger, other clients
+ * read and write shared keys, and watchers observe all changes. Each call goes to a random member. The outcome of a
+ * failed call is unknown.
  */
 
 import { Client } from '../../../client/etcd/client.ts';
@@ -33,7 +33,7 @@ export interface WorkloadOptions {
   /** Clients that read and write shared keys. */
   sharers: number;
   watchers: number;
-  /** Longest pause of a client between two calls. */
+  /** Maximum delay between a client's consecutive calls. */
   pauseMsMax: number;
 }
 
@@ -44,15 +44,15 @@ const DIAL_TIMEOUT_MS = 200;
 /** gRPC connections to each member. */
 const CLIENTS = 3;
 /**
- * Number of shared keys in use, and of operations on each before a new key replaces it. Both are small, because the
- * search for an order takes exponential time.
+ * Number of active shared keys, and number of operations per key before it is replaced. Both are small because the
+ * search for a linearization takes exponential time.
  */
 const SHARED_KEYS = 4;
 const OPERATIONS_PER_KEY = 60;
-/** Keys of each writer, written in turn. */
+/** Number of keys per writer, written round-robin. */
 const OWN_KEYS = 10;
 const COMPACT_EVERY_MS = 4_000;
-/** Revisions that compaction leaves for slow watchers. */
+/** Number of revisions that compaction retains for slow watchers. */
 const COMPACT_BEHIND = 2_000;
 const BULK_BYTES = 256 * 1024;
 const BULK_KEYS = 20;
@@ -136,14 +136,14 @@ export class Workload {
     }
   }
 
-  /** Stops the writers, and waits until every watcher has received all events. Throws when that takes too long. */
+  /** Stops the writers and waits until every watcher has received all events. Throws on timeout. */
   async settle(): Promise<number> {
     this.#writing.abort();
     await Promise.all(this.#writers);
     const deadline = Date.now() + SETTLE_TIMEOUT_MS;
     for (;;) {
       this.#throwFailure();
-      // A last write. If an earlier operation takes effect after it, the loop writes another one.
+      // Write a sentinel. If an earlier operation takes effect after it, the loop writes another.
       const { revision } = await this.#sentinel(deadline);
       while (this.places.some(({ last }) => last < revision) && Date.now() < deadline) await sleep(20);
       const { header } = await this.#clients[0]!.range({ key: PREFIX }, { timeoutMs: CALL_TIMEOUT_MS });
@@ -177,7 +177,7 @@ export class Workload {
     for (const client of this.#clients) client.close();
   }
 
-  /** Checks at the end that every watcher has received every revision, and that the responses fit the history. */
+  /** Final check that every watcher received every revision and that the responses are consistent with the history. */
   judge(): { problems: string[]; keys: number; undecided: number } {
     const judgement = this.history.judge(this.timeline, (key) => key.startsWith(SHARED_PREFIX));
     for (const { name, seen } of this.places) {
@@ -245,7 +245,7 @@ export class Workload {
   }
 
   async #share(number: number): Promise<void> {
-    /** The values that this client has last seen. */
+    /** The last value that this client saw for each key. */
     const beliefs = new Map<string, string | undefined>();
     for (let n = 0; !this.#writing.signal.aborted; n++) {
       const era = Math.floor(this.#sharedOperations++ / (OPERATIONS_PER_KEY * SHARED_KEYS));

@@ -1,4 +1,7 @@
-/** Outage protection through the programs and their flags. Ports stay open unless a test closes them. */
+/**
+ * Tests outage protection end to end, using the real processes and their flags. Ports stay open unless a test closes
+ * them.
+ */
 import { execFile } from 'node:child_process';
 import { Resolver } from 'node:dns/promises';
 import { once } from 'node:events';
@@ -55,7 +58,7 @@ function run(main: string, program: string, flags: string[]) {
   return actor;
 }
 
-/** An agent with one instance of the service `name`. */
+/** Starts an agent with one instance of the service `name`. */
 async function startHost(name: string, flags: string[] = [], main = rosterMain) {
   const server = createServer((socket) => socket.on('error', () => {}).end()).listen(0, '127.0.0.1');
   await once(server, 'listening');
@@ -69,7 +72,7 @@ async function startHost(name: string, flags: string[] = [], main = rosterMain) 
   return { agent: start(), start, server, file: join(services, 'a.toml') };
 }
 
-/** `list` returns the services that have an instance. */
+/** Starts a renderer. The returned `list` function reads the names of the services that have an instance. */
 async function startRenderer(flags: string[] = [], setting = '', main = rosterMain) {
   const confDir = join(folder, `confd${++count}`);
   const dest = join(confDir, 'list');
@@ -142,7 +145,7 @@ it.each(['removed', 'removed after a restart', 'stopped after a restart'])(
   },
 );
 
-it('keeps working without holds if the users have only the permissions of 0.2.0', async () => {
+it('keeps working without holds when users have only the permissions that 0.2.0 required', async () => {
   await ctl('role', 'add', 'old');
   await ctl('role', 'grant-permission', 'old', 'readwrite', '/services', '--prefix');
   for (const user of ['root', 'old']) {
@@ -164,7 +167,10 @@ it('keeps working without holds if the users have only the permissions of 0.2.0'
   await expect.poll(outputs).toEqual(['', false]);
 });
 
-/** Runs an agent and readers of this version and of `commit`, kills both agents, and returns what the readers list. */
+/**
+ * Runs an agent and readers from both this version and `commit`, then kills both agents. Returns a function that
+ * fetches the readers' output.
+ */
 async function killMixedAgents(commit: string, markers: number) {
   const old = buildRelease(commit);
   cleanups.push(old.remove);
@@ -184,35 +190,41 @@ async function killMixedAgents(commit: string, markers: number) {
   return outputs;
 }
 
-it.skipIf(!hasRelease(VERSION_0_3))('works with the agents and readers of 0.3.0', async () => {
+it.skipIf(!hasRelease(VERSION_0_3))('interoperates with 0.3.0 agents and readers', async () => {
   await expect.poll(await killMixedAgents(VERSION_0_3, 2)).toEqual([
     ['new old', true, true],
     ['new old', true, true],
   ]);
 });
 
-it.skipIf(!hasRelease(VERSION_0_3))('continues a hold from the state directories of 0.3.0, and back', async () => {
-  const old = buildRelease(VERSION_0_3);
-  cleanups.push(old.remove);
-  const { agent } = await startHost('web');
-  await expect.poll(() => countKeys(MARKERS_PREFIX)).toBe(1);
-  for (const [index, main] of [old.main, rosterMain, old.main].entries()) {
-    const [renderer, dns] = await Promise.all([
-      startRenderer(['--state-dir', join(folder, 'renderer')], '', main),
-      startDns(['--state-dir', join(folder, 'agent')], main),
-    ]);
-    await expect.poll(() => Promise.all([renderer.list(), dns.has('web')])).toEqual(['web', true]);
-    if (index === 0) await agent.end('SIGKILL');
-    for (const { actor } of [renderer, dns]) {
-      await actor.says('holding those that are reachable');
-      await actor.end('SIGTERM');
+it.skipIf(!hasRelease(VERSION_0_3))(
+  'preserves a hold in the state directories across an upgrade from 0.3.0 and a downgrade',
+  async () => {
+    const old = buildRelease(VERSION_0_3);
+    cleanups.push(old.remove);
+    const { agent } = await startHost('web');
+    await expect.poll(() => countKeys(MARKERS_PREFIX)).toBe(1);
+    for (const [index, main] of [old.main, rosterMain, old.main].entries()) {
+      const [renderer, dns] = await Promise.all([
+        startRenderer(['--state-dir', join(folder, 'renderer')], '', main),
+        startDns(['--state-dir', join(folder, 'agent')], main),
+      ]);
+      await expect.poll(() => Promise.all([renderer.list(), dns.has('web')])).toEqual(['web', true]);
+      if (index === 0) await agent.end('SIGKILL');
+      for (const { actor } of [renderer, dns]) {
+        await actor.says('holding those that are reachable');
+        await actor.end('SIGTERM');
+      }
     }
-  }
-});
+  },
+);
 
-it.skipIf(TIER !== 'soak' || !hasRelease(VERSION_0_2))('works with 0.2.0, which holds nothing', async () => {
-  await expect.poll(await killMixedAgents(VERSION_0_2, 1)).toEqual([
-    ['new', true, false],
-    ['', false, false],
-  ]);
-});
+it.skipIf(TIER !== 'soak' || !hasRelease(VERSION_0_2))(
+  'interoperates with 0.2.0, which does not support holds',
+  async () => {
+    await expect.poll(await killMixedAgents(VERSION_0_2, 1)).toEqual([
+      ['new', true, false],
+      ['', false, false],
+    ]);
+  },
+);

@@ -10,7 +10,10 @@ import { runs, setting } from '../../support/tier.ts';
 import { Crowd, visit } from './requests.ts';
 import { Actor, type NginxStage, startNginx, stopNginx } from './stage.ts';
 
-/** Everything between the services and nginx fails in turn, while clients send requests. With `min_keys`, none fails. */
+/**
+ * Each component between the services and nginx fails in turn while clients send requests. With `min_keys`, no request
+ * fails.
+ */
 const SERVICES = 20;
 const REQUESTS_MIN = setting('ROSTER_OUTAGE_REQUESTS', runs(1_000));
 
@@ -43,7 +46,7 @@ describe('nginx behind a renderer with min_keys', () => {
     return actor;
   };
 
-  it('answers every request while templates, store and agent fail', async (context) => {
+  it('serves every request through template, store and agent failures', async (context) => {
     const { nginx } = requirePeers(context, 'nginx');
     [store, stage] = await Promise.all([startRoster(), startNginx(nginx)]);
     const { confDir, folder, upstreams, port } = stage;
@@ -96,7 +99,7 @@ describe('nginx behind a renderer with min_keys', () => {
     };
 
     let agent = startAgent();
-    // The process with the first configuration of nginx, which has no servers, may still answer some requests.
+    // The nginx worker with the initial configuration, which has no servers, may still handle some requests.
     const isSteady = async (): Promise<boolean> => {
       for (let i = 0; i < SERVICES; i++) if ((await visit(port)) === undefined) return false;
       return true;

@@ -1,8 +1,11 @@
-/** HTTP requests to the load balancer: to find out which services answer, and as steady load that counts failures. */
+/**
+ * HTTP requests to the load balancer, used to discover which services respond and to generate steady load while
+ * counting failures.
+ */
 import { readFile } from 'node:fs/promises';
 import { get } from 'node:http';
 
-/** The body of `GET /` on a new connection, or undefined when the request fails. */
+/** Returns the body of `GET /` on a new connection, or undefined if the request fails. */
 export function visit(port: number): Promise<string | undefined> {
   return new Promise((resolve) => {
     const request = get({ host: '127.0.0.1', port, path: '/', agent: false, timeout: 5000 }, (response) => {
@@ -21,8 +24,8 @@ export function visit(port: number): Promise<string | undefined> {
 const VISITS_MIN = 6;
 
 /**
- * Names of the services that answer. Round robin reaches each one within as many requests as there are services; this
- * makes twice as many.
+ * Returns the names of the services that respond. Round-robin reaches all N services within N requests; this function
+ * sends twice as many.
  */
 async function liveUpstreams(port: number, expected: number): Promise<string[]> {
   const names = new Set<string>();
@@ -34,9 +37,9 @@ async function liveUpstreams(port: number, expected: number): Promise<string[]> 
 const FOLLOW_TIMEOUT_MS = 15_000;
 
 /**
- * Waits until nginx's file lists the expected number of servers and exactly these services answer. Both are checked,
- * because nginx skips a dead server without an error. Returns the milliseconds since `sinceMs`, and throws after a
- * timeout.
+ * Waits until the upstreams file lists the expected number of servers and exactly the expected services respond. Both
+ * are checked because nginx silently skips a dead server. Returns the milliseconds elapsed since `sinceMs`, or throws
+ * on timeout.
  */
 export async function follows(
   balancer: { port: number; upstreams: string },
@@ -45,7 +48,7 @@ export async function follows(
 ): Promise<number> {
   const wanted = [...(expected.length === 0 ? ['(failed)'] : expected)].sort().join();
   for (;;) {
-    // Taken before the requests, because they take time themselves.
+    // Measure before sending the requests, which take time themselves.
     const ms = performance.now() - sinceMs;
     const listed = (await readFile(balancer.upstreams, 'utf8')).match(/server [^;]*:\d+;/g)?.length ?? 0;
     const found = listed === expected.length ? (await liveUpstreams(balancer.port, expected.length)).join() : undefined;
@@ -57,7 +60,7 @@ export async function follows(
   }
 }
 
-/** Sends requests without pause until `stop`, and counts them. */
+/** Sends requests continuously until `stop` is called, and counts them. */
 export class Crowd {
   visits = 0;
   failures = 0;

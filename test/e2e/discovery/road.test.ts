@@ -11,9 +11,9 @@ import { Crowd, follows } from './requests.ts';
 import { Actor, childOf, type NginxStage, serviceSource, startNginx, stopNginx } from './stage.ts';
 
 /**
- * Runs registrator, store, renderer and nginx with real traffic. Containers, a service from a file and a wrapped
- * command start and stop in all ways, and nginx's upstreams must follow. The test prints the times, and asserts only
- * those that the TTL promises.
+ * Runs the agent, store, renderer and nginx with real traffic. Containers, a file-defined service and a wrapped command
+ * start and stop in every supported way, and the nginx upstreams must track them. The test prints all timings but
+ * asserts only those that the TTL guarantees.
  */
 const TTL_SECONDS = 3;
 const DRAIN_MS = 1500;
@@ -55,7 +55,7 @@ describe.skipIf(missing.length > 0)(
       await actor.says('agent started');
       return actor;
     };
-    /** Waits until exactly the live services answer through nginx, and notes the time since `sinceMs`. */
+    /** Waits until exactly the live services respond through nginx, and records the time elapsed since `sinceMs`. */
     const followed = async (what: string, sinceMs: number): Promise<number> => {
       const ms = await follows(stage, [...live], sinceMs);
       times.push(`${what}: ${Math.round(ms)} ms`);
@@ -106,7 +106,7 @@ describe.skipIf(missing.length > 0)(
       fileService = act(['-e', serviceSource('from-file', filePort)]);
       await fileService.listening;
       const sinceMs = performance.now();
-      // The file appears complete, as when an editor or a package manager writes it.
+      // The file is written in one step, as an editor or a package manager would write it.
       await writeFile(
         join(services, 'web.toml'),
         `[[service]]\nname = "web"\nid = "from-file"\nport = ${filePort}\ncheck = { tcp = true, interval = "100ms", fall = 1 }\n`,
@@ -128,7 +128,7 @@ describe.skipIf(missing.length > 0)(
       await followed('wrapped command listens', performance.now());
     }
 
-    it('lose no request when services drain', async () => {
+    it('lose no requests while services drain', async () => {
       const crowd = new Crowd(stage.port, 4);
       const drainedMs = performance.now();
       live.delete('wrapped');

@@ -1,4 +1,4 @@
-/** Processes for tests, and nginx with the files for its upstreams. */
+/** Test harness for child processes, and for nginx with its upstream configuration files. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { freePort } from '../../support/ports.ts';
 
-/** A child process with its exit code and its standard error. */
+/** A child process that captures its exit code and stderr. */
 export class Actor {
   readonly child: ChildProcess;
   readonly gone: Promise<number | null>;
@@ -23,12 +23,15 @@ export class Actor {
     });
   }
 
-  /** Resolves at the first output. The services of `serviceSource` print a line when they listen. */
+  /**
+   * Resolves on the first write to stdout. Services built with `buildServiceSource` print a line once they are
+   * listening.
+   */
   get listening(): Promise<void> {
     return new Promise((resolve) => this.child.stdout!.once('data', () => resolve()));
   }
 
-  /** Resolves when `text` has appeared on standard error, and rejects when the process ends before. */
+  /** Resolves once `text` appears on stderr. Rejects if the process exits first. */
   async says(text: string): Promise<void> {
     while (!this.errors.includes(text)) {
       if (this.child.exitCode !== null) throw new Error(`ended without saying "${text}":\n${this.errors}`);
@@ -42,7 +45,7 @@ export class Actor {
   }
 }
 
-/** Source of a web server that answers with `name` and exits immediately on SIGTERM. */
+/** Returns the source code of a web server that responds with `name` and exits immediately on SIGTERM. */
 export function serviceSource(name: string, port: number | 'env'): string {
   const where = port === 'env' ? 'Number(process.env.PORT)' : String(port);
   return `require('http').createServer((q, s) => s.end('${name}')).listen(${where}, '127.0.0.1', () => console.log('up'))`;
@@ -56,7 +59,7 @@ export interface NginxStage {
   nginx: Actor;
 }
 
-/** Starts nginx with the upstream `web`. The renderer writes its servers; at first there are none. */
+/** Starts nginx with an initially empty upstream named `web`, which the renderer populates. */
 export async function startNginx(binary: string): Promise<NginxStage> {
   const folder = await mkdtemp(join(tmpdir(), 'roster-road-'));
   const port = await freePort();
@@ -109,7 +112,7 @@ export async function stopNginx(stage: NginxStage): Promise<void> {
   await rm(stage.folder, { recursive: true, force: true });
 }
 
-/** Process id of the only child of `pid`, such as the command that a wrapper runs. */
+/** Returns the PID of the only child of `pid`, such as the command that a wrapper runs. */
 export function childOf(pid: number): number {
   return Number(readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').trim().split(' ')[0]);
 }

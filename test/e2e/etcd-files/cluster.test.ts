@@ -19,7 +19,10 @@ afterEach(async () => {
 
 const convert = (...args: string[]) => runConvertCommand(args, () => {});
 
-/** An etcd without a leader does not answer clients. The read fails if it overlaps a write. */
+/**
+ * Reads the term from the WAL, because etcd does not respond to clients without a leader. The read fails if it overlaps
+ * a write.
+ */
 function termOf(dataDir: string): Promise<number> {
   return readLogHead(join(dataDir, 'member', 'wal')).then(
     ({ highestTerm }) => highestTerm,
@@ -33,7 +36,7 @@ async function keysOn(endpoint: string): Promise<string[]> {
 }
 
 describe.skipIf(binary === undefined)('converting an etcd cluster', () => {
-  it('loses no acknowledged write if a member was isolated', async () => {
+  it('loses no acknowledged writes if a member was isolated', async () => {
     const cluster = await startEtcdCluster(3, binary, [
       '--pre-vote=false',
       '--heartbeat-interval=50',
@@ -63,7 +66,7 @@ describe.skipIf(binary === undefined)('converting an etcd cluster', () => {
     };
     const majorityTerm = (await lastEntryOf(majority[0]!.dataDir)).term;
 
-    // Alone, the member never becomes healthy, and each failed election raises its term.
+    // Without its peers, the member never becomes healthy, and each failed election increments its term.
     const alone = isolated!.start().catch(() => {});
     await expect.poll(() => termOf(isolated!.dataDir), { interval: 500 }).toBeGreaterThan(majorityTerm + 2);
     const running = /--force-new-cluster: member m0 at \S+ is still running/;
@@ -71,7 +74,7 @@ describe.skipIf(binary === undefined)('converting an etcd cluster', () => {
     const forced = { dataDir: majority[0]!.dataDir, flags: { 'force-new-cluster': true } };
     await expect(startNode(forced)).rejects.toThrow(running);
 
-    // The steps of docs/etcd-directory.md.
+    // Follow the steps in docs/etcd-directory.md.
     await isolated!.kill();
     await alone;
     const ranked = [];
@@ -96,13 +99,13 @@ describe.skipIf(binary === undefined)('converting an etcd cluster', () => {
     for (const endpoint of endpoints) await expect.poll(() => keysOn(endpoint)).toEqual(acknowledged);
   });
 
-  it('stops at a transaction with an invalid read that another member received', async () => {
+  it('aborts on a transaction with an invalid read that was sent to another member', async () => {
     const cluster = await startEtcdCluster(2, binary, ['--backend-batch-interval=1h']);
     ends.push(() => cluster.stop());
     const [receiver, other] = cluster.members;
     const put = async (key: string) => (await v3(other!.endpoint, 'kv/put', { key: btoa(key) })).ok;
     await expect.poll(() => put('k1')).toBe(true);
-    // The version is recorded with a commit of the database, which would include the transaction.
+    // Recording the version commits the database. Wait for it now, or that commit would include the transaction.
     for (const { endpoint } of cluster.members) await recordedVersion(endpoint);
     const success = [{ request_put: { key: btoa('k2') } }, { request_range: { key: btoa('k1'), revision: 999 } }];
     expect((await v3(receiver!.endpoint, 'kv/txn', { success })).body.message).toContain('future revision');
@@ -113,7 +116,7 @@ describe.skipIf(binary === undefined)('converting an etcd cluster', () => {
     expect(await convert(receiver!.dataDir, '--force-new-cluster')).toMatch(/^keys +2 v3/m);
   });
 
-  it.skipIf(process.geteuid?.() !== 0)('gives the new files the owner of the directory', async () => {
+  it.skipIf(process.geteuid?.() !== 0)("assigns new files to the directory's owner", async () => {
     const etcd = await startEtcd(binary);
     ends.push(() => etcd.stop());
     await etcd.kill();
@@ -124,7 +127,7 @@ describe.skipIf(binary === undefined)('converting an etcd cluster', () => {
     await expect(convert(etcd.dataDir)).rejects.toThrow('is already a Roster data directory');
   });
 
-  it('stops if it cannot check another member, unless that member is declared stopped', async () => {
+  it('aborts if it cannot check another member, unless that member is declared stopped', async () => {
     const etcd = await startEtcd(binary);
     ends.push(() => etcd.stop());
     const added = await v3(etcd.endpoint, 'cluster/member/add', { peerURLs: ['unix://other:2380'], isLearner: true });

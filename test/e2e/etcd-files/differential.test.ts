@@ -13,7 +13,7 @@ import { HIDDEN, PASSWORDS, RandomRequests, ROOT_PASSWORD, USERS } from './rando
 
 /**
  * Sends random requests to etcd, stops it, converts its directory, and compares what clients see before and after.
- * `ROSTER_ETCD` names another etcd; CONTRIBUTING.md has the other environment variables.
+ * `ROSTER_ETCD` selects a different etcd binary; see CONTRIBUTING.md for the other environment variables.
  */
 const binary = process.env.ROSTER_ETCD ?? findPeer('etcd');
 const FIRST_SEED = setting('ROSTER_CONVERT_SEED', 1);
@@ -25,7 +25,10 @@ afterEach(async () => {
   for (const end of ends.splice(0).reverse()) await end();
 });
 
-/** What v3 clients see of the keys that they wrote, with the history after `compacted` and up to `revision`. */
+/**
+ * Captures the state visible to v3 clients for the keys that they wrote, including the history after `compacted` and up
+ * to `revision`.
+ */
 async function observeV3(endpoint: string, token: string, compacted: number, revision: number) {
   const ask = async (path: string, request: object = {}) => {
     const { ok, body } = await v3(endpoint, path, request, token);
@@ -38,7 +41,7 @@ async function observeV3(endpoint: string, token: string, compacted: number, rev
   const leases: Record<string, unknown> = {};
   for (const { ID } of (await ask('lease/leases')).leases ?? []) {
     const { grantedTTL, keys: attached = [] } = await ask('lease/timetolive', { ID, keys: true });
-    // The other leases are the TTLs of v2 keys.
+    // The remaining leases implement the TTLs of v2 keys.
     if (attached.every((key: string) => atob(key).startsWith('k'))) leases[ID] = [grantedTTL, attached.sort()];
   }
   const logins: string[] = [];
@@ -52,7 +55,7 @@ async function observeV3(endpoint: string, token: string, compacted: number, rev
     history: await history(endpoint, token, Math.max(1, compacted) + 1, revision),
     leases,
     users: await each((await ask('auth/user/list')).users, (name) => ask('auth/user/get', { name })),
-    // Since 3.5, etcd and Roster report a fixed permission for the role root.
+    // etcd 3.5 and later, like Roster, reports a fixed permission for the root role.
     roles: await each(
       (await ask('auth/role/list')).roles,
       async (role) => role === 'root' || ask('auth/role/get', { role }),
@@ -84,7 +87,7 @@ async function observeV2(endpoint: string, token: string): Promise<V2Node[]> {
   return [...(await v2Nodes(endpoint, '/', token)), ...(await v2Nodes(endpoint, HIDDEN, token))];
 }
 
-/** Indexes change in the conversion, and an expiration is rounded up to a whole second from then. */
+/** Conversion changes indexes, and rounds each remaining TTL up to a whole second. */
 function expectSameNodes(actual: readonly V2Node[], expected: readonly V2Node[]): void {
   const content = ({ key, value, dir, expiration }: V2Node) => ({ key, value, dir, expires: expiration !== undefined });
   expect(actual.map(content)).toEqual(expected.map(content));
@@ -105,7 +108,7 @@ describe.skipIf(binary === undefined)('a converted directory serves what etcd se
       '--heartbeat-interval=10',
       '--election-timeout=100',
       '--strict-reconfig-check=false',
-      // Leaves as many entries as possible to the replay.
+      // Leave as many entries as possible for the replay.
       '--backend-batch-interval=1h',
       `--snapshot-count=${seed % 2 === 0 ? 20 + random.int(80) : 100_000}`,
       ...(hasV2 ? ['--enable-v2'] : []),
@@ -140,7 +143,7 @@ describe.skipIf(binary === undefined)('a converted directory serves what etcd se
       return takeOver({ ...options, etcdVersion });
     });
     const foundOthers = taken!.member.others.map(({ ID }) => ID);
-    // Since 3.6, the directory does not tell whether --max-learners has rejected a learner.
+    // Since 3.6, the directory does not record whether --max-learners rejected a learner.
     expect(hasV2 ? foundOthers : foundOthers.filter((id) => others.includes(id))).toEqual(others);
     expect(taken!.identity.memberId).toBe(BigInt(header.member_id));
     if (others.length === 0) expect(taken!.identity.clusterId).toBe(BigInt(header.cluster_id));

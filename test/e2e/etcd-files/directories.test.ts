@@ -14,7 +14,7 @@ import { freePort } from '../../support/ports.ts';
 import { rosterOn } from '../../support/roster.ts';
 import { authCalls, stateOf } from '../../support/store-state.ts';
 
-/** Directories that etcd leaves in other ways than killed.test.ts, and those that are refused. */
+/** Covers etcd data directories in states that killed.test.ts does not, and directories that are rejected. */
 const binary = process.env.ROSTER_ETCD ?? findPeer('etcd');
 const etcdctl = findPeer('etcdctl');
 
@@ -56,7 +56,7 @@ async function roster(dataDir: string, args: readonly string[] = []): Promise<st
   return endpoint;
 }
 
-/** Every file of a directory with a hash of its content, except for locks. */
+/** Maps every file in a directory, except locks, to a hash of its content. */
 function contentOf(path: string): Map<string, string> {
   const files = readdirSync(path, { recursive: true, encoding: 'utf8' }).filter((name) =>
     statSync(join(path, name)).isFile(),
@@ -71,8 +71,8 @@ function contentOf(path: string): Map<string, string> {
   );
 }
 
-describe.skipIf(binary === undefined || etcdctl === undefined)("etcd's data directory", () => {
-  it('is taken over after a snapshot was restored', async () => {
+describe.skipIf(binary === undefined || etcdctl === undefined)('an etcd data directory', () => {
+  it('is converted after a snapshot restore', async () => {
     const server = await etcd();
     const client = clientOf(server.endpoint);
     const { ID } = await client.leaseGrant(600);
@@ -87,7 +87,7 @@ describe.skipIf(binary === undefined || etcdctl === undefined)("etcd's data dire
     expect(await stateOf(clientOf(endpoint), endpoint)).toEqual(await stateOf(client, server.endpoint));
   });
 
-  it('brings the keys of its v2 API', async (context) => {
+  it('keeps its v2 keys when converted', async (context) => {
     const server = await etcd(['--enable-v2', '--snapshot-count', '20']).catch(() => undefined);
     if (server === undefined) return context.skip('this etcd has no v2 API');
     const write = async (method: string, path: string, form: Record<string, string> = {}) => {
@@ -114,7 +114,7 @@ describe.skipIf(binary === undefined || etcdctl === undefined)("etcd's data dire
     expect(await read(await roster(server.dataDir, ['--enable-v2']))).toEqual(expected);
   });
 
-  it('is refused without a change while etcd runs, or when it is damaged', async () => {
+  it('is rejected and left unchanged if etcd is running or the data is corrupt', async () => {
     const server = await etcd();
     const client = clientOf(server.endpoint);
     for (let n = 0; n < 50; n++) await client.put(`key${n}`, `value ${n}`);
@@ -142,7 +142,7 @@ describe.skipIf(binary === undefined || etcdctl === undefined)("etcd's data dire
     );
   });
 
-  it('is counted but not changed by a dry run', async () => {
+  it('is summarized but not modified by a dry run', async () => {
     const server = await etcd();
     const client = clientOf(server.endpoint);
     const { ID } = await client.leaseGrant(600);
@@ -162,7 +162,7 @@ describe.skipIf(binary === undefined || etcdctl === undefined)("etcd's data dire
     expect(readdirSync(folder)).toEqual([]);
   });
 
-  it('is read from a received database that the log names, whatever .snap files exist', async () => {
+  it('is read from the received database that the log references, regardless of other .snap files', async () => {
     const server = await etcd(['--snapshot-count', '10']);
     const snap = join(server.dataDir, 'member', 'snap');
     await server.kill('SIGTERM');
@@ -171,7 +171,7 @@ describe.skipIf(binary === undefined || etcdctl === undefined)("etcd's data dire
     const client = clientOf(server.endpoint);
     for (let n = 0; n < 50; n++) await client.put(`key${n}`, 'value');
     await server.kill('SIGTERM');
-    // A follower that has crashed before it replaced its database by the leader's.
+    // Simulate a follower that crashed before replacing its database with the leader's.
     const { snapshot } = await readLogHead(join(server.dataDir, 'member', 'wal'));
     const current = readFileSync(join(snap, 'db'));
     writeFileSync(join(snap, 'db'), outdated);
@@ -189,7 +189,7 @@ interface V2Node {
   readonly nodes?: readonly V2Node[];
 }
 
-/** `path=value`, and whether the node expires. */
+/** Formats each node as `path=value`, followed by whether it expires. */
 function nodesOf({ key = '/', value = '', ttl, nodes = [] }: V2Node): string[] {
   return [`${key}=${value} ${ttl !== undefined}`, ...nodes.flatMap(nodesOf)];
 }

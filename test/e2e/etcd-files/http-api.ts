@@ -1,4 +1,4 @@
-/** The v2 API and the JSON gateway of etcd or Roster. */
+/** Helpers for calling the v2 API and the JSON gateway of etcd or Roster. */
 import { expect } from 'vitest';
 
 export interface Answer {
@@ -28,7 +28,7 @@ export async function v3(endpoint: string, path: string, body: object = {}, toke
   return { ok: response.ok, body: await response.json() };
 }
 
-/** `path` starts after `/v2/`, and has the URL-encoded parameters. */
+/** `path` is relative to `/v2/` and includes the URL-encoded parameters. */
 export async function v2(
   endpoint: string,
   method: string,
@@ -45,19 +45,21 @@ export async function v2(
   return { ok: response.ok, body, index: Number(response.headers.get('X-Etcd-Index')) };
 }
 
-/** All nodes under the v2 key `path`, and the node itself. Empty if it does not exist. */
+/** Returns the v2 node at `path` and all its descendants, or an empty array if it does not exist. */
 export async function v2Nodes(endpoint: string, path: string, token = ''): Promise<V2Node[]> {
   const flatten = ({ nodes = [], ...node }: V2Node): V2Node[] => [node, ...nodes.flatMap(flatten)];
   const { ok, body } = await v2(endpoint, 'GET', `keys${path}?recursive=true&sorted=true`, token);
   return ok ? flatten(body.node) : [];
 }
 
-/** Returns '' if the login fails. */
+/** Returns the auth token, or '' if authentication fails. */
 export async function login(endpoint: string, name: string, password: string): Promise<string> {
   return (await v3(endpoint, 'auth/authenticate', { name, password })).body.token ?? '';
 }
 
-/** Returns etcd's version once its log has the cluster version, which a new cluster records just after it starts. */
+/**
+ * Returns etcd's version once its log contains the cluster version, which a new cluster records shortly after startup.
+ */
 export async function recordedVersion(endpoint: string): Promise<string> {
   const read = async () => (await (await fetch(`http://${endpoint}/version`)).json()) as Record<string, string>;
   const { etcdserver } = await read();

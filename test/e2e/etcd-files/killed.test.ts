@@ -14,10 +14,11 @@ import { authCalls, stateOf } from '../../support/store-state.ts';
 import { byTier, setting } from '../../support/tier.ts';
 
 /**
- * etcd is killed while clients write. Roster then starts on its directory, at its address. etcd itself, started on a copy
- * of the directory, tells what must be there.
+ * Kills etcd while clients write, then starts Roster on the same data directory and address. A second etcd, started on
+ * a copy of the directory, provides the expected state.
  *
- * `ROSTER_ETCD` names another etcd, `ROSTER_ETCD_KILLS` sets the number of rounds, and `ROSTER_ETCD_KEYS` that of keys.
+ * `ROSTER_ETCD` selects a different etcd binary, `ROSTER_ETCD_KILLS` sets the number of rounds, and `ROSTER_ETCD_KEYS`
+ * sets the number of keys.
  */
 const binary = process.env.ROSTER_ETCD ?? findPeer('etcd');
 const ROUNDS = setting('ROSTER_ETCD_KILLS', byTier({ ci: 1, soak: 10 }));
@@ -52,11 +53,11 @@ async function fill(endpoint: string): Promise<void> {
   await call('enable', {});
 }
 
-/** Adds users and roles, one after another. Requests that were checked before such a change are refused by etcd. */
+/** Keeps adding users and roles. etcd rejects requests that were authorized before such a change. */
 async function changeUsers(endpoint: string, ledger: Ledger, killed: AbortSignal): Promise<void> {
   const call = await authCalls(endpoint, LOGIN);
   for (let n = 0; !killed.aborted; n++) {
-    // Otherwise hardly any write would pass between two changes.
+    // Throttle the changes, or almost no writes would succeed between them.
     while (ledger.acknowledged.length < n * 150 && !killed.aborted) await sleep(5);
     await call('user/add', { name: `user${n}`, password: `${n}` });
     await call('role/add', { name: `role${n}` });
@@ -66,7 +67,7 @@ async function changeUsers(endpoint: string, ledger: Ledger, killed: AbortSignal
   }
 }
 
-/** Puts, deletes, transactions and leases, until etcd is killed. */
+/** Issues puts, deletes, transactions and lease operations until etcd is killed. */
 async function write(client: Client, ledger: Ledger, writer: number, killed: AbortSignal): Promise<void> {
   const random = new Prng(writer + 1);
   const options = { timeoutMs: 5000 };
@@ -92,13 +93,13 @@ async function write(client: Client, ledger: Ledger, writer: number, killed: Abo
         else await client.leaseRevoke(ID, options);
       } else await put(`live/${writer}/${random.int(20)}`, value);
     } catch {
-      // A change of users was faster, or etcd was killed.
+      // The request lost a race with a user change, or etcd was killed.
       await sleep(5);
     }
   }
 }
 
-describe.skipIf(binary === undefined)('Roster on the directory of an etcd that was killed', () => {
+describe.skipIf(binary === undefined)('Roster on the data directory of a killed etcd', () => {
   it.each(Array.from({ length: ROUNDS }, (_, round) => round))('round %i', async (round) => {
     const etcd = await startEtcd(binary, ['--snapshot-count', '2000']);
     ends.push(() => etcd.stop());

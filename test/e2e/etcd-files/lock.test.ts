@@ -7,7 +7,7 @@ import { findPeer } from '../../support/peers.ts';
 
 const binary = process.env.ROSTER_ETCD ?? findPeer('etcd');
 
-describe.skipIf(binary === undefined)('the check for a running etcd', () => {
+describe.skipIf(binary === undefined)('detecting a running etcd', () => {
   let etcd: RunningEtcd;
   const convert = () => runConvertCommand([etcd.dataDir], () => {});
   const removeFlock = () => vi.stubEnv('PATH', join(etcd.dataDir, 'no-programs'));
@@ -35,7 +35,7 @@ describe.skipIf(binary === undefined)('the check for a running etcd', () => {
     expect(await convert()).toContain('Start the member with');
   });
 
-  it('fails closed without both', async () => {
+  it('fails closed if neither is available', async () => {
     removeFlock();
     removeKoffi();
     await expect(convert()).rejects.toThrow(/^cannot check whether etcd is running on .*: install the flock program/);

@@ -1,4 +1,4 @@
-/** Sends seeded random requests to an etcd. Many of them are rejected, most of those only after etcd has logged them. */
+/** Sends seeded random requests to etcd. Many are rejected, usually only after etcd has logged them. */
 import { expect } from 'vitest';
 import type { Prng } from '../../../core/util/prng.ts';
 import { membersChangeable } from '../../support/etcd.ts';
@@ -21,7 +21,7 @@ export class RandomRequests {
   readonly counts = { accepted: 0, rejected: 0 };
   compacted = 0;
   usedV2 = false;
-  /** The token of root; '' while authentication is disabled. */
+  /** The root user's token, or '' while authentication is disabled. */
   root = '';
   readonly #endpoint: string;
   readonly #random: Prng;
@@ -75,7 +75,10 @@ export class RandomRequests {
     return this.#count(await v3(this.#endpoint, path, body, token));
   }
 
-  /** Before 3.6, a denied request during an alarm cannot be converted: see replay.test.ts. */
+  /**
+   * Uses root during an alarm: before 3.6, a request that is denied during an alarm cannot be converted. See
+   * replay.test.ts.
+   */
   async #anyToken(): Promise<string> {
     const user = this.#pick(['root', 'root', '', ...USERS, ...USERS]);
     if (this.root === '' || this.#alarm || user === 'root') return this.root;
@@ -132,7 +135,10 @@ export class RandomRequests {
     else await this.#send('kv/deleterange', { ...this.#range(), prev_kv: this.#chance(0.3) }, token);
   }
 
-  /** No ID is used before its grant: after a restart, etcd 3.4 itself accepts such a put that it had rejected. */
+  /**
+   * Never uses a lease ID before it is granted, because after a restart etcd 3.4 accepts such a put even though it
+   * originally rejected it.
+   */
   async #leaseRequest(): Promise<void> {
     const token = await this.#anyToken();
     if (this.#chance(0.4)) {
@@ -213,7 +219,7 @@ export class RandomRequests {
 
   // ---- membership
 
-  /** Adds only learners, because a second voter that never starts would take the quorum away. */
+  /** Adds only learners, because a second voter that never starts would cause a loss of quorum. */
   async #memberRequest(): Promise<void> {
     await membersChangeable(this.#endpoint);
     const { members, header } = (await v3(this.#endpoint, 'cluster/member/list', {}, this.root)).body;
@@ -260,7 +266,7 @@ export class RandomRequests {
     ]);
   }
 
-  /** A key that expires before its directory counts for the index; one that would expire later does not. */
+  /** A key that expires before its directory advances the index. A key that would expire later does not. */
   async #expireV2(): Promise<void> {
     await this.#v2('PUT', '/brief/early', ['ttl=0']);
     await this.#v2('PUT', '/brief/late', ['ttl=1000']);

@@ -5,7 +5,10 @@ import { type RunningEtcd, startEtcd } from '../../support/etcd.ts';
 import { findPeer } from '../../support/peers.ts';
 import { login, recordedVersion, v2, v2Nodes, v3 } from './http-api.ts';
 
-/** Single requests that the conversion must reproduce, or stop at. differential.test.ts sends random ones. */
+/**
+ * Specific requests that the conversion must either reproduce or abort on. See differential.test.ts for random
+ * requests.
+ */
 const binary = process.env.ROSTER_ETCD ?? findPeer('etcd');
 
 const ends: (() => Promise<void> | void)[] = [];
@@ -13,7 +16,7 @@ afterEach(async () => {
   for (const end of ends.splice(0).reverse()) await end();
 });
 
-/** Its database stays behind the log, so that a kill leaves the requests to the replay. */
+/** Starts an etcd whose database lags behind its log, so that requests must be replayed after a kill. */
 async function etcd(args: readonly string[] = []): Promise<RunningEtcd & { version: string }> {
   const server = await startEtcd(binary, ['--backend-batch-interval=1h', ...args]);
   ends.push(() => server.stop());
@@ -42,7 +45,7 @@ async function v2Content(endpoint: string): Promise<string[]> {
   );
 }
 
-/** Enables authentication. Returns the tokens of root, and of a user without permissions. */
+/** Enables authentication. Returns tokens for root and for a user without permissions. */
 async function enableAuth(endpoint: string): Promise<{ root: string; ann: string }> {
   for (const name of ['root', 'ann']) await v3(endpoint, 'auth/user/add', { name, password: 'secret' });
   await v3(endpoint, 'auth/user/grant', { user: 'root', role: 'root' });
@@ -51,7 +54,7 @@ async function enableAuth(endpoint: string): Promise<{ root: string; ann: string
 }
 
 describe.skipIf(binary === undefined)('converting v2 data', () => {
-  it('keeps the writes that etcd accepted, and only those', async (context) => {
+  it('keeps only the writes that etcd accepted', async (context) => {
     const server = await etcdWithV2(context);
     const { endpoint } = server;
     await v2(endpoint, 'PUT', 'keys/db/host?value=db1');
@@ -70,7 +73,7 @@ describe.skipIf(binary === undefined)('converting v2 data', () => {
     expect((await v3(roster, 'kv/range', { key: btoa('/city') })).body.kvs[0].value).toBe(btoa('D\xfcren'));
   });
 
-  it('continues above the v2 index and keeps the v3 history', async (context) => {
+  it('starts revisions above the v2 index and keeps the v3 history', async (context) => {
     const server = await etcdWithV2(context);
     for (const value of ['old', 'new']) await v3(server.endpoint, 'kv/put', { key: btoa('k'), value: btoa(value) });
     for (let n = 0; n < 50; n++) await v2(server.endpoint, 'PUT', `keys/counter?value=${n}`);
@@ -84,7 +87,7 @@ describe.skipIf(binary === undefined)('converting v2 data', () => {
     expect((await v3(roster, 'kv/range', { key: btoa('k'), revision: 2 })).body.kvs[0].value).toBe(btoa('old'));
   });
 
-  it('continues above the v2 index when all v2 keys were deleted before the last snapshot', async (context) => {
+  it('starts revisions above the v2 index when all v2 keys were deleted before the last snapshot', async (context) => {
     const server = await etcdWithV2(context, ['--snapshot-count=5']);
     for (let n = 0; n < 50; n++) await v2(server.endpoint, 'PUT', `keys/counter?value=${n}`);
     const { index } = await v2(server.endpoint, 'DELETE', 'keys/counter');
@@ -93,7 +96,7 @@ describe.skipIf(binary === undefined)('converting v2 data', () => {
     expect((await v2(await serve(server), 'PUT', 'keys/counter?value=0')).index).toBe(index + 1);
   });
 
-  it('stops at v2 users unless they are dropped', async (context) => {
+  it('aborts on v2 users unless they are dropped', async (context) => {
     const server = await etcdWithV2(context);
     await v2(server.endpoint, 'PUT', 'keys/password?value=secret');
     const user = await fetch(`http://${server.endpoint}/v2/auth/users/root`, {
@@ -110,7 +113,7 @@ describe.skipIf(binary === undefined)('converting v2 data', () => {
     expect(await convert(server, '--drop-v2-auth')).toMatch(/^keys +0 v3, 1 v2$/m);
   });
 
-  it('stops at v2 keys that Roster cannot hold unless they are dropped', async (context) => {
+  it('aborts on v2 keys that Roster cannot store unless they are dropped', async (context) => {
     const server = await etcdWithV2(context);
     for (const key of ['/same', '/differs']) await v3(server.endpoint, 'kv/put', { key: btoa(key), value: btoa('v3') });
     for (const key of ['same?value=v3', 'differs?value=v2', 'K%F6ln?value=v2', 'free?value=v2']) {
@@ -126,7 +129,7 @@ describe.skipIf(binary === undefined)('converting v2 data', () => {
     ]);
   });
 
-  it('stops at a comparison with bytes that the snapshot has lost', async (context) => {
+  it('aborts on a comparison against bytes that the snapshot has lost', async (context) => {
     const server = await etcdWithV2(context, ['--snapshot-count=30']);
     await v2(server.endpoint, 'PUT', 'keys/city?value=K%F6ln');
     for (let n = 0; n < 35; n++) await v2(server.endpoint, 'PUT', `keys/counter?value=${n}`);
@@ -145,7 +148,7 @@ describe.skipIf(binary === undefined)('converting v2 data', () => {
 });
 
 describe.skipIf(binary === undefined)('replaying v3 requests', () => {
-  it('asks for the exact etcd version if it decides a permission check', async (context) => {
+  it('requires the exact etcd version if a permission check depends on it', async (context) => {
     const server = await etcd();
     if (!/^3\.[456]\./.test(server.version)) context.skip('every patch version has the check');
     const { ann } = await enableAuth(server.endpoint);
@@ -158,7 +161,7 @@ describe.skipIf(binary === undefined)('replaying v3 requests', () => {
     expect(await convert(server, '--etcd-version', server.version)).toMatch(ok ? /^keys +1 v3/m : /^keys +0 v3/m);
   });
 
-  it('stops at a request that etcd may not have checked because of an alarm', async (context) => {
+  it('aborts on a request that etcd may not have checked because of an alarm', async (context) => {
     const server = await etcd();
     if (!/^3\.[45]\./.test(server.version)) context.skip('this etcd checks permissions during an alarm');
     const { root, ann } = await enableAuth(server.endpoint);
@@ -180,13 +183,13 @@ describe.skipIf(binary === undefined)('replaying v3 requests', () => {
     expect(await login(roster, 'bob', 'secret')).toBe('');
   });
 
-  it('stops at a request that only etcd accepts', async () => {
+  it('aborts on a request that only etcd accepts', async () => {
     const server = await etcd();
     expect((await v3(server.endpoint, 'auth/role/add', { name: 'r'.repeat(1025) })).ok).toBe(true);
     await expect(convert(server)).rejects.toThrow(/longer than 1024 bytes|the limit is 1024/);
   });
 
-  it('stops at a permission that would grant more than in etcd', async (context) => {
+  it('aborts on a permission that would grant more access than it did in etcd', async (context) => {
     const server = await etcd();
     const { endpoint } = server;
     await v3(endpoint, 'auth/role/add', { name: 'all' });

@@ -19,7 +19,7 @@ async function withSite(run: (site: Site) => Promise<void>): Promise<void> {
   }
 }
 
-/** `<name>.live` is the content that the last reload has activated. */
+/** `<name>.live` holds the content that the last reload activated. */
 function startRenderer(site: Site, templates: Record<string, string>) {
   for (const [name, text] of Object.entries(templates)) {
     const dest = `${site.folder}/${name}`;
@@ -39,7 +39,9 @@ async function put(site: Site, keys: Keys): Promise<void> {
 const output = async (site: Site, line: string): Promise<string> => (await site.ctl(line)).stdout;
 
 describe.concurrent('service and node commands', () => {
-  it('show a service that a template names as 0/0, but not one that it only lists', ({ expect }) =>
+  it('show 0/0 for a service that a template references by name, but not for one that it only enumerates', ({
+    expect,
+  }) =>
     withSite(async (site) => {
       const agent = await site.agent('a', [
         { name: 'web', port: 81 },
@@ -55,7 +57,7 @@ describe.concurrent('service and node commands', () => {
       expect(await output(site, 'service list --prefix /svc')).toBe('No services are registered.\n');
     }));
 
-  it('resume the former ID of a Consul definition, unless that affects another instance', ({ expect }) =>
+  it('resume an instance drained under its former Consul ID, unless another instance would be affected', ({ expect }) =>
     withSite(async (site) => {
       const consul = { id: 'web1', formerId: 'web1' };
       await put(site, {
@@ -94,7 +96,7 @@ describe.concurrent('service and node commands', () => {
       expect((await site.ctl('node drain b --wait --timeout 200ms')).stderr).toContain('no agent has applied');
     }));
 
-  it('warn while another instance has the address of a drained one', ({ expect }) =>
+  it("warn while another instance shares the drained instance's address", ({ expect }) =>
     withSite(async (site) => {
       await site.agent('a', [
         { name: 'web', id: 'old', port: 81 },
@@ -165,7 +167,7 @@ describe.concurrent('service and node commands', () => {
       });
     }));
 
-  it('end a node drain for the instances that move, and keep their other overrides', ({ expect }) =>
+  it('clear a node drain for instances that move to another node, and keep their other overrides', ({ expect }) =>
     withSite(async (site) => {
       const services = ['x', 'y', 'z'].map((id, at) => ({ name: 'web', id, port: 81 + at }));
       const first = await site.agent('a', services);
@@ -178,7 +180,7 @@ describe.concurrent('service and node commands', () => {
       expect(await output(site, 'node resume a')).toBe('Resumed z.\n');
     }));
 
-  it("agree with an agent's metrics and health about its holds, on both of its ports", ({ expect }) =>
+  it("report the same holds as the agent's metrics and health endpoints on both ports", ({ expect }) =>
     withSite(async (site) => {
       const [api, listen] = [await freePort(), await freePort()];
       const read = async (port: number, path: string) => (await fetch(`http://127.0.0.1:${port}${path}`)).text();
@@ -194,7 +196,7 @@ describe.concurrent('service and node commands', () => {
       }
     }));
 
-  it('reject a node drain that cannot see the instances', ({ expect }) =>
+  it('reject a node drain if the instances are under a different prefix', ({ expect }) =>
     withSite(async (site) => {
       await site.agent('a', [{ name: 'web', id: 'custom', port: 81 }], ['--prefix', '/svc']);
       await site.until('node list', /a +agent +\S+ +1 +alive/);
@@ -244,7 +246,9 @@ describe.concurrent('service and node commands', () => {
     }));
 });
 
-it.concurrent('resolves dotted names alike in both languages, and warns once of instances without tags', ({ expect }) =>
+it.concurrent('resolves dotted names the same way in both template languages, and warns once about untagged instances', ({
+  expect,
+}) =>
   withSite(async (site) => {
     await put(site, {
       ...instanceKeys('api.v2', 'a'),

@@ -74,7 +74,7 @@ it('reports halts and abandoned turns until they are resumed or replaced', async
   expect(await site.ctl('failing')).toMatchObject({ code: 0 });
 });
 
-it('finds a halt behind 10,000 reports, and keeps counting one whose configuration is too large to compare', async () => {
+it('finds a halt among 10,000 reports, and still counts it when the configuration is too large to compare', async () => {
   const { write, change, countHalted } = await open();
   const many = (count: number, name: (index: number) => string): Keys =>
     Object.fromEntries(Array.from({ length: count }, (_, index) => [name(index), '']));
@@ -85,7 +85,7 @@ it('finds a halt behind 10,000 reports, and keeps counting one whose configurati
   expect(await countHalted()).toBe(1);
 });
 
-it('lists unhealthy members of the groups that the user may read, and says what it could not read', async () => {
+it('lists unhealthy members of the groups that the user can read, and reports what it could not read', async () => {
   const { site, write, change } = await open();
   await write({
     ...memberKeys(WEB, 'web-1', { state: 'unhealthy', reason: 'failed its checks' }),
@@ -117,7 +117,7 @@ it('keeps a renderer ready while it waits for its turn, and shows its halt', asy
       new AbortController(),
       `${site.folder}/${node}.conf`,
     ];
-    // A reload of the bad value lasts until the test lets it fail.
+    // Reloading the bad value blocks until the test lets it fail.
     const reload = `grep -q good ${dest} || { touch ${dest}.bad; until test -e ${site.folder}/fail; do sleep 0.05; done; false; }`;
     site.write(`${node}/templates/web.tmpl`, '{{getv "/config/web/pool"}}');
     site.write(

@@ -1,4 +1,4 @@
-/** rosterctl claims that a change is live only if the proxy is known to use it. */
+/** rosterctl reports a change as live only if the proxy is known to have applied it. */
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { ask, Proxies } from '../../confd/reload/proxies.ts';
 import { requirePeers } from '../../support/peers.ts';
@@ -27,7 +27,7 @@ afterEach(async () => {
   await store.stop();
 });
 
-it('a reload that nginx rejects is listed by failing, and fails --wait until nginx accepts it', async (context) => {
+it('a reload that nginx rejects appears in `failing`, and --wait fails until nginx accepts it', async (context) => {
   const { nginx } = requirePeers(context, 'nginx');
   const [port, occupied, { folder }] = [await freePort(), await proxies.occupyPort(), site];
   site.write('web.conf', `events {} http { access_log off; server { listen 127.0.0.1:${port}; return 200 old; } }`);

@@ -1,4 +1,4 @@
-/** A scripted deploy of 20 instances, while requests flow through real nginx and HAProxy. */
+/** A scripted deploy of 20 instances while requests flow through real nginx and HAProxy processes. */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer, get, type Server } from 'node:http';
@@ -38,7 +38,7 @@ http {
 }
 `;
 
-/** Without retries, which would hide a request to a stopped instance. */
+/** Retries are disabled because they would mask requests sent to a stopped instance. */
 const haproxyTemplate = (port: number, socket: string) => `global
   stats socket ${socket} mode 600 level admin
 defaults
@@ -77,7 +77,7 @@ function request(port: number): Promise<string> {
   });
 }
 
-it('a rolling deploy with drain --wait and wait --rendered fails no request', async (context) => {
+it('a rolling deploy with drain --wait and wait --rendered drops no requests', async (context) => {
   const { nginx, haproxy } = requirePeers(context, 'nginx', 'haproxy');
   const store = await startRoster();
   const site = new Site(store.endpoint);

@@ -1,4 +1,4 @@
-/** The keys of a rollout group, for tests that need one without its processes. */
+/** Builds the keys of a rollout group, so that tests can simulate a group without running its processes. */
 import type { Change } from '../../../model/rollouts/change.ts';
 import {
   formatGroupPrefix,
@@ -9,7 +9,7 @@ import {
 } from '../../../model/rollouts/records.ts';
 import type { Keys } from '../../model/fleet/keys.ts';
 
-/** The state of a prefix whose only key was written at `revision`. */
+/** Builds the state of a prefix whose only key was written at `revision`. */
 export function changeAt({ prefix }: GroupName, revision: number): Change {
   return { track: 'track', revision, stamps: { [prefix]: [revision, 1] }, releases: {} };
 }

@@ -1,4 +1,4 @@
-/** Agents and renderers that run in this process against a real store, and rosterctl to operate them. */
+/** Runs agents and renderers in-process against a real store, and operates them with rosterctl. */
 import { EventEmitter } from 'node:events';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,7 +11,7 @@ import { eventually } from '../../registrator/wait.ts';
 
 export interface Running {
   readonly warnings: readonly string[];
-  /** SIGUSR2 leaves an agent's keys to expire, as a crash does. */
+  /** With SIGUSR2, an agent leaves its keys to expire, as it would in a crash. */
   stop(signal?: NodeJS.Signals): Promise<void>;
 }
 
@@ -19,7 +19,7 @@ export class Site {
   readonly folder = mkdtempSync(join(tmpdir(), 'roster-site-'));
   readonly #endpoint: string;
   readonly #running = new Set<Running>();
-  /** `name:password` by role, once authentication is enabled. */
+  /** `name:password` credentials by role, used once authentication is enabled. */
   users: Partial<Record<'agent' | 'renderer' | 'operator', string>> = {};
 
   constructor(endpoint: string) {
@@ -42,7 +42,7 @@ export class Site {
     return rosterctl(typeof line === 'string' ? line.split(' ') : line, { ...options, env });
   }
 
-  /** Resolves with the output of the command once it matches. */
+  /** Reruns the command until its output matches `pattern`, then returns the output. */
   async until(line: string, pattern: RegExp): Promise<string> {
     let stdout = '';
     const matches = async (): Promise<boolean> => {
@@ -74,7 +74,7 @@ export class Site {
     );
   }
 
-  /** Runs the resources in `<node>/conf.d`. */
+  /** Starts a renderer for the resources in `<node>/conf.d`. */
   renderer(node: string, publish: 'state' | 'output' = 'state'): Promise<Running> {
     const stop = new AbortController();
     const args = [

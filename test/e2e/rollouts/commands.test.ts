@@ -1,4 +1,4 @@
-/** What rosterctl says and does about the rollouts of real programs. */
+/** Tests how rosterctl reports on and controls rollouts of real processes. */
 import { describe, expect, it, type TestContext } from 'vitest';
 import { rosterMain } from '../../support/roster.ts';
 import { CONCURRENT, Fleet, type InstanceOptions, PREFIX, until } from './fleet.ts';
@@ -46,7 +46,7 @@ describe('rosterctl', CONCURRENT, () => {
     expect(await waitFor(apply, ['40', '40'])).toMatch(UPDATED);
   });
 
-  it('reports a halt until it is resumed, and halts again at the next failure', async (context) => {
+  it('reports a halt until the rollout is resumed, and halts again on the next failure', async (context) => {
     const fleet = await startPair(context);
     expect(await fleet.ctl(`config resume ${PREFIX}`)).toMatchObject({
       code: 1,
@@ -96,7 +96,7 @@ describe('rosterctl', CONCURRENT, () => {
     expect(fleet.namesOf('20')).toHaveLength(1);
   });
 
-  it('reports a rejection, and counts instances that take no turns', async (context) => {
+  it('reports a rejection, and counts uncoordinated instances', async (context) => {
     const fleet = await startPair(context);
     await fleet.add('roster exec', 1, { flags: ['--max-parallel', '100%'] });
     await fleet.reports();
@@ -109,11 +109,11 @@ describe('rosterctl', CONCURRENT, () => {
     expect(await fleet.readServed()).toEqual(['20', '20', '20']);
   });
 
-  it('keeps a halt through a change of other keys, and names the prefix to roll back', async (context) => {
+  it('stays halted when unrelated keys change, and names the prefix to roll back', async (context) => {
     const fleet = await Fleet.start(context);
     await fleet.succeed('config publish /config/shared/ pool=10 other=1 -m Test');
     await fleet.succeed(`config publish ${PREFIX} other=2 -m Test`);
-    // As on one host, the processes share a name.
+    // The processes share a name, as they would on a single host.
     await fleet.add('roster exec', 3, { prefixes: ['/config/shared/', PREFIX], flags: ['--instance', 'host'] });
     await fleet.serves('10');
     await until(async () => {
@@ -166,7 +166,7 @@ describe('rosterctl', CONCURRENT, () => {
     expect(await fleet.publish('20', '--timeout 1s')).toMatchObject({ stderr: 'Error: --timeout requires --wait\n' });
   });
 
-  it('shows and resumes a halt of a prefix without releases', async (context) => {
+  it('shows and resumes a halted rollout on a prefix without releases', async (context) => {
     const fleet = await Fleet.start(context);
     await fleet.succeed(`put ${PREFIX}pool 10`);
     await fleet.add('roster exec', 2);
@@ -185,7 +185,7 @@ describe('rosterctl', CONCURRENT, () => {
     expect(await fleet.readServed()).toEqual(['20', '20']);
   });
 
-  it('restarts canaries in turn, and promotes once they all have been healthy', async (context) => {
+  it('restarts canaries in turn, and promotes once all of them are healthy', async (context) => {
     const fleet = await Fleet.start(context);
     await fleet.publish('10');
     await fleet.add('roster exec', 2, { startMs: 500, flags: ['--label', 'zone=a'] });

@@ -1,4 +1,4 @@
-/** Rollouts with the permissions and programs of 0.3.0, and on etcd. */
+/** Tests rollouts with 0.3.0 permissions and binaries, and on etcd. */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -23,7 +23,7 @@ describe.skipIf(!hasRelease(VERSION_0_3))('with 0.3.0', CONCURRENT, () => {
   });
   afterAll(() => old?.remove());
 
-  /** Enables authentication. `omit` removes the grants that start with it. */
+  /** Creates the users and enables authentication. Grants whose prefix starts with `omit` are skipped. */
   async function addUsers(fleet: Fleet, users: Record<string, [Preset, string[], omit?: string]>): Promise<void> {
     for (const [name, [preset, prefix, omit]] of Object.entries(users)) {
       for (const line of [`user add ${name}:pw`, `role add ${name}`, `user grant-role ${name} ${name}`])
@@ -79,7 +79,7 @@ describe.skipIf(!hasRelease(VERSION_0_3))('with 0.3.0', CONCURRENT, () => {
     await fleet.serves('10', '10', 'pay', 'pay');
     await fleet.settles(2);
 
-    // One of pay's instances holds its turn for a shared change until the test ends.
+    // One `pay` instance holds its turn for a shared change until the test ends.
     fleet.setFault('pay', 'hanging');
     await fleet.succeed(`config publish ${SHARED} region=b -m Test`, 'root');
     await until(() => expect([fleet.namesOf('pay').length, fleet.namesOf('10').length]).toEqual([3, 4]));
@@ -94,7 +94,7 @@ describe.skipIf(!hasRelease(VERSION_0_3))('with 0.3.0', CONCURRENT, () => {
     expect((await fleet.ctl(`put ${record} x`, 'pay')).stderr).toContain('permission denied');
   });
 
-  it('an instance without permission warns once and restarts at once', async (context) => {
+  it('an instance without permission warns once and restarts immediately', async (context) => {
     const fleet = await Fleet.start(context);
     await addUsers(fleet, {
       publisher: ['publisher', [PREFIX]],
@@ -115,7 +115,7 @@ describe.skipIf(!hasRelease(VERSION_0_3))('with 0.3.0', CONCURRENT, () => {
     for (const { actor } of fleet.instances.slice(0, 2)) expect(await actor.gone).toBe(3);
   });
 
-  it('its rosterctl ignores rollout records, and its instances restart at once', async (context) => {
+  it('its rosterctl ignores rollout records, and its instances restart immediately', async (context) => {
     const fleet = await Fleet.start(context);
     const runOld = (line: string): Promise<string> =>
       new Promise((resolve) => {

@@ -1,4 +1,7 @@
-/** A store and instances of program.cjs, each under one of the supervisors that can take turns. */
+/**
+ * Test fleet: a store plus instances of program.cjs, each running under a supervisor that supports coordinated
+ * rollouts.
+ */
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -21,18 +24,18 @@ export const CONCURRENT = { concurrent: true, timeout: byTier({ ci: 300_000, soa
 const PROGRAM = fileURLToPath(new URL('program.cjs', import.meta.url));
 
 export interface InstanceOptions {
-  /** Default: 200ms. `null` keeps the product's default. */
+  /** Defaults to 200ms. `null` uses the product default. */
   readonly minHealthy?: string | null;
-  /** `--healthy-deadline`, or `probe_cmd_timeout`. */
+  /** Sets `--healthy-deadline` or `probe_cmd_timeout`. */
   readonly deadline?: string | undefined;
   readonly startMs?: number;
   readonly prefixes?: readonly string[];
-  /** The password is `pw`. */
+  /** The user to authenticate as. The password is always `pw`. */
   readonly user?: string;
   readonly flags?: readonly string[];
   /** Replaces `max_parallel` and `min_healthy` in the resource. */
   readonly fields?: string;
-  /** The compiled `roster` of another version, which gets no rollout flags. */
+  /** Path to the compiled `roster` of another version, which is started without rollout flags. */
   readonly main?: string;
 }
 
@@ -54,7 +57,7 @@ export class Fleet {
   readonly directory = mkdtempSync(join(tmpdir(), 'roster-rollouts-'));
   readonly instances: Instance[] = [];
   readonly endpoint: string;
-  /** The user of {@link ctl}. */
+  /** The default user for {@link ctl}. */
   user: string | undefined;
   readonly #actors: Actor[] = [];
 
@@ -104,22 +107,22 @@ export class Fleet {
     return readFileSync(join(this.directory, name), 'utf8');
   }
 
-  /** Affects programs that start with `pool` from now on. */
+  /** Injects a fault into processes that subsequently start with this `pool` value. */
   setFault(pool: string, fault: Fault | 'none'): void {
     this.write(`faults/${pool}`, fault);
   }
 
-  /** Lines of `NAME POOL` for a start, `NAME listening` and `NAME SIGHUP`. */
+  /** The event log, one line per event: `NAME POOL` (on startup), `NAME listening` or `NAME SIGHUP`. */
   get events(): string[] {
     return this.read('events').split('\n').slice(0, -1);
   }
 
-  /** The instance of each event, in order. */
+  /** Returns the instance name for each occurrence of `event`, in order. */
   namesOf(event: string): string[] {
     return this.events.filter((line) => line.endsWith(` ${event}`)).map((line) => line.split(' ')[0]!);
   }
 
-  /** Asks the programs themselves. */
+  /** Queries each instance directly for the `pool` value that it serves. */
   readServed(): Promise<string[]> {
     const ask = async ({ port }: Instance): Promise<string> =>
       (await fetch(`http://127.0.0.1:${port}/pool`, { headers: { connection: 'close' } })).text();
@@ -131,7 +134,7 @@ export class Fleet {
     await until(async () => expect(await this.readServed()).toEqual(expected));
   }
 
-  /** Waits until the group of {@link PREFIX} has `size` members that are healthy with the newest values. */
+  /** Waits until the rollout group for {@link PREFIX} has `size` healthy members running the latest values. */
   async settles(size = this.instances.length): Promise<void> {
     await until(async () => {
       const members = await this.succeed(`get --prefix /_roster/subscribers/${PREFIX}/rollouts/`);
@@ -139,7 +142,7 @@ export class Fleet {
     });
   }
 
-  /** Waits until every instance reports that it runs the stable release. */
+  /** Waits until every instance reports that it is running the stable release. */
   async reports(): Promise<void> {
     const { length } = this.instances;
     await until(async () => expect(await this.status()).toContain(`running on ${length} of ${length} instances`));
@@ -188,7 +191,7 @@ export class Fleet {
     const home = join(this.directory, name);
     const pacing = `max_parallel = "25%"\n${minHealthy === null ? '' : `min_healthy = "${minHealthy}"`}`;
     const probe = `probe_cmd = "curl -sf http://127.0.0.1:${port}/pool"\nprobe_cmd_timeout = "${deadline ?? '10s'}"`;
-    // An orphan may stay a zombie, so the script waits for its lock instead of its process ID.
+    // An orphaned process may linger as a zombie, so the script waits on its lock instead of its PID.
     this.write(
       `${name}/restart.sh`,
       `cd ${home}

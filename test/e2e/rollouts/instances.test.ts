@@ -1,10 +1,10 @@
-/** How real instances take turns when they are signaled, restarted or added. */
+/** Tests how real instances take turns when they are signaled, restarted or added. */
 import { describe, expect, it } from 'vitest';
 import { requirePeers } from '../../support/peers.ts';
 import { CONCURRENT, Fleet, type Instance, PREFIX, until } from './fleet.ts';
 
 describe('an instance', CONCURRENT, () => {
-  it('is signaled in its turn with --max-parallel, and otherwise at once', async (context) => {
+  it('is signaled during its turn with --max-parallel, and immediately without it', async (context) => {
     const fleet = await Fleet.start(context);
     await fleet.publish('10');
     await fleet.add('roster exec', 2, { minHealthy: '2s', flags: ['--on-change', 'HUP', '--max-parallel', '1'] });
@@ -22,11 +22,11 @@ describe('an instance', CONCURRENT, () => {
   });
 
   it.for(['roster exec', 'exec_cmd'] as const)(
-    'starts with the previous values during a halt, also after compaction, under %s',
+    'starts with the previous values during a halt, even after compaction, under %s',
     async (kind, context) => {
       requirePeers(context, 'curl');
       const fleet = await Fleet.start(context);
-      // The instances learn the release number after its keys.
+      // The instances see the keys before they learn the release number.
       await fleet.succeed(`put ${PREFIX}pool 10`);
       // A crash must end the turn without waiting for the deadline.
       await fleet.add(kind, 2, { deadline: '1h' });
@@ -49,7 +49,7 @@ describe('an instance', CONCURRENT, () => {
   );
 });
 
-it('restarts an unhealthy instance first, and credits it with no release', CONCURRENT, async (context) => {
+it('restarts an unhealthy instance first, and does not report it as running a release', CONCURRENT, async (context) => {
   const fleet = await Fleet.start(context);
   await fleet.publish('10');
   await fleet.add('roster exec', 1);
@@ -71,7 +71,7 @@ describe('a renderer', CONCURRENT, () => {
     await fleet.publish('10');
     await fleet.add('reload_cmd', 2, { deadline: '1m' });
     await fleet.settles();
-    // The first host holds its turn until its program is started by hand.
+    // The first host holds its turn until the test starts its application manually.
     fleet.setFault('20', 'hanging');
     await fleet.publish('20');
     await until(() => expect(fleet.namesOf('20')).toHaveLength(1));
@@ -89,7 +89,7 @@ describe('a renderer', CONCURRENT, () => {
     expect(fleet.events.filter((line) => line.startsWith(waiting.name))).toEqual(started);
   });
 
-  it('keeps its files and its command through edits that would take every host down', async (context) => {
+  it('keeps its current files and command when an edit would take every host down', async (context) => {
     requirePeers(context, 'curl');
     const fleet = await Fleet.start(context);
     await fleet.publish('10');
@@ -104,7 +104,7 @@ describe('a renderer', CONCURRENT, () => {
     for (const instance of fleet.instances) await fleet.restart(instance);
     await fleet.serves('10');
 
-    // The host that still has the bad template must not try it when the other one gets the fix.
+    // The host that still has the bad template must not apply it when the other host gets the fix.
     const [first, second] = fleet.instances as [Instance, Instance];
     edit(first.name, '-good');
     await fleet.serves('10-good', '10');

@@ -1,5 +1,6 @@
-// usage: node program.cjs DIRECTORY NAME PORT START_MS
-// Serves its pool setting, from POOL or from a file. The file faults/POOL makes it crash or hang at startup instead.
+// Usage: node program.cjs DIRECTORY NAME PORT START_MS
+// Serves its pool setting, read from $POOL or from a file. If faults/POOL exists, the process crashes or hangs at
+// startup instead.
 const { appendFileSync, existsSync, readFileSync } = require('node:fs');
 const { createServer } = require('node:http');
 

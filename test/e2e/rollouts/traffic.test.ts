@@ -1,6 +1,7 @@
 /**
- * Through nginx under load, a valid change fails no request, and a bad change affects one instance, which recovers.
- * The soak tier uses programs that take 3 s to start, and default flags except for the deadline of a hanging program.
+ * With nginx under load, a valid change drops no requests, and a bad change affects only one instance, which recovers.
+ * The soak tier uses applications that take 3 s to start, and default flags except for the deadline that detects a
+ * hang.
  */
 import { readFileSync } from 'node:fs';
 import { afterAll, describe, expect, it, type TestContext } from 'vitest';
@@ -18,7 +19,7 @@ const EFFECTS = ['valid', 'crashing', 'hanging'] as const;
 type Step = readonly [method: (typeof METHODS)[number], effect: (typeof EFFECTS)[number]];
 
 const ALL_STEPS = METHODS.flatMap((method) => EFFECTS.map((effect): Step => [method, effect]));
-/** Every method is used for a valid and a bad change. */
+/** Covers every method with both a valid and a bad change. */
 const CI_STEPS: Record<Kind, readonly Step[]> = {
   'registrator exec': [
     ['publish', 'valid'],
@@ -59,7 +60,7 @@ async function startProxy(fleet: Fleet, nginx: string): Promise<number> {
     .exec(page)![1]!
     .replace('listen 80', `listen 127.0.0.1:${port}`)
     .replace('http {', `http { access_log off; ${paths.join(' ')}`)
-    // nginx avoids a server for 10 s after a refused connection, which only the default --min-healthy outlasts.
+    // nginx skips a server for 10 s after a refused connection, and only the default --min-healthy is longer than that.
     .replace('{{.Endpoint}}', TIER === 'soak' ? '$&' : '$& max_fails=0');
   fleet.write('proxy/templates/nginx.tmpl', `daemon off; pid ${home}/pid;\n${template}`);
   fleet.write(
@@ -79,7 +80,7 @@ async function startProxy(fleet: Fleet, nginx: string): Promise<number> {
   return port;
 }
 
-/** These registrations have no checks, so nginx keeps sending requests to an instance that restarts. */
+/** Registers the instances without health checks, so nginx keeps sending requests to an instance while it restarts. */
 async function register(fleet: Fleet, context: TestContext): Promise<void> {
   const client = connect(fleet.endpoint);
   context.onTestFinished(() => client.close());
@@ -87,7 +88,10 @@ async function register(fleet: Fleet, context: TestContext): Promise<void> {
     await client.register('web', { id, port, address: '127.0.0.1', tags: ['blue'], attrs: { zone: 'a' } });
 }
 
-/** Resolves when the rollout has ended or halted. `release` has the value `pool`. */
+/**
+ * Applies a change and waits until the rollout completes or halts. `release` is the number of the release that contains
+ * `pool`.
+ */
 async function change(fleet: Fleet, [method, effect]: Step, pool: string, release: number): Promise<void> {
   if (method === 'put') {
     await fleet.succeed(`put ${PREFIX}pool ${pool}`);
@@ -107,7 +111,7 @@ describe.each(byTier({ ci: [2], soak: [2, 10] }))('%i instances', (size) => {
     const { nginx } = requirePeers(context, 'nginx', 'curl');
     const steps = byTier({ ci: CI_STEPS[kind], soak: ALL_STEPS });
     const fleet = await Fleet.start(context);
-    // Each step has an earlier release to roll back to.
+    // Give each step an earlier release to roll back to.
     for (const pool of [...steps.map((step) => step.join('-')), 'first']) await fleet.publish(pool);
     await fleet.add(kind, size, OPTIONS);
     await fleet.serves('first');

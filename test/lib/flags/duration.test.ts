@@ -2,7 +2,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { parseDuration, parseGoDuration } from '../../../lib/flags/duration.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 
-describe("durations in Go's format", () => {
+describe('Go duration strings', () => {
   it.each([
     ['5s', 5_000],
     ['1m30s', 90_000],
@@ -18,7 +18,7 @@ describe("durations in Go's format", () => {
     ['1d', undefined],
     ['-1s', undefined],
     ['1s 2ms', undefined],
-  ])('%j is %s milliseconds', (text, ms) => expect(parseGoDuration(text)).toBe(ms));
+  ])('parses %j as %s milliseconds', (text, ms) => expect(parseGoDuration(text)).toBe(ms));
 });
 
 describe('durations in settings', () => {
@@ -37,12 +37,12 @@ describe('durations in settings', () => {
     ['s', 's', undefined],
     ['-1s', 's', undefined],
     [-1, 's', undefined],
-  ] as const)('%j with the bare unit %s is %s milliseconds', (value, unit, ms) => {
+  ] as const)('parses %j with default unit %s as %s milliseconds', (value, unit, ms) => {
     expect(parseDuration(value, unit)).toBe(ms);
   });
 });
 
-it('sleeps for a duration beyond the limit of setTimeout', async () => {
+it('sleeps for longer than the maximum setTimeout delay', async () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const ms = parseDuration('30d')!;

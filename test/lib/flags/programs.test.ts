@@ -1,4 +1,4 @@
-/** The same settings, read by every program. */
+/** Checks that every command parses shared settings the same way. */
 import { Command } from 'commander';
 import { describe, expect, it } from 'vitest';
 import { storeSettings } from '../../../client/flags/store-flags.ts';
@@ -25,7 +25,7 @@ function readCtl(args: readonly string[], env: Environment = {}) {
 const readRenderer = async (args: readonly string[], env: Environment = {}) =>
   (await readSettings(['--confdir', '/nonexistent', ...args], env))!;
 
-/** `undefined` stands for an error that quotes the value. */
+/** If `expected` is undefined, expects an error that quotes the value. */
 async function expectValue(read: () => unknown, text: string, expected: unknown): Promise<void> {
   const value = (async () => read())();
   if (expected === undefined) await expect(value).rejects.toThrow(`"${text}"`);
@@ -47,7 +47,7 @@ const CONNECTIONS: Record<string, (env: Environment) => Promise<object>> = {
   },
 };
 
-describe.each(Object.entries(CONNECTIONS))('the ETCDCTL_* variables in %s', (_name, read) => {
+describe.each(Object.entries(CONNECTIONS))('ETCDCTL_* environment variables in %s', (_name, read) => {
   it.each([
     [{}, {}],
     [{ ETCDCTL_ENDPOINTS: 'a:1, b:2,' }, { endpoints: ['a:1', 'b:2'] }],
@@ -63,13 +63,13 @@ describe.each(Object.entries(CONNECTIONS))('the ETCDCTL_* variables in %s', (_na
     expect(await read(env)).toEqual({ endpoints: ['127.0.0.1:2379'], skipVerify: false, ...expected });
   });
 
-  it('rejects a password file together with another password', async () => {
+  it('rejects a password file combined with another password', async () => {
     await expect(read({ ETCDCTL_USER: 'web:p', ETCDCTL_PASSWORD_FILE: '/run/password' })).rejects.toThrow(
       'a password file requires a username and cannot be combined with another password',
     );
   });
 
-  it('names the variable that is not a boolean', async () => {
+  it('names the environment variable that has an invalid boolean value', async () => {
     await expect(read({ ETCDCTL_INSECURE_SKIP_TLS_VERIFY: 'disabled' })).rejects.toThrow(
       'invalid value "disabled" for environment variable ETCDCTL_INSECURE_SKIP_TLS_VERIFY: must be true or false',
     );
@@ -101,7 +101,7 @@ it.each(Object.entries(BOOLEANS))('reads booleans: %s', async (_name, read) => {
   for (const text of ['disabled', 'never', '2']) await expectValue(() => read(text), text, undefined);
 });
 
-/** With the milliseconds of a bare `300`, whose unit differs between programs. */
+/** `bareMs` is the expected result for a unitless `300`, because the default unit varies by command. */
 const DURATIONS: [name: string, read: (text: string) => unknown, bareMs?: number][] = [
   ['rosterctl', async (text) => (await readCtl(['--command-timeout', text])).commandTimeoutMs],
   ['renderer', async (text) => (await readRenderer(['-interval', text])).intervalMs, 300_000],
@@ -116,7 +116,7 @@ it.each(DURATIONS)('reads durations: %s', async (_name, read, bareMs?: number) =
 });
 
 it('reads durations: agent', () => {
-  // Its flags are limited to one hour.
+  // The agent's duration flags are limited to one hour.
   expect(['500ms', '1m30s', '0.025d', '300'].map(duration)).toEqual([500, 90_000, 2_160_000, 300]);
   expect(() => duration('soon')).toThrow('Expected milliseconds or a duration');
 });
@@ -124,16 +124,16 @@ it('reads durations: agent', () => {
 describe('the renderer', () => {
   const variables = { ETCDCTL_INSECURE_SKIP_TLS_VERIFY: 'true', ETCDCTL_AUTH_JWT_TOKEN: 'jwt' };
 
-  it('prefers its own settings to the variables of etcdctl', async () => {
+  it('prefers its own settings over etcdctl environment variables', async () => {
     const settings = await readRenderer(['-client-insecure=false', '-username', 'web'], variables);
     expect(settings).toMatchObject({ clientInsecure: false, username: 'web', authToken: undefined });
   });
 
-  it('keeps a plaintext endpoint plaintext when the variable skips verification', async () => {
+  it('does not enable TLS for a plaintext endpoint when the environment disables verification', async () => {
     expect(await readRenderer([], variables)).toMatchObject({ clientInsecure: true, forceTls: false });
   });
 
-  it('accepts half a key pair, as version 0.2.0 does', async () => {
+  it('accepts a client key without a certificate, as version 0.2.0 does', async () => {
     const warnings: string[] = [];
     const log = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };
     const settings = await readRenderer([], { ETCDCTL_KEY: 'key.pem' });

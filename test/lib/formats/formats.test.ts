@@ -21,7 +21,7 @@ function faultOf(format: keyof typeof readers, text: string): FormatError {
   throw new Error(`${format} accepts ${JSON.stringify(text)}`);
 }
 
-describe('a file that does not parse', () => {
+describe('parse errors', () => {
   it.each([
     ['toml', 'a = 1\nb = \n', 'Invalid TOML document: invalid value at line 2, column 5'],
     ['json', '{\n  "a": 1,\n  "b": }\n', "Unexpected token '}' at line 3, column 8"],
@@ -34,7 +34,7 @@ describe('a file that does not parse', () => {
     ['json', '{"a": [1, 2}', "Expected ',' or ']' after array element in JSON at line 1, column 12"],
     ['json', '{"a": 1,}', 'JSON does not allow a trailing comma before } or ] at line 1, column 9'],
     ['yaml', 'a: 1\nb: c: d\n', 'at line 2, column 4'],
-  ] as const)('%s %j has a message with its place', (format, text, message) => {
+  ] as const)('report the position in %s %j', (format, text, message) => {
     expect(faultOf(format, text).message).toContain(message);
   });
 
@@ -46,7 +46,7 @@ describe('a file that does not parse', () => {
     ['yaml', 'db:\n  host:\u00a0db1\n  port: 5432\n', 'found a no-break space (U+00A0) at line 2, column 8'],
     ['yaml', 'db:\n  host: db1\n\u00a0\u00a0port: 5432\n', 'found a no-break space (U+00A0) at line 3, column 1'],
     ['yaml', 'a: 1\n\u00a0b: 2\n', 'found a no-break space (U+00A0) at line 2, column 1'],
-  ] as const)('%s %j names the invisible character', (format, text, message) => {
+  ] as const)('name the invisible character in %s %j', (format, text, message) => {
     expect(faultOf(format, text).message).toContain(message);
   });
 
@@ -55,22 +55,22 @@ describe('a file that does not parse', () => {
     ['json', (levels: number) => `${'{"a": '.repeat(levels)}1${'}'.repeat(levels)}`],
     ['toml', (levels: number) => `${'a.'.repeat(levels - 1)}a = 1\n`],
     ['toml', (levels: number) => `a = ${'['.repeat(levels - 1)}${']'.repeat(levels - 1)}\n`],
-  ] as const)('%s has at most 100 levels, in form %#', (format, text) => {
+  ] as const)('report %s nested more than 100 levels deep (case %#)', (format, text) => {
     readers[format](text(DEPTH_MAX));
     expect(faultOf(format, text(DEPTH_MAX + 1)).message).toBe(TOO_DEEP);
     expect(faultOf(format, text(100_000))).toBeInstanceOf(FormatError);
   });
 
-  it.each(['toml', 'yaml', 'json'] as const)('%s names the fence of Markdown', (format) => {
+  it.each(['toml', 'yaml', 'json'] as const)('point out Markdown code fences in %s', (format) => {
     expect(faultOf(format, `\`\`\`${format}\na\n\`\`\`\n`).message).toContain('remove the Markdown code fences (```)');
   });
 
-  it('does not blame an invisible character far away', () => {
+  it('do not mention an invisible character that is far from the error', () => {
     expect(faultOf('toml', `a = "1\u00a0000"\n${'\n'.repeat(10)}b = \n`).message).not.toContain('U+00A0');
   });
 });
 
-it('the letter case of a suffix does not matter', () => {
+it('file extensions are case-insensitive', () => {
   const names = ['a.toml', 'WEB.YAML', 'web.Yml', 'values.JSON', 'a.json.bak', 'yaml'];
   expect(names.map(formatOf)).toEqual(['toml', 'yaml', 'yaml', 'json', undefined, undefined]);
 });

@@ -39,7 +39,7 @@ describe('parseHcl', () => {
     ['a = <<EOF\nx\n', 'unterminated heredoc EOF'],
     ['/* a', 'unterminated comment'],
     ['a = 1 a {}', '"a" is repeated with a different type'],
-  ])('rejects %j with its line', (text, reason) => {
+  ])('rejects %j and reports the line number', (text, reason) => {
     expect(() => parseHcl(`first = 1\r\n${text}`)).toThrow(`${reason} at line 2,`);
   });
 
@@ -47,7 +47,7 @@ describe('parseHcl', () => {
     expect(JSON.stringify(parseHcl('__proto__ __proto__ { a = 1 }'))).toBe('{"__proto__":{"__proto__":{"a":1}}}');
   });
 
-  it('limits nesting', () => {
+  it('limits nesting depth', () => {
     expect(() => parseHcl(`${'a '.repeat(DEPTH_MAX - 1)}{}`)).not.toThrow();
     const repeated = 'a {} a {'.repeat(DEPTH_MAX / 2) + '}'.repeat(DEPTH_MAX / 2);
     for (const text of ['a {'.repeat(1e5), 'a '.repeat(1e5), `a = ${'['.repeat(1e5)}`, repeated]) {

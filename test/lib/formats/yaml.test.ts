@@ -5,7 +5,7 @@ import { ALIASED_MAX, parseYaml, type YamlOptions } from '../../../lib/formats/y
 
 const read = (text: string, options?: YamlOptions): unknown[] => [...parseYaml(text, options)].map(({ data }) => data);
 
-/** Documents whose values are `levels` deep, in each way that YAML has for that. */
+/** Generators for documents nested `levels` deep, one for each form of nesting in YAML. */
 const nested: [string, (levels: number) => string][] = [
   ['flow lists', (levels) => '['.repeat(levels) + ']'.repeat(levels)],
   ['flow lists that never end', (levels) => '['.repeat(levels)],
@@ -25,7 +25,7 @@ const nested: [string, (levels: number) => string][] = [
 
 describe('YAML', () => {
   describe.each(nested)('with nested %s', (_name, text) => {
-    it(`has at most ${DEPTH_MAX} levels`, () => {
+    it(`rejects more than ${DEPTH_MAX} levels`, () => {
       const message = `more than ${DEPTH_MAX} levels of nested maps and lists at line `;
       for (const levels of [DEPTH_MAX + 2, 2_000]) {
         expect(() => read(text(levels))).toThrow(message);
@@ -33,7 +33,7 @@ describe('YAML', () => {
       }
     });
 
-    it('may have fewer', () => {
+    it('allows nesting up to the limit', () => {
       let message = '';
       try {
         read(text(DEPTH_MAX));
@@ -50,7 +50,7 @@ describe('YAML', () => {
     ['a: 1\nb: *c\n', 2, '*c must come after the complete definition of the anchor &c at line 2, column 4'],
     ['a: &a [1, *a]\n', 1, '*a must come after the complete definition of the anchor &a'],
     ['a: 1\n---\n- b\n- {<<: 5}\n', 3, 'Merge sources must be maps or map aliases'],
-  ])('%j is refused with the line', (text, line, message) => {
+  ])('rejects %j and reports the line number', (text, line, message) => {
     let found: unknown;
     try {
       read(text, { merge: true });
@@ -61,7 +61,7 @@ describe('YAML', () => {
     expect(found).toMatchObject({ line, message: expect.stringContaining(message) });
   });
 
-  it('limits what aliases stand for, not how often one is used', () => {
+  it('limits the expanded size of aliases, not how often they are used', () => {
     const uses = 1_000;
     expect(read(`a: &a {b: 1}\nc: [${'*a, '.repeat(uses)}]\n`)).toEqual([
       { a: { b: 1 }, c: Array(uses).fill({ b: 1 }) },
@@ -72,23 +72,23 @@ describe('YAML', () => {
     );
   });
 
-  it('gives an alias the value of the last anchor before it', () => {
+  it('resolves an alias to the most recent anchor with that name', () => {
     expect(read('a: &x 1\nb: *x\nc: &x {d: 2}\ne: {<<: *x, f: *x}\n', { merge: true })).toEqual([
       { a: 1, b: 1, c: { d: 2 }, e: { d: 2, f: { d: 2 } } },
     ]);
   });
 
-  it('keeps the text of names', () => {
+  it('preserves map keys as written', () => {
     const text = 'on: 1\n010: 2\n~: 3\n';
     expect(read(text, { version: '1.1' })).toEqual([{ on: 1, '010': 2, '~': 3 }]);
   });
 
-  it('knows the lines of names', () => {
+  it('reports the line number of each key', () => {
     const [document] = parseYaml('a: 1\n\nb:\n  a: 2\n');
     expect([['a'], ['b'], ['b', 'a'], ['c']].map((path) => document!.lineOf(path))).toEqual([1, 3, 4, 1]);
   });
 
-  it('reads documents one by one', () => {
+  it('parses documents lazily', () => {
     const [first] = parseYaml('a: 1\n---\nb: [\n');
     expect(first?.data).toEqual({ a: 1 });
   });

@@ -3,7 +3,7 @@ import { GoTemplateError } from '../../../lib/go-template/errors.ts';
 import { NESTING_MAX } from '../../../lib/go-template/parser.ts';
 import { render } from './render.ts';
 
-/** Template, and the place and text of its error. The places are the same as in Go; columns count from 1. */
+/** Templates paired with the expected error position and message. Positions match Go's; columns are 1-based. */
 const mistakes: readonly (readonly [string, string])[] = [
   ['a\n{{end}}', ':2:6: {{end}} without an {{if}}'],
   ['{{if 1}}x', ':1:10: unexpected end of file: missing {{end}}'],
@@ -58,14 +58,14 @@ const failures: readonly (readonly [string, string])[] = [
   ['{{call 1}}', 'call: a value of type int is not a function'],
 ];
 
-describe('errors of Go templates', () => {
-  it.each([...mistakes, ...failures])('name place and cause: %.60j', (template, words) => {
+describe('Go template errors', () => {
+  it.each([...mistakes, ...failures])('report the position and cause: %.60j', (template, words) => {
     expect(() => render(template)).toThrow(GoTemplateError);
     expect(() => render(template)).toThrow(words);
     expect(() => render(template)).toThrow(/^\/etc\/confd\/templates\/test\.tmpl:\d+:\d+: /);
   });
 
-  it('never show a value', () => {
+  it('never include a stored value', () => {
     for (const call of ['json', 'atoi', 'parseBool', 'base64Decode']) {
       expect(() => render(`{{${call} (getv "/html")}}`)).toThrow(/^(?!.*Tom)/s);
     }

@@ -1,6 +1,6 @@
 /**
- * Go templates, and what Go 1.26 with the functions of confd prints for them. The output of the whole files was worked
- * out without running them. All texts are byte strings: `\xc3\xab` is one letter in UTF-8.
+ * Go templates and the output that Go 1.26 produces for them with confd's functions. The output for the whole-file
+ * cases was derived without running them. All strings are byte strings: `\xc3\xab` is a single UTF-8 character.
  */
 
 export const keys: Readonly<Record<string, string>> = {
@@ -18,7 +18,7 @@ export const keys: Readonly<Record<string, string>> = {
   '/array': '["a",["b",{"c":1}],null,2.5]',
 };
 
-/** Maps a subject to its templates and their output. */
+/** Template and output pairs, grouped by topic. */
 export const expected: Readonly<Record<string, readonly (readonly [string, string])[]>> = {
   'whole files: plain, exists, iteration, many keys, nested': [
     [

@@ -10,7 +10,7 @@ const loops = `the template exceeded the limit of ${STEPS_MAX} steps`;
 const growsText = `a string of more than ${TEXT_BYTES_MAX} bytes`;
 const growsList = `a list of more than ${ITEMS_MAX} items`;
 
-describe('the limits on Go templates', () => {
+describe('Go template limits', () => {
   it.each([
     ['{{range 9223372036854775807}}{{end}}', loops],
     ['{{range 1000000}}{{range 1000000}}{{$x := .}}{{end}}{{end}}', loops],
@@ -21,7 +21,7 @@ describe('the limits on Go templates', () => {
     [`{{range 1000}}{{printf "%1000000d" 1}}{{end}}`, growsText],
     [`{{seq 1 ${ITEMS_MAX + 1}}}`, growsList],
     ['{{$m := map}}{{range 100000}}{{$m = map "m" $m}}{{end}}{{$m}}', 'is nested too deeply'],
-  ])('stop %s', (template, words) => {
+  ])('abort %s', (template, words) => {
     expect(() => render(template)).toThrow(
       expect.objectContaining({ constructor: GoTemplateError, message: expect.stringContaining(words) }),
     );
@@ -89,8 +89,8 @@ const piece = fc.oneof(
   ),
 );
 
-describe('a random text', () => {
-  it('renders, or fails with a line and a column', () => {
+describe('a random template', () => {
+  it('either renders or fails with a line and column number', () => {
     fc.assert(
       fc.property(fc.array(piece, { maxLength: 12 }), (pieces) => {
         const template = pieces.join('');

@@ -7,7 +7,7 @@ import { keys } from './expected.ts';
 /** Tuesday, 14 November 2023, 22:13:20.123 UTC. */
 const now = new Date(1_700_000_000_123);
 
-/** Renders a Go template (a byte string, as its output) over the keys of expected.ts. */
+/** Renders a Go template against the keys in expected.ts. Both the source and the output are byte strings. */
 export function render(source: string): string {
   const tree = new KeyTree();
   for (const [key, value] of Object.entries(keys)) tree.set(key, bytesToText(Buffer.from(value, 'latin1')));

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { render } from './render.ts';
 
-/** Templates with the functions of confd's maintained fork, and what it prints for them. */
+/** Templates that use functions from the maintained confd fork, with the output that the fork produces. */
 const cases: readonly (readonly [string, string])[] = [
   [
     '{{default "x" ""}} {{default "x" "y"}} {{default 5 0}} {{default "x" (list)}} {{"" | default "z"}} {{default "x" false}} {{default "x" 0.0}}',
@@ -83,12 +83,12 @@ const mistakes: readonly (readonly [string, string])[] = [
 
 const bytes = (text: string) => Buffer.from(text).toString('latin1');
 
-describe("the functions of confd's fork", () => {
+describe('functions from the confd fork', () => {
   it.each(cases)('render %j', (template, output) => {
     expect(render(bytes(template))).toBe(bytes(output));
   });
 
-  it.each(mistakes)('refuse %j', (template, message) => {
+  it.each(mistakes)('reject %j', (template, message) => {
     expect(() => render(template)).toThrow(message);
   });
 });

@@ -12,11 +12,11 @@ function render(engine: 'go' | 'handlebars', template: string, value: string): s
     .toString();
 }
 
-describe.each(['go', 'handlebars'] as const)('the quoting functions of %s templates', (engine) => {
+describe.each(['go', 'handlebars'] as const)('quoting functions in %s templates', (engine) => {
   const apply = (name: string, value: string) => render(engine, `{{${name} (getv "/a")}}`, value);
 
   it.each(['shellQuote', 'haproxyQuote', 'nginxQuote', 'systemdQuote', 'haproxyName'])(
-    '%s keeps plain words',
+    '%s leaves plain words unchanged',
     (name) => {
       for (const word of ['web-1', '10.0.0.7:80', 'a_b.c']) expect(apply(name, word)).toBe(word);
       expect(render(engine, `{{${name} 80}}`, '')).toBe('80');
@@ -33,7 +33,7 @@ describe.each(['go', 'handlebars'] as const)('the quoting functions of %s templa
     ['haproxyName', 'my shop', 'my_shop-21e02318'],
     ['haproxyName', 'my  shop', 'my_shop-'],
     ['haproxyName', 'ü', '_-'],
-  ])('%s %j', (name, value, expected) => {
+  ])('%s escapes %j', (name, value, expected) => {
     expect(apply(name, value).slice(0, expected.length)).toBe(expected);
   });
 
@@ -42,7 +42,7 @@ describe.each(['go', 'handlebars'] as const)('the quoting functions of %s templa
     ['nginxQuote', 'a$b', 'a dollar sign, which nginx treats as a variable'],
     ['systemdQuote', 'a$b', 'use shellQuote and an EnvironmentFile= instead'],
     ['haproxyName', '', 'the name is empty'],
-  ])('%s refuses %j', (name, value, message) => {
+  ])('%s rejects %j', (name, value, message) => {
     expect(() => apply(name, value)).toThrow(new RegExp(`${name}: .*${message}`));
   });
 });

@@ -9,7 +9,7 @@ import { proxyOf, type TestProxy } from '../../server/programs/grpc-proxy/start.
 import { type RunningRoster, startRoster } from '../../support/roster.ts';
 import { prefixed } from './rig.ts';
 
-/** Clients that send many requests on one stream before they read the first response. */
+/** Tests clients that pipeline many requests on one stream before reading the first response. */
 
 const BURST = 50_000;
 const WATCH = '/etcdserverpb.Watch/Watch';
@@ -30,7 +30,7 @@ afterAll(async () => {
   await member.stop();
 });
 
-/** A call that takes responses from the connection only after `read`. */
+/** A streaming call that does not consume responses until `read` is called. */
 class Stream<Res extends object> {
   readonly responses: Res[] = [];
   status: string | undefined;
@@ -63,7 +63,7 @@ class Stream<Res extends object> {
     return this;
   }
 
-  /** With `slowly`, takes one chunk, then pauses for a millisecond. */
+  /** Starts consuming responses. If `slowly` is set, pauses for a millisecond after each chunk. */
   read(slowly = false): this {
     this.#stream.on('data', (chunk: Buffer) => {
       this.#take(chunk);
@@ -97,12 +97,12 @@ async function metric(name: string): Promise<number> {
 
 const repeated = <T>(one: T, count = BURST): T[] => new Array<T>(count).fill(one);
 
-describe('a client that sends a burst on one stream and reads', () => {
+describe('a client that sends a burst on one stream and reads the responses', () => {
   it.each([
     ['a member', () => member.endpoint],
     ['the proxy', () => proxy.endpoint],
   ])(
-    `gets ${BURST} watches from %s, in order, and can cancel them`,
+    `creates ${BURST} watches on %s in order, and can cancel them`,
     async (_name, endpoint) => {
       const stream = new Stream(endpoint(), WATCH, m.WatchResponse).read().send(m.WatchRequest, repeated(create));
       await stream.answered(BURST);
@@ -131,7 +131,7 @@ describe('a client that sends a burst on one stream and reads', () => {
     ['a member', () => member.endpoint],
     ['the proxy', () => proxy.endpoint],
   ])(
-    `gets ${BURST} renewals from %s, in order`,
+    `receives ${BURST} lease renewals from %s in order`,
     async (_name, endpoint) => {
       const requests = Array.from({ length: BURST }, (_, i) => ({ ID: BigInt(i + 1) }));
       const stream = new Stream(endpoint(), '/etcdserverpb.Lease/LeaseKeepAlive', m.LeaseKeepAliveResponse)
@@ -143,7 +143,7 @@ describe('a client that sends a burst on one stream and reads', () => {
     90_000,
   );
 
-  it('gets all responses although it reads slowly', async () => {
+  it('receives all responses even when reading slowly', async () => {
     const count = 10_000;
     const stream = new Stream(member.endpoint, WATCH, m.WatchResponse)
       .read(true)
@@ -177,12 +177,12 @@ describe('a client that sends a burst on one stream and reads', () => {
 });
 
 describe('a client that sends a burst on one stream and does not read', () => {
-  it('is served until its window and the queue are full, and again once it reads', async () => {
-    // The watches of earlier tests end after their streams.
+  it('is served until its window and the queue fill up, and resumes once it reads', async () => {
+    // Watches from earlier tests are removed shortly after their streams close.
     await expect.poll(() => metric('etcd_debugging_mvcc_watcher_total')).toBe(0);
     const stream = new Stream(member.endpoint, WATCH, m.WatchResponse).send(m.WatchRequest, repeated(create));
     let watchers = 0;
-    // The metrics are served meanwhile. The number of watchers is final when two reads of it agree.
+    // The metrics endpoint stays responsive. The watcher count is final once two consecutive reads agree.
     await expect
       .poll(async () => {
         const last = watchers;

@@ -43,7 +43,7 @@ describe('unary calls', () => {
     expect(r.client.connection.streamCount).toBe(0);
   });
 
-  it('may be answered later, and in another order than they came', async () => {
+  it('can complete asynchronously and out of order', async () => {
     const r = await rig();
     await r.client.send(put(1), put(3), put(5));
     expect(r.unary).toHaveLength(3);
@@ -54,7 +54,7 @@ describe('unary calls', () => {
     expect([1, 3, 5].map((id) => revisionOf(r.messages(id)[0]!))).toEqual([0, 1, 2]);
   });
 
-  it('send an error as trailers only', async () => {
+  it('send an error as a trailers-only response', async () => {
     const r = await rig();
     r.onUnary = ({ done }) => done(rosterError('EmptyKey'));
     await r.client.send(put(1));
@@ -79,7 +79,7 @@ describe('unary calls', () => {
     expect(r.client.headers(1)[0]!.get('grpc-message')).toBe('100%25 of gr%C3%B6%C3%9Fe%0A');
   });
 
-  it('reach the method only when complete, however their bytes are split', async () => {
+  it('reach the handler only when complete, regardless of how their bytes are split', async () => {
     const whole = put(1, 'cut');
     const end = whole.length - 9 - 5 - putRequest('cut').length;
     const body = prefixed(putRequest('cut'));
@@ -93,7 +93,7 @@ describe('unary calls', () => {
     }
   });
 
-  it('accept a message of one byte per frame', async () => {
+  it('accept a message sent one byte per frame', async () => {
     const r = await rig();
     r.onUnary = ({ done }) => done(putResponse(1));
     const bytes = [...prefixed(putRequest('k'.repeat(200)))].map((byte) => data(1, Buffer.from([byte])));
@@ -115,7 +115,7 @@ describe('unary calls', () => {
     expect(r.unary.map((seen) => seen.request.key)).toEqual(['', '']);
   });
 
-  it('reject no message, two messages and an incomplete message', async () => {
+  it('reject a missing, extra or incomplete message', async () => {
     const r = await rig();
     const no = 'cardinality violation: received no request message from non-client-streaming RPC';
     const many = 'cardinality violation: received multiple request messages for non-client-streaming RPC';
@@ -137,14 +137,14 @@ describe('unary calls', () => {
     expect(r.bugs).toEqual([]);
   });
 
-  it('reject bytes that are no valid message', async () => {
+  it('reject bytes that are not a valid message', async () => {
     const r = await rig();
     await r.client.send(begin(1, PUT), data(1, prefixed(Buffer.from([0x0a, 0x7f])), true));
     expect(r.status(1)).toMatch(/^13 grpc: failed to unmarshal the received message: proto: cannot parse/);
     expect(r.bugs).toEqual([]);
   });
 
-  it('report a method that throws or answers twice as a bug', async () => {
+  it('report a handler that throws or responds twice as a bug', async () => {
     const r = await rig();
     r.onUnary = () => {
       throw new TypeError('undefined is not a function');
@@ -197,7 +197,7 @@ describe('request validation', () => {
       .filter(([name]) => name !== 'content-type')
       .concat(type === undefined ? [] : [['content-type', type]]);
 
-  it('accepts only content types of gRPC', async () => {
+  it('accepts only gRPC content types', async () => {
     const r = await rig();
     r.onUnary = ({ done }) => done(putResponse(1));
     const body = (id: number) => data(id, prefixed(putRequest('k')), true);
@@ -218,7 +218,7 @@ describe('request validation', () => {
     }
   });
 
-  it('recognises gRPC by its content type in isGrpc()', () => {
+  it('detects gRPC by content type in isGrpc()', () => {
     const is = (type?: string) =>
       isGrpc(new RequestHeaders('POST', '/', 'http', 'a', -1, type === undefined ? [] : ['content-type', type]));
     expect(['application/grpc', 'application/grpc+json', 'application/grpc;x=y'].map(is)).toEqual([true, true, true]);
@@ -232,7 +232,7 @@ describe('request validation', () => {
     expect(r.status(1)).toBe('13 Received a HEADERS frame with :method "GET" which should be POST');
   });
 
-  it('accepts a message at the size limit, rejects a larger one and ignores the rest of it', async () => {
+  it('accepts a message at the size limit, and rejects a larger one and discards its remaining bytes', async () => {
     const r = await rig();
     r.onUnary = ({ done }) => done(putResponse(1));
     const overhead = putRequest('k', Buffer.alloc(200)).length - 200;
@@ -252,13 +252,13 @@ describe('request validation', () => {
     expect(r.unary).toHaveLength(2);
   });
 
-  it('rejects an announced size of four gigabytes immediately', async () => {
+  it('immediately rejects a declared size of 4 GiB', async () => {
     const r = await rig();
     await r.client.send(begin(1, PUT), data(1, Buffer.from([0, 0xff, 0xff, 0xff, 0xff])));
     expect(r.status(1)).toBe('8 grpc: received message larger than max (4294967295 vs. 1000)');
   });
 
-  it('limits the bytes of unfinished messages over all calls', async () => {
+  it('limits the total bytes of incomplete messages across all calls', async () => {
     const r = await rig({ maxRequestBytes: 100_000, assemblyBytesMax: 40_000 });
     const half = prefixed(Buffer.alloc(50_000)).subarray(0, 16_000);
     await r.client.send(begin(1, PUT), data(1, half), begin(3, PUT), data(3, half));
@@ -320,7 +320,7 @@ describe('compression', () => {
 });
 
 describe('streaming calls', () => {
-  it('exchange messages in order until both sides have ended', async () => {
+  it('exchange messages in order until both sides have closed', async () => {
     const r = await rig();
     await r.client.send(begin(1, WATCH));
     const seen = r.streams[0]!;
@@ -344,7 +344,7 @@ describe('streaming calls', () => {
     expect(r.client.resets).toEqual([]);
   });
 
-  it('send the responses of one turn in one write', async () => {
+  it('batch the responses from one event loop turn into a single write', async () => {
     const r = await rig();
     await r.client.send(begin(1, WATCH), begin(3, WATCH));
     r.client.writes = 0;
@@ -353,7 +353,7 @@ describe('streaming calls', () => {
     expect(r.client.writes).toBe(1);
   });
 
-  it('end with an error before or after messages, and stop the request', async () => {
+  it('can end with an error before or after messages, which resets the request stream', async () => {
     const r = await rig();
     await r.client.send(begin(1, WATCH), begin(3, WATCH));
     r.streams[0]!.responder.end(rosterError('NoLeader'));
@@ -376,7 +376,7 @@ describe('streaming calls', () => {
     ]);
   });
 
-  it('accept responses before the method has returned', async () => {
+  it('accept responses before the handler has returned', async () => {
     const r = await rig();
     r.onOpen = ({ responder }) => {
       responder.send({ count: 1 });
@@ -388,7 +388,7 @@ describe('streaming calls', () => {
     expect(r.streams[0]).toMatchObject({ cancels: 0, requests: [] });
   });
 
-  it('signal the method to pause, and to continue', async () => {
+  it('apply backpressure to the handler and release it on drain', async () => {
     const r = await rig();
     await r.client.send(settings([[Setting.INITIAL_WINDOW_SIZE, 100]]), windowUpdate(0, 1_000_000), begin(1, WATCH));
     const { responder } = r.streams[0]!;
@@ -409,7 +409,7 @@ describe('streaming calls', () => {
     expect(r.status(1)).toBe('0');
   });
 
-  it('end after an invalid message, and cancel the method', async () => {
+  it('end on an invalid message and cancel the handler', async () => {
     const r = await rig();
     await r.client.send(begin(1, WATCH), data(1, prefixed(Buffer.from([0xff]))));
     await r.client.send(begin(3, WATCH), data(3, prefixed(Buffer.alloc(MAX_REQUEST_BYTES + 1))));
@@ -424,7 +424,7 @@ describe('streaming calls', () => {
     ]);
   });
 
-  it('all end with endStreams(), which leaves unary calls alone', async () => {
+  it('are all closed by endStreams(), which does not affect unary calls', async () => {
     const r = await rig();
     await r.client.send(begin(1, WATCH), begin(3, WATCH), put(5));
     r.handler.endStreams(rosterError('Stopped'));
@@ -441,7 +441,7 @@ describe('streaming calls', () => {
     r.handler.endStreams(rosterError('Stopped'));
   });
 
-  it('are rejected if they arrive after endStreams(), because they would delay the shutdown', async () => {
+  it('are rejected after endStreams(), because they would delay shutdown', async () => {
     const r = await rig();
     r.handler.endStreams(rosterError('Stopped'));
     await r.client.send(begin(1, WATCH), put(3));
@@ -449,7 +449,7 @@ describe('streaming calls', () => {
     expect({ streams: r.streams.length, unary: r.unary.length }).toEqual({ streams: 0, unary: 1 });
   });
 
-  it('are cancelled once the method has returned when they ended before', async () => {
+  it('are canceled after the handler returns if they ended while it was running', async () => {
     const r = await rig();
     r.onOpen = () => r.handler.endStreams(rosterError('Stopped'));
     await r.client.send(begin(1, WATCH));
@@ -457,7 +457,7 @@ describe('streaming calls', () => {
     expect(r.streams[0]).toMatchObject({ cancels: 1 });
   });
 
-  it('end with an internal error when the method throws', async () => {
+  it('end with an internal error when the handler throws', async () => {
     const r = await rig();
     r.onOpen = () => {
       throw new Error('in open');

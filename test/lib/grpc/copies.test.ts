@@ -1,6 +1,6 @@
 /**
- * `Copies` send one response several times on a stream, each with another id. The bytes must equal separate responses,
- * for any window and size.
+ * `Copies` sends one response several times on a stream, each time with a different ID. The bytes must match those of
+ * separately sent responses, for any window and message size.
  */
 
 import { afterEach, expect, it } from 'vitest';
@@ -20,7 +20,7 @@ afterEach(destroyClients);
 
 const WINDOW_BYTES = 10_000_000;
 
-/** Opens `count` streams; also returns the message counts of the server. */
+/** Opens `count` streams. The result includes the server's message counters. */
 async function streams(count: number, windowBytes = WINDOW_BYTES) {
   const responders: Responder<WatchResponse>[] = [];
   const watch: Method = stream(rpcs.watch, (_call, responder: Responder<WatchResponse>) => {
@@ -58,7 +58,7 @@ function messages(client: Client, streamId: number): WatchResponse[] {
 const IDS = [0n, 1n, 128n, -1n, 2n ** 62n];
 const expected = (value: string) => IDS.map((watch_id) => ({ ...response(value), watch_id }));
 
-it('copies of a response are separate messages in one frame, in order with other responses', async () => {
+it('copies of a response are sent as separate messages in one frame, in order with other responses', async () => {
   const { client, responders, counts } = await streams(2);
   const shared = response('to all');
   for (const responder of responders) {
@@ -88,7 +88,7 @@ it('copies of a response wait for the flow-control window', async () => {
 });
 
 it.each([FRAME_BYTES_MAX - 1, FRAME_BYTES_MAX, FRAME_BYTES_MAX + 1, 200_000])(
-  'copies of a response may take %d bytes',
+  'sends a %d-byte copy of a response intact',
   async (bytes) => {
     const { client, responders } = await streams(1);
     const [responder] = responders;

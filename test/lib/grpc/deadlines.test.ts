@@ -22,7 +22,7 @@ afterEach(() => {
 });
 
 describe('Deadlines', () => {
-  it('expire never early, at most two ticks late, and not at all once cleared', () => {
+  it('never expire early, expire at most two ticks late, and never expire once cleared', () => {
     fc.assert(
       fc.property(
         fc.array(
@@ -66,7 +66,7 @@ describe('Deadlines', () => {
     );
   });
 
-  it('let an expiring deadline clear another one, or set a new one', () => {
+  it('allow an expiring deadline to clear or set another deadline', () => {
     const deadlines = new Deadlines();
     const [first, second, third] = [new Alarm(), new Alarm(), new Alarm()] as const;
     deadlines.set(first, 100);
@@ -83,7 +83,7 @@ describe('Deadlines', () => {
     expect(third.rangAtMs).toBeDefined();
   });
 
-  it('stop the timer when none is left, and start it again for the next', () => {
+  it('stop the timer when no deadlines remain, and restart it on demand', () => {
     const deadlines = new Deadlines();
     deadlines.set(new Alarm(), 10);
     vi.advanceTimersByTime(100);
@@ -97,7 +97,7 @@ describe('Deadlines', () => {
     vi.advanceTimersByTime(5_000);
   });
 
-  it('expire everything that is due after a blocked event loop', () => {
+  it('expire all overdue deadlines after the event loop was blocked', () => {
     const deadlines = new Deadlines();
     const alarms = Array.from({ length: 100 }, (_, i) => {
       const alarm = new Alarm();
@@ -125,7 +125,7 @@ describe('parseTimeout', () => {
     ]);
   });
 
-  it('explains invalid values', () => {
+  it('describes why a value is invalid', () => {
     expect(parseTimeout('')).toContain('too short');
     expect(parseTimeout('1234567890')).toContain('too long');
     expect(parseTimeout('1s')).toContain('unit is not recognized');

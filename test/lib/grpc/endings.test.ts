@@ -4,12 +4,12 @@ import { ErrorCode, Setting } from '../../../lib/grpc/http2/frames.ts';
 import { data, destroyClients, rst, settings, settle } from './http2/support.ts';
 import { begin, PUT, prefixed, put, putRequest, putResponse, rig, WATCH } from './rig.ts';
 
-/** Calls that end early: cancelled by the client, or at their deadline. */
+/** Tests calls that end early, either through client cancellation or at their deadline. */
 
 afterEach(destroyClients);
 
 describe('cancellation', () => {
-  it('notifies the method once of a reset or a lost connection', async () => {
+  it('notifies the handler once on a stream reset or a lost connection', async () => {
     const r = await rig();
     await r.client.send(put(1), begin(3, WATCH), put(5), begin(7, WATCH));
     const heard: string[] = [];
@@ -33,7 +33,7 @@ describe('cancellation', () => {
     expect(r.bugs).toEqual([]);
   });
 
-  it('does not happen after a call has ended', async () => {
+  it('does not fire after a call has ended', async () => {
     const r = await rig();
     await r.client.send(put(1), begin(3, WATCH));
     let cancels = 0;
@@ -48,7 +48,7 @@ describe('cancellation', () => {
     expect(r.streams[0]!.cancels).toBe(0);
   });
 
-  it('does not happen when a reset meets a response that waits for the window', async () => {
+  it('does not fire if the stream is reset while the response is blocked by flow control', async () => {
     const r = await rig();
     await r.client.send(settings([[Setting.INITIAL_WINDOW_SIZE, 0]]), put(1));
     let cancels = 0;
@@ -68,7 +68,7 @@ describe('deadlines', () => {
     vi.useRealTimers();
   });
 
-  it('end the call with DEADLINE_EXCEEDED, and cancel the method', async () => {
+  it('end the call with DEADLINE_EXCEEDED and cancel the handler', async () => {
     const r = await rig();
     await r.client.send(put(1, 'k', [['grpc-timeout', '100m']]), begin(3, WATCH, [['grpc-timeout', '200m']]));
     let cancels = 0;
@@ -99,7 +99,7 @@ describe('deadlines', () => {
     expect(r.client.resets).toEqual(['1 NO_ERROR']);
   });
 
-  it('are cleared when the call is answered in time', async () => {
+  it('are cleared when the call completes in time', async () => {
     const r = await rig();
     r.onUnary = ({ done }) => done(putResponse(1));
     await r.client.send(put(1, 'k', [['grpc-timeout', '50m']]));

@@ -13,7 +13,7 @@ import { Tls } from '../../../server/transport/tls/tls.ts';
 import { byTier } from '../../support/tier.ts';
 import { CERTIFICATE, PRIVATE_KEY } from './http2/certificate.ts';
 
-/** Tests the server with an independent client, @grpc/grpc-js, over real sockets. */
+/** Tests the server over real sockets with an independent client, @grpc/grpc-js. */
 
 const MIB = 1024 * 1024;
 const MAX_REQUEST_BYTES = 2 * MIB;
@@ -22,7 +22,7 @@ interface Server {
   readonly listener: Listener;
   readonly handler: GrpcHandler;
   readonly port: number;
-  /** Unary calls that the test has yet to answer. */
+  /** Unary calls that the test has not yet responded to. */
   readonly held: { call: CallContext; done: UnaryDone<object> }[];
   cancelled: number;
   bugs: unknown[];
@@ -87,7 +87,7 @@ async function serve(
   return Object.assign(state, { listener, handler, port });
 }
 
-/** Sends `count` large responses, and waits whenever the client does not keep up. */
+/** Sends `count` large responses, respecting backpressure. */
 function pour(responder: Responder<object>, count: number): void {
   let sent = 0;
   const more = (): void => {
@@ -221,7 +221,7 @@ describe('grpc-js', () => {
     gzip.close();
   });
 
-  it('cancels the method when it cancels the call', async () => {
+  it('cancels the handler when it cancels the call', async () => {
     const before = server.cancelled;
     const calls = Array.from({ length: 100 }, () => judge.put({ key: 'hold' }));
     await until(() => server.held.length === 100);
@@ -231,7 +231,7 @@ describe('grpc-js', () => {
     server.held.length = 0;
   });
 
-  it('cancels the method when the deadline passes', async () => {
+  it('cancels the handler when the deadline passes', async () => {
     const { answer } = judge.put({ key: 'hold' }, { deadline: Date.now() + 60 });
     await expect(answer).rejects.toMatchObject({ code: 4 });
     await until(() => server.held.length === 1 && server.held[0]!.call.cancelled);
@@ -266,7 +266,7 @@ describe('grpc-js', () => {
     expect(await error).toMatchObject({ code: 14, details: 'etcdserver: no leader' });
   });
 
-  it('cancels the method when it cancels a stream', async () => {
+  it('cancels the handler when it cancels a stream', async () => {
     const before = server.cancelled;
     const stream = judge.echo();
     stream.on('error', () => {});
@@ -275,7 +275,7 @@ describe('grpc-js', () => {
     await until(() => server.cancelled === before + 1);
   });
 
-  it('receives 200 large responses although it pauses in between', async () => {
+  it('receives 200 large responses while pausing periodically', async () => {
     const stream = judge.echo();
     let count = 0;
     const done = new Promise<void>((resolve, reject) => {
@@ -322,7 +322,7 @@ describe('grpc-js over TLS', () => {
 });
 
 describe('shutdown under load', () => {
-  it('answers every pending call', async () => {
+  it('completes every pending call', async () => {
     const server = await serve();
     const judge = new Judge(server.port);
     const calls = Array.from({ length: 500 }, () => judge.put({ key: 'hold' }).answer);

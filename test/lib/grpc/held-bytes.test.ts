@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { HeldBytes } from '../../../lib/grpc/server/held-bytes.ts';
 
 describe('HeldBytes', () => {
-  it('returns bytes in order, whatever the sizes of additions and reads', () => {
+  it('returns bytes in order regardless of write and read sizes', () => {
     const held = new HeldBytes();
     const all = Buffer.from(Array.from({ length: 60_000 }, (_, i) => i % 251));
     const read: Buffer[] = [];

@@ -5,7 +5,7 @@ import { defaults } from '../../../core/wire/binary.ts';
 import * as m from '../../../core/wire/messages.ts';
 import { TestMember } from '../../server/api/security/member.ts';
 
-/** The gRPC port of a complete member with its flags. */
+/** Tests the gRPC port of a full member, including its flags. */
 
 describe('gRPC calls to a member', () => {
   let member: TestMember;
@@ -45,17 +45,17 @@ describe('gRPC calls to a member', () => {
     },
   );
 
-  it('the health service lists the state of the server', async () => {
+  it("the health service lists the server's status", async () => {
     expect(await member.ok<m.HealthListResponse>('/grpc.health.v1.Health/List')).toEqual({
       statuses: [{ key: '', value: { status: 1 } }],
     });
   });
 
-  it('rejects a message that is too large as grpc-go does, and a request that is too large as etcd does', async () => {
+  it('rejects an oversized message as grpc-go does, and an oversized request as etcd does', async () => {
     const put = (bytes: number) =>
       member.grpc('/etcdserverpb.KV/Put', { ...defaults(m.PutRequest), key: 'k', value: new Uint8Array(bytes) });
     const max = 1_572_864 + 512 * 1024;
-    // The key field takes 3 bytes, the tag and length of the value 4.
+    // The key field takes 3 bytes, and the value's tag and length take 4.
     expect(await put(max - 7)).toEqual({ code: 3, text: 'etcdserver: request is too large' });
     expect(await put(max - 6)).toEqual({
       code: 8,
@@ -116,7 +116,7 @@ describe('keepalive', () => {
     stream.close();
   });
 
-  it('pings a silent client after --grpc-keepalive-interval, and disconnects it after --grpc-keepalive-timeout', async () => {
+  it('pings an unresponsive client after --grpc-keepalive-interval, and disconnects it after --grpc-keepalive-timeout', async () => {
     member = await TestMember.start('--grpc-keepalive-interval', '1s', '--grpc-keepalive-timeout', '1s');
     const { hostname, port } = new URL(member.url);
     const socket = connectTcp(Number(port), hostname);

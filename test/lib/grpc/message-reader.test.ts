@@ -8,7 +8,7 @@ import { prefixed } from './rig.ts';
 
 const BYTES_MAX = 100_000;
 
-/** Keeps views instead of copies, so that a test notices when the reader overwrites their memory. */
+/** Stores views instead of copies, so that a test fails if the reader overwrites their memory. */
 function collect(memory = new AssemblyMemory(1 << 30), encoding?: string) {
   const messages: Uint8Array[] = [];
   const sink = {
@@ -21,7 +21,7 @@ function collect(memory = new AssemblyMemory(1 << 30), encoding?: string) {
 }
 
 describe('MessageReader', () => {
-  it('finds the same messages however the bytes are split, and releases its memory', () => {
+  it('parses the same messages regardless of how the bytes are split, and releases its memory', () => {
     fc.assert(
       fc.property(
         fc.array(fc.record({ size: fc.oneof(fc.nat({ max: 12 }), fc.nat({ max: 50_000 })), gzip: fc.boolean() }), {
@@ -50,7 +50,7 @@ describe('MessageReader', () => {
     );
   });
 
-  it('allocates memory as bytes arrive, not as they are announced', () => {
+  it('allocates memory as bytes arrive, not based on the declared length', () => {
     const { memory, reader } = collect();
     const bytes = prefixed(Buffer.alloc(BYTES_MAX));
     reader.push(bytes, 0, 6);
@@ -62,7 +62,7 @@ describe('MessageReader', () => {
     expect(memory.bytes).toBe(0);
   });
 
-  it('uses the shared memory up to its last byte', () => {
+  it('can use the entire shared memory budget', () => {
     const memory = new AssemblyMemory(16_384);
     const first = collect(memory);
     const second = collect(memory);
@@ -74,7 +74,7 @@ describe('MessageReader', () => {
     expect(memory.bytes).toBe(0);
   });
 
-  it('stops when its sink wants no more messages', () => {
+  it('stops when its sink returns false', () => {
     const messages: number[] = [];
     const sink = { message: (_bytes: Uint8Array, start: number, end: number) => messages.push(end - start) < 2 };
     const reader = new MessageReader(sink, BYTES_MAX, new AssemblyMemory(1 << 20), undefined);

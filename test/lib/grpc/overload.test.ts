@@ -17,7 +17,7 @@ afterEach(destroyClients);
 const BACKLOG = 200;
 const NEXT_ID = 2 * BACKLOG + 1;
 
-/** Each put takes a whole slice. */
+/** Creates a harness with a backlog of puts, each of which consumes a full time slice. */
 async function overloaded(...frames: Buffer[]) {
   let nowMs = 0;
   const r = await rig({ queue: new RequestQueue(() => nowMs) });
@@ -28,7 +28,7 @@ async function overloaded(...frames: Buffer[]) {
   return r;
 }
 
-it('renews leases ahead of the backlog, and handles other streams in their turn', async () => {
+it('renews leases ahead of the backlog, and handles other streams in arrival order', async () => {
   const request = (id: number, path: string) =>
     Buffer.concat([begin(id, path), data(id, prefixed(rangeRequest('k')), true)]);
   const r = await overloaded(request(NEXT_ID, WATCH), request(NEXT_ID + 2, rpcs.leaseKeepAlive.path));
@@ -38,16 +38,16 @@ it('renews leases ahead of the backlog, and handles other streams in their turn'
   expect(r.unary.map(({ request }) => Number(request.key))).toEqual([...Array(BACKLOG).keys()]);
 });
 
-it('does no work for a queued call that was canceled or has exceeded its deadline', async () => {
+it('skips a queued call that was canceled or has exceeded its deadline', async () => {
   const late = put(NEXT_ID + 2, 'late', [['grpc-timeout', '1m']]);
   const r = await overloaded(put(NEXT_ID, 'canceled'), late, put(NEXT_ID + 4, 'wanted'), rst(NEXT_ID));
-  // A stall, during which the deadline passes.
+  // Block the event loop until the deadline passes.
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 60);
   await expect.poll(() => r.unary.slice(BACKLOG).map(({ request }) => request.key)).toEqual(['wanted']);
   expect(r.status(NEXT_ID + 2)).toBe('4 context deadline exceeded');
 });
 
-it('runs every request once and in order, and limits the work of each turn', async () => {
+it('runs every request once and in order, and limits the work per event loop turn', async () => {
   const costMax = 3;
   const turns = fc.array(fc.array(fc.nat(costMax), { maxLength: 200, size: 'max' }));
   await fc.assert(
@@ -77,7 +77,7 @@ it('runs every request once and in order, and limits the work of each turn', asy
 it.each([
   [QUEUED_REQUESTS_MAX, 0],
   [4, QUEUED_BYTES_MAX / 4],
-])('runs the oldest request when more than %i of %i bytes wait', (limit, bytes) => {
+])('runs the oldest request when more than %i requests of %i bytes are queued', (limit, bytes) => {
   const queue = new RequestQueue();
   const done: number[] = [];
   for (let id = 0; id < limit + 2; id++) queue.add(() => done.push(id), bytes);

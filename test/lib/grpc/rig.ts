@@ -1,4 +1,4 @@
-/** Sends gRPC calls through the in-memory HTTP/2 client, to methods whose behaviour the test sets. */
+/** Sends gRPC calls through the in-memory HTTP/2 client to methods whose behavior the test controls. */
 
 import { ANYONE } from '../../../core/rpc/access.ts';
 import { rpc } from '../../../core/rpc/rpc.ts';
@@ -39,7 +39,7 @@ export class Rig {
   readonly unary: UnarySeen[] = [];
   readonly streams: StreamSeen[] = [];
   readonly bugs: unknown[] = [];
-  /** Called for each unary call, after it was recorded. */
+  /** Called for each unary call after it is recorded. */
   onUnary: (seen: UnarySeen) => void = () => {};
   onOpen: (seen: StreamSeen) => void = () => {};
 
@@ -83,14 +83,14 @@ export class Rig {
     this.client = new Client({ onStream: this.handler });
   }
 
-  /** The status of a finished call as `code message`, from its trailers or its trailers-only response. */
+  /** Returns a finished call's status as `code message`, from its trailers or its trailers-only response. */
   status(streamId: number): string | undefined {
     const last = this.client.headers(streamId).at(-1);
     const code = last?.get('grpc-status');
     return code && `${code} ${decodeURIComponent(last!.get('grpc-message') ?? '')}`.trim();
   }
 
-  /** The messages of a response, still encoded. */
+  /** Returns the response messages, still encoded. */
   messages(streamId: number): Buffer[] {
     const body = this.client.body(streamId);
     const list: Buffer[] = [];
@@ -124,7 +124,7 @@ export function callHeaders(path: string, more: readonly HeaderField[] = []): He
 export const begin = (streamId: number, path: string, more: readonly HeaderField[] = []): Buffer =>
   open(streamId, callHeaders(path, more));
 
-/** A length-prefixed message. */
+/** Adds the gRPC length prefix to a message. */
 export function prefixed(body: Uint8Array, flag = 0): Buffer {
   const prefix = Buffer.alloc(5);
   prefix[0] = flag;
@@ -136,7 +136,7 @@ export const putRequest = (key: string, value: Uint8Array = Buffer.from('v')): B
   Buffer.from(encode(PutRequest, { key, value }));
 export const rangeRequest = (key: string): Buffer => Buffer.from(encode(RangeRequest, { key }));
 
-/** A complete unary call. */
+/** Builds the frames for a complete unary call. */
 export const put = (streamId: number, key = 'k', more: readonly HeaderField[] = []): Buffer =>
   Buffer.concat([begin(streamId, PUT, more), data(streamId, prefixed(putRequest(key)), true)]);
 

@@ -13,7 +13,7 @@ it('rejects Windows, and warns only on macOS', () => {
   expect(durabilityWarning('linux')).toBeUndefined();
 });
 
-it('locks a directory with a long path without /proc', (context) => {
+it('locks a directory with a long path when /proc is unavailable', (context) => {
   requireNamespaces(context, 'mount');
   const directory = fs.mkdtempSync(join(tmpdir(), 'x'.repeat(120)));
   onTestFinished(() => fs.rmSync(directory, { recursive: true, force: true }));

@@ -19,7 +19,7 @@ it('creates a private state directory and file', async () => {
   expect([path, join(path, 'file')].map((each) => statSync(each).mode & 0o777)).toEqual([0o700, 0o600]);
 });
 
-it('reuses the temporary state file that a crash has left', async () => {
+it('reuses a temporary state file left behind by a crash', async () => {
   writeFileSync(`${path}.part`, 'a longer, incomplete text');
   await replaceStateFile(path, 'new');
   expect([readdirSync(directory), readFileSync(path, 'utf8')]).toEqual([['state'], 'new']);
@@ -37,7 +37,7 @@ it('keeps the old content if the new file cannot be prepared', async () => {
   expect([readdirSync(directory), readFileSync(path, 'utf8')]).toEqual([['state'], 'old']);
 });
 
-it('never overwrites the origin of a state directory in place', () => {
+it("never overwrites a state directory's origin file in place", () => {
   saveOrigin(directory, { host: 'old', machineId: '1' });
   linkSync(join(directory, 'node-origin'), path);
   saveOrigin(directory, { host: 'new', machineId: '1' });

@@ -6,7 +6,7 @@ beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
 describe('Notifier', () => {
-  it('ends a wait at the first notification that meets its condition', async () => {
+  it('resolves a wait on the first notification that satisfies its condition', async () => {
     const notifier = new Notifier();
     let count = 0;
     const seen = notifier.until(() => count >= 2, { timeoutMs: 100 }).then(() => count);
@@ -19,7 +19,7 @@ describe('Notifier', () => {
     expect(vi.getTimerCount()).toBe(0);
   });
 
-  it('ends a wait at its timeout or signal, and forgets the waiter', async () => {
+  it('resolves a wait on timeout or abort, and removes the waiter', async () => {
     const notifier = new Notifier();
     const stop = new AbortController();
     const isDone = vi.fn(() => false);
@@ -50,7 +50,7 @@ describe('ScheduledTask', () => {
     expect(vi.getTimerCount()).toBe(0);
   });
 
-  it('coalesces the requests during a run into one later run', async () => {
+  it('coalesces requests made during a run into a single follow-up run', async () => {
     const { ends, task } = createSlowTask();
     for (let request = 0; request < 3; request++) task.runNow();
     expect(ends).toHaveLength(1);
@@ -61,7 +61,7 @@ describe('ScheduledTask', () => {
     }
   });
 
-  it('waits for the current run on close, and cancels the others', async () => {
+  it('waits for the current run on close, and cancels pending runs', async () => {
     const { ends, task } = createSlowTask();
     task.runNow();
     task.runIn(100);

@@ -8,7 +8,7 @@ import {
   stopSignals,
 } from '../../../lib/host/stop-requests.ts';
 
-it('counts a repeated signal once, and another one or a later one as a new request', () => {
+it('deduplicates a repeated signal, and treats a different or later signal as a new request', () => {
   const requests = new StopRequests();
   const seen = [
     requests.isNew('SIGTERM', 0),

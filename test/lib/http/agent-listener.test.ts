@@ -32,8 +32,8 @@ function statusOf(port: number, headers: Record<string, string>): Promise<number
   });
 }
 
-describe.each(listeners)('the HTTP listener of the %s', (_name, open) => {
-  it('accepts IP addresses, own and allowed host names, and rejects cross-site requests', async () => {
+describe.each(listeners)('the %s HTTP listener', (_name, open) => {
+  it('accepts IP addresses and local or allowed hostnames, and rejects cross-site requests', async () => {
     const { port, close } = await open('127.0.0.1:0', ['Probe.Example.', '.fleet.example']);
     const own = `127.0.0.1:${port}`;
     try {
@@ -67,7 +67,7 @@ describe.each(listeners)('the HTTP listener of the %s', (_name, open) => {
     const path = join(directory, 'stale.sock');
     const previous = createServer();
     await new Promise<void>((resolve) => previous.listen(join(directory, 'a.sock'), resolve));
-    // The second link survives the close, like the socket of a killed process.
+    // The hard link outlives the close, like the socket left by a killed process.
     linkSync(join(directory, 'a.sock'), path);
     await expect(open(path)).rejects.toThrow(`another process is already listening on ${path}`);
     await new Promise((resolve) => previous.close(resolve));

@@ -1,4 +1,4 @@
-/** Reads what server.cjs records. */
+/** Reads the event log that server.cjs writes. */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -15,7 +15,7 @@ export class EventLog {
     this.path = join(folder, 'events');
   }
 
-  /** The arguments that run the server. */
+  /** Returns the command line that runs the server. */
   server(mode = 'plain'): string[] {
     return [process.execPath, SERVER, this.path, mode];
   }
@@ -24,7 +24,7 @@ export class EventLog {
     return this.#lines.map((line) => line.slice(line.indexOf(' ') + 1)).filter((event) => event !== 'fork');
   }
 
-  /** The servers and their children that are still running. */
+  /** PIDs of the servers and their children that are still running. */
   get running(): number[] {
     const pids = new Set(this.#lines.map((line) => Number.parseInt(line, 10)));
     return [...pids].filter((pid) => readProcess(pid)?.isZombie === false);

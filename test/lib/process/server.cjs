@@ -1,4 +1,4 @@
-// usage: server.cjs LOG [MODE]. Appends "PID EVENT" lines to LOG, and takes a moment to shut down.
+// Usage: server.cjs LOG [MODE]. Appends "PID EVENT" lines to LOG, and shuts down after a short delay.
 const { spawn } = require('node:child_process');
 const { appendFileSync, readFileSync } = require('node:fs');
 
@@ -47,5 +47,5 @@ const setups = {
     ),
 };
 void Promise.resolve(setups[mode]?.()).then(() => note('start'));
-// The limit cleans up after a failed test.
+// Keep the process alive, but only for a limited time so that it exits after a failed test.
 setTimeout(() => {}, 300_000);

@@ -1,4 +1,4 @@
-/** Real pre-forking servers, reloaded under load. */
+/** Reloads real pre-forking servers under load. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Client } from '../../../client/index.ts';
 import { listProcesses, readProcess } from '../../../lib/process/process-table.ts';
@@ -12,7 +12,7 @@ import { type Site, startRenderer, startWrapper } from './supervisors.ts';
 
 const RELOADS = 20;
 
-/** Each server answers with the PID of its worker, after a delay that keeps requests in flight. */
+/** Each server responds with its worker's PID, after a delay that keeps requests in flight. */
 const SERVERS = {
   async gunicorn(program: string, folder: string, port: number) {
     const app = `import os, time
@@ -63,27 +63,30 @@ const listChildren = (pid: number): number[] =>
   listProcesses().flatMap((each) => (each.parent === pid && !each.isZombie ? each.pid : []));
 
 describe.each(['gunicorn', 'nginx'] as const)('%s', (name) => {
-  it.for(Object.entries(SUPERVISORS))(`under %s fails no request in ${RELOADS} reloads`, async ([, start], context) => {
-    const program = requirePeers(context, name)[name];
-    const [folder, port] = await Promise.all([newFolder(), freePort()]);
-    const command = await SERVERS[name](program, folder, port);
-    const { actor, change } = await start({ client, endpoint: store.endpoint, folder }, command);
-    context.onTestFinished(() => actor.end('SIGTERM'));
-    await eventually('the first response', async () => (await visit(port)) !== undefined);
-    const master = readProcess(Number(await visit(port)))!.parent;
-    const crowd = new Crowd(port, 4);
-    context.onTestFinished(() => crowd.stop());
-    for (let reload = 1; reload <= RELOADS; reload++) {
-      await eventually('both workers', () => listChildren(master).length === 2);
-      const previous = listChildren(master);
-      await change(reload);
-      await eventually('new workers', () => listChildren(master).every((pid) => !previous.includes(pid)));
-      await eventually('their responses', async () => listChildren(master).includes(Number(await visit(port))));
-    }
-    await crowd.stop();
-    expect(crowd.visits).toBeGreaterThan(RELOADS);
-    expect(crowd.failures).toBe(0);
-    await actor.end('SIGTERM');
-    expect(readProcess(master)?.isZombie ?? true).toBe(true);
-  });
+  it.for(Object.entries(SUPERVISORS))(
+    `under %s drops no requests across ${RELOADS} reloads`,
+    async ([, start], context) => {
+      const program = requirePeers(context, name)[name];
+      const [folder, port] = await Promise.all([newFolder(), freePort()]);
+      const command = await SERVERS[name](program, folder, port);
+      const { actor, change } = await start({ client, endpoint: store.endpoint, folder }, command);
+      context.onTestFinished(() => actor.end('SIGTERM'));
+      await eventually('the first response', async () => (await visit(port)) !== undefined);
+      const master = readProcess(Number(await visit(port)))!.parent;
+      const crowd = new Crowd(port, 4);
+      context.onTestFinished(() => crowd.stop());
+      for (let reload = 1; reload <= RELOADS; reload++) {
+        await eventually('both workers', () => listChildren(master).length === 2);
+        const previous = listChildren(master);
+        await change(reload);
+        await eventually('new workers', () => listChildren(master).every((pid) => !previous.includes(pid)));
+        await eventually('their responses', async () => listChildren(master).includes(Number(await visit(port))));
+      }
+      await crowd.stop();
+      expect(crowd.visits).toBeGreaterThan(RELOADS);
+      expect(crowd.failures).toBe(0);
+      await actor.end('SIGTERM');
+      expect(readProcess(master)?.isZombie ?? true).toBe(true);
+    },
+  );
 });

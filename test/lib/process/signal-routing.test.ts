@@ -1,4 +1,4 @@
-/** Where a reload signal arrives, for the wrapper scripts that people write. */
+/** Tests which process receives a reload signal when the command is a typical wrapper script. */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -18,7 +18,7 @@ afterEach(async () => {
   await program?.gone;
 });
 
-/** In `script`, SERVER runs a pre-forking server, and `note WORD` records a word. */
+/** Starts `script` in a shell. In the script, SERVER runs a pre-forking server and `note WORD` records a word. */
 async function start(shell: readonly string[], script: string, options: Partial<ProgramOptions> = {}) {
   const folder = await newFolder();
   const log = new EventLog(folder);
@@ -61,7 +61,7 @@ describe.each([['sh'], ['sh', '-c'], ['bash'], ['bash', '-c'], ['busybox', 'sh']
   },
 );
 
-it('passes through a launcher that ignores the signal', async (context) => {
+it('forwards the signal past a launcher that ignores it', async (context) => {
   const { python3 } = requirePeers(context, 'python3');
   const launcher = 'import signal, subprocess, sys; signal.signal(1, signal.SIG_IGN); subprocess.run(sys.argv[1:])';
   const { program, log } = await start(['sh'], `exec ${python3} -c '${launcher}' SERVER`);
@@ -74,7 +74,7 @@ it.for([
   'flock lock SERVER',
   'timeout 300 SERVER',
   `echo '{"scripts":{"start":"SERVER"}}' > package.json; exec npm start --no-update-notifier`,
-])('passes through the launcher in: %s', async (script) => {
+])('forwards the signal past the launcher in: %s', async (script) => {
   const { program, log } = await start(['sh'], `cd "$(dirname "$0")"; ${script}`);
   await log.waitFor('start');
   for (const count of [1, 2]) {
@@ -87,7 +87,7 @@ it.for([
   expect(log.running).toEqual([]);
 });
 
-it('reaches a program that waits for the signal without a handler, and spares its shell', async (context) => {
+it('signals a process that waits in sigwait() without a handler, but not its shell', async (context) => {
   const { python3 } = requirePeers(context, 'python3');
   const source =
     'import signal; signal.pthread_sigmask(signal.SIG_BLOCK, [1]); print("started", flush=True); signal.sigwait([1])';
@@ -114,7 +114,7 @@ it.for([
   expect(log.events).toEqual(['start', event]);
 });
 
-it('leaves a job in a nested group to the trap', async () => {
+it('lets the trap handle a job in a nested process group', async () => {
   const { program, log } = await start(['bash'], "set -m; SERVER & trap 'kill -USR2 $!' HUP; while :; do wait; done");
   await log.waitFor('start');
   program.signal('SIGHUP', 'program');
@@ -122,7 +122,7 @@ it('leaves a job in a nested group to the trap', async () => {
   expect(log.events).toEqual(['start', 'SIGUSR2']);
 });
 
-it('ends the whole command if nothing handles the signal', async () => {
+it('terminates the whole command if nothing handles the signal', async () => {
   const { program, readNotes } = await start(['sh'], 'note started; while :; do sleep 300; done');
   await expect.poll(readNotes).toEqual(['started']);
   expect(program.signal('SIGHUP', 'program')).toBe(false);
@@ -142,7 +142,7 @@ it('interrupts the foreground command so that a trap can run', async () => {
   await expect.poll(readNotes).toEqual(['trapped']);
 });
 
-it('can leave a child without a handler to the trap that translates the signal', async () => {
+it('can delegate to a trap that translates the signal for a child without a handler', async () => {
   const script = `trap 'kill -USR1 $!; wait $!; exit $?' HUP; { note started; exec sleep 300; } & wait`;
   const { program, readNotes } = await start(['sh'], script, { traps: 'delegate' });
   await expect.poll(readNotes).toEqual(['started']);
@@ -150,14 +150,14 @@ it('can leave a child without a handler to the trap that translates the signal',
   expect(await program.ended).toEqual({ kind: 'exited', status: exitCodeOf('SIGUSR1') });
 });
 
-it('reaches the workers too with the scope group', async () => {
+it('also signals the workers with scope "group"', async () => {
   const { program, log } = await start(['sh'], 'exec SERVER');
   await log.waitFor('start');
   program.signal('SIGHUP', 'group');
   await log.waitFor('child died of SIGHUP', 2);
 });
 
-it('reaches only the shell with the scope process', async () => {
+it('signals only the shell with scope "process"', async () => {
   const { program, log } = await start(['sh'], "SERVER & trap 'kill -USR2 $!' HUP; while :; do wait; done");
   await log.waitFor('start');
   program.signal('SIGHUP', 'process');

@@ -1,4 +1,4 @@
-/** The programs that supervise a command, behind one interface. Each runs as a real process. */
+/** A common interface to the supervisors that can run a command. Each supervisor runs as a real process. */
 import { basename, join } from 'node:path';
 import type { Client } from '../../../client/index.ts';
 import { write } from '../../ctl/folders.ts';

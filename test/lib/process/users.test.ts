@@ -1,4 +1,4 @@
-/** Every user of the process runner, against the same programs. */
+/** Tests every caller of the process runner against the same set of programs. */
 import { afterAll, beforeAll, describe, it, type TestContext } from 'vitest';
 import { Client } from '../../../client/index.ts';
 import { commandProbe } from '../../../health-checks/probes.ts';
@@ -81,7 +81,8 @@ describe.concurrent.each(Object.entries(SUPERVISORS))('%s', (user, start) => {
     await log.waitFor('SIGTERM', 2);
     const isStubborn = name.includes('ignores');
     if (isStubborn && user === 'exec_cmd') {
-      // The restart has covered the 30 s timeout. A second signal makes the renderer kill the program and exit at once.
+      // The restart already exercised the 30 s timeout. A second signal makes the renderer kill the process and exit
+      // immediately.
       await actor.end('SIGINT');
       await eventually('the program has been killed', () => log.running.length === 0);
     }
@@ -92,7 +93,7 @@ describe.concurrent.each(Object.entries(SUPERVISORS))('%s', (user, start) => {
   });
 });
 
-it('exec_cmd starts a replacement only after the group is gone, on a change and after a crash', async (context) => {
+it('exec_cmd starts a replacement only after the process group has exited, both on a change and after a crash', async (context) => {
   const { site, log, actors } = await prepare(context);
   const { actor, change } = await startRenderer(site, { exec_cmd: `${log.server('prefork').join(' ')}; exit $?` });
   actors.push(actor);
@@ -135,17 +136,17 @@ const ONE_SHOTS: Record<string, OneShot> = {
 };
 
 describe.concurrent.each(Object.entries(ONE_SHOTS))('%s', (_user, run) => {
-  it.for(Object.entries(PROGRAMS))('kills the whole group of %s at the timeout', async ([, program], context) => {
+  it.for(Object.entries(PROGRAMS))('kills the entire process group of %s on timeout', async ([, program], context) => {
     const { site, log, actors } = await prepare(context);
     let error: string | undefined;
-    // On a busy machine, the program may need longer to start.
+    // On a busy host, the process may take longer to start.
     for (let timeoutMs = 1_500; !log.events.includes('start') && timeoutMs < 30_000; timeoutMs *= 2) {
       error = await run(site, program(log), timeoutMs, actors);
       context.expect(log.running).toEqual([]);
     }
     context.expect(log.events).toContain('start');
     context.expect(error).toContain('timed out');
-    // The log escapes each zero byte as six characters.
+    // The log escapes each NUL byte as six characters.
     context.expect(error!.length).toBeLessThan(7 * OUTPUT_BYTES_MAX);
   });
 

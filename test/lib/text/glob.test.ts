@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { BadPatternError, compileGlob, GLOB_CACHE_MAX } from '../../../lib/text/glob.ts';
 import { runs } from '../../support/tier.ts';
 
-/** Pattern, text, and whether Go's path.Match accepts them. */
+/** Pattern, input, and whether Go's path.Match reports a match. */
 const cases: readonly [string, string, boolean][] = [
   ['abc', 'abc', true],
   ['*', 'abc', true],
@@ -57,7 +57,7 @@ describe('glob', () => {
     expect(compileGlob(pattern).match(text)).toBe(expected);
   });
 
-  it.each(['[]a]', '[-]', '[x-]', '[-x]', '[a-b-c]', '[', '[^', '[^bc', 'a[', '\\', '[\\'])('refuses %j', (pattern) => {
+  it.each(['[]a]', '[-]', '[x-]', '[-x]', '[a-b-c]', '[', '[^', '[^bc', 'a[', '\\', '[\\'])('rejects %j', (pattern) => {
     expect(() => compileGlob(pattern)).toThrow(BadPatternError);
   });
 
@@ -77,7 +77,7 @@ describe('glob', () => {
     expect(compileGlob(pattern).match('a'.repeat(3_000))).toBe(false);
   });
 
-  it('splits off the literal directory', () => {
+  it('extracts the literal directory prefix', () => {
     expect(compileGlob('/a/b/*').directory).toBe('/a/b');
     expect(compileGlob('/*').directory).toBe('');
     expect(compileGlob('/a/\\*/x*').directory).toBe('/a/*');

@@ -23,7 +23,7 @@ function formatTable(head: string[], rows: string[][]): string {
     .join('');
 }
 
-it('docs/keys.md lists the permissions of the presets', async () => {
+it("docs/keys.md lists each preset's permissions", async () => {
   const page = readFileSync(PAGE, 'utf8');
   const table = formatTable(['Prefix', 'read', 'readwrite'], RULES.map(toCells));
   expect(page).toMatch(TABLE);

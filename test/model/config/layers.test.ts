@@ -2,18 +2,18 @@ import { describe, expect, it } from 'vitest';
 import { isOption, mergeLayers } from '../../../model/config/layers.ts';
 import { type ConfigTree, toPlain } from '../../../model/config/tree.ts';
 
-describe('the layers of a configuration', () => {
+describe('configuration layers', () => {
   const merge = (...layers: Record<string, string>[]) =>
     toPlain(mergeLayers(layers.map((values) => ({ values })))) as ConfigTree;
 
-  it('make one tree, in which the last layer wins', () => {
+  it('merge into one tree in which the last layer wins', () => {
     expect(merge({ 'db/host': 'a', 'db/port': '1', name: 'x' }, { 'db/host': 'b' }, { '/db//port': '2' })).toEqual({
       db: { host: 'b', port: '2' },
       name: 'x',
     });
   });
 
-  it('may have a key that is a value in one and a folder in another', () => {
+  it('allow a key to be a value in one layer and a directory in another', () => {
     expect({
       folderLater: merge({ db: 'url' }, { 'db/host': 'a' }),
       valueLater: merge({ 'db/host': 'a' }, { db: 'url' }),
@@ -21,7 +21,7 @@ describe('the layers of a configuration', () => {
     }).toEqual({ folderLater: { db: { host: 'a' } }, valueLater: { db: 'url' }, both: { db: { host: 'a' } } });
   });
 
-  it('can lie within each other, with each key in the innermost one', () => {
+  it('can be nested, with each key belonging to the innermost layer', () => {
     const prefixes = ['/common/', '/web/', '/web/prod/'];
     const layersOf = (key: string) =>
       prefixes.filter((prefix) => key.startsWith(prefix) && isOption(key, prefix, prefixes));
@@ -32,7 +32,7 @@ describe('the layers of a configuration', () => {
     ]);
   });
 
-  it('treat names of JavaScript like any other', () => {
+  it('treat special JavaScript property names as ordinary keys', () => {
     const tree = merge({ '__proto__/isAdmin': 'yes', constructor: 'c', '/': 'no name' });
     expect({ names: Object.keys(tree).sort(), isAdmin: (tree as { isAdmin?: string }).isAdmin }).toEqual({
       names: ['__proto__', 'constructor'],

@@ -44,13 +44,13 @@ describe('services', () => {
     ]);
   });
 
-  it('does not report a directory of other keys as a service without instances', () => {
+  it('does not report a parent directory of other services as a service without instances', () => {
     const renderer = processKeys('lb', { role: 'renderer', uses: ['prod', 'web'] });
     const names = fleetOf(renderer, { '/services/prod/api/a': '10.0.0.1:80' }).services.map(({ name }) => name);
     expect(names).toEqual(['prod/api', 'web']);
   });
 
-  it('takes the node from the record, or else from a default ID', () => {
+  it('takes the node from the record, falling back to parsing a default ID', () => {
     const { services } = fleetOf(instanceKeys('web', 'a', { id: 'custom' }), {
       '/services/web/old:web:80': '10.0.0.2:80',
       '/services/web/other:thing': '10.0.0.3:80',
@@ -67,7 +67,7 @@ describe('services', () => {
     expect(summaries({ '/_roster/overrides/web/a:web:80': '{"weight":2}' })).toEqual([]);
   });
 
-  it('counts each instance of a vanished agent once, whether it is held, expired or only counted', () => {
+  it('counts each instance of an unreachable agent once, whether it is held, expired or known only from a count', () => {
     const holds = [{ service: 'web', instances: ['a:web:1'], since: '2026-01-02T03:04:05Z' }];
     const keys = [
       processKeys('a', { instances: 3, services: { web: 3 } }, false),
@@ -83,19 +83,19 @@ describe('services', () => {
 describe('nodes', () => {
   const had = { instances: 1, services: { web: 1 } };
 
-  it('reports a node as unreachable if one of its processes has vanished', () => {
+  it('reports a node as unreachable if one of its processes is no longer alive', () => {
     const keys = [instanceKeys('web', 'a'), processKeys('a', had), processKeys('a', had, false, 'second')];
     expect(fleetOf(...keys).nodes).toMatchObject([{ state: 'unreachable', instances: 1, hadInstances: 1 }]);
     expect(summaries(...keys)).toEqual(['web 1/2 1 expired']);
   });
 
-  it('does not guess the state of an agent without a record, even after a downgrade', () => {
+  it('reports an unknown state for an agent without a record, even after a downgrade', () => {
     const old = { '/services/web/a:web:80': '10.0.0.1:80' };
     expect(fleetOf(old).nodes).toMatchObject([{ name: 'a', state: 'unknown', versions: [], instances: 1 }]);
     expect(fleetOf(old, processKeys('a', had, false)).nodes).toMatchObject([{ state: 'unknown', versions: [] }]);
   });
 
-  it('reads back every node key', () => {
+  it('round-trips any node key', () => {
     const name = fc.string({ minLength: 1, unit: 'grapheme' });
     fc.assert(
       fc.property(fc.record({ node: name, process: name, isLiveness: fc.boolean() }), (key) => {
@@ -117,7 +117,7 @@ describe('nodes', () => {
     ).toEqual(Array(3).fill(NODE_RECORD_ENTRIES_MAX));
   });
 
-  it('claims no more time than the lease proves', () => {
+  it('reports only the unreachable time that the lease TTL guarantees', () => {
     const remaining = [NODE_RECORD_TTL_SECONDS + 1, NODE_RECORD_TTL_SECONDS - 600, -1];
     expect(remaining.map(minUnreachableSeconds)).toEqual([0, 600 - NODE_RECORD_RENEWAL_SECONDS, 0]);
   });

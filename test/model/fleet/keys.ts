@@ -1,4 +1,6 @@
-/** The keys that agents and renderers write, for tests that need a fleet without its processes. */
+/**
+ * Builds the keys that agents and renderers write, so that tests can simulate a fleet without running its processes.
+ */
 import { formatNodeKey, type NodeRecord, writeNodeRecord } from '../../../model/fleet/node-record.ts';
 import type { InstanceDefinition } from '../../../model/services/instance.ts';
 import { DEFAULT_PREFIXES, formatInstanceKey, writeInstance } from '../../../model/services/layout.ts';

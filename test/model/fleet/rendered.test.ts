@@ -24,7 +24,7 @@ describe('checkRendered', () => {
     expect(checkRendered(merged, 'web', [a, drained]).state).toBe('pending');
   });
 
-  it('reports an error only if it keeps the list from being applied', () => {
+  it('reports an error only if it prevents the instance list from being applied', () => {
     const file = report({ state: 'failed', error: 'check: exit 1', services: { web: { address: digest(a) } } });
     expect(checkRendered(file, 'web', [a])).toEqual({ state: 'applied' });
     expect(checkRendered(file, 'web', [a, b])).toEqual({ state: 'failed', reason: 'check: exit 1' });
@@ -39,14 +39,14 @@ describe('checkRendered', () => {
     expect(checkRendered(many, 'web', [a], ['c']).state).toBe('pending');
   });
 
-  it('takes an unlisted service as empty if the file lists all, unless the report is truncated', () => {
+  it('treats an unlisted service as empty if the file lists all services, unless the report is truncated', () => {
     const all = report({ services: {}, otherServices: { address: digest() } });
     expect(checkRendered(all, 'web', []).state).toBe('applied');
     expect(checkRendered(all, 'web', [a]).state).toBe('pending');
     expect(checkRendered({ ...all, servicesTruncated: true }, 'web', []).state).toBe('pending');
   });
 
-  it('never confirms the report of a renderer of version 0.2.0', () => {
+  it('never confirms a report from a version 0.2.0 renderer', () => {
     const old = report({ prefixes: ['/services'], reads: ['/services/web/'] });
     expect(checkRendered(old, 'web', [])).toEqual({ state: 'failed', reason: expect.stringContaining('upgrade') });
     expect(checkRendered(old, 'web-admin', []).state).toBe('unused');
@@ -59,6 +59,6 @@ describe('checkRendered', () => {
   });
 });
 
-it('knows the digest of an empty list', () => {
+it('EMPTY_DIGEST matches the digest of an empty list', () => {
   expect(digestInstances([])).toBe(EMPTY_DIGEST);
 });

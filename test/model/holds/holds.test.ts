@@ -39,7 +39,7 @@ interface Details {
   writtenMs?: number;
 }
 
-/** A reader, and the writes of agents as it receives them. Held instances are shown with a star. */
+/** A catalog reader, with methods that simulate agent writes. Held instances are marked with an asterisk. */
 class Reader {
   readonly state = new CatalogState({ maxMs: HOLD_MS_MAX, isProbing: true, guardMs: 60_000 }, true);
   now = 1_000_000;
@@ -132,26 +132,26 @@ class Reader {
 }
 
 describe('expired instances', () => {
-  it('are removed if they are half or fewer', () => {
+  it('are removed if at most half of the instances expire', () => {
     expect(new Reader('abcd').expire('a').wait(1_000).expire('b').list()).toBe('c d');
   });
 
-  it('are held if they are more than half within a minute, and those already removed must answer a probe first', () => {
+  it('are held if more than half expire within a minute, but those already removed must pass a probe first', () => {
     const reader = new Reader('abcd').expire('ab').wait(59_000).expire('c');
     expect([reader.list(), reader.probe('ab', 'open').list()]).toEqual(['c* d', 'a* b* c* d']);
     expect(new Reader('abcd').expire('ab').wait(60_000).expire('c').list()).toBe('d');
   });
 
-  it('give up the place of the earliest expiry first', () => {
+  it('are displaced in order of expiry', () => {
     const reader = new Reader('abcd').expire('ab').wait(30_000).expire('c').probe('ab', 'open');
     expect(reader.register('x').list()).toBe('a* c* d x');
   });
 
-  it('need no probe if they left a moment before the majority formed', () => {
+  it('need no probe if they expired just before a majority was reached', () => {
     expect(new Reader('abcd').expire('ab').wait(20).expire('c').list()).toBe('a* b* c* d');
   });
 
-  it('are held if the last one expires, for a day', () => {
+  it('are held for a day if the last instance expires', () => {
     const reader = new Reader('a').expire('a');
     expect([reader.wait(HOLD_MS_MAX - 1).list(), reader.wait(1).list()]).toEqual(['a*', '']);
     expect(reader.state.lists()).toEqual([]);
@@ -167,7 +167,7 @@ describe('expired instances', () => {
     expect(reader.register('a', { lease: 'x' }).register('b', { lease: 'y' }).list()).toBe('a b c*');
   });
 
-  it('are hidden by a timeout, and released by a refusal', () => {
+  it('are hidden by a probe timeout and released by a refused connection', () => {
     const reader = new Reader('ab').expire('ab').probe('a', 'timeout').probe('b', 'refused');
     expect([reader.list(), reader.probe('ab', 'open').list()]).toEqual(['', 'a*']);
   });
@@ -184,7 +184,7 @@ describe('expired instances', () => {
     expect(listAfter('ua', 30_000)).toBe('u');
   });
 
-  it('fill a list only up to its earlier size, and do not return once they have been replaced', () => {
+  it('fill a list only up to its previous size, and do not return once replaced', () => {
     const reader = new Reader('ab').expire('ab');
     expect([reader.register('x').list(), reader.register('y').list(), reader.remove('xy').list()]).toEqual([
       'a* x',
@@ -201,7 +201,7 @@ describe('expired instances', () => {
     expect([reader.list(), reader.list('blue'), reader.list('prod')]).toEqual(['x', 'a*', 'x']);
   });
 
-  it('stay in the list of their zone until that zone is full, however much another zone grows', () => {
+  it("stay in their zone's list until that zone is full, regardless of growth in other zones", () => {
     const [east, west] = [{ zone: 'east' }, { zone: 'west' }];
     const reader = new Reader().register('a', east).register('b', east).register('c', west).expire('ab');
     reader.register('d', west).register('e', west);
@@ -210,13 +210,13 @@ describe('expired instances', () => {
     expect(reader.register('y', east).remove('xy').zone('east')).toBe('');
   });
 
-  it('stay in the whole list when an instance of another zone is replaced in theirs', () => {
+  it('stay in the unfiltered list when they are replaced only within their own zone', () => {
     const reader = new Reader().register('a', { zone: 'east' }).register('b', { zone: 'west' }).expire('ab');
     reader.probe('b', 'refused').register('x', { zone: 'east' });
     expect([reader.list(), reader.zone('east')]).toEqual(['a* x', 'x']);
   });
 
-  it('leave the whole list and that of their tag when an instance in another zone takes over the tag', () => {
+  it("leave the unfiltered list and their tag's list when an instance in another zone takes over the tag", () => {
     const reader = new Reader()
       .register('a', { tags: ['primary'], zone: 'east' })
       .register('b', { tags: ['replica'], zone: 'west' })
@@ -258,7 +258,7 @@ describe('expired instances', () => {
     expect([reader.list(), reader.list('primary')]).toEqual(['b', 'b']);
   });
 
-  it('are released by a drain, by the deletion of their marker, and by a new user of their address', () => {
+  it('are released when drained, when their marker is deleted, or when their address is reused', () => {
     const reader = new Reader('abcd').expire('abcd').record('a', undefined);
     reader.state.setRecord(OVERRIDES_PREFIX, `${OVERRIDES_PREFIX}web/b`, '{"state":"draining"}');
     expect(reader.put('/services/', 'x', { name: 'db', port: portOf('c') }).list()).toBe('d*');
@@ -300,7 +300,7 @@ describe('expired instances', () => {
     });
   });
 
-  it('follow the attribute `hold`', () => {
+  it('honor the `hold` attribute', () => {
     expect(
       ['true', 'false', 'flase', '90s', '5m', '1h30m', '1d', '1.5ms'].map((hold) => readHoldAttribute({ hold })),
     ).toEqual([undefined, 0, 0, 90_000, 300_000, 5_400_000, 86_400_000, 2]);
@@ -318,7 +318,7 @@ describe('expired instances', () => {
 describe('a minority of expired instances', () => {
   const colored = () => new Reader('cd').register('a', { tags: ['blue'] }).register('b', { tags: ['blue'] });
 
-  it('is held for a tag of which it is the majority, and only there', () => {
+  it('is held only for a tag in which it is the majority', () => {
     const reader = colored().expire('a');
     expect(reader.list('blue')).toBe('b');
     expect(reader.wait(5_000).expire('b').list('blue')).toBe('b*');
@@ -326,7 +326,7 @@ describe('a minority of expired instances', () => {
     expect(reader.probe('a', 'refused').wait(HOLD_MS_MAX).list('blue')).toBe('');
   });
 
-  it('does not make a later expiry a majority if it is unreachable', () => {
+  it('does not count toward a later majority if it is unreachable', () => {
     expect(colored().register('e').expire('ab').probe('ab', 'timeout').wait(60_000).expire('c').list()).toBe('d e');
   });
 
@@ -342,14 +342,14 @@ describe('a minority of expired instances', () => {
     expect(reader.expire('a').wait(2_000).expire('b').probe('a', 'open').list('blue')).toBe('a*');
   });
 
-  it('still counts toward a majority within the minute if it was a reserve until a peer returned', () => {
+  it('still counts toward a majority within a minute if it was held in reserve until a peer returned', () => {
     const reader = new Reader('cd');
     for (const id of 'abe') reader.register(id, { zone: 'x' });
     expect(reader.expire('ab').wait(1).register('b', { zone: 'x' }).zone('x')).toBe('b e');
     expect(reader.wait(2_000).expire('cd').probe('a', 'open').list()).toBe('a* b c* d* e');
   });
 
-  it('still counts toward a majority within the minute if it was a reserve until a peer was released', () => {
+  it('still counts toward a majority within a minute if it was held in reserve until a peer was released', () => {
     const reader = new Reader('cd');
     for (const id of 'abe') reader.register(id, { zone: 'x' });
     expect(reader.expire('ab').zone('x')).toBe('a* b* e');
@@ -369,11 +369,11 @@ describe('a minority of expired instances', () => {
 });
 
 describe('an instance that did not expire under its marker', () => {
-  it('leaves at once if it was removed on purpose, even the last one', () => {
+  it('is removed immediately if it was deregistered, even if it is the last instance', () => {
     expect(new Reader('abc').remove('abc').guarded()).toBe('');
   });
 
-  it('is not guarded if its marker came and went before its own events arrived', () => {
+  it('is not guarded if its marker was created and deleted before its own events arrived', () => {
     expect(new Reader().mark('a').record('a', undefined).registerUnmarked('a').expire('a').guarded()).toBe('');
   });
 
@@ -389,7 +389,7 @@ describe('an instance that did not expire under its marker', () => {
 describe('the guard for unmarked instances', () => {
   const unmarked = (ids: string) => [...ids].reduce((reader, id) => reader.registerUnmarked(id), new Reader());
 
-  it('keeps a majority until its time is over or it is back', () => {
+  it('keeps an expired majority until the guard times out or the instances return', () => {
     const reader = unmarked('abcd');
     expect(reader.expire('ab').guarded()).toBe('c d');
     expect([reader.wait(30_000).expire('c').guarded(), reader.list()]).toEqual(['a* b* c* d', 'd']);
@@ -398,7 +398,7 @@ describe('the guard for unmarked instances', () => {
     expect([reader.wait(29_000).guarded(), reader.wait(31_000).guarded()]).toEqual(['a* c* d*', '']);
   });
 
-  it('gives up one or two when another arrives', () => {
+  it('releases one or two instances when a new instance registers', () => {
     const reader = unmarked('ab').expire('ab');
     expect([reader.guarded(), reader.registerUnmarked('x').guarded()]).toEqual(['a* b*', 'x']);
   });
@@ -409,13 +409,13 @@ describe('after a restore or rebuild', () => {
     expect(new Reader('ab').rebuild('ab').list()).toBe('a* b*');
   });
 
-  it('a marker that turns out to be deleted, or a later `forget`, releases them', () => {
+  it('held instances are released by a marker that turns out to be deleted, or by a later `forget`', () => {
     const reader = new Reader('ab').record('', '2026-01-01').rebuild('ab');
     reader.state.retract(reader.lost[0]!);
     expect([reader.record('', '2026-01-01').list(), reader.record('', '2026-01-02').list()]).toEqual(['b*', '']);
   });
 
-  it('a marker that has been written again cannot be retracted as lost', () => {
+  it('a rewritten marker cannot be retracted as lost', () => {
     const reader = new Reader('a').rebuild('a').mark('a');
     reader.state.retract(reader.lost[0]!);
     expect(reader.wait(0).list()).toBe('a*');
@@ -432,7 +432,7 @@ describe('after a restore or rebuild', () => {
     expect([covers(0, 49), covers(0, 50), covers(0, 90), covers(60, 90)]).toEqual([false, true, true, false]);
   });
 
-  it('a failure from the backup counts as an expiry, until the hold ends', () => {
+  it('a failure restored from the backup counts as an expiry until the hold ends', () => {
     const reader = new Reader('a').delete('/services/', 'a').put('/catalog/', 'a', { state: 'failing', isReset: true });
     const states = () =>
       reader.state
@@ -443,18 +443,18 @@ describe('after a restore or rebuild', () => {
     expect([reader.probe('a', 'refused').list(), states()]).toEqual(['a', ['failing']]);
   });
 
-  it('a reserve that the backup registers again is still held when it expires', () => {
+  it('a reserve instance that the backup re-registers is still held when it expires', () => {
     const reader = new Reader('bc').register('a', { zone: 'x' }).wait(RESET_WINDOW_MS).expire('a');
     reader.registerUnmarked('a', { zone: 'x', isReset: true }).expire('a');
     expect(reader.zone('x')).toBe('a*');
   });
 
-  it('an older revision of a key shows a restore that the mirror has missed', () => {
+  it('an older key revision reveals a restore that the mirror missed', () => {
     const reader = Object.assign(new Reader('a').delete('/services/', 'a'), { revision: 0 });
     expect(reader.put('/catalog/', 'a', { state: 'failing' }).list()).toBe('a*');
   });
 
-  it('an unknown instance can be held once its marker is newer than all from before', () => {
+  it('an unknown instance can be held once its marker is newer than all earlier markers', () => {
     const reader = new Reader('a').wait(RESET_WINDOW_MS).remove('a').wait(RESET_WINDOW_MS);
     reader.register('y', { isReset: true, writtenMs: 1 }).register('z', { isReset: true });
     expect(reader.expire('yz').list()).toBe('z*');
@@ -466,7 +466,7 @@ describe('after a restore or rebuild', () => {
   });
 });
 
-it('keeps a tagged instance listed through expiry and return, however the three watches interleave', () => {
+it('keeps a tagged instance listed through expiry and re-registration, for any interleaving of the three watches', () => {
   fc.assert(
     fc.property(fc.array(fc.nat(2), { minLength: 30, maxLength: 30 }), (order) => {
       const reader = new Reader().register('a', { tags: ['blue'] });
@@ -493,7 +493,7 @@ describe('a saved catalog', () => {
     return next;
   };
 
-  it('hides its holds until it may read the markers', () => {
+  it('hides its holds until the markers are readable', () => {
     const next = restart(new Reader('ab').expire('ab').wait(120_000));
     const range = { prefix: MARKERS_PREFIX, name: ALL_SERVICES } as const;
     next.state.replaceRecords(range, []);
@@ -504,7 +504,7 @@ describe('a saved catalog', () => {
     expect([next.state.settle(next.now).changes.length, next.list()]).toEqual([2, 'a* b*']);
   });
 
-  it('resumes holds with their age and the size of the list', () => {
+  it('resumes holds with their age and list size intact', () => {
     const next = restart(new Reader('abc').expire('abc').wait(HOLD_MS_MAX - 10));
     for (const id of 'abc') {
       const leases = { '/services/': id, '/catalog/': id };
@@ -520,7 +520,7 @@ describe('a saved catalog', () => {
     [{ phase: 'removed', isListed: false, isReserve: true }, 'recentReserve'],
     [{ phase: 'reserved', isListed: true, isReserve: true }, 'agedReserve'],
     [{ phase: 'held', isListed: false }, 'held'],
-  ])('reads and writes %j, as version 0.3.0 does, for the state %s', (fields, kind) => {
+  ])('reads and writes %j for state %s, matching version 0.3.0', (fields, kind) => {
     const text = JSON.stringify(saveCatalog(new Reader('a').expire('a').state, 9, 1));
     const saved = JSON.parse(text, (key, value) => (key === 'absence' ? { sinceMs: 5, ...fields } : value));
     const { state, now } = new Reader();
@@ -533,7 +533,7 @@ describe('a saved catalog', () => {
     expect(restart(new Reader('ab').expire('ab')).mark('b').list()).toBe('b*');
   });
 
-  it('is rejected or restored without an error, whatever one of its fields is replaced with', () => {
+  it('is rejected or restored without throwing when any one field is corrupted', () => {
     const text = JSON.stringify(saveCatalog(new Reader('abc').expire('ab').state, 9, 1));
     fc.assert(
       fc.property(fc.nat(150), fc.jsonValue(), (target, replacement) => {

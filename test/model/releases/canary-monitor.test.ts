@@ -4,7 +4,10 @@ import { APPLY_WINDOW_MS, CanaryMonitor } from '../../../model/releases/canary-m
 import type { Subscriber } from '../../../model/releases/subscribers.ts';
 import { runs } from '../../support/tier.ts';
 
-/** A state is `-` for a missing report, or a process, the release that it runs, and `!` if it is unhealthy. */
+/**
+ * A state is `-` for a missing report. Otherwise it is a process ID, its release number, and `!` if the process is
+ * unhealthy.
+ */
 function toSubscribers(name: string, [process = '', release]: string): Subscriber[] {
   const entry = { key: name, modRevision: 1 };
   const reporters = [{ key: name, process, leaseId: 1n }];
@@ -13,7 +16,10 @@ function toSubscribers(name: string, [process = '', release]: string): Subscribe
     : [{ name, labels: {}, runs: Number(release), due: 2, rejection: undefined, entry, reporters }];
 }
 
-/** Observes one state per step, next to a canary that is always healthy. Returns the last verdict or the first failure. */
+/**
+ * Observes one state per step, alongside a canary that is always healthy. Returns the first failure or the last
+ * verdict.
+ */
 function judge(states: string, stepMs = 1_000, periodMs = 5_000): string {
   const monitor = new CanaryMonitor(2, [...toSubscribers('x', 'a1'), ...toSubscribers('y', 'a1')], periodMs);
   let result = '';
@@ -36,16 +42,16 @@ it.each([
   [`a2${' a2!'.repeat(12)}`, 'unhealthy'],
   [`a2${' -'.repeat(12)}`, 'vanished'],
   [`a1${' a1'.repeat(11)}`, 'not-applied'],
-])('judges %s as %s', (states, verdict) => {
+])('evaluates %s as %s', (states, verdict) => {
   expect(judge(states)).toBe(verdict);
 });
 
-it('tolerates nothing once the release has been applied for a while', () => {
+it('fails on the first fault after the apply window has passed', () => {
   const verdicts = ['b2', '-', 'a2!'].map((state) => judge(`a2 ${state}`, APPLY_WINDOW_MS + 1, 600_000));
   expect(verdicts).toEqual(['restarted', 'vanished', 'unhealthy']);
 });
 
-it('calls a canary healthy only for as long as one process has run the release without a fault', () => {
+it('reports a canary as healthy only while a single process has run the release without a fault', () => {
   const state = fc.constantFrom('a1', 'a2', 'a2', 'a2!', '-', 'b1', 'b2', 'b2', 'b2!');
   fc.assert(
     fc.property(fc.array(state, { minLength: 1, maxLength: 8 }), (states) => {

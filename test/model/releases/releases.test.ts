@@ -30,7 +30,7 @@ it('sha256 matches Node.js for every padding length', () => {
   }
 });
 
-it('selects the requested number of canaries, by the hash that earlier clients compute', () => {
+it('selects the requested number of canaries using the same hash as older clients', () => {
   const prefix = '/config/größe/';
   const instances = Array.from({ length: 20 }, (_, i) => ({ name: `wëb-${i}`, labels: {} }));
   for (const [kind, amount, expected] of [
@@ -48,7 +48,7 @@ it('selects the requested number of canaries, by the hash that earlier clients c
   }
 });
 
-it('release values round-trip any bytes', () => {
+it('round-trips arbitrary bytes in release values', () => {
   const bytes = toByteString(Uint8Array.from({ length: 256 }, (_, i) => i));
   const names = [...['port', 'größe', 'base64:x', '\ufeffmark', 'a\nb\0'].map(utf8ToByteString), bytes];
   const values = new Map(names.map((name) => [PREFIX + name, name]));
@@ -111,7 +111,7 @@ function publish(store: Map<string, string>, step: 'release' | 'promote' | 'abor
   write(step === 'promote' ? preparePromotion(after, record({}), []) : prepareAbort(after, record({})));
 }
 
-it('keeps the newest releases and the two fallbacks, however canaries end', () => {
+it('keeps the newest releases and both fallbacks, whether canaries are promoted or aborted', () => {
   const step = fc.constantFrom('release' as const, 'promote' as const, 'abort' as const);
   // Includes long runs of aborted canaries.
   const steps = fc.array(fc.tuple(step, fc.integer({ min: 1, max: 70 })), { minLength: 1, maxLength: 6 });

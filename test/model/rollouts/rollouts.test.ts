@@ -21,7 +21,7 @@ const group = fc.oneof(prefix, fc.string({ minLength: 1, unit: 'grapheme' }));
 const section = fc.constantFrom(...(Object.keys(SECTIONS) as Section[]));
 
 describe('stamps', () => {
-  it('are equal only for equal keys, whatever is put or deleted in between', () => {
+  it('match only if the keys are identical, for any sequence of puts and deletes', () => {
     const writes = fc.array(fc.tuple(fc.constantFrom('a', 'b', 'c'), fc.boolean()), { maxLength: 12 });
     fc.assert(
       fc.property(writes, (operations) => {
@@ -46,7 +46,7 @@ describe('stamps', () => {
 });
 
 describe('rollout records', () => {
-  it('have keys that name their group, and are reports on no configuration', () => {
+  it('have keys that identify their group, and parse as reports that match no configuration', () => {
     fc.assert(
       fc.property(fc.record({ prefix, group }), section, (name, section) => {
         const key = `${formatGroupPrefix(name)}${SECTIONS[section]}id`;
@@ -93,7 +93,7 @@ it.each(['0', '0%', '101%', '-1', '1.5', '', 'all'])('--max-parallel rejects "%s
   expect(parseParallelism(text)).toBeUndefined();
 });
 
-it('--wait ignores a rejection that an instance withdraws within seconds', () => {
+it('--wait ignores a rejection that an instance retracts within seconds', () => {
   const attendance = new Attendance();
   const base = { total: 1, updated: 0, names: new Set(['a']), pending: ['a'], unpaced: 0 };
   const rejected: Tally = { ...base, completion: { kind: 'rejected', instance: 'a', why: 'x' } };

@@ -34,7 +34,7 @@ function toFolder(data: object): WholeFolder {
   return { children: new Map(children), external: new Set() };
 }
 
-it('judges the keys of a release as it judges the same document in one value', () => {
+it("validates a release's keys the same way as the equivalent single-value document", () => {
   const verdicts = new Set<boolean>();
   fc.assert(
     fc.property(rules, document, (own, data) => {
@@ -53,7 +53,7 @@ it('finds a gap in a list', () => {
   expect(brokenFolderRule(schema, [], toFolder({ hosts: { 0: 'a', 2: 'b' } }))).toBe('at hosts: missing item 1');
 });
 
-it("applies a property's rules to Spring's other spellings of its name", () => {
+it("applies a property's rules to Spring's alternative spellings of its name", () => {
   const integer = { type: 'integer' };
   const server = { properties: { port: integer, maxPool: integer }, additionalProperties: false };
   const properties = { server, ports: { items: integer }, 'db.port': integer, app: { type: 'string' } };
@@ -64,7 +64,7 @@ it("applies a property's rules to Spring's other spellings of its name", () => {
   expect([check('app.yaml', 'a: b'), check('server.pem', 'x')]).toEqual([undefined, undefined]);
 });
 
-it("gives a profile its application's schema, unless it has its own", () => {
+it("falls back to the application's schema for a profile that has none", () => {
   const prefixes = new Set(['/config/', '/config/web/', '/config/web,test/', '/data/web/']);
   const keys = ['/config/web,prod/a', '/config/web,test/a', '/config/db,prod/a', '/data/web,prod/a'];
   expect(keys.map((key) => findSchemaPrefix(key, prefixes))).toEqual([

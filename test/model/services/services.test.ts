@@ -26,7 +26,7 @@ it('accepts the addresses that net.isIP accepts, except those with a zone', () =
   );
 });
 
-it('accepts exactly the overrides that agents of 0.2.0 apply', () => {
+it('accepts exactly the overrides that version 0.2.0 agents apply', () => {
   const released = z.strictObject({
     state: z.enum(['draining', 'maintenance']).optional(),
     weight: z.int().min(0).max(65_535).optional(),
@@ -44,7 +44,7 @@ it('accepts exactly the overrides that agents of 0.2.0 apply', () => {
   }
 });
 
-it('writes no unknown field into an override', () => {
+it('omits unknown fields when writing an override', () => {
   const override = { state: 'draining', reason: 'disk swap' } as const;
   expect([writeOverride(override), writeOverride({})]).toEqual(['{"state":"draining"}', undefined]);
 });

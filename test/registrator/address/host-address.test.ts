@@ -7,7 +7,7 @@ import { describe, expect, it, type TestContext } from 'vitest';
 import { defaultRoutes } from '../../../client/registration/default-routes.ts';
 import { requirePeers } from '../../support/peers.ts';
 
-/** The agent's own choice, in a network namespace that the test sets up with `ip`. */
+/** Prints the address that the agent selects. Runs in a network namespace that the test configures with `ip`. */
 const PROGRAM = `
   const { hostAddresses } = await import('${new URL('../../../dist/registrator/address/host.js', import.meta.url)}');
   const { hostIp } = await import('${new URL('../../../dist/registrator/address/rules.js', import.meta.url)}');
@@ -29,8 +29,8 @@ function chosen(context: TestContext, commands: string, program = PROGRAM): stri
 const link = (name: string, address: string): string =>
   `ip link add ${name} type bridge; ip link set ${name} up; ip addr add ${address} dev ${name} ${address.includes(':') ? 'nodad' : ''}`;
 
-describe('the address of the host', () => {
-  it('is an IPv6 address if others reach the host over IPv6 only', (context) => {
+describe('host address', () => {
+  it('is an IPv6 address if the host is reachable only over IPv6', (context) => {
     const commands = `
 ${link('docker0', '172.17.0.1/16')}
 ${link('eth0', '2001:db8::7/64')}
@@ -38,7 +38,7 @@ ip -6 route add default via 2001:db8::1 dev eth0`;
     expect(chosen(context, commands)).toBe('2001:db8::7');
   });
 
-  it('belongs to the interface with the default route, whatever its name and position', (context) => {
+  it('comes from the interface with the default route, regardless of its name or order', (context) => {
     const commands = `
 ${link('corp-vpn', '10.8.0.2/24')}
 ${link('br-lan', '192.0.2.7/24')}
@@ -48,7 +48,7 @@ ip route add default via 192.0.2.1 metric 100`;
     expect(chosen(context, commands)).toBe('192.0.2.7');
   });
 
-  it('moves the services of files and the API when it changes, except those with their own address', (context) => {
+  it('is updated in file and API services when it changes, unless they set their own address', (context) => {
     const { ip } = requirePeers(context, 'ip');
     const files = mkdtempSync(join(tmpdir(), 'roster-address-'));
     context.onTestFinished(() => rmSync(files, { recursive: true }));
@@ -79,7 +79,7 @@ ip route add default via 192.0.2.1 metric 100`;
     );
   });
 
-  it('moves the service of a wrapped command', (context) => {
+  it("is updated in a wrapped command's service when it changes", (context) => {
     const { ip } = requirePeers(context, 'ip');
     const load = (path: string): string => `await import('${new URL(`../../../dist/${path}.js`, import.meta.url)}')`;
     const program = `
@@ -104,7 +104,7 @@ ip route add default via 192.0.2.1 metric 100`;
     expect(chosen(context, commands, program)).toMatch(/^up 192.0.2.7:8080\nmoved 192.0.2.8:8080/);
   });
 
-  it('is that of a physical interface without a default route', (context) => {
+  it('comes from a physical interface if there is no default route', (context) => {
     const commands = `
 ${link('wg0', '10.8.0.2/24')}
 ${link('eth0', '192.0.2.7/24')}
@@ -113,6 +113,6 @@ ip route add unreachable default metric 4278198272`;
   });
 });
 
-it('finds no default routes on other systems', () => {
+it('finds no default routes on other operating systems', () => {
   expect(defaultRoutes(() => '')).toEqual([]);
 });

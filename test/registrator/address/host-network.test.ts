@@ -7,7 +7,7 @@ import { HostNetwork, type NetworkState } from '../../../registrator/address/hos
 import { parseAddressRules } from '../../../registrator/address/rules.ts';
 import { keepAddress } from '../../../registrator/agent/state/saved-address.ts';
 
-/** Reads `eth0=10.0.0.2,fd00::2 tun0=10.8.0.2 via tun0/4 eth0/6`. */
+/** Parses a description such as `eth0=10.0.0.2,fd00::2 tun0=10.8.0.2 via tun0/4 eth0/6`. */
 function parseState(text: string): NetworkState {
   if (text === 'EMFILE') throw new Error(text);
   const [links = '', routes = ''] = text.split(' via ');
@@ -81,7 +81,7 @@ it.each<[string, string[][]]>([
   expect(chosen).toEqual(steps.map(([, expected]) => expected));
 });
 
-it('keeps the address across restarts, until it leaves the host or the rules change', () => {
+it('keeps the address across restarts until the host loses it or the rules change', () => {
   const stateDir = mkdtempSync(join(tmpdir(), 'roster-address-'));
   onTestFinished(() => rmSync(stateDir, { recursive: true }));
   const restart = (state: string, rules = 'host'): string => {

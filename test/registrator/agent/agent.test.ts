@@ -80,7 +80,7 @@ describe('the agent', () => {
     return agent;
   }
 
-  it('compares its keys after even a brief interruption, which may have been a restore', async () => {
+  it('verifies its keys after even a brief disconnect, since the store may have been restored', async () => {
     const line = await slowLine(store.endpoint);
     const far = new Client({ endpoints: [line.endpoint] });
     const agent = await start([service('web', 1)], { ttlSeconds: 600, verifyMs: 600_000 }, far);
@@ -93,18 +93,18 @@ describe('the agent', () => {
     await line.close();
   });
 
-  describe('on stopping', () => {
+  describe('on shutdown', () => {
     const address = () => `${prefix}/a/web/h1:web:80`;
     const document = () => `${prefix}/j/web/h1:web:80`;
 
-    it('release removes the keys at once', async () => {
+    it('removes its keys immediately in release mode', async () => {
       const agent = await start([service('web', 1)]);
       expect(Object.keys((await contents(client, prefix)).pairs)).toEqual([address(), document()]);
       await agent.close({ kind: 'release' });
       expect((await contents(client, prefix)).pairs).toEqual({});
     });
 
-    it('keep leaves the keys until their lease expires', async () => {
+    it('leaves its keys until their lease expires in keep mode', async () => {
       const agent = await start([service('web', 1)], { ttlSeconds: 1 });
       await agent.close({ kind: 'keep' });
       expect(Object.keys((await contents(client, prefix)).pairs)).toEqual([address(), document()]);
@@ -114,7 +114,7 @@ describe('the agent', () => {
       );
     });
 
-    it('drain marks the services as draining first, and hurry ends the wait', async () => {
+    it('marks services as draining first in drain mode, and stops waiting when signaled', async () => {
       const agent = await start([service('web', 1)]);
       const events = await recordEvents(client, prefix, stop.signal);
       const hurry = new AbortController();
@@ -129,8 +129,8 @@ describe('the agent', () => {
     });
   });
 
-  describe('on starting', () => {
-    /** Checks that pass one after the other, so that every service becomes `up` at another time. */
+  describe('on startup', () => {
+    /** Creates services whose checks pass one after another, so that each becomes `up` at a different time. */
     const inTurn = (count: number): Service[] => {
       let before = Promise.resolve();
       return Array.from({ length: count }, (_, i) => {
@@ -151,14 +151,14 @@ describe('the agent', () => {
     };
     const layouts = () => [parseLayout(`address:${prefix}/a`)];
 
-    it('writes all services in one revision, after the first results of their checks', async () => {
+    it('writes all services in one revision after their first check results', async () => {
       await start(inTurn(50), { layouts: layouts(), gatherMs: 60_000, ttlSeconds: 600 });
       const { kvs } = await client.getPrefix(prefix);
       expect(kvs).toHaveLength(50);
       expect(new Set(kvs.map((kv) => kv.mod_revision)).size).toBe(1);
     });
 
-    it('does not wait longer than its limit for a check without a result', async () => {
+    it('stops waiting for a first check result after the timeout', async () => {
       const [slow] = inTurn(1);
       const probe = { text: 'no answer', run: () => new Promise<void>(() => {}) };
       const stuck = { ...slow!, checks: [{ ...slow!.checks![0]!, probe }] };
@@ -170,7 +170,7 @@ describe('the agent', () => {
       );
     });
 
-    it('registers no service that an operator has taken out of use', async () => {
+    it('does not register a service that an operator has put in maintenance', async () => {
       const events = await recordEvents(client, prefix, stop.signal);
       const options = { hostname: 'h1', layouts: layouts(), gatherMs: 60_000, ttlSeconds: 600 };
       const agent = await startAgent(
@@ -185,7 +185,7 @@ describe('the agent', () => {
     });
   });
 
-  it('writes nothing while a thousand services do not change', async () => {
+  it('writes nothing while 1,000 services remain unchanged', async () => {
     const services = Array.from({ length: 1_000 }, (_, i) => service(`s${i}`, i + 1));
     const counting = countingClient(client);
     const agent = await start(services, { verifyMs: 20 }, counting.client);
@@ -193,7 +193,7 @@ describe('the agent', () => {
     expect(Object.keys(pairs)).toHaveLength(2_000);
     const { transactions } = agent.writes;
     const before = counting.transactions();
-    // One comparison reads the 2,000 keys in 20 transactions.
+    // Each verification pass reads the 2,000 keys in 20 transactions.
     await eventually('two comparisons', () => counting.transactions() >= before + 40);
     expect(await agent.flush(60_000)).toBe(true);
     expect({ revision: (await contents(client, prefix)).revision, transactions: agent.writes.transactions }).toEqual({
@@ -202,7 +202,7 @@ describe('the agent', () => {
     });
   });
 
-  it('takes a service out of use for maintenance, and puts it back', async () => {
+  it('puts a service into maintenance and resumes it', async () => {
     const agent = await start([service('web', 1)]);
     expect(agent.maintain('web/other', true)).toBe(false);
     expect(agent.maintain('web/h1:web:80', true)).toBe(true);
@@ -214,7 +214,7 @@ describe('the agent', () => {
     expect(Object.keys((await contents(client, prefix)).pairs)).toHaveLength(2);
   });
 
-  it('follows the overrides that an operator writes to the store', async () => {
+  it('applies overrides that an operator writes to the store', async () => {
     const agent = await start([service('web', 1)]);
     const log = recordingLog();
     const overrides = new OverrideWatch(client, agent, log);
@@ -240,7 +240,7 @@ describe('the agent', () => {
     }
   });
 
-  it('removes no key of an earlier run while a service file has a mistake', async () => {
+  it("keeps the previous run's keys while a service file is invalid", async () => {
     const folder = await mkdtemp(join(tmpdir(), 'roster-agent-'));
     try {
       const file = (cart: string): string =>

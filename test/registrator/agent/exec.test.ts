@@ -11,7 +11,7 @@ import { freePort } from '../../support/ports.ts';
 import { contents, type RunningStore, recordEvents, recordingLog, startRelay, startStore } from '../store.ts';
 import { eventually } from '../wait.ts';
 
-/** Listens on $PORT after `delay` ms, writes each event with its time to a file, and exits on SIGTERM and SIGINT. */
+/** Listens on $PORT after `delay` ms, logs each event with a timestamp to a file, and exits on SIGTERM or SIGINT. */
 const SERVER = `
   const [, file, delay, code] = process.argv;
   const note = (text) => require('node:fs').appendFileSync(file, text + ' ' + Date.now() + '\\n');
@@ -90,7 +90,7 @@ describe('a wrapped command', () => {
   const noted = async (): Promise<string[]> =>
     (await readFile(notes, 'utf8').catch(() => '')).split('\n').filter(Boolean);
 
-  it('is registered only once it listens', async () => {
+  it('is registered only once it is listening', async () => {
     const events = await recordEvents(client, prefix, stop.signal);
     const code = exec({ attrs: { zone: 'a' } }, { delay: 300, code: 3 });
     await registered();
@@ -115,7 +115,7 @@ describe('a wrapped command', () => {
     await registered();
   });
 
-  it.each(['address', 'json'])('is ready only once it is registered as up in the %s layout', async (layout) => {
+  it.each(['address', 'json'])('is ready only once it is registered as healthy in the %s layout', async (layout) => {
     const script = `let status = 503;
       process.on('SIGUSR2', () => (status = 200));
       require('node:http').createServer((_, response) => {
@@ -131,7 +131,7 @@ describe('a wrapped command', () => {
     expect(Object.values(await pairs())).toEqual([expect.stringMatching(/^127|"state":"up"/)]);
   });
 
-  it('is deregistered before it receives the stop signal, by the drain time', async () => {
+  it('is deregistered and drained before it receives the stop signal', async () => {
     const events = await recordEvents(client, prefix, stop.signal);
     const code = exec({ drainMs: 300 });
     await registered();
@@ -154,7 +154,7 @@ describe('a wrapped command', () => {
     expect((await noted())[2]).toMatch(/^SIGINT/);
   });
 
-  it('signals reach the processes that a shell has started, and none is left behind', async () => {
+  it("has signals forwarded to its shell's child processes, leaving none behind", async () => {
     const script = `${process.execPath} -e "$SERVER" ${notes} 0 0; echo ended`;
     const code = exec({ command: ['/bin/sh', '-c', script] });
     await registered();
@@ -164,7 +164,7 @@ describe('a wrapped command', () => {
     await expect(listens(port)).resolves.toBe(false);
   });
 
-  it('processes that the command leaves running are stopped when it exits', async () => {
+  it('has its leftover processes stopped when it exits', async () => {
     const script = `${process.execPath} -e "$SERVER" ${notes} 0 0 & while [ ! -s ${notes}.end ]; do sleep 0.05; done; exit 6`;
     const code = exec({ command: ['/bin/sh', '-c', script] });
     await registered();
@@ -173,7 +173,7 @@ describe('a wrapped command', () => {
     expect((await noted())[2]).toMatch(/^SIGTERM/);
   });
 
-  it('is killed if it ignores its stop signal, by further signals or after a timeout', async () => {
+  it('is killed after repeated signals or a timeout if it ignores the stop signal', async () => {
     const stubborn = "for (const name of ['SIGINT', 'SIGTERM']) process.on(name, () => {});";
     const script = `${stubborn} require('node:net').createServer().listen(process.env.PORT, '127.0.0.1')`;
     const first = exec({ command: [process.execPath, '-e', script] });
@@ -189,7 +189,7 @@ describe('a wrapped command', () => {
     expect(await second).toBe(137);
   });
 
-  it('receives other signals at once and stays registered', async () => {
+  it('receives other signals immediately and stays registered', async () => {
     const code = exec();
     await registered();
     signals.emit('SIGHUP');
@@ -200,7 +200,7 @@ describe('a wrapped command', () => {
     expect(await code).toBe(0);
   });
 
-  it('is deregistered when it exits by itself, and its exit status is returned', async () => {
+  it('is deregistered when it exits on its own, and its exit status is returned', async () => {
     const code = exec();
     await registered();
     connect(port, '127.0.0.1')
@@ -210,7 +210,7 @@ describe('a wrapped command', () => {
     expect(await pairs()).toEqual({});
   });
 
-  it('gives status 128 + n when signal n kills it', async () => {
+  it('exits with status 128 + n when killed by signal n', async () => {
     running = runExec(
       { command: ['/bin/sh', '-c', 'kill -9 $$'], port, hostname: 'h1', layouts: at(prefix) },
       { client, log, signals, stdio: 'ignore' },
@@ -221,7 +221,7 @@ describe('a wrapped command', () => {
   it.each([
     ['no-such-command-anywhere', 127],
     ['/etc/passwd', 126],
-  ])('%s cannot be started and gives status %i', async (command, status) => {
+  ])('fails to start %s with exit status %i', async (command, status) => {
     running = runExec(
       { command: [command], port, hostname: 'h1', layouts: at(prefix) },
       { client, log, signals, stdio: 'ignore' },
@@ -230,14 +230,14 @@ describe('a wrapped command', () => {
     expect(log.lines).toContain('error cannot start the command');
   });
 
-  it('receives a stop signal at once while it does not listen yet', async () => {
+  it('receives a stop signal immediately if it is not listening yet', async () => {
     const code = exec({ drainMs: 3_600_000 }, { delay: 3_600_000, code: 4 });
     await eventually('started', async () => (await noted()).length === 1);
     signals.emit('SIGTERM');
     expect(await code).toBe(4);
   });
 
-  it('is stopped within a time limit even if the store is gone', async () => {
+  it('is stopped within a timeout even if the cluster is unreachable', async () => {
     const relay = await startRelay(store.endpoint);
     const far = new Client({ endpoints: [relay.endpoint] });
     try {

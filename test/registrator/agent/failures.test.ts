@@ -66,7 +66,7 @@ async function failuresIn(from: Client): Promise<Record<string, FailureRecord>> 
 
 const failures = () => failuresIn(client);
 
-/** A service whose check is a command on this host: it prints the file `says`, and passes if that is empty. */
+/** Defines a service with a local command check that prints the file `says` and passes if the file is empty. */
 async function define(more = ''): Promise<void> {
   const command = JSON.stringify([
     'sh',
@@ -82,10 +82,10 @@ async function define(more = ''): Promise<void> {
 }
 const say = (text: string): Promise<void> => writeFile(join(folder, 'says'), text);
 
-describe('why a service fails', () => {
+describe('failure records', () => {
   const etcd = findPeer('etcd');
   it.each(etcd === undefined ? ['Roster'] : ['Roster', 'etcd'])(
-    'is a key while it fails, with all layouts: %s',
+    'exist while a service is failing, with all layouts enabled: %s',
     async (kind) => {
       const other = kind === 'etcd' ? await startEtcd(etcd!) : undefined;
       const endpoint = other?.endpoint ?? store.endpoint;
@@ -129,7 +129,7 @@ describe('why a service fails', () => {
     },
   );
 
-  it('writes nothing while 1,000 failing checks say something else each time', async () => {
+  it('are not rewritten while 1,000 failing checks change their output on every run', async () => {
     let probes = 0;
     const run = async (): Promise<void> => {
       throw new Error(`attempt ${probes++}`);
@@ -157,7 +157,7 @@ describe('why a service fails', () => {
     const { agent } = await start({ sources: [source], layouts: [parseLayout('json')], verifyMs: 100 });
     await agent.ready;
     await eventually('all records', async () => Object.keys(await failures()).length === 1_000);
-    // The documents of the last services may be written after their records.
+    // The last services' documents may be written after their failure records.
     const isQuiet = async () => {
       const { revision } = await contents(client, '/');
       const before = probes;
@@ -167,7 +167,7 @@ describe('why a service fails', () => {
     expect((await isQuiet()) || (await isQuiet())).toBe(true);
   });
 
-  it('keeps its beginning when the agent starts again, and disappears with the agent', async () => {
+  it('keep their start time across an agent restart and are removed when the agent stops', async () => {
     await say('disk full');
     await define();
     const { agent: first } = await start();
@@ -182,7 +182,7 @@ describe('why a service fails', () => {
     expect(await failures()).toEqual({});
   });
 
-  it('a store that refuses the records gets the services, and the log one warning', async () => {
+  it('log one warning and do not block registration if the store rejects them', async () => {
     const secured = await startStore();
     const own = new Client({ endpoints: [secured.endpoint], user: 'agent', password: 'pw' });
     const root = new Client({ endpoints: [secured.endpoint], user: 'root', password: 'pw' });
@@ -225,7 +225,7 @@ describe('Reports', () => {
   const records = (reports: Reports) =>
     [...reports.wanted().values()].map(({ value }) => JSON.parse(value) as FailureRecord);
 
-  it('tell another beginning only when the service has passed in between', () => {
+  it('resets the start time only if the service was healthy in between', () => {
     let services = [geo({ state: 'failing', failures: [failure(1)] })];
     const reports = new Reports('h1', () => services, recordingLog());
     const [first] = records(reports);
@@ -240,7 +240,7 @@ describe('Reports', () => {
     };
     const again = geo({ state: 'failing', failures: [failure(2)] });
     expect(lastOf(again)).toEqual(first);
-    // An agent that was started again does not know yet.
+    // A restarted agent has no check result yet.
     expect(lastOf(geo({ state: 'starting' }), again)).toEqual(first);
     expect(lastOf({ ...again, held: true })).toEqual({ ...first, held: true });
     const both = lastOf({ ...again, failures: [failure(2), failure(5, 'http')] })!;
@@ -250,7 +250,7 @@ describe('Reports', () => {
     expect(lastOf(geo({ failures: [failure(4, 'http')] }))!.checks).toMatchObject([{ check: 'http', output: 'at 4' }]);
   });
 
-  it('do not mind what other programs have written', () => {
+  it('ignores malformed records written by other applications', () => {
     for (const found of ['', 'null', '{"checks":3}', '{"checks":[{"check":"tcp","since":"soon"}]}', '[]']) {
       const reports = new Reports('h1', () => [geo({ failures: [failure(1)] })], recordingLog());
       reports.restore(new Map([[`${FAILURES_PREFIX}geo/a`, found]]));
@@ -258,7 +258,7 @@ describe('Reports', () => {
     }
   });
 
-  it('have limits on services and checks', () => {
+  it('limits the number of services and checks', () => {
     const failures = Array.from({ length: FAILED_CHECKS_MAX + 1 }, (_, i) => failure(i));
     const services = Array.from({ length: FAILURES_MAX + 1 }, (_, i) => geo({ id: `${i}`, failures }));
     const log = recordingLog();
@@ -277,9 +277,9 @@ describe('safeText', () => {
     ['a\u202egnp.exe', 'agnp.exe'],
     ['half \ud83d', 'half \ufffd'],
     ['👩‍🚒 é', '👩‍🚒 é'],
-  ])('makes %j readable', (text, expected) => expect(safeText(text)).toBe(expected));
+  ])('sanitizes %j', (text, expected) => expect(safeText(text)).toBe(expected));
 
-  it('cuts long texts between characters', () => {
+  it('truncates long strings at a character boundary', () => {
     const cut = safeText('👍'.repeat(FAILURE_TEXT_MAX + 1));
     expect(cut).toBe(`${'👍'.repeat(FAILURE_TEXT_MAX - 3)}...`);
     expect(safeText('👍'.repeat(FAILURE_TEXT_MAX))).toHaveLength(2 * FAILURE_TEXT_MAX);

@@ -42,7 +42,7 @@ it('repairs unwatched keys even if changes leave no quiet period', async () => {
   expect(await registry.read([key], {})).toMatchObject([{ value: '10.0.0.7:80' }]);
 });
 
-it('repairs unwatched keys periodically, but writes a change without waiting for that comparison', async () => {
+it('repairs unwatched keys periodically, but writes a change without waiting for verification', async () => {
   const { client, registry, services, reconciler, key } = await startAndOverwrite(100);
   await expect.poll(() => registry.read([key], {})).toMatchObject([{ value: '10.0.0.7:80' }]);
 

@@ -13,15 +13,15 @@ import { contents, type RunningStore, startRelay, startStore } from '../store.ts
 import { eventually, pause } from '../wait.ts';
 
 /**
- * How long each run lasts. The suite keeps it short; ROSTER_REGISTRATOR_SECONDS=600 gives the full length. Four tests run
- * this long, one after another: `-t 'writes nothing'` selects one of them.
+ * Duration of each run. The default is short; set ROSTER_REGISTRATOR_SECONDS=600 for the full length. Four tests run
+ * this long in sequence. Use `-t` to select one, such as `-t 'writes nothing'`.
  */
 const RUN_MS = setting('ROSTER_REGISTRATOR_SECONDS', byTier({ ci: 3, soak: 120 })) * 1_000;
 const TIMEOUT = { timeout: 3 * RUN_MS + 120_000 };
 
 const report = (line: string): void => void process.stdout.write(`${line}\n`);
 
-describe(`runs of ${RUN_MS / 1_000} s`, TIMEOUT, () => {
+describe(`long runs (${RUN_MS / 1_000} s)`, TIMEOUT, () => {
   let store: RunningStore;
   let client: Client;
   let engine: FakeEngine;
@@ -61,7 +61,7 @@ describe(`runs of ${RUN_MS / 1_000} s`, TIMEOUT, () => {
     cleanups.push(() => agent.close());
     return agent;
   }
-  /** What the store should hold, by the engine's account. */
+  /** Returns the expected store contents, based on the engine's running containers. */
   const truth = (): Record<string, string> => {
     const running = [...engine.containers.values()].filter(({ State }) => State.Running);
     const entries = running.map(({ Id, NetworkSettings }) => {
@@ -75,7 +75,7 @@ describe(`runs of ${RUN_MS / 1_000} s`, TIMEOUT, () => {
   it.each([
     ['one container that restarts 20 times a second', 1, 20],
     ['500 containers, of which 50 start or end each second', 500, 50],
-  ])('the registry equals the truth after %s', async (name, containers, perSecond) => {
+  ])('the registry converges after %s', async (name, containers, perSecond) => {
     for (let at = 0; at < containers; at++) engine.start(`c${at}`);
     const agent = await start();
     await agent.ready;
@@ -94,12 +94,12 @@ describe(`runs of ${RUN_MS / 1_000} s`, TIMEOUT, () => {
     report(`${name}: ${flips} changes, ${writes} revisions, correct ${Date.now() - endedMs} ms after the end`);
   });
 
-  it('a container in two networks keeps its address over 50 restarts', async () => {
+  it('a container on two networks keeps its address across 50 restarts', async () => {
     const networks = Object.entries({
       back: { IPAddress: '172.19.0.2', GlobalIPv6Address: 'fd00:19::2' },
       front: { IPAddress: '172.18.0.2', GlobalIPv6Address: 'fd00:18::2' },
     });
-    // The engine lists networks in any order.
+    // The engine lists networks in arbitrary order.
     const run = (at: number) =>
       engine.start('a', {
         HostConfig: { NetworkMode: 'front' },
@@ -124,7 +124,7 @@ describe(`runs of ${RUN_MS / 1_000} s`, TIMEOUT, () => {
     expect(changes).toEqual(['up 172.18.0.2:80']);
   });
 
-  it('an agent outlives an outage of the store, at its start and later', async () => {
+  it('an agent survives a cluster outage at startup and later', async () => {
     const relay = await startRelay(store.endpoint, false);
     cleanups.push(() => relay.close());
     const far = new Client({ endpoints: [relay.endpoint] });
@@ -144,7 +144,7 @@ describe(`runs of ${RUN_MS / 1_000} s`, TIMEOUT, () => {
     relay.mend();
   });
 
-  it('an agent with a thousand services writes nothing while nothing changes', async () => {
+  it('an agent with 1,000 services writes nothing while idle', async () => {
     const folder = await mkdtemp(join(tmpdir(), 'roster-idle-'));
     const services = Array.from({ length: 1_000 }, (_, at) => ({ name: `s${at}`, ip: '10.0.0.7', port: at + 1 }));
     await writeFile(join(folder, 'all.json'), JSON.stringify({ services }));
@@ -164,7 +164,7 @@ describe(`runs of ${RUN_MS / 1_000} s`, TIMEOUT, () => {
     try {
       const all = async () => Object.keys((await contents(client, prefix)).pairs).length === 1_000;
       await eventually('all services', all);
-      // The writer record comes after the last hold marker.
+      // The writer record is written after the last hold marker.
       await eventually(
         'all markers',
         async () => (await client.getPrefix('/_roster/holds/writers/idle/')).kvs.length > 0,
@@ -186,7 +186,7 @@ describe(`runs of ${RUN_MS / 1_000} s`, TIMEOUT, () => {
   });
 });
 
-/** The processor time of a process so far; the kernel counts it in hundredths of a second. */
+/** Returns the CPU time that a process has used so far. The kernel reports it in hundredths of a second. */
 async function processorMs(pid: number): Promise<number> {
   const stat = await readFile(`/proc/${pid}/stat`, 'utf8');
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');

@@ -38,7 +38,7 @@ async function register(...services: Service[]) {
   return { registered, warnings: log.lines.filter((line) => line.startsWith('warn')).length, reasons: log.reasons };
 }
 
-describe('a service whose name or id a proxy refuses', () => {
+describe('a service whose name or ID a proxy would reject', () => {
   it.each([
     ['a space', 'my shop', 'the id "my shop" contains special characters'],
     ['a quote', 'my"shop', 'the id "my\\"shop" contains special characters'],
@@ -52,7 +52,7 @@ describe('a service whose name or id a proxy refuses', () => {
     expect(await register(service(id, 'a'))).toEqual(asName);
   });
 
-  it('has no warning for the ids that agents make', async () => {
+  it('logs no warning for agent-generated IDs', async () => {
     const ids = ['h1:web-1:8080:udp', 'h1.example:web_1:80@[2001:db8::7]:80', 'h1:web:80@10.0.0.7:80'];
     const found = await register(...ids.map((id) => service('web-80', id)));
     expect(found).toEqual({ registered: 3, warnings: 0, reasons: [] });

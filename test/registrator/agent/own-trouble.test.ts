@@ -26,7 +26,7 @@ afterAll(async () => {
 
 const POLL = { timeout: 30_000 };
 
-/** A node whose name is also that of its service. */
+/** Sets up a node that has the same name as its service. */
 async function openNode({ onTestFinished }: TestContext, name: string, hasState = true) {
   const root = await mkdtemp(join(tmpdir(), 'roster-trouble-'));
   onTestFinished(() => rm(root, { recursive: true, force: true }));
@@ -107,7 +107,7 @@ describe.concurrent('a broken definition', () => {
     context.expect(agent.definitionErrors()).toEqual([]);
   });
 
-  it('is not a placeholder that is known to have had no services', async (context) => {
+  it('is not reported for a placeholder file that never had services', async (context) => {
     const node = await openNode(context, 'placeholder');
     await writeFile(join(node.files, 'consul.hcl'), '');
     await writeFile(join(node.files, 'broken.toml'), '[[service');
@@ -131,22 +131,25 @@ describe.concurrent('a broken definition', () => {
   it.for([
     ['link', (file: string) => symlink('moved', file), 'target moved does not exist'],
     ['directory', (file: string) => mkdir(file), 'not a regular file'],
-  ] as const)('is kept and reported if a %s without content replaces it', async ([name, replace, reason], context) => {
-    const node = await openNode(context, name);
-    const file = join(node.files, 'a.toml');
-    await writeFile(file, native(name));
-    await (await node.start()).stop();
-    await rm(file);
-    await replace(file);
-    const { agent } = await node.start();
-    context.expect(await node.listed()).toEqual(['10.0.0.1:80']);
-    await context.expect.poll(() => node.run('failing', name), POLL).toContain(reason);
-    await rm(file, { recursive: true });
-    await agent.reload();
-    context.expect(agent.services().size).toBe(0);
-  });
+  ] as const)(
+    'is kept and reported if it is replaced by a %s with no content',
+    async ([name, replace, reason], context) => {
+      const node = await openNode(context, name);
+      const file = join(node.files, 'a.toml');
+      await writeFile(file, native(name));
+      await (await node.start()).stop();
+      await rm(file);
+      await replace(file);
+      const { agent } = await node.start();
+      context.expect(await node.listed()).toEqual(['10.0.0.1:80']);
+      await context.expect.poll(() => node.run('failing', name), POLL).toContain(reason);
+      await rm(file, { recursive: true });
+      await agent.reload();
+      context.expect(agent.services().size).toBe(0);
+    },
+  );
 
-  it('is deregistered if a ConfigMap drops it, even while its link remains', async (context) => {
+  it('is deregistered if a ConfigMap drops it, even while its symlink remains', async (context) => {
     const node = await openNode(context, 'configmap');
     const path = (name: string): string => join(node.files, name);
     await Promise.all(['..1', '..2'].map((name) => mkdir(path(name))));
@@ -161,7 +164,7 @@ describe.concurrent('a broken definition', () => {
     context.expect([agent.services().size, agent.definitionErrors()]).toEqual([0, []]);
   });
 
-  it('is not one with only comments, an empty list, or Consul settings from the start', async (context) => {
+  it('is not reported for a file with only comments, an empty list, or nothing but Consul settings from the start', async (context) => {
     const node = await openNode(context, 'cleared');
     const files = [
       ['a.toml', native, '# off\n'],
@@ -179,7 +182,7 @@ describe.concurrent('a broken definition', () => {
     context.expect([agent.services().size, agent.definitionErrors()]).toEqual([0, []]);
   });
 
-  it('is restored if its directory is missing at a restart', async (context) => {
+  it('is restored if its directory is missing on restart', async (context) => {
     const node = await openNode(context, 'unmounted');
     await writeFile(join(node.files, 'a.toml'), native('unmounted', 81));
     await writeFile(join(node.files, 'b.hcl'), consul('unmounted'));
@@ -194,7 +197,7 @@ describe.concurrent('a broken definition', () => {
     await context.expect.poll(node.listed, POLL).toEqual(['10.0.0.1:80']);
   });
 
-  it('is reported if it is the state file, also after a restart, until its copy is deleted', async (context) => {
+  it('is reported for a corrupt state file, even after a restart, until the saved copy is deleted', async (context) => {
     const node = await openNode(context, 'corrupt');
     await writeFile(join(node.files, 'a.toml'), native('corrupt'));
     await mkdir(node.stateDir!);
@@ -207,7 +210,7 @@ describe.concurrent('a broken definition', () => {
     await context.expect.poll(failing, POLL).toBe('No failing instances reported.\n');
   });
 
-  it('is reported if it is a saved registration, until the service registers again', async (context) => {
+  it('is reported for a corrupt saved registration until the service registers again', async (context) => {
     const node = await openNode(context, 'saved');
     const body = { name: 'saved', port: 80, keep: true };
     const first = await node.start();
@@ -222,14 +225,14 @@ describe.concurrent('a broken definition', () => {
   });
 });
 
-it('limits the problems in a node record, and keeps the services of the others', () => {
+it('caps the problems in a node record, but still lists the services of the omitted problems', () => {
   const problems = Array.from({ length: 100 }, (_, at) => ({ subject: `f${at}`, reason: 'x', services: [`s${at}`] }));
   const stored = JSON.parse(writeNodeRecord({ ...EMPTY_RECORD, problems })).problems;
   expect(stored).toHaveLength(NODE_PROBLEMS_MAX);
   expect(stored.at(-1)).toMatchObject({ subject: '81 more problems', services: expect.arrayContaining(['s99']) });
 });
 
-it("shows a team only the problems of its services, and its nodes' general ones", () => {
+it("shows a team only its own services' problems and the node-wide problems on their nodes", () => {
   const problems = [['pay'], ['shop'], []].map((services) => ({ subject: services.join(), reason: 'x', services }));
   const list = (running: string, readable: string): string[] => {
     const node = { processes: [{ state: 'alive', process: 'agent', services: { [running]: 1 }, problems }] };
@@ -242,7 +245,7 @@ it("shows a team only the problems of its services, and its nodes' general ones"
   expect(list('shop', '/services/shop/')).toEqual(['shop', '']);
 });
 
-it('reports agents at different addresses that share a node ID, until only one is left', async ({ onTestFinished }) => {
+it('reports agents at different addresses that share a node ID until only one remains', async ({ onTestFinished }) => {
   const start = (address: string, service: string): NodeReporter => {
     const reporter = new NodeReporter(client, { node: 'clone', role: 'agent', identity: '', log: recordingLog() });
     reporter.addSources({ services: () => ({ [service]: 1 }), details: () => ({ address, meta: {}, checks: [] }) });

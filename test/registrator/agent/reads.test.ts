@@ -10,7 +10,7 @@ import { type EmbeddedNode, startNode } from '../../../server/programs/embedded/
 import { rosterctl } from '../../ctl/run-ctl.ts';
 import { recordingLog } from '../store.ts';
 
-/** Which keys a service reads, as agents and programs tell it to people. */
+/** Tests how agents and applications report which keys a service reads. */
 
 let store: EmbeddedNode;
 let client: RosterClient<Client>;
@@ -57,17 +57,17 @@ it.each([
   ['reads = 3', 'service[0].reads: expected a list of keys'],
   ['reads = [""]', 'service[0].reads: expected a key, or a prefix that ends with "/"'],
   [`reads = [${'"/a",'.repeat(READS_MAX + 1)}]`, `service[0].reads: too many keys; the limit is ${READS_MAX}`],
-])('a service file is told what is wrong with %.12s', (line, fault) => {
+])('reports a validation error for %.12s in a service file', (line, fault) => {
   const text = `[[service]]\nname = "shop"\nport = 80\n${line}\n`;
   expect(parseDefinitions('a.toml', text).faults).toEqual([fault]);
 });
 
 describe('the client library', () => {
-  it('tells it with register and config, until they are closed', async () => {
+  it('reports reads from register() and config() until they are closed', async () => {
     await client.put('/config/shop/port', '1');
     const shop = await client.register('shop', { port: 80, address: '10.0.0.1', id: 'a', reads: ['/config/tax'] });
     const config = await client.config(['/config/common', '/config/shop/'], { service: 'shop' });
-    // The number counts the configurations of this process, which other test files share.
+    // The suffix counts configurations in this process, which other test files share.
     const findProgram = async () => Object.keys(await records()).find((name) => name !== 'shop/a');
     await expect.poll(findProgram).toMatch(new RegExp(`^shop/${host}:${process.pid}:\\d+$`));
     const program = String(await findProgram());
@@ -81,7 +81,7 @@ describe('the client library', () => {
     expect(await records()).toEqual({});
   });
 
-  it('registers a program also where it may not tell, with a warning', async () => {
+  it('registers with a warning if it lacks permission to report reads', async () => {
     const access = ['--endpoints', store.endpoint];
     const shop = 'role grant-permission shop readwrite';
     for (const command of ['user add root:pw', 'user grant-role root root', 'user add shop:pw', 'role add shop']) {

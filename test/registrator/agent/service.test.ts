@@ -20,7 +20,7 @@ const web: Service = {
 };
 
 describe('keys and values', () => {
-  it('have the form that registrator uses', () => {
+  it("match registrator's format", () => {
     for (const prefix of ['/services', 'services/', '/services/', 'services']) {
       expect(formatInstanceKey(normalizePrefix(prefix), web)).toBe('/services/web/h:web:80');
     }
@@ -34,7 +34,7 @@ describe('keys and values', () => {
     ['nginx:1.27', 'nginx'],
     ['registry:5000/team/nginx:1', 'nginx'],
     ['team/nginx@sha256:0123', 'nginx'],
-  ])('image %s gives the name %s', (image, name) => {
+  ])('map image %s to service name %s', (image, name) => {
     expect(imageName(image)).toBe(name);
   });
 
@@ -47,7 +47,7 @@ describe('keys and values', () => {
     ['h:a:b:80', false],
     ['h:web:80@[2001:db8::7]:8080', true],
     ['custom', false],
-  ])('id %s belongs to host h: %s', (id, expected) => {
+  ])('report whether ID %s belongs to host h: %s', (id, expected) => {
     expect(isIdOfHost(id, 'h')).toBe(expected);
   });
 });
@@ -57,7 +57,7 @@ describe('hostAddresses()', () => {
   const detect = (interfaces: Record<string, object[]>): string[] =>
     hostAddresses(interfaces as ReturnType<typeof networkInterfaces>, []).map(({ ip }) => ip);
 
-  it('lists real interfaces first, and IPv4 before IPv6', () => {
+  it('lists physical interfaces first, and IPv4 before IPv6', () => {
     expect(
       detect({
         lo: entry('127.0.0.1', true),
@@ -68,7 +68,7 @@ describe('hostAddresses()', () => {
     ).toEqual(['10.0.0.7', '10.1.0.7', '2001:db8::7', '172.17.0.1']);
   });
 
-  it('leaves out loopback and link-local addresses', () => {
+  it('omits loopback and link-local addresses', () => {
     expect(detect({ docker0: entry('172.17.0.1') })).toEqual(['172.17.0.1']);
     expect(detect({ lo: entry('127.0.0.1', true), eth0: entry('fe80::1', false, 'IPv6') })).toEqual([]);
     expect(detect({ eth0: entry('169.254.3.3') })).toEqual([]);
@@ -76,7 +76,7 @@ describe('hostAddresses()', () => {
 });
 
 describe('DesiredState', () => {
-  it('a key that two groups claim belongs to the first one until that drops it', () => {
+  it('assigns a key claimed by two groups to the first until that group drops it', () => {
     const errors: string[] = [];
     const log = { ...silentLogger, error: (_fields: object, message: string) => void errors.push(message) };
     let changes = 0;
@@ -91,7 +91,7 @@ describe('DesiredState', () => {
     expect(changes).toBe(3);
   });
 
-  it('a report without a difference does not count as a change', () => {
+  it('does not count an identical report as a change', () => {
     let changes = 0;
     const state = new DesiredState(silentLogger, () => changes++);
     state.set('a', []);

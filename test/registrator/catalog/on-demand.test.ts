@@ -82,7 +82,7 @@ it('gives DNS and xDS clients the same answers as the full catalog', async () =>
   }
 });
 
-it('never denies a name that it has not looked up, and keeps the others through an outage and a restart', async () => {
+it('never returns NXDOMAIN for a name it has not looked up, and keeps known names through an outage and a restart', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'roster-on-demand-'));
   const relay = await startRelay(store.endpoint);
   onTestFinished(() => relay.close().then(() => rm(directory, { recursive: true })));
@@ -103,7 +103,7 @@ it('never denies a name that it has not looked up, and keeps the others through 
   await expect.poll(() => ask(second, 'db')).toEqual(['10.0.0.1']);
 });
 
-it('watches the saved services before anyone asks for them', async () => {
+it('watches saved services before they are queried', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'roster-on-demand-'));
   const relay = await startRelay(store.endpoint);
   onTestFinished(() => relay.close().then(() => rm(directory, { recursive: true })));
@@ -118,7 +118,7 @@ it('watches the saved services before anyone asks for them', async () => {
   expect(await ask(second, 'web')).toEqual(['10.0.0.2']);
 });
 
-it('fails only the names that its user may not read', async () => {
+it('fails only for names that its user cannot read', async () => {
   const { root, ctl, connection } = await startScopedStore();
   await root.put('/services/web/a', '10.0.0.1:80');
   vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
@@ -157,7 +157,7 @@ it('holds the expired instances of a watched service', async () => {
   expect(await ask(catalog, 'web')).toEqual(['10.0.0.1']);
 });
 
-it('keeps its services in a flood of unknown names, and forgets those names later', async () => {
+it('keeps its services during a flood of unknown names, and evicts those names later', async () => {
   vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
   onTestFinished(() => void vi.useRealTimers());
   for (const name of ['web', 'db']) await client.put(`/services/${name}/a`, '10.0.0.1:80');

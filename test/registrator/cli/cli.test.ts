@@ -18,7 +18,7 @@ async function refused(...argv: string[]): Promise<string> {
   return text;
 }
 
-describe('wrong usage', () => {
+describe('usage errors', () => {
   it.each([
     [['--no-such-flag'], /unknown option '--no-such-flag'/],
     [['--ttl', '0'], /--ttl.*Expected an integer from 1 to 86400/],
@@ -37,11 +37,11 @@ describe('wrong usage', () => {
     [['exec', '--port', '1', '--check-grpc', '--check-interval', '5', '--', 'true'], /Expected at least 100ms/],
     [['exec', '--port', '1', '--check-timeout', '2s', '--', 'true'], /require --check-http or --check-grpc/],
     [['exec', '--port', '1', '--attr', 'x', '--', 'true'], /Expected key=value/],
-  ])('%j is refused with an explanation and exit status 2', async (argv, message) => {
+  ])('rejects %j with an explanation and exit status 2', async (argv, message) => {
     expect(await refused(...argv)).toMatch(message);
   });
 
-  it('DOCKER_TLS_VERIFY without readable certificates is refused', async () => {
+  it('rejects DOCKER_TLS_VERIFY without readable certificates', async () => {
     let text = '';
     const status = await runRegistrator(['--docker', 'tcp://127.0.0.1:2376'], {
       env: { DOCKER_TLS_VERIFY: '1', DOCKER_CERT_PATH: '/no/such/folder' },
@@ -55,7 +55,7 @@ describe('wrong usage', () => {
     );
   });
 
-  it('an invalid environment variable is named in the error', async () => {
+  it('names an invalid environment variable in the error', async () => {
     let text = '';
     const writeError = (part: string): void => {
       text += part;
@@ -74,7 +74,7 @@ describe('wrong usage', () => {
   });
 });
 
-describe('running', () => {
+describe('against a running store', () => {
   let store: RunningStore;
   let client: Client;
   let folder: string;
@@ -94,7 +94,7 @@ describe('running', () => {
       Object.entries((await contents(client, '/')).pairs).filter(([key]) => !/^\/_roster\/(?:holds|nodes)\//.test(key)),
     );
 
-  it('the agent registers the service of a file, and deregisters it on SIGTERM', async () => {
+  it('the agent registers a service from a file and deregisters it on SIGTERM', async () => {
     await writeFile(join(folder, 'db.toml'), '[[service]]\nname = "db"\nport = 5432\n');
     const signals = new EventEmitter();
     const changes: string[] = [];
@@ -109,7 +109,7 @@ describe('running', () => {
     );
     await eventually('registered', async () => Object.keys(await pairs()).length === 1);
     expect(await pairs()).toEqual({ '/site/db/h1:db:5432': '10.0.0.9:5432' });
-    // Service managers send it for a reload.
+    // Service managers send SIGHUP to request a reload.
     expect(signals.emit('SIGHUP')).toBe(true);
     signals.emit('SIGTERM');
     expect(await status).toBe(0);
@@ -118,7 +118,7 @@ describe('running', () => {
     expect(signals.eventNames()).toEqual([]);
   });
 
-  it('exec takes shared flags before and after its name, the port from PORT, and returns the status of the command', async () => {
+  it("exec accepts shared flags before and after the subcommand, reads PORT, and returns the command's exit status", async () => {
     const port = await freePort();
     const script = `process.on('SIGTERM', () => process.exit(9));
       require('node:net').createServer().listen(Number(process.env.PORT), '127.0.0.1')`;

@@ -6,19 +6,19 @@ import { hasHostMachineId } from '../../../lib/host/machine-id.ts';
 import { handOverLeases, inheritLeases } from '../../../registrator/agent/state/lease-handover.ts';
 import { nodeId } from '../../../registrator/cli/flags/node-id.ts';
 
-describe('the node id', () => {
+describe('node ID', () => {
   let folder: string;
   beforeEach(async () => {
     folder = await mkdtemp(join(tmpdir(), 'roster-node-id-'));
   });
   afterEach(() => rm(folder, { recursive: true, force: true }));
 
-  it('is the host name, or the one that was chosen', () => {
+  it('defaults to the hostname unless one is specified', () => {
     expect(nodeId(undefined, undefined, 'h1')).toBe('h1');
     expect(nodeId('n1', undefined, 'h1')).toBe('n1');
   });
 
-  it('stays the same in a state directory when the host name changes, until another one is chosen', () => {
+  it('persists in the state directory across hostname changes until a new ID is specified', () => {
     const state = join(folder, 'new');
     expect(nodeId(undefined, state, 'h1')).toBe('h1');
     expect(nodeId(undefined, state, 'h2')).toBe('h1');
@@ -29,10 +29,10 @@ describe('the node id', () => {
   const boot = (host: string, machineId: string, chosen?: string): string =>
     nodeId(chosen, folder, host, { machineId });
 
-  it('is replaced on a cloned disk, together with the leases of the original', async () => {
+  it("is replaced on a cloned disk, and the original's leases are discarded", async () => {
     boot('template', 'm1');
     await handOverLeases(folder, [7n]);
-    // The clone may get its name only after its first boot.
+    // The clone may not get its hostname until after its first boot.
     expect([boot('template', 'm2'), boot('vm2', 'm2'), boot('renamed', 'm2')]).toEqual(['template', 'vm2', 'vm2']);
     expect(await inheritLeases(folder)).toEqual([]);
   });
@@ -42,19 +42,19 @@ describe('the node id', () => {
     expect(ids).toEqual(Array(5).fill('h1'));
   });
 
-  it('is kept if its origin is unreadable', async () => {
+  it('is kept if its origin file is unreadable', async () => {
     boot('h1', 'm1');
     await writeFile(join(folder, 'node-origin'), '');
     expect(boot('h2', 'm2')).toBe('h1');
   });
 
-  it('is stored again if a power loss has left the file empty', async () => {
+  it('is rewritten if a power loss left the file empty', async () => {
     await writeFile(join(folder, 'node-id'), '');
     expect(nodeId(undefined, folder, 'h1')).toBe('h1');
     expect(nodeId(undefined, folder, 'h2')).toBe('h1');
   });
 
-  it('is refused if the stored text cannot be part of a key, or the directory cannot be used', async () => {
+  it('is rejected if the stored value is not valid in a key or the directory is unusable', async () => {
     await writeFile(join(folder, 'node-id'), 'a/b\n');
     expect(() => nodeId(undefined, folder, 'h1')).toThrow(
       /node-id does not contain a valid node ID; fix or remove the file/,
@@ -64,7 +64,7 @@ describe('the node id', () => {
   });
 });
 
-it("trusts a container's machine ID only if the host has mounted it", () => {
+it("trusts a container's machine ID only if it is mounted from the host", () => {
   const image = '1 0 0:40 / / rw - overlay overlay rw\n';
   const mounts = [
     '',

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { rosterMain } from '../../support/roster.ts';
 import { type RunningStore, startStore } from '../store.ts';
 
-describe('the log of roster registrator', () => {
+describe('agent log output', () => {
   let store: RunningStore;
   let folder: string;
 
@@ -33,7 +33,7 @@ describe('the log of roster registrator', () => {
     return text.split('\n').filter(Boolean);
   }
 
-  it('has the form of the store and the renderer', async () => {
+  it('uses the same format as the server and the renderer', async () => {
     const lines = (await logOf()).map((line) => JSON.parse(line));
     const form = { level: 'info', ts: expect.stringMatching(/^\d{4}-.*Z$/), msg: expect.any(String) };
     expect(lines.length).toBeGreaterThan(0);
@@ -41,13 +41,13 @@ describe('the log of roster registrator', () => {
     expect(lines.filter((line) => 'time' in line || 'pid' in line)).toEqual([]);
   });
 
-  it('is text with --log-format console', async () => {
+  it('is plain text with --log-format console', async () => {
     expect(await logOf('--log-format', 'console')).toContainEqual(
       expect.stringMatching(/^\S+Z info service up name="db"/),
     );
   });
 
-  it.each(['error', 'fatal', 'panic', 'silent'])('has no notices with --log-level %s', async (level) => {
+  it.each(['error', 'fatal', 'panic', 'silent'])('omits info messages with --log-level %s', async (level) => {
     expect(await logOf('--log-level', level)).toEqual([]);
   });
 });

@@ -7,7 +7,7 @@ import { runRegistrator } from '../../../registrator/cli/cli.ts';
 import { freePort } from '../../support/ports.ts';
 import { type RunningStore, recordingLog, startStore } from '../store.ts';
 
-describe('the exit status of --once', () => {
+describe('--once exit status', () => {
   let store: RunningStore;
   let folder: string;
 
@@ -37,7 +37,7 @@ describe('the exit status of --once', () => {
     expect(await once(folder, '--once')).toMatchObject({ status: 0, output: '' });
   });
 
-  it.each(['--once', '--dry-run'])('is 1 if the folder does not exist, also with %s', async (flag) => {
+  it.each(['--once', '--dry-run'])('is 1 with %s if the directory does not exist', async (flag) => {
     expect(await once(join(folder, 'typo'), flag)).toEqual({
       status: 1,
       output: expect.stringMatching(/^error: cannot read the service file directory: ENOENT.*typo'\n$/),
@@ -45,7 +45,7 @@ describe('the exit status of --once', () => {
     });
   });
 
-  it.each([[['--once']], [[]]])('is 2 if a file is given instead of a folder, with %j', async (flags) => {
+  it.each([[['--once']], [[]]])('is 2 with %j if the path is a file instead of a directory', async (flags) => {
     const file = join(folder, 'a.toml');
     await writeFile(file, '[[service]]\nname = "a"\nport = 1\n');
     expect(await once(file, ...flags)).toEqual({
@@ -65,7 +65,7 @@ describe('the exit status of --once', () => {
     expect(await once(folder, '--once')).toEqual({ status: 1, output: '', last: incomplete });
   });
 
-  it('is 1 if a check does not pass, unless the layout shows the state', async () => {
+  it('is 1 if a check fails, unless the layout records health state', async () => {
     const text = `[[service]]\nname = "a"\nport = ${await freePort()}\ncheck = { tcp = true }\n`;
     await writeFile(join(folder, 'a.toml'), text);
     expect(await once(folder, '--once')).toEqual({ status: 1, output: '', last: incomplete });

@@ -59,7 +59,7 @@ describe('operating the agent', () => {
   }
   const pairs = async (): Promise<Record<string, string>> => (await contents(client, prefix)).pairs;
 
-  it('--dry-run prints the difference and writes nothing', async () => {
+  it('--dry-run prints the diff and writes nothing', async () => {
     const a = engine.start('a');
     await client.put(`${prefix}/web/h1:b:80`, '10.0.0.7:1');
     const b = engine.start('b');
@@ -81,14 +81,14 @@ describe('operating the agent', () => {
     expect(await run(words)).toMatchObject({ status: 1, output: expect.stringMatching(/^error: 127\.0\.0\.1:/) });
   });
 
-  it('--once registers what is running and exits; a dry run then finds no difference', async () => {
+  it('--once registers running containers and exits, after which a dry run finds no changes', async () => {
     const a = engine.start('a');
     expect(await run([...flags(), '--once', '--ttl', '600'])).toEqual({ status: 0, output: '' });
     expect(await pairs()).toEqual({ [`${prefix}/web/h1:a:80`]: `10.0.0.7:${a}` });
     expect(await run([...flags(), '--dry-run'])).toEqual({ status: 0, output: 'no changes\n' });
   });
 
-  it('--once fails if the address rules apply to no container, and says why', async () => {
+  it('--once fails with an explanation if the address rules match no container', async () => {
     const ip = (IPAddress: string) => ({ Config: EXPOSED, NetworkSettings: { Networks: { shop_db: { IPAddress } } } });
     engine.start('a', ip('172.20.0.5'));
     const words = flags().slice(0, -2);
@@ -98,7 +98,7 @@ describe('operating the agent', () => {
     expect(Object.values(await pairs())).toEqual(['172.21.0.5:80']);
   });
 
-  it('explain shows where each value comes from, and why a port is left out', async () => {
+  it('explain shows the source of each value and why a port is skipped', async () => {
     const port = engine.start('a', {
       Config: { Image: 'web:1', Env: ['SERVICE_NAME=shop', 'SERVICE_ZONE=eu'], ExposedPorts: { '443/tcp': {} } },
     });
@@ -128,7 +128,7 @@ describe('operating the agent', () => {
     });
   });
 
-  it('the agent follows an engine that demands client certificates', async () => {
+  it('connects to a Docker engine that requires client certificates', async () => {
     const folder = await mkdtemp(join(tmpdir(), 'roster-docker-certificates-'));
     const files = { ca: pem.ca, cert: pem.member.cert, key: pem.member.key };
     for (const [name, text] of Object.entries(files)) await writeFile(join(folder, `${name}.pem`), text);

@@ -14,9 +14,9 @@ function processes(name: string): number {
   }).length;
 }
 
-it('as process 1, the wrapper reaps orphans, passes signals on, and returns the status of the command', async (context) => {
+it("as PID 1, the wrapper reaps orphans, forwards signals, and returns the command's exit status", async (context) => {
   requireNamespaces(context, 'pid');
-  // The process id makes the name unique on this machine.
+  // The PID makes the name unique on this host.
   const daemon = `o${process.pid}`;
   const script = `
     trap 'usr1=1; echo got-usr1' USR1; trap 'ttin=1; echo got-ttin' TTIN; trap 'exit 7' TERM

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { UsageError } from '../../../core/util/usage-error.ts';
 import { parseRegistryUri, withOwnFlags } from '../../../registrator/cli/flags/registry-uri.ts';
 
-describe('command lines of registrator', () => {
+describe('registrator-style command lines', () => {
   it.each([
     ['-ip 10.0.0.7 -internal etcd://a:1/x', '--ip 10.0.0.7 --internal etcd://a:1/x'],
     ['-ttl=30 -ttl-refresh 10 -cleanup -resync 0 x', '--ttl 30 --cleanup x'],
@@ -13,11 +13,11 @@ describe('command lines of registrator', () => {
     ['--no-docker exec --port 1 -- ./run -ip x', '--no-docker exec --port 1 -- ./run -ip x'],
     ['explain web -ip 10.0.0.7', 'explain web --ip 10.0.0.7'],
     ['-h -listen 9090', '-h --listen 9090'],
-  ])('%s is understood as %s', (given, own) => {
+  ])('translate %s to %s', (given, own) => {
     expect(withOwnFlags(given.split(' ')).join(' ')).toBe(own);
   });
 
-  it('name the registry by a URI', () => {
+  it('specify the registry as a URI', () => {
     expect(parseRegistryUri('etcd://10.0.0.5:2379/services')).toEqual({
       endpoints: ['10.0.0.5:2379'],
       prefix: '/services',
@@ -31,7 +31,7 @@ describe('command lines of registrator', () => {
     expect(() => parseRegistryUri('zk://a:1')).toThrow(UsageError);
   });
 
-  it.each(['consul://a:1', 'consul-tls://a:1'])('%s is refused, and the error names what replaces it', (uri) => {
+  it.each(['consul://a:1', 'consul-tls://a:1'])('reject %s with an error that names the replacement', (uri) => {
     expect(() => parseRegistryUri(uri)).toThrow(/expected etcd:.*--endpoints HOST:PORT --layout json/);
   });
 });

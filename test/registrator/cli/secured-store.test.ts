@@ -50,7 +50,7 @@ describe('a store with authentication', () => {
     [['--user', 'root:pw'], {}],
     [['--user', 'root', '--password', 'pw'], {}],
     [[], { ETCDCTL_USER: 'root:pw' }],
-  ])('the agent logs in with flags %j and environment %j', async (flags, env) => {
+  ])('authenticates the agent with flags %j and environment %j', async (flags, env) => {
     const agent = run(['--endpoints', store.endpoint, ...flags], env as Record<string, string>);
     await agent.registered();
     await agent.stop();
@@ -63,7 +63,7 @@ describe('a store with authentication', () => {
       ['--user', 'guest:pw'],
       'permission denied: grant the user a role with readwrite permission on /services/ and /catalog/',
     ],
-  ])('with flags %j, the log explains why the store refuses the agent', async (flags, reason) => {
+  ])('rejects an agent with flags %j, and the agent logs the reason', async (flags, reason) => {
     const agent = run(['--endpoints', store.endpoint, ...flags]);
     await eventually('the reason', () => agent.log.reasons.includes(reason));
     await agent.stop();

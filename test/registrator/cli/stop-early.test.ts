@@ -9,7 +9,7 @@ import { freePort } from '../../support/ports.ts';
 import { recordingLog } from '../store.ts';
 import { eventually } from '../wait.ts';
 
-describe('while the engine accepts connections and never answers', () => {
+describe('when the Docker engine accepts connections but never responds', () => {
   let folder: string;
   let engine: Server;
   const open = new Set<Socket>();
@@ -33,7 +33,7 @@ describe('while the engine accepts connections and never answers', () => {
     ['--dry-run', 'SIGTERM', 143],
     ['explain', 'SIGINT', 130],
     ['--once', 'SIGTERM', 0],
-  ])('%s ends at %s with status %i, and closes its connections', async (mode, signal, status) => {
+  ])('%s exits on %s with status %i and closes its connections', async (mode, signal, status) => {
     const signals = new EventEmitter();
     const words = [
       '--docker',

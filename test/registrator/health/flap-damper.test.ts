@@ -46,7 +46,7 @@ function createInstance(own: Partial<Service> = {}, peer = {}) {
     report,
     shown: () => shown,
     close: () => damper.close(),
-    /** Fails and recovers. Resolves with the time until the readmission, rounded up to seconds. */
+    /** Fails and recovers the instance. Resolves with the time until readmission in ms, rounded up to whole seconds. */
     async flap(): Promise<number> {
       report('failing');
       report('up');
@@ -61,7 +61,7 @@ describe('flap damping', () => {
   beforeEach(() => void vi.useFakeTimers());
   afterEach(() => void vi.useRealTimers());
 
-  it('grows the delay from zero to 30 s, and lets it decay while the instance is stable', async () => {
+  it('increases the delay from 0 to 30 s, and lets it decay while the instance is stable', async () => {
     const instance = createInstance();
     expect(await instance.flap()).toBe(0);
     expect(instance.store.lookups).toBe(0);
@@ -73,7 +73,7 @@ describe('flap damping', () => {
     instance.close();
   });
 
-  it('logs the delay and reports it as the failure', async () => {
+  it('logs the delay and reports it as the failure reason', async () => {
     const instance = createInstance();
     await instance.flap();
     instance.report('failing');
@@ -92,7 +92,7 @@ describe('flap damping', () => {
     [{ tags: ['blue'] }, { tags: ['green'] }, 'up'],
     [{ attrs: { zone: 'a' } }, { attrs: { zone: 'b' } }, 'up'],
     [{}, { weight: 0 }, 'up'],
-  ])('leaves a flapping instance with %j next to one with %j %s', async (own, peer, expected) => {
+  ])('marks a flapping instance with %j and a peer with %j as %s', async (own, peer, expected) => {
     const instance = createInstance(own, peer);
     for (const state of ['failing', 'up', 'failing', 'up'] as const) instance.report(state);
     await advanceTime(0);
@@ -100,7 +100,7 @@ describe('flap damping', () => {
     instance.close();
   });
 
-  it('never delays a removal, the last instance, or a readmission beyond 30 s', async () => {
+  it('never delays a removal or the last instance, and delays a readmission by at most 30 s', async () => {
     const step = fc.record({
       state: fc.constantFrom<Service['state']>('up', 'up', 'failing', 'failing', 'maintenance', 'starting'),
       hasPeer: fc.boolean(),
@@ -126,7 +126,7 @@ describe('flap damping', () => {
   });
 });
 
-describe('the lookup of usable instances', () => {
+describe('usable instance lookup', () => {
   const keys = {
     '/services/web/a': '10.0.0.1:80',
     '/services/web/b': '10.0.0.2:80',

@@ -13,7 +13,7 @@ let monitor: HealthMonitor;
 afterEach(() => monitor.close());
 
 describe('HealthMonitor', () => {
-  it('derives the state of a service from its checks, and keeps a check that a new report repeats', async () => {
+  it("derives a service's state from its checks, and preserves unchanged checks across reports", async () => {
     const server = createServer();
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     const { port } = server.address() as AddressInfo;
@@ -44,7 +44,7 @@ describe('HealthMonitor', () => {
     expect(log.reasons).toEqual([expect.stringMatching(/ECONNREFUSED/)]);
   });
 
-  it('looks into a service only when one of its own checks has changed', async () => {
+  it('re-evaluates a service only when one of its own checks changes', async () => {
     const count = 300;
     let looks = 0;
     const details = { toJSON: () => void looks++ };

@@ -3,7 +3,7 @@ import type { ServiceState } from '../../../model/services/instance.ts';
 import { WithdrawalGuard } from '../../../registrator/health/withdrawal-guard.ts';
 import type { Service } from '../../../registrator/service/service.ts';
 
-/** Returns a function that applies the guard to instances with these states, and returns their states afterwards. */
+/** Creates a guard. `apply` runs it on instances in the given states and returns the resulting states. */
 function guarded(percent: number) {
   const lines: string[] = [];
   const keep = (_fields: object, message: string): void => void lines.push(message);
@@ -19,8 +19,8 @@ function guarded(percent: number) {
   return { apply, lines };
 }
 
-describe('the guard against withdrawing too many instances', () => {
-  it('keeps the instances beyond the limit, and withdraws them as others recover', () => {
+describe('WithdrawalGuard', () => {
+  it('holds unhealthy instances beyond the limit, and deregisters them as others recover', () => {
     const { apply, lines } = guarded(50);
     expect(apply('up', 'up', 'up', 'up')).toBe('up up up up');
     expect(apply('up', 'failing', 'up', 'up')).toBe('up failing up up');
@@ -34,13 +34,13 @@ describe('the guard against withdrawing too many instances', () => {
     expect(lines).toEqual([kept, kept, follows, follows]);
   });
 
-  it('withdraws a single instance, because other hosts may run more', () => {
+  it('deregisters a lone instance, because other hosts may run more', () => {
     const { apply } = guarded(10);
     apply('up');
     expect(apply('failing')).toBe('failing');
   });
 
-  it('registers no instance that has never been healthy since its start', () => {
+  it('does not hold an instance that has not been healthy since it started', () => {
     const { apply } = guarded(50);
     apply('up', 'up', 'starting');
     expect(apply('failing', 'failing', 'failing')).toBe('failing held failing');
@@ -48,7 +48,7 @@ describe('the guard against withdrawing too many instances', () => {
     expect(apply('failing', 'failing', 'failing')).toBe('failing failing failing');
   });
 
-  it('does not count instances that drain or are in maintenance', () => {
+  it('does not count instances that are draining or in maintenance', () => {
     const { apply } = guarded(50);
     apply('up', 'up', 'up');
     expect(apply('draining', 'failing', 'failing')).toBe('draining failing held');

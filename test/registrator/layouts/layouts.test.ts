@@ -23,12 +23,12 @@ const written = (service: Service, ...layouts: string[]): Record<string, unknown
   );
 
 describe('layouts', () => {
-  it('address: ip:port, as registrator writes it', () => {
+  it("address: writes ip:port in registrator's format", () => {
     expect(written(web, 'address')).toEqual({ '/services/web/h1:web-1:80': '10.0.0.1:8080' });
     expect(written(web, 'address:/')).toEqual({ '/web/h1:web-1:80': '10.0.0.1:8080' });
   });
 
-  it('json: a document with tags, attributes and state', () => {
+  it('json: writes a document with tags, attributes and state', () => {
     const document = {
       name: 'web',
       id: 'h1:web-1:80',
@@ -51,14 +51,14 @@ describe('layouts', () => {
     });
   });
 
-  it('have services without a port only as documents', () => {
+  it('writes services without a port only in the json layout', () => {
     const layouts = LAYOUT_NAMES.map((name) => (name === 'template' ? 'template:/x/{{.id}}={{.address}}' : name));
     expect(Object.keys(written(web, ...layouts))).toHaveLength(LAYOUT_NAMES.length);
     expect(written({ ...web, port: 0 }, ...layouts)).toMatchObject({ '/catalog/web/h1:web-1:80': { port: 0 } });
     expect(Object.keys(written({ ...web, port: 0 }, ...layouts))).toHaveLength(1);
   });
 
-  it('skydns: a record below the domain, with valid DNS names', () => {
+  it('skydns: writes a record under the domain, with valid DNS names', () => {
     expect(written(web, 'skydns')).toEqual({
       '/skydns/local/skydns/web/h1-web-1-80': { host: '10.0.0.1', port: 8080, ttl: 5 },
     });
@@ -69,13 +69,13 @@ describe('layouts', () => {
     expect(long!.split('/').at(-1)!.length).toBeLessThanOrEqual(63);
   });
 
-  it("grpc: what etcd's naming package writes", () => {
+  it("grpc: matches the format of etcd's naming package", () => {
     expect(written({ ...web, attrs: {} }, 'grpc')).toEqual({
       'grpc/web/10.0.0.1:8080': { Op: 0, Addr: '10.0.0.1:8080', Metadata: null },
     });
   });
 
-  it('traefik: a numbered server, with the same number for the same id', () => {
+  it('traefik: writes a numbered server whose number is stable for each ID', () => {
     const [[key, url]] = Object.entries(written(web, 'traefik')) as [[string, string]];
     expect(key).toMatch(/^traefik\/http\/services\/web\/loadBalancer\/servers\/\d+\/url$/);
     expect(url).toBe('http://10.0.0.1:8080');
@@ -83,7 +83,7 @@ describe('layouts', () => {
     expect(Object.keys(written({ ...web, id: 'other' }, 'traefik'))).not.toEqual([key]);
   });
 
-  it('several layouts can be used together; only json includes services that are not up', () => {
+  it('supports several layouts together, but only json includes services that are not up', () => {
     const all = ['address', 'json', 'skydns', 'grpc', 'traefik'];
     expect(Object.keys(written(web, ...all))).toHaveLength(5);
     for (const state of ['starting', 'failing', 'draining', 'maintenance'] as const) {
@@ -91,7 +91,7 @@ describe('layouts', () => {
     }
   });
 
-  it('template: key and value from templates over the fields of the document', () => {
+  it("template: renders the key and value from the document's fields", () => {
     const layout =
       'template:/hosts/{{.name}}/{{.id}}={{.address}} {{$z := .attrs.zone}}{{$z}}{{range .tags}} {{.}}{{end}}';
     expect(written(web, layout)).toEqual({ '/hosts/web/h1:web-1:80': '10.0.0.1:8080 a blue' });
@@ -100,7 +100,7 @@ describe('layouts', () => {
     expect(parseLayout('template:/a/b{{.port}}=x')).toMatchObject({ root: '/a/', endsWithId: false });
   });
 
-  it('a template that fails for a service leaves out only this one, and the log says why once', () => {
+  it('skips only the service for which a template fails, and logs the reason once', () => {
     const reasons: unknown[] = [];
     const ignored = () => {};
     const error = ({ reason }: { reason?: string }) => void reasons.push(reason);
@@ -120,11 +120,11 @@ describe('layouts', () => {
     ['template:/a/{{.id=x', 'Expected a key template and a value template'],
     ['template:/a/{{if}}=x', 'key:1'],
     ['template:/a/{{nothing}}=x', 'nothing'],
-  ])('%s is refused', (text, message) => {
+  ])('rejects %s', (text, message) => {
     expect(() => parseLayout(text)).toThrow(message);
   });
 
-  it('an unknown layout is refused with a list of the valid ones', () => {
+  it('rejects an unknown layout and lists the valid layouts', () => {
     expect(() => parseLayout('xml')).toThrow(
       'Expected one of address, json, skydns, grpc, traefik, template, optionally followed by a prefix',
     );

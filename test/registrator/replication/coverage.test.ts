@@ -9,20 +9,20 @@ const recordOf = (version: number) =>
 it.each([
   ['by a leader whose clock is behind', { writtenMs: 1 }],
   ['after a restore', { revision: 1 }],
-])('notices a write %s', (_, difference) => {
+])('detects a write %s', (_, difference) => {
   const coverage = new Coverage();
   coverage.note(recordOf(5), '5');
   coverage.note({ ...recordOf(6)!, ...difference }, '5');
   expect([coverage.isComplete, coverage.isStoreBehind]).toEqual([false, false]);
 });
 
-it('does not take a backup from before a rebuild for a write', () => {
+it('does not mistake a backup from before a rebuild for a write', () => {
   const coverage = new Coverage();
   for (const stored of [recordOf(5), { ...recordOf(6)!, revision: 1 }, recordOf(5)]) coverage.note(stored, '5');
   expect([coverage.isComplete, coverage.isStoreBehind]).toEqual([false, true]);
 });
 
-it('lets a replica lead with the copy that was last written, and never with an older one', () => {
+it('lets a replica become leader only with the most recently written copy', () => {
   const property = fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {
     const coverage = new Coverage();
     const versions = { kubernetes: 1, written: 0, copy: 0, store: 0, backup: 0, matched: -1 };

@@ -9,7 +9,7 @@ import { requirePeers } from '../../support/peers.ts';
 import { startRoster } from '../../support/roster.ts';
 
 it.for(['Roster', 'etcd'])(
-  '%s applies full batches of the leader, and nothing from a deposed one',
+  '%s applies full batches from the leader and nothing from a deposed leader',
   async (kind, context) => {
     const store = await (kind === 'etcd' ? startEtcd(requirePeers(context, 'etcd').etcd) : startRoster());
     const client = new Client({ endpoints: [store.endpoint] });

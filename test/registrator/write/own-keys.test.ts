@@ -95,7 +95,7 @@ async function fill(prefix: string, count: number, value: string) {
 
 const registered = async (prefix = '/services/') => Object.keys((await contents(client, prefix)).pairs);
 
-it('reads no keys of other hosts, at startup or later', async () => {
+it("never reads other hosts' keys, at startup or later", async () => {
   const sentBytes = () => readMetric(store.endpoint, 'etcd_network_client_grpc_sent_bytes_total');
   const padded = DRAINED.padEnd(20_000);
   for (const prefix of ['/services/', '/catalog/', FAILURES_PREFIX, OVERRIDES_PREFIX]) await fill(prefix, 3, padded);
@@ -123,7 +123,7 @@ it.each([
 });
 
 it.each(['this', 'the previous'])(
-  'removes a key that a restore brings back on a lease of %s process',
+  'removes a key that a restore brings back on a lease from %s process',
   async (owner) => {
     let running = await start([service('web')]);
     const { key, value, lease } = (await client.getPrefix('/services/')).kvs[0]!;
@@ -142,18 +142,18 @@ it.each(['this', 'the previous'])(
   },
 );
 
-it('splits large instances over several transactions', async () => {
+it('splits large instances across multiple transactions', async () => {
   await start(Array.from({ length: 12 }, (_, at) => ({ ...service('web', at + 1), tags: ['x'.repeat(200_000)] })));
   expect(await registered('/catalog/')).toHaveLength(12);
 });
 
-describe('an address of two agents', () => {
+describe('an address shared by two agents', () => {
   const listMarkers = async (root: Client) =>
     (await root.getPrefix(MARKERS_PREFIX)).kvs.map(({ key }) => key.slice(MARKERS_PREFIX.length));
   const onHost = (host: string, name = 'web') => [{ ...service(name), id: host }];
   const warnings = ({ log }: { log: { lines: string[] } }) => log.lines.filter((line) => line.startsWith('warn'));
 
-  it('keeps both markers through restarts, without waiting for the periodic comparison', async () => {
+  it('keeps both markers across restarts without waiting for periodic verification', async () => {
     const startHost = (hostname: string) => start(onHost(hostname), { hostname, verifyMs: 3_600_000 });
     const agents = { a: await startHost('a'), b: await startHost('b') };
     for (const host of ['a', 'b', 'a'] as const) {
@@ -175,7 +175,7 @@ describe('an address of two agents', () => {
     expect(await listMarkers(client)).toEqual([`${name}/new`]);
   });
 
-  it("is marked by an agent that may not delete the other team's marker", async () => {
+  it("is marked by an agent that cannot delete the other team's marker", async () => {
     const { root, connection } = await startScopedStore();
     await start(onHost('a', 'db'), { hostname: 'a' }, { ...connection, user: 'root' });
     expect(warnings(await start(onHost('b'), { hostname: 'b' }, connection))).toEqual([]);
@@ -199,7 +199,7 @@ describe('overrides', () => {
     onTestFinished(() => watching.abort());
     const events = await recordEvents(client, '/services/web/', watching.signal);
     await client.put(`${OVERRIDES_PREFIX}web/h1:web:80`, DRAINED);
-    // With the whole prefix, the agent learns of it through its watch.
+    // An agent that watches the whole prefix learns of the override through that watch.
     await client.put(`${OVERRIDES_PREFIX}db1000/h1:db1000:1000`, DRAINED);
     await expect.poll(() => registered('/services/db1000/')).toEqual([]);
     set([...others, service('web'), service('web', 81)]);
@@ -223,18 +223,21 @@ describe('a restart with a state directory', () => {
     onTestFinished(() => rm(stateDir, { recursive: true, force: true }));
   });
 
-  it.each(['restart', 'keep'] as const)('rewrites nothing after %s, and then owns the keys', async (kind) => {
-    await (await start([{ ...service('web'), reads: ['/a'] }, service('db')], { stateDir })).stop({ kind });
-    const before = await read();
-    expect(await registered(READS_PREFIX)).toHaveLength(1);
-    const { set, stop } = await start([service('web'), service('db')], { stateDir });
-    expect(await read()).toEqual(before);
-    expect(await registered(READS_PREFIX)).toEqual([]);
-    set([service('web')]);
-    await expect.poll(registered).toHaveLength(1);
-    await stop();
-    expect(await registered()).toEqual([]);
-  });
+  it.each(['restart', 'keep'] as const)(
+    'rewrites nothing after a %s stop, and takes ownership of the keys',
+    async (kind) => {
+      await (await start([{ ...service('web'), reads: ['/a'] }, service('db')], { stateDir })).stop({ kind });
+      const before = await read();
+      expect(await registered(READS_PREFIX)).toHaveLength(1);
+      const { set, stop } = await start([service('web'), service('db')], { stateDir });
+      expect(await read()).toEqual(before);
+      expect(await registered(READS_PREFIX)).toEqual([]);
+      set([service('web')]);
+      await expect.poll(registered).toHaveLength(1);
+      await stop();
+      expect(await registered()).toEqual([]);
+    },
+  );
 
   it.each([
     ['removes an explicit ID on a lease that was handed over', 'h1', true, [], 0],
@@ -257,7 +260,7 @@ describe('a restart with a state directory', () => {
     ['an instance is gone', {}, (lease) => client.put('/services/db/h1:db:80', '10.0.0.1:81', { lease })],
     ['the file is damaged', {}, () => writeFile(join(stateDir, HANDOVER_FILE), '\0\nffffffffffffffff\n0\n')],
     ['another process has resumed the old one', {}, () => start([service('web')], { stateDir })],
-  ])('takes a new lease if %s', async (_, options, interfere) => {
+  ])('acquires a new lease if %s', async (_, options, interfere) => {
     await (await start([service('web')], { stateDir })).stop({ kind: 'restart' });
     const { lease } = (await read())[0]!;
     await interfere(lease);
@@ -280,7 +283,7 @@ describe('a service without permission', () => {
   const list = async (root: Client, prefix = '/services/') =>
     (await root.getPrefix(prefix)).kvs.map(({ key }) => key.slice(prefix.length));
 
-  it('fails alone, until its definition is deleted', async () => {
+  it('fails without affecting other services, until its definition is deleted', async () => {
     const { root, connection } = await startScopedStore();
     const { agent, log, set } = await start([service('web')], {}, connection);
     const http = endpoints(agent);
@@ -302,7 +305,7 @@ describe('a service without permission', () => {
     await expect.poll(() => list(root)).toEqual([]);
   });
 
-  it('follows grants and revocations', async () => {
+  it('picks up permission grants and revocations', async () => {
     const { root, ctl, connection } = await startScopedStore();
     const { agent, set } = await start([service('web'), service('db', 5432)], { verifyMs: 200 }, connection);
     await ctl('role add db');
@@ -333,7 +336,7 @@ describe('a service without permission', () => {
     expect(await list(root, `${MARKERS_PREFIX}web/`)).toEqual(['h1:web:81']);
   });
 
-  it('is told apart from a denied layout', async () => {
+  it('is distinguished from a denied layout', async () => {
     const { root, ctl, connection } = await startScopedStore();
     await ctl('role add old');
     await ctl('role grant-permission old readwrite /services/old/ --prefix');
@@ -342,7 +345,7 @@ describe('a service without permission', () => {
     expect([await list(root), [...agent.writes.denials.keys()]]).toEqual([['old/h1:old:80'], ['db']]);
   });
 
-  it('is an error for the API and for --once', async () => {
+  it('causes an error in the API and with --once', async () => {
     const { connection } = await startScopedStore();
     const definitions = ['db', 'web'].map((name) => ({ name, ip: '10.0.0.1', port: 90 }));
     const api = apiSources(undefined, false);

@@ -15,8 +15,8 @@ const pair: fc.Arbitrary<StoredPair> = fc.record({
 });
 const map = <T>(of: fc.Arbitrary<T>) => fc.array(fc.tuple(key, of)).map((entries) => new Map(entries));
 
-describe('planning writes', () => {
-  it('makes the store match the desired state, leaves foreign keys alone, and then plans nothing', () => {
+describe('write planning', () => {
+  it('converges on the desired state without touching foreign keys, and then plans no further writes', () => {
     fc.assert(
       fc.property(map(value), map(pair), (desired, stored) => {
         const after = new Map(stored);
@@ -45,7 +45,7 @@ describe('planning writes', () => {
     );
   });
 
-  it('keeps the instances of a service together when it needs several transactions', () => {
+  it("keeps a service's instances together when it needs multiple transactions", () => {
     const names = Array.from({ length: BATCH_KEYS_MAX + 1 }, (_, i) => `/s/${'abc'[i % 3]}/${i}`);
     const desired = new Map(names.map((name) => [name, { value: 'x' }]));
     const services = planWrites(desired, new Map(), leases).map((write) => write.key.split('/')[2]);

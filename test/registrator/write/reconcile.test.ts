@@ -52,7 +52,7 @@ interface Running {
   log: ReturnType<typeof recordingLog>;
 }
 
-/** A reconciler. With a client of its own, closing that client has the effect of SIGKILL. */
+/** Starts a reconciler. If it has a dedicated client, closing that client simulates SIGKILL. */
 function run(options: Partial<ReconcilerOptions> = {}, through: StoreClient = client): Running {
   let services: readonly Service[] = [];
   let complete = false;
@@ -102,7 +102,7 @@ function ownClient(endpoint = store.endpoint): Client {
   return own;
 }
 
-/** `active` counts the watches that the store has created and that have not ended. */
+/** Wraps `watch` so that `active` returns the number of established watches that are still open. */
 function trackWatches(tracked: Client): { client: Client; active: () => number } {
   const created = new Set<object>();
   const watch = tracked.watch.bind(tracked);
@@ -133,7 +133,7 @@ describe('Reconciler', () => {
     for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
   });
 
-  it('writes the desired state in one transaction under one lease, then only differences', async () => {
+  it('writes the desired state in one transaction under one lease, then writes only changes', async () => {
     const { want, changes } = run();
     const before = (await contents(client, prefix)).revision;
     await want(service('a', 1), service('b', 2), { ...service('c', 3), ip: 'fd00::1' });
@@ -159,7 +159,7 @@ describe('Reconciler', () => {
     ]);
   });
 
-  it('writes nothing while nothing changes', async () => {
+  it('does not write when nothing has changed', async () => {
     const counting = countingClient(client);
     const { want, reconciler } = run({ verifyMs: 5 }, counting.client);
     await want(service('a', 1), service('b', 2));
@@ -170,7 +170,7 @@ describe('Reconciler', () => {
     expect((await contents(client, prefix)).revision).toBe(revision);
   });
 
-  it('combines changes that arrive together', async () => {
+  it('coalesces concurrent changes', async () => {
     const { want, reconciler } = run({ coalesceMs: 40 });
     await want();
     const { revision } = await contents(client, prefix);
@@ -196,7 +196,7 @@ describe('Reconciler', () => {
     expect(changes).toHaveLength(many.length * 2);
   });
 
-  it('holds at most a thousand keys per lease, and restores the keys of a lost lease', async () => {
+  it('attaches at most 1,000 keys to a lease and restores the keys of a lost lease', async () => {
     const { want } = run({ verifyMs: 20 });
     const many = Array.from({ length: KEYS_PER_LEASE_MAX + 1 }, (_, i) => service(`s${i}`, i + 1));
     await want(...many);
@@ -213,7 +213,7 @@ describe('Reconciler', () => {
     });
   });
 
-  it('writes everything again when the lease is lost, without reporting a change', async () => {
+  it('rewrites all keys after losing the lease, without reporting a change', async () => {
     const { want, changes } = run({ verifyMs: 20 });
     await want(service('a', 1), service('b', 2));
     const first = await contents(client, prefix);
@@ -255,7 +255,7 @@ describe('Reconciler', () => {
     await isRepaired();
   });
 
-  it('repairs the keys beyond the watch limit periodically', async () => {
+  it('periodically repairs keys beyond the watch limit', async () => {
     const { client: own, active } = trackWatches(ownClient());
     const { want } = run({ verifyMs: 200 }, own);
     await want(...Array.from({ length: WATCHED_KEYS_MAX + 1 }, (_, i) => service(`s${i}`, 1)));
@@ -267,7 +267,7 @@ describe('Reconciler', () => {
     await expect.poll(active).toBe(1);
   });
 
-  it('limits its writes while another program keeps deleting a key', async () => {
+  it('rate-limits repairs while another client keeps deleting a key', async () => {
     const { client: own, active } = trackWatches(ownClient());
     const { want } = run({}, own);
     await want(service('a', 1));
@@ -291,7 +291,7 @@ describe('Reconciler', () => {
   });
 
   describe('with other agents', () => {
-    it('leaves foreign keys alone, and a contested key to the agent that claimed it last', async () => {
+    it('ignores foreign keys and yields a contested key to the agent that claimed it last', async () => {
       const counting = countingClient(client);
       const first = run({ verifyMs: 20 }, counting.client);
       const second = run({ hostname: 'h2', verifyMs: 20 });
@@ -313,7 +313,7 @@ describe('Reconciler', () => {
       });
     });
 
-    it('both agents warn if they run with the same node id', async () => {
+    it('warns on both agents if they share a node ID', async () => {
       const first = run({ verifyMs: 50, ttlSeconds: 3 });
       await first.want(service('a', 1));
       const second = run({ verifyMs: 50, ttlSeconds: 3 });
@@ -335,8 +335,8 @@ describe('Reconciler', () => {
     });
   });
 
-  describe('after a restart that follows SIGKILL', () => {
-    it('deletes only services that are gone, once every source has reported', async () => {
+  describe('after SIGKILL', () => {
+    it('deregisters only stale services on restart, once every source has reported', async () => {
       const dead = ownClient();
       const before = run({}, dead);
       await before.want(service('a', 1), service('b', 2), service('old', 3), service('custom', 4, 'custom'));
@@ -359,7 +359,7 @@ describe('Reconciler', () => {
       expect((await contents(client, prefix)).pairs).toHaveProperty([`${prefix}/exec/h1:exec:80`]);
     });
 
-    it('the keys of the killed agent disappear with their lease', async () => {
+    it("lets the killed agent's keys expire with their lease", async () => {
       const dead = ownClient();
       const before = run({ ttlSeconds: 1 }, dead);
       await before.want(service('a', 1));
@@ -369,7 +369,7 @@ describe('Reconciler', () => {
   });
 
   it.each([true, false])(
-    'removes keys that registrator left without a TTL only if sweepUnleased is set (%s)',
+    'removes keys without a TTL left by registrator only if sweepUnleased is set (%s)',
     async (sweepUnleased) => {
       const mine = `${prefix}/web/h1:web-1:80`;
       const taken = `${prefix}/a/h1:a:80`;
@@ -384,7 +384,7 @@ describe('Reconciler', () => {
     },
   );
 
-  it('logs the state of a service as it is, also in a layout with services that are not up', async () => {
+  it('logs the actual service state when the layout includes services that are not up', async () => {
     const { want, log } = run({ layouts: [parseLayout(`json:${prefix}`)] });
     const shop = service('shop', 1);
     for (const next of [
@@ -411,7 +411,7 @@ describe('Reconciler', () => {
   });
 
   describe('with an unreachable store', () => {
-    it('retries at the start until the store answers', async () => {
+    it('retries at startup until the store responds', async () => {
       const relay = await startRelay(store.endpoint, false);
       cleanups.push(() => relay.close());
       const { want, log } = run({}, ownClient(relay.endpoint));
@@ -421,7 +421,7 @@ describe('Reconciler', () => {
       await eventually('registered', async () => Object.keys((await contents(client, prefix)).pairs).length === 1);
     });
 
-    it('writes the changes made during an outage when the store is back', async () => {
+    it('writes changes made during an outage once the store recovers', async () => {
       const relay = await startRelay(store.endpoint);
       cleanups.push(() => relay.close());
       const { want, log } = run({}, ownClient(relay.endpoint));
@@ -436,7 +436,7 @@ describe('Reconciler', () => {
       });
     });
 
-    it('registers everything again after an outage longer than the TTL', async () => {
+    it('re-registers all services after an outage longer than the TTL', async () => {
       const relay = await startRelay(store.endpoint);
       cleanups.push(() => relay.close());
       const { want } = run({ ttlSeconds: 1 }, ownClient(relay.endpoint));
@@ -447,7 +447,7 @@ describe('Reconciler', () => {
       await eventually('back', async () => Object.keys((await contents(client, prefix)).pairs).length === 1);
     });
 
-    it('writes nothing after an outage that its lease survives, and neither does a kept key', async () => {
+    it('rewrites neither services nor a KeptKey when the lease survives the outage', async () => {
       const own = await startRoster();
       cleanups.push(() => own.stop());
       const through = ownClient(own.endpoint);
@@ -457,7 +457,7 @@ describe('Reconciler', () => {
       kept.on('problem', () => {});
       cleanups.push(() => kept.close());
       const before = await contents(through, prefix);
-      // A lease that is younger than the others and has the same TTL runs out last.
+      // This lease has the same TTL as the others but is newer, so it expires last.
       const witness = await through.keepLease(5);
       await own.kill();
       await eventually('a whole TTL', () => witness.lost.aborted);
@@ -467,7 +467,7 @@ describe('Reconciler', () => {
       expect(await contents(through, prefix)).toEqual(before);
     });
 
-    it('says first that the store does not answer, and later that a lease was lost', async () => {
+    it('logs the unreachable cluster first and the lost lease later', async () => {
       const relay = await startRelay(store.endpoint);
       cleanups.push(() => relay.close());
       const { want, log, reconciler } = run({ ttlSeconds: 10 }, ownClient(relay.endpoint));
@@ -491,7 +491,7 @@ describe('Reconciler', () => {
       ]);
     });
 
-    it('close() waits only for a limited time', async () => {
+    it('close() gives up after a timeout', async () => {
       const relay = await startRelay(store.endpoint);
       cleanups.push(() => relay.close());
       const { want, reconciler, log } = run({ callTimeoutMs: 100 }, ownClient(relay.endpoint));
@@ -502,7 +502,7 @@ describe('Reconciler', () => {
     });
   });
 
-  it('keeps track of a write whose response was lost, and removes the key when it is no longer wanted', async () => {
+  it('tracks a write whose response was lost and removes the key once it is no longer desired', async () => {
     let lose = 0;
     const lossy = new Proxy<StoreClient>(client, {
       get(target, name: keyof StoreClient) {

@@ -14,8 +14,8 @@ const linesOf = (path: string) =>
     .slice(0, -1)
     .map((line) => JSON.parse(line));
 
-describe('the file of --audit-log', () => {
-  it('gets every line, also in a new file after a rotation', async () => {
+describe('the --audit-log file', () => {
+  it('receives every line, including across a rotation', async () => {
     const path = join(folder, 'rotated');
     const audit = await AuditLog.open(path, { warn: () => {} });
     for (let n = 0; n < 1000; n++) audit.add({ n });
@@ -32,25 +32,30 @@ describe('the file of --audit-log', () => {
     expect(statSync(path).mode & 0o777).toBe(0o600);
   });
 
-  it.runIf(existsSync('/dev/full'))('keeps lines while the disk is full, and tells how many were lost', async () => {
-    const path = join(folder, 'full');
-    symlinkSync('/dev/full', path);
-    const warnings: string[] = [];
-    const audit = await AuditLog.open(path, { warn: (_fields: object, text: string) => warnings.push(text) } as never);
-    const text = 'x'.repeat(WAITING_MAX / 8);
-    for (let n = 0; n < 20; n++) audit.add({ n, text });
-    await expect.poll(() => warnings).toEqual(['cannot write the audit log; retrying']);
-    rmSync(path);
-    audit.reopen();
-    await expect.poll(() => existsSync(path) && linesOf(path).length).toBe(7);
-    audit.add({ n: 20 });
-    await audit.close();
-    const lines = linesOf(path);
-    expect(lines.map(({ n, lost }) => n ?? { lost })).toEqual([0, 1, 2, 3, 4, 5, 6, { lost: 13 }, 20]);
-    expect(warnings).toHaveLength(1);
-  });
+  it.runIf(existsSync('/dev/full'))(
+    'buffers lines while the disk is full and reports how many were dropped',
+    async () => {
+      const path = join(folder, 'full');
+      symlinkSync('/dev/full', path);
+      const warnings: string[] = [];
+      const audit = await AuditLog.open(path, {
+        warn: (_fields: object, text: string) => warnings.push(text),
+      } as never);
+      const text = 'x'.repeat(WAITING_MAX / 8);
+      for (let n = 0; n < 20; n++) audit.add({ n, text });
+      await expect.poll(() => warnings).toEqual(['cannot write the audit log; retrying']);
+      rmSync(path);
+      audit.reopen();
+      await expect.poll(() => existsSync(path) && linesOf(path).length).toBe(7);
+      audit.add({ n: 20 });
+      await audit.close();
+      const lines = linesOf(path);
+      expect(lines.map(({ n, lost }) => n ?? { lost })).toEqual([0, 1, 2, 3, 4, 5, 6, { lost: 13 }, 20]);
+      expect(warnings).toHaveLength(1);
+    },
+  );
 
-  it('must be one that can be opened', async () => {
+  it('is rejected if it cannot be opened', async () => {
     const opened = AuditLog.open(join(folder, 'no', 'file'), { warn: () => {} });
     await expect(opened).rejects.toThrow(UsageError);
     await expect(opened).rejects.toThrow('--audit-log: ENOENT');

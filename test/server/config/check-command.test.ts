@@ -10,7 +10,7 @@ const folder = mkdtempSync(join(tmpdir(), 'roster-check-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 describe('roster config check', () => {
-  it('prints every flag with its value and the source of the value', () => {
+  it('prints every flag with its value and source', () => {
     const path = join(folder, 'etcd.conf');
     writeFileSync(path, 'ETCD_NAME="m1"\nETCD_NOBODY_KNOWS_IT=1\n');
     const text = runConfigCommand(['check', '--env-file', path, '--debug', '--max-wals=1'], { ETCD_MAX_TXN_OPS: '9' });
@@ -49,7 +49,7 @@ describe('roster config check', () => {
     for (const args of [[], ['--help'], ['check', '--help']]) expect(runConfigCommand(args, {})).toContain('usage:');
   });
 
-  it('hides passwords', () => {
+  it('redacts passwords', () => {
     const flags = ['--discovery-token', 't', '--discovery-endpoints', 'h:1', '--discovery-user', 'u:secret1'];
     const text = runConfigCommand(['check', ...flags, '--discovery-password', 'secret2'], {});
     expect(text).toMatch(/--discovery-user +u:\(hidden\) /);

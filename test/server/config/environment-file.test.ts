@@ -35,7 +35,7 @@ describe('parseEnvironmentFile()', () => {
     expect(values(`B=1\n${line}\nC=2`)).toEqual({ A: value, B: '1', C: '2' });
   });
 
-  it('counts the lines of multi-line values', () => {
+  it('tracks line numbers across multi-line values', () => {
     expect(parseEnvironmentFile('A="1\n2"\n\nB=1', 'f').map(({ line }) => line)).toEqual([1, 4]);
   });
 

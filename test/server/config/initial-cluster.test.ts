@@ -22,7 +22,7 @@ describe('initialMembers()', () => {
     expect(own).toEqual({ id: 0x8e9e05c52164694dn, name: 'default', peerUrls: ['http://localhost:2380'] });
   });
 
-  it('computes the same ids on every member', () => {
+  it('computes the same IDs on every member', () => {
     const cluster = ['--initial-cluster', 'a=http://a:1,b=http://b:2,b=http://b:1', '--initial-cluster-token', 't'];
     const a = read('--name', 'a', '--initial-advertise-peer-urls', 'http://a:1', ...cluster);
     const b = read('--name', 'b', '--initial-advertise-peer-urls', 'http://b:1,http://b:2', ...cluster);
@@ -45,7 +45,7 @@ describe('initialMembers()', () => {
       ['--initial-cluster', 'default=http://localhost:2380,b=http://localhost:2380'],
       'initial cluster default=http://localhost:2380,b=http://localhost:2380 has duplicate url',
     ],
-  ])('rejects %j with the message of etcd', (args, message) => {
+  ])("rejects %j with etcd's error message", (args, message) => {
     expect(() => read(...args)).toThrow(UsageError);
     expect(() => read(...args)).toThrow(message);
   });

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { shownArguments, shownValue } from '../../../server/config/secrets.ts';
 
-it('hides passwords in every way to give them', () => {
+it('redacts passwords in every flag syntax', () => {
   const given = [
     'serve',
     '--name',
@@ -34,7 +34,7 @@ it('hides passwords in every way to give them', () => {
   ]);
 });
 
-it('shows nothing of a program with a member inside that is no flag of a member', () => {
+it('redacts the arguments of an embedding application that are not member flags', () => {
   expect(shownArguments(['run', '--api-key=S1', '--db', 'S2', '-x', '--toString', '__proto__'])).toEqual(
     Array(7).fill('(hidden)'),
   );

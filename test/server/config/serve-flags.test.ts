@@ -41,7 +41,7 @@ describe('readServeFlags()', () => {
     expect(() => read(['--client-cert-auth=maybe'])).toThrow(/true or false/);
   });
 
-  it('prefers flags to the environment and the environment to defaults', () => {
+  it('gives flags precedence over the environment, and the environment over defaults', () => {
     expect(environmentName('data-dir')).toBe('ETCD_DATA_DIR');
     expect(read([], { ETCD_NAME: 'env' }).name).toBe('env');
     expect(read(['--name', 'flag'], { ETCD_NAME: 'env' }).name).toBe('flag');
@@ -103,7 +103,7 @@ describe('readServeFlags()', () => {
       ['--log-level', 'loud'],
       'invalid value "loud" for flag --log-level: must be one of debug, info, warn, error, panic, fatal',
     ],
-  ])('rejects %j and gives the reason', (args, message) => {
+  ])('rejects %j with an explanation', (args, message) => {
     expect(() => read(args)).toThrow(UsageError);
     expect(() => read(args)).toThrow(message);
   });
@@ -128,11 +128,11 @@ describe('readServeFlags()', () => {
     ]);
   });
 
-  it('explains where the quotes in an invalid value come from', () => {
+  it('explains the likely source of quotes in an invalid value', () => {
     expect(() => read([], { ETCD_MAX_TXN_OPS: '"7"' })).toThrow("docker's --env-file does not remove them");
   });
 
-  it('reads keepalive times of 0 or less as off, and an --auth-token-ttl of 0 as the default, as etcd does', () => {
+  it('treats keepalive times of 0 or less as disabled and an --auth-token-ttl of 0 as the default, as etcd does', () => {
     for (const name of ['grpc-keepalive-min-time', 'grpc-keepalive-interval', 'grpc-keepalive-timeout'] as const) {
       expect(read([`--${name}`, '0'])[name]).toBe(0);
       expect(read([`--${name}=-1s`])[name]).toBe(0);
@@ -146,7 +146,7 @@ describe('readServeFlags()', () => {
     );
   });
 
-  it('reads the cluster flags from the environment too', () => {
+  it('also reads the cluster flags from the environment', () => {
     const flags = read([], {
       ETCD_NAME: 'b',
       ETCD_INITIAL_CLUSTER: 'a=http://a:2380,b=http://b:2380',
@@ -161,12 +161,12 @@ describe('readServeFlags()', () => {
     expect(flags['peer-cert-allowed-cn']).toEqual(['x', 'y']);
   });
 
-  it('puts only this member into the default of --initial-cluster', () => {
+  it('defaults --initial-cluster to this member only', () => {
     const flags = read(['--name', 'm', '--initial-advertise-peer-urls', 'http://m:2,http://m:1']);
     expect(flags['initial-cluster']).toBe('m=http://m:1,m=http://m:2');
   });
 
-  it("parses Go's durations", () => {
+  it('parses Go durations', () => {
     const interval = (value: string) => read(['--grpc-keepalive-min-time', value])['grpc-keepalive-min-time'];
     expect(interval('250ms')).toBe(250);
     expect(interval('1m30s')).toBe(90_000);

@@ -23,7 +23,7 @@ const read = (args: string[], environment: Record<string, string> = {}) => readS
 const withFile = (content: string, args: string[] = [], environment: Record<string, string> = {}) =>
   read(['--config-file', file(content), ...args], environment);
 
-describe('sources of values', () => {
+describe('configuration sources', () => {
   it('prefers flags, then the environment, then the environment file', () => {
     const path = file('ETCD_NAME="file"\nETCD_MAX_TXN_OPS=7\nETCD_HEARTBEAT_INTERVAL=50\nGOMAXPROCS=4\n');
     const { flags, origins, warnings } = read(['--name', 'flag', '--env-file', path], {
@@ -39,7 +39,7 @@ describe('sources of values', () => {
     expect(warnings).toEqual([]);
   });
 
-  it('ignores flags and variables when there is a config file, and warns of that', () => {
+  it('ignores flags and environment variables with a warning when a config file is given', () => {
     const path = file('name: a\nmax-txn-ops: 9\n');
     const { flags, warnings } = read(['--name', 'flag', `--config-file=${path}`], { ETCD_MAX_LEARNERS: '3' });
     expect(flags).toMatchObject({ name: 'a', 'max-txn-ops': 9, 'max-learners': 1, 'data-dir': 'a.etcd' });
@@ -52,7 +52,7 @@ describe('sources of values', () => {
     );
   });
 
-  it('warns of unknown variables in the environment and in the environment file', () => {
+  it('warns about unknown variables in the environment and in the environment file', () => {
     const path = file('ETCD_NMAE=x\n');
     expect(read(['--env-file', path], { ETCD_QUOTA_BACKEND_BYTE: '1', OTHER: '1' }).warnings).toEqual([
       `unrecognized ${path}:1: ETCD_NMAE: did you mean ETCD_NAME?`,
@@ -77,7 +77,7 @@ describe('--config-file', () => {
     expect(() => read(['--config-file', path])).toThrow(`${path}: line 1 is not valid UTF-8`);
   });
 
-  it("accepts etcd's sample, sections and lists", () => {
+  it("accepts etcd's sample config, including sections and lists", () => {
     const { flags, ignored, warnings } = withFile(`
 # This is the configuration file for the etcd server.
 name: 'default'
@@ -143,7 +143,7 @@ socket-options: {reuse-port: true}
     expect(warnings).toEqual([]);
   });
 
-  it('accepts durations as text and, like etcd, as nanoseconds', () => {
+  it('accepts durations as strings or, like etcd, as nanoseconds', () => {
     const interval = (value: string) =>
       withFile(`grpc-keepalive-min-time: ${value}\n`).flags['grpc-keepalive-min-time'];
     expect(interval('5000000000')).toBe(5000);
@@ -151,7 +151,7 @@ socket-options: {reuse-port: true}
     expect(interval('0')).toBe(0);
   });
 
-  it('accepts JSON, and a file without settings', () => {
+  it('accepts JSON and a file with no settings', () => {
     expect(withFile('{"name": "j", "listen-metrics-urls": ["http://a:1", "http://b:2"]}').flags).toMatchObject({
       name: 'j',
       'listen-metrics-urls': ['http://a:1', 'http://b:2'],
@@ -174,13 +174,13 @@ socket-options: {reuse-port: true}
     ['max-txn-ops: many\n', 'invalid value "many" for key "max-txn-ops" ('],
     ['__proto__: x\n', 'unknown key "__proto__"'],
     ['discovery: http://x\n', 'is not supported: the v2 discovery service has been removed'],
-  ])('rejects %j and says where the mistake is', (content, message) => {
+  ])('rejects %j and reports the error location', (content, message) => {
     expect(() => withFile(content)).toThrow(UsageError);
     expect(() => withFile(content)).toThrow(message);
   });
 });
 
-describe('flags of other etcd versions', () => {
+describe('flags from other etcd versions', () => {
   it.each([
     [['--debug'], { 'log-level': 'debug' }],
     [['--debug=false'], { 'log-level': 'info' }],
@@ -203,14 +203,14 @@ describe('flags of other etcd versions', () => {
     expect(read(args).flags).toMatchObject(expected);
   });
 
-  it('lists the older names in use, and keeps the origin of their values', () => {
+  it('lists the legacy flag names in use and preserves the source of their values', () => {
     const { older, origins } = read(['--debug'], { ETCD_EXPERIMENTAL_MAX_LEARNERS: '2' });
     expect(older).toEqual(['ETCD_EXPERIMENTAL_MAX_LEARNERS (now --max-learners)', '--debug (now --log-level debug)']);
     expect(origins.get('max-learners')).toBe('environment variable ETCD_EXPERIMENTAL_MAX_LEARNERS');
     expect(read([], { ETCD_EXPERIMENTAL_MAX_LEARNERS: '2', ETCD_MAX_LEARNERS: '3' }).flags['max-learners']).toBe(3);
   });
 
-  it('lists each flag without effect once', () => {
+  it('lists each ignored flag once', () => {
     const args = ['--max-wals=3', '--max-wals=4', '--enable-v2v3=x', '-vv', '--snapshot-count=5'];
     const gates = ['--feature-gates', 'LeaseCheckpoint=true,CompactHashCheck=false'];
     expect(read([...args, ...gates], { ETCD_UNSAFE_NO_FSYNC: 'true' }).ignored).toEqual([
@@ -261,14 +261,14 @@ describe('flags of other etcd versions', () => {
     expect(read(['--peers=', '--discovery', '']).ignored).toEqual([]);
   });
 
-  it('defines every flag and its variable only once', () => {
+  it('defines each flag and its environment variable only once', () => {
     const tables = [serveFlags, ignoredFlags, olderFlags, refusedFlags];
     const names = tables.flatMap((table) => Object.keys(table));
     expect(names.filter((name, i) => names.indexOf(name) !== i)).toEqual([]);
     expect(new Set(names.map((name) => environmentName(name))).size).toBe(names.length);
   });
 
-  it('translates every older name to a flag that exists', () => {
+  it('translates every legacy name to an existing flag', () => {
     const today: object[] = [serveFlags, ignoredFlags];
     const unknown = Object.entries(olderFlags).flatMap(([older, { boolean, translate }]) =>
       translate(boolean ? 'true' : 'h:1')
@@ -287,7 +287,7 @@ describe('serve --help', () => {
     }
   });
 
-  it('fits a terminal of 80 columns', () => {
+  it('fits an 80-column terminal', () => {
     expect(
       serveHelp()
         .split('\n')

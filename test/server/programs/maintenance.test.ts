@@ -13,9 +13,7 @@ import { startEtcd } from '../../support/etcd.ts';
 import { requirePeers } from '../../support/peers.ts';
 import { freePort } from '../../support/ports.ts';
 
-/**
- * Maintenance, locks and elections with a real member in this process, and the output of etcdctl compared with etcd.
- */
+/** Tests maintenance, locks and elections against an in-process member, and compares etcdctl output with etcd's. */
 
 const execute = promisify(execFile);
 const TIMEOUT_MS = 120_000;
@@ -54,8 +52,8 @@ async function json(server: RunningServer, path: string, body: object, signal?: 
   return (await fetch(`${urlOf(server)}/v3/${path}`, options)).json();
 }
 
-describe('the space quota', { timeout: TIMEOUT_MS }, () => {
-  it('refuses writes when it is used up, and accepts them again once history is compacted', async () => {
+describe('space quota', { timeout: TIMEOUT_MS }, () => {
+  it('rejects writes when exceeded and accepts them again after compaction', async () => {
     const server = await start('data', '--quota-backend-bytes', '200000');
     const client = new Client({ endpoints: server.clientUrls });
     const value = 'v'.repeat(1000);
@@ -83,7 +81,7 @@ describe('the space quota', { timeout: TIMEOUT_MS }, () => {
     client.close();
   });
 
-  it('is never used up by overwriting keys while auto-compaction is on', async () => {
+  it('is never exceeded by overwriting keys while auto-compaction is enabled', async () => {
     const flags = [
       '--quota-backend-bytes',
       '300000',
@@ -97,7 +95,7 @@ describe('the space quota', { timeout: TIMEOUT_MS }, () => {
     const value = 'v'.repeat(1000);
     const used = async () => (await client.status(server.clientUrls[0]!)).dbSizeInUse;
     for (let round = 0; round < 8; round++) {
-      // A compaction begins at 60 % of the quota, 180 kB. Another 80 kB fit before the next check.
+      // Compaction starts at 60% of the quota (180 kB), which leaves room for another 80 kB before the next check.
       await expect.poll(used, { timeout: 20_000 }).toBeLessThan(180_000);
       for (let i = 0; i < 80; i++) await client.put(`k${i % 3}`, value);
     }
@@ -140,7 +138,7 @@ describe('a snapshot', { timeout: TIMEOUT_MS }, () => {
     );
     expect((await again.put('new', 'x')).header?.revision).toBe(202);
     again.close();
-    // Restarts once more, now with entries in the log.
+    // Restart again, this time with entries in the log.
     await stop(restored);
     const third = new Client({ endpoints: (await start('restored')).clientUrls });
     expect((await third.getPrefix('new')).kvs).toHaveLength(1);
@@ -162,7 +160,7 @@ describe('locks and elections', { timeout: TIMEOUT_MS }, () => {
   const queueLength = async (server: RunningServer): Promise<string> =>
     (await json(server, 'kv/range', { key: base64('l/'), range_end: base64('l0'), keys_only: true })).count;
 
-  it('wait over HTTP, and leave the queue when their connection is closed', async () => {
+  it('block over HTTP and leave the queue when the connection closes', async () => {
     const server = await start('data');
     await json(server, 'lease/grant', { ID: 1, TTL: 60 });
     await json(server, 'lease/grant', { ID: 2, TTL: 60 });
@@ -186,7 +184,7 @@ describe('locks and elections', { timeout: TIMEOUT_MS }, () => {
     });
   });
 
-  it('do not delay a shutdown', async () => {
+  it('do not delay shutdown', async () => {
     const server = await start('data');
     await json(server, 'lease/grant', { ID: 1, TTL: 60 });
     await json(server, 'lease/grant', { ID: 2, TTL: 60 });
@@ -199,7 +197,7 @@ describe('locks and elections', { timeout: TIMEOUT_MS }, () => {
 });
 
 describe('etcdctl', { timeout: TIMEOUT_MS }, () => {
-  /** Returns the output of etcdctl without addresses, ids, times and lease ids, which always differ. */
+  /** Returns etcdctl's output without addresses, IDs, timestamps and lease IDs, which differ between runs. */
   async function session(etcdctl: string, url: string): Promise<string[]> {
     const env = { ...process.env, ETCDCTL_API: '3', ETCDCTL_ENDPOINTS: url };
     const file = join(folder, `snapshot-${url.replace(/\W/g, '')}.db`);
@@ -246,7 +244,7 @@ describe('etcdctl', { timeout: TIMEOUT_MS }, () => {
     return said;
   }
 
-  it('prints the same for locks, alarms, defrag and snapshots as with etcd', async (context) => {
+  it('prints the same output as against etcd for locks, alarms, defrag and snapshots', async (context) => {
     const { etcd, etcdctl } = requirePeers(context, 'etcd', 'etcdctl');
     const reference = await startEtcd(etcd);
     try {
@@ -260,9 +258,9 @@ describe('etcdctl', { timeout: TIMEOUT_MS }, () => {
     }
   });
 
-  it('gets the same responses for locks and elections as from etcd', async (context) => {
+  it('gets the same lock and election responses as from etcd', async (context) => {
     const { etcd } = requirePeers(context, 'etcd');
-    /** Makes the calls and returns the parts of the responses that must be equal. */
+    /** Sends the requests and returns the response fields that must match. */
     const talk = async (url: string) => {
       const said: unknown[] = [];
       const call = async (path: string, body: object) => {

@@ -1,6 +1,6 @@
 /**
- * Known bugs that can be added to a run, to check that the simulator finds them. These are bugs at the borders between
- * the code under test and its environment; patch-loader.ts puts bugs into the code itself.
+ * Known bugs that can be planted in a run to verify that the simulator detects them. These bugs sit at the boundary
+ * between the code under test and its environment; patch-loader.ts plants bugs in the code itself.
  */
 import type { Machine } from '../../../core/machine/machine.ts';
 import type { Node } from '../../../core/node/node.ts';
@@ -11,30 +11,30 @@ import type { WatchResponse } from '../../../core/wire/messages.ts';
 import type { Member } from './member.ts';
 
 export interface Bug {
-  /** Replaces the log that the node uses. */
+  /** Wraps the node's WAL. */
   wal?: (inner: NodeWal, member: Member) => NodeWal;
-  /** Replaces the state machine that the node uses. */
+  /** Wraps the node's state machine. */
   machine?: (inner: Machine, member: Member) => Machine;
-  /** Replaces each message that is sent. */
+  /** Rewrites each outgoing message. */
   message?: (message: PeerMessage) => PeerMessage[];
-  /** Replaces the wait of a client's linearizable read. */
+  /** Replaces the barrier that a client's linearizable read waits on. */
   read?: Node['linearizableRead'];
-  /** How often a client proposes each request. */
+  /** Number of times a client proposes each request. */
   proposals?: number;
-  /** Converts true milliseconds to those of the member's clock. */
+  /** Converts true time to the member's clock time, in milliseconds. */
   clock?: (ms: number) => number;
   /**
-   * Turns off the check that votes and acknowledgements are durable when they are sent, so that only the consequences
-   * can be noticed.
+   * Disables the check that votes and acknowledgments are durable before they are sent, so that the bug can be detected
+   * only by its effects.
    */
   unwatchedDisk?: boolean;
-  /** A power loss takes back what was confirmed in this last number of milliseconds. */
+  /** A power loss discards writes acknowledged within this many milliseconds before it. */
   lyingDiskMs?: number;
-  /** Whether a watch response reaches its client. */
+  /** Decides whether a watch response is delivered to its client. */
   watchResponse?: (response: WatchResponse) => boolean;
   /** Added to the revision from which a watch resumes. */
   resumeSkips?: number;
-  /** Whether commits of the backend leave out the rows of keys. */
+  /** Whether backend commits omit key rows. */
   commitLosesKeys?: boolean;
 }
 
@@ -50,13 +50,13 @@ function instead<T extends object>(inner: T, changes: Partial<T>): T {
   });
 }
 
-/** Returns a function that is true on every `n`-th call. */
+/** Returns a function that returns true on every `n`th call. */
 function everyNth(n: number): () => boolean {
   let calls = 0;
   return () => ++calls % n === 0;
 }
 
-/** A log that reports writes as durable before they are. */
+/** A WAL that acknowledges writes before they are durable. */
 const hastyLog: NonNullable<Bug['wal']> = (inner, member) =>
   instead(inner, {
     append: (entries, hardState, done) => {
@@ -65,7 +65,7 @@ const hastyLog: NonNullable<Bug['wal']> = (inner, member) =>
     },
   });
 
-/** A log that writes the term without the vote. */
+/** A WAL that persists the term but not the vote. */
 const votelessLog: NonNullable<Bug['wal']> = (inner) =>
   instead(inner, {
     append: (entries, hardState, done) =>
@@ -96,7 +96,7 @@ function everyNthEvents(n: number): NonNullable<Bug['watchResponse']> {
   return ({ events }) => events.length === 0 || !loses();
 }
 
-/** Each creates the bug for one run. */
+/** Bug factories. Each run gets a new instance. */
 export const BUGS = {
   hastyLog: () => ({ wal: hastyLog }),
   hastyLogUnwatched: () => ({ wal: hastyLog, unwatchedDisk: true }),

@@ -1,7 +1,9 @@
-/** Bugs of disks, networks, clocks and clients, at the borders between members and their environment (bugs.ts). */
+/**
+ * Planted disk, network, clock and client bugs, at the boundary between members and their environment (see bugs.ts).
+ */
 import type { Canary } from './canary.ts';
 
-/** The checkers that notice lost or overwritten entries. */
+/** The checkers that detect lost or overwritten entries. */
 const LOSS = ['raft', 'replay', 'start', 'assert', 'state'];
 
 export const BORDER_CANARIES: readonly Canary[] = [

@@ -1,11 +1,11 @@
 /**
- * Bugs of the driver (order of disk writes, snapshots, forwarded requests, reads), as patches of core/node and
- * core/log.
+ * Planted bugs in the Raft driver (disk write ordering, snapshots, forwarded requests, reads), applied as patches to
+ * core/node and core/log.
  */
 import { type Canary, STALLED } from './canary.ts';
 
 const ANY = ['raft', 'assert', 'state', 'replay', 'start', 'linearizability', 'liveness', 'watch', 'error'];
-/** Members fall behind, and crash while they catch up. */
+/** Members fall behind and crash while catching up. */
 const SNAPSHOTS = {
   keepEntries: 0,
   faults: ['crashInInstall', 'cutPair', 'split', 'powerLoss', 'kill'],
@@ -14,7 +14,7 @@ const SNAPSHOTS = {
   thinkMs: 20,
   chunkBytes: 300,
 } as const;
-/** Messages arrive late and twice, and leaders change often. */
+/** Messages are delayed and duplicated, and leadership changes often. */
 const FORWARDS = {
   faults: ['isolateLeader', 'crashLeader', 'transfer', 'split'],
   strokeMs: 700,

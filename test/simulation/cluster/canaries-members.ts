@@ -1,7 +1,10 @@
-/** Bugs that appear when members are replaced while others are away, as patches of server/member/peer and core/raft. */
+/**
+ * Planted bugs that surface when members are replaced while others are offline, applied as patches to
+ * server/member/peer and core/raft.
+ */
 import type { Canary } from './canary.ts';
 
-/** The only fault is a member that is away while all other members it knows are replaced. */
+/** The only fault: a member stays offline while every peer it knows about is replaced. */
 export const TURNOVER = {
   turnover: true,
   memberChangeMs: 250,

@@ -1,15 +1,15 @@
-/** Bugs of Raft itself, as patches of core/raft. */
+/** Planted bugs in Raft itself, applied as patches to core/raft. */
 import { type Canary, STALLED } from './canary.ts';
 
 const LOG = ['raft', 'assert', 'state', 'replay', 'start', 'error'];
-/** Leaders change often. */
+/** Frequent leader changes. */
 const RESTLESS = {
   faults: ['isolateLeader', 'crashLeader', 'split', 'cutOneWay'],
   strokeMs: 400,
   lastingMs: 2_500,
   memberChangeMs: 0,
 } as const;
-/** Members change often. */
+/** Frequent membership changes. */
 const MOVING = { memberChangeMs: 500, votersMin: 2, leases: 0, compactions: 0, applyEntriesMax: 1_000 } as const;
 
 export const RAFT_CANARIES: readonly Canary[] = [
@@ -35,11 +35,11 @@ export const RAFT_CANARIES: readonly Canary[] = [
         find: 'if (index <= this.#log.committed || this.#log.term(index) !== this.#term)',
         replace: 'if (index <= this.#log.committed)',
       },
-      // Otherwise the entry that begins the term nearly always arrives in the same message.
+      // Without this limit, the term's first entry almost always arrives in the same message.
       { file: 'core/node/raft-config', find: 'appendBytesMax: APPEND_BYTES_MAX,', replace: 'appendBytesMax: 1,' },
     ],
-    // The bug can only show between a majority for the old entry and the first entry of the new term. Messages are slow
-    // to make that time long, and only leaders are cut off, so that a new one can be elected.
+    // The bug can surface only after the old entry reaches a majority and before the new term's first entry does. Slow
+    // messages widen that window, and only leaders are partitioned so that a new leader can be elected.
     settings: {
       ...RESTLESS,
       faults: ['isolateLeader'],
@@ -179,7 +179,8 @@ export const RAFT_CANARIES: readonly Canary[] = [
         find: 'this.#pendingConfIndex = this.#termStart;',
         replace: 'this.#pendingConfIndex = 0;',
       },
-      // Applies a change as soon as it is in the log, as the dissertation does. That is safe only with the rule above.
+      // Apply a change as soon as it is appended, as in the Raft dissertation. This is safe only with the rule that the
+      // previous patch removes.
       {
         file: 'core/raft/leadership',
         find: 'this.#appendConfChange(data);',
@@ -236,7 +237,7 @@ export const RAFT_CANARIES: readonly Canary[] = [
             reached = Math.min(reached, reachedByMajority(values));`,
       },
     ],
-    // Learners must exist long enough, on the leader's side of a partition.
+    // Learners must survive long enough on the leader's side of a partition.
     settings: {
       ...MOVING,
       faults: ['split'],
@@ -299,7 +300,7 @@ export const RAFT_CANARIES: readonly Canary[] = [
         replace: 'else if (message.term < 0) {',
       },
     ],
-    // One member has the newer log, another the later term, and the third is dead.
+    // One member has the newer log, another has the higher term, and the third is down.
     settings: {
       preVote: true,
       members: 3,

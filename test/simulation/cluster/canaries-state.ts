@@ -1,4 +1,4 @@
-/** Bugs of the replicated state (store, watches, leases, membership) and its snapshots. */
+/** Planted bugs in the replicated state (store, watches, leases, membership) and its snapshots. */
 import type { Canary } from './canary.ts';
 
 const ANY = ['raft', 'assert', 'state', 'replay', 'start', 'linearizability', 'liveness', 'watch', 'error'];
@@ -188,7 +188,7 @@ export const STATE_CANARIES: readonly Canary[] = [
         replace: 'const seconds = lease.ttlSeconds;',
       },
     ],
-    // Leases are old when they are renewed, and are not renewed again.
+    // Leases are renewed once, late in their TTL, and never again.
     settings: {
       leases: 0.12,
       thinkMs: 100,

@@ -1,6 +1,6 @@
 /**
- * Puts known bugs back into the code, one at a time. The simulator must find each of them with the right checker. CI
- * covers the bugs that show within a few schedules, and a soak covers all.
+ * Plants known bugs in the code, one at a time. The simulator must detect each with the expected checker. CI covers the
+ * bugs that surface within a few schedules; soak runs cover all of them.
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -18,7 +18,7 @@ beforeAll(async () => {
 });
 afterAll(() => compiled.remove());
 
-describe('canaries', () => {
+describe('planted bugs', () => {
   it('have patches that match the compiled code exactly once', async () => {
     expect(CANARIES.length).toBeGreaterThanOrEqual(50);
     expect(new Set(CANARIES.map(({ name }) => name)).size).toBe(CANARIES.length);

@@ -1,4 +1,4 @@
-/** All known bugs that the simulator must find. */
+/** All planted bugs that the simulator must detect. */
 import { BORDER_CANARIES } from './canaries-borders.ts';
 import { DRIVER_CANARIES } from './canaries-driver.ts';
 import { MEMBER_CANARIES } from './canaries-members.ts';
@@ -14,7 +14,7 @@ export const CANARIES: readonly Canary[] = [
   ...STATE_CANARIES,
 ];
 
-/** Throws if there is no canary of that name. */
+/** Throws if no planted bug has this name. */
 export function findCanary(name: string): Canary {
   const found = CANARIES.find((canary) => canary.name === name);
   if (found === undefined) throw new Error(`there is no canary "${name}"`);

@@ -1,4 +1,4 @@
-/** Searches for a seed in which the simulator notices a canary. */
+/** Searches for a seed with which the simulator detects a planted bug. */
 import type { Canary } from './canary.ts';
 import { Workers } from './workers.ts';
 
@@ -32,7 +32,7 @@ export async function searchCanary(canary: Canary, workerCount: number): Promise
   } finally {
     workers.close();
   }
-  // If several seeds fail at the same time, the lowest one counts, so that the result is reproducible.
+  // If several seeds fail concurrently, report the lowest so that the result is reproducible.
   const [first] = finds.sort((a, b) => a.schedules - b.schedules);
   return first ?? { ok: false, schedules: schedulesMax, text: `not found in ${schedulesMax} schedules` };
 }

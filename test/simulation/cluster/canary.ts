@@ -1,26 +1,24 @@
-/** A canary is a known bug that is put back for a run of the simulator, with the checkers that must notice it. */
+/** A known bug that is reintroduced for a simulator run, along with the checkers that must detect it. */
 import type { BugName } from './bugs.ts';
 import type { Patch } from './patch-loader.ts';
 import type { Settings } from './settings.ts';
 
 export interface Canary {
-  /**
-   * Includes the number of the original bug, if there is one: # is an issue of etcd, raft# one of etcd's Raft library.
-   */
+  /** Includes the original issue number, if any: #N refers to etcd and raft#N to etcd's Raft library. */
   readonly name: string;
   /** Changes to the code under test. */
   readonly patches?: readonly Patch[];
-  /** Instead of patches: a bug at the border between the code and its environment. */
+  /** An alternative to patches: a bug at the boundary between the code and its environment. */
   readonly bug?: BugName;
-  /** Settings that make the bug more likely to show. */
+  /** Settings that make the bug more likely to surface. */
   readonly settings?: Partial<Settings>;
-  /** The checkers that may notice it first. */
+  /** The checkers that are allowed to detect the bug first. */
   readonly checkers: readonly string[];
-  /** The bug must be found within this number of schedules. */
+  /** The bug must be detected within this many schedules. */
   readonly schedulesMax: number;
 }
 
-/** Leaders that pause for a while and then cannot reach the others, with clients that return to them. */
+/** Leaders pause and are then partitioned from their peers, while clients keep returning to them. */
 export const STALLED = {
   faults: ['stallLeader'],
   strokeMs: 2_500,

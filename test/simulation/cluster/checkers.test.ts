@@ -1,4 +1,4 @@
-/** Tests that each checker reports what it must find, and accepts what is correct. */
+/** Verifies that each checker reports violations and accepts correct behavior. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { createStateMachine } from '../../../core/apply/create.ts';
@@ -51,7 +51,7 @@ describe('RaftCheck', () => {
     expect(() => raft.status(status(2n, 5, true))).toThrow(/3 and 2 both lead in term 5/);
   });
 
-  it('reports logs that do not match', () => {
+  it('reports mismatched logs', () => {
     const raft = three();
     raft.appended(1n, [entry(1, 1), entry(2, 2)], undefined);
     raft.appended(2n, [entry(1, 1), entry(2, 2)], undefined);
@@ -60,7 +60,7 @@ describe('RaftCheck', () => {
     expect(() => raft.appended(3n, [entry(2, 2)], undefined)).toThrow(/follows an entry of term 1 here and of 2 there/);
   });
 
-  it('reports a leader that lacks a committed entry', () => {
+  it('reports a leader that is missing a committed entry', () => {
     const raft = three();
     raft.appended(1n, [entry(1, 1)], undefined);
     raft.applied(1n, 1, 1, 1);
@@ -70,7 +70,7 @@ describe('RaftCheck', () => {
     expect(() => late.applied(1n, 1, 1, 1)).toThrow(/leader 2 of term 2 lacks entry 1/);
   });
 
-  it('reports a commit index that goes back, except after a restart', () => {
+  it('reports a commit index that decreases, except after a restart', () => {
     const raft = three();
     raft.status(status(1n, 1, false, 5));
     raft.status(status(1n, 1, false, 5));
@@ -85,7 +85,7 @@ describe('RaftCheck', () => {
     expect(() => raft.applied(2n, 1, 2, 2)).toThrow(/entry 1: 2 applied term 2, another 1/);
   });
 
-  it('reports a second vote in a term, and votes and acknowledgements sent before they are durable', () => {
+  it('reports double votes, and votes or acknowledgments sent before they are durable', () => {
     const raft = three();
     const vote = { term: 3, vote: 1n, commit: 0 };
     raft.appended(2n, [entry(1, 1)], vote);
@@ -99,7 +99,7 @@ describe('RaftCheck', () => {
     expect(() => raft.sent(message(APPEND_RESPONSE, 2n, 1n, 3, 1))).toThrow(/confirmed entry 1, durable: 0/);
   });
 
-  it('reports a restart that has lost a durable entry, term or vote', () => {
+  it('reports a durable entry, term or vote lost in a restart', () => {
     const hardState = { term: 2, vote: 1n, commit: 0 };
     const written = () => {
       const raft = three();
@@ -187,7 +187,7 @@ describe('StateCheck', () => {
     expect(() => applied(check, 3n, twice, put)).toThrow(/in the log twice/);
   });
 
-  it('finds a different value at the next full comparison, and in the comparison at rest', () => {
+  it('detects a diverged value in the next full comparison and in the final comparison', () => {
     const check = new StateCheck();
     const [one, two] = [machine(), machine()];
     applied(check, 1n, one, put);
@@ -215,7 +215,7 @@ function operation(parts: Partial<Operation>): Operation {
   return { ...base, calledAt, returnedAt: ++moments, result: '', revision: 0, seen: undefined, ...parts };
 }
 
-/** Builds the log of these requests, with the responses of a real state machine. */
+/** Builds a log from these requests, using the results of a real state machine. */
 function logOf(requestsInOrder: readonly InternalRequest[]): [AppliedEntry[], Map<bigint, AppliedEntry>] {
   const to = machine();
   const entries: AppliedEntry[] = [];
@@ -240,13 +240,13 @@ describe('Replay', () => {
   const [entries, byRequest] = logOf([first, second, request({ delete_range: deleteOf('k1') })]);
   const replay = () => new Replay(entries, byRequest);
 
-  it('reports a response that the model would not give', () => {
+  it("reports a response that differs from the model's", () => {
     const changed = entries.with(2, { ...entries[2]!, result: entries[2]!.result.replace('true', 'false') });
     expect(() => new Replay(changed, byRequest)).toThrow(/entry 2 was answered with/);
     replay();
   });
 
-  it('reports an acknowledged write that is lost, was answered differently, or took effect twice', () => {
+  it('reports an acknowledged write that was lost, returned a different result or was applied twice', () => {
     replay().check([acknowledged(entries[1]!), acknowledged(entries[2]!)]);
     expect(() => replay().check([acknowledged(entries[1]!, { requestIds: [999n] })])).toThrow(/is lost/);
     replay().check([acknowledged(entries[1]!, { requestIds: [999n], returnedAt: Number.POSITIVE_INFINITY })]);
@@ -255,7 +255,7 @@ describe('Replay', () => {
     expect(() => replay().check([twice])).toThrow(/took effect twice/);
   });
 
-  it('reports a stale read, and a read of a state that never existed', () => {
+  it('reports stale reads and reads of a state that never existed', () => {
     const read = (value: string, revision: number) => operation({ revision, seen: new Map([['k0', value]]) });
     replay().check([acknowledged(entries[1]!), read('x', 2), acknowledged(entries[2]!), read('y', 3)]);
     expect(() => replay().check([read('z', 2)])).toThrow(/saw k0=z at 2, not x/);
@@ -266,7 +266,7 @@ describe('Replay', () => {
     replay().check([...stale.slice(0, 2), local]);
   });
 
-  it('reports a write ordered before an operation that had completed before its call', () => {
+  it('reports a write ordered before an operation that completed before the write began', () => {
     const late = [acknowledged(entries[2]!), acknowledged(entries[1]!)];
     expect(() => replay().check(late)).toThrow(/came before/);
     const readFirst = [operation({ revision: 3, seen: new Map() }), acknowledged(entries[1]!)];
@@ -288,13 +288,13 @@ describe('isLinearizable()', () => {
     expect(isLinearizable(steps([1, 6, put('a')], [2, 3, read('a')], [4, 5, read()]))).toBe(false);
   });
 
-  it('allows a write without a response to take effect late, but only once', () => {
+  it('allows an unacknowledged write to take effect late, but only once', () => {
     const open: [number, number, KeyAction] = [1, Number.POSITIVE_INFINITY, put('a')];
     expect(isLinearizable(steps(open, [2, 3, read()], [4, 5, read('a')]))).toBe(true);
     expect(isLinearizable(steps(open, [2, 3, read('a')], [4, 5, put('b')], [6, 7, read('a')]))).toBe(false);
   });
 
-  it('agrees with a search through all orders', () => {
+  it('agrees with a brute-force search of all orderings', () => {
     const action = fc.oneof(
       fc.constantFrom('a', 'b').map(put),
       fc.constantFrom('a', 'b', undefined).map(read),
@@ -319,7 +319,7 @@ describe('isLinearizable()', () => {
   });
 });
 
-/** Whether any order of the steps explains the history. Tries all orders. */
+/** Checks by brute force whether any ordering of the steps explains the history. */
 function anyOrder(steps: readonly Step[], value: string | undefined): boolean {
   if (steps.length === 0) return true;
   return steps.some((step) => {
@@ -370,13 +370,13 @@ describe('WatchLog', () => {
   const two = response(3, put('a', 3, '2'), put('b', 3, '2'));
   const three = response(4, gone);
 
-  it('accepts the events in any division into responses', () => {
+  it('accepts events however they are batched into responses', () => {
     log(one, two, three).check(model);
     log(response(4, ...one.events, ...two.events, gone)).check(model);
     log(one, response(2), two, response(3), three, response(4)).check(model);
   });
 
-  it('reports an event that is missing, duplicate, out of order or different', () => {
+  it('reports missing, duplicate, out-of-order and altered events', () => {
     expect(() => log(one, two).check(model)).toThrow(/missed 4 -a/);
     expect(() => log(one, three).check(model)).toThrow(/expected 3 a=2/);
     expect(() => log(one, one)).toThrow(/got revision 2 after 2/);
@@ -385,7 +385,7 @@ describe('WatchLog', () => {
     expect(() => log(response(2, put('a', 2, 'other')), two, three).check(model)).toThrow(/got 2 a=other/);
   });
 
-  it('reports a revision split into two responses, and progress ahead of events', () => {
+  it('reports a revision split across responses and progress that runs ahead of events', () => {
     expect(() => log(one, response(3, two.events[0]!), response(3, two.events[1]!))).toThrow(/revision 3 after 3/);
     expect(() => log(one, response(3), two)).toThrow(/got revision 3 after 3, told up to 3/);
   });
@@ -418,7 +418,7 @@ describe('Leases', () => {
     return made;
   };
 
-  it('reports a lease that ends early, unless a client has revoked it', () => {
+  it('reports a lease that expires early unless a client revoked it', () => {
     expect(new Leases(0).check(entries(3000))).toBe(1);
     expect(() => new Leases(0).check(entries(2999))).toThrow(/ended at 2999 ms, promised until 3000 ms/);
     const asked = new Leases(0);
@@ -426,7 +426,7 @@ describe('Leases', () => {
     expect(asked.check(entries(1500))).toBe(0);
   });
 
-  it('counts a renewal from when it was requested, and reports one after the end of the lease', () => {
+  it('measures a renewal from its request time and reports a renewal after expiry', () => {
     const renewed = new Leases(0);
     renewed.promised(9n, 2500, 2, true);
     expect(() => renewed.check(entries(4499))).toThrow(/promised until 4500 ms/);
@@ -434,14 +434,14 @@ describe('Leases', () => {
     expect(() => renewed.check(entries(2400))).toThrow(/promised more at 2500, it had ended/);
   });
 
-  it('allows clocks to be fast by the drift of the run', () => {
+  it('tolerates clocks that run fast by up to the configured drift', () => {
     new Leases(0.05).check(entries(1000 + 2000 / 1.05 + 0.001));
     expect(() => new Leases(0.05).check(entries(1000 + 2000 / 1.05 - 1))).toThrow(/promised until/);
   });
 });
 
 describe('liveness', () => {
-  it('fails in a cluster whose messages are all lost', () => {
+  it('fails when every message is lost', () => {
     const run = () => new Simulation(1, { bug: { message: () => [] }, settings: { faultMs: 1000 } }).run();
     expect(run).toThrow(/liveness: no write was acknowledged within \d/);
   });

@@ -1,7 +1,6 @@
 /**
- * Clients that each run one operation after another through any member. If an operation has certainly had no effect,
- * the client retries it on another member; after a timeout, its outcome is open. This file owns the history of
- * operations.
+ * Simulated clients, each issuing operations sequentially through any member. A client retries on another member if an
+ * operation definitely had no effect; after a timeout, the outcome is unknown. This module owns the operation history.
  */
 import { RosterError } from '../../../core/errors.ts';
 import type { ProposedRequest } from '../../../core/machine/machine.ts';
@@ -17,28 +16,28 @@ import { casOf, deleteOf, pastOf, putOf, readAll } from './requests.ts';
 const WIRE_MS = 2;
 const RETRY_MS = 60;
 const LEASE_TTL_SECONDS = [1, 2, 4, 9];
-/** Errors after which the operation has certainly had no effect. */
+/** Errors that guarantee the operation had no effect. */
 const HARMLESS: readonly string[] = ['NotLeader', 'NoLeader', 'LeaderChanged', 'RequestTooManyRequests'];
-/** Errors after which the outcome is open. */
+/** Errors that leave the outcome unknown. */
 const OPEN: readonly string[] = ['Timeout', 'Stopped'];
 
 export interface Ledger {
   readonly operations: Operation[];
-  /** A counter that orders calls and returns. */
+  /** A logical clock that orders calls and returns. */
   moment: number;
 }
 
-/** An operation: a request to replicate, or a read. */
+/** An operation to perform: either a replicated request or a read. */
 interface Ask {
   what: string;
   request?: ProposedRequest;
   local?: boolean;
   keys?: readonly string[];
-  /** Renews the lease, or reads its remaining time. */
+  /** Renews the lease or reads its remaining TTL. */
   lease?: { id: bigint; renew: boolean };
 }
 
-/** Sends a response to the client: the error code, and what to do when it arrives. */
+/** Sends a response to the client. Takes the error code (empty on success) and a callback to run on delivery. */
 type Reply = (refusal: string, take: () => void) => void;
 
 export class Client {
@@ -48,14 +47,14 @@ export class Client {
   readonly #ledger: Ledger;
   readonly #leases: Leases;
   readonly #keys: readonly string[];
-  /** The last value that the client has seen of each key. */
+  /** The last value this client saw for each key. */
   readonly #known = new Map<string, string | undefined>();
   #ownLeases: bigint[] = [];
   #target: Member;
-  /** Whether it uses another member each time, instead of staying with one until that fails. */
+  /** Whether the client picks a random member for each operation instead of sticking with one until it fails. */
   readonly #roams: boolean;
   #newestRevision = 1;
-  /** Increases with every operation and response, so that late responses can be ignored. */
+  /** Incremented on every operation and response so that late responses can be ignored. */
   #turn = 0;
   stopped = false;
 
@@ -153,7 +152,7 @@ export class Client {
     const member = this.#target;
     this.#host.time.after(WIRE_MS, () => {
       if (turn !== this.#turn) return;
-      // A learner answers only local reads; etcd's clients get an error for everything else.
+      // A learner serves only local reads; etcd clients get an error for anything else.
       const serves = member.node !== undefined && (operation.local || !member.node.status().isLearner);
       if (!member.alive || !serves) this.#elsewhere(operation, ask, turn);
       else member.enter(() => this.#ask(member, operation, ask, turn));

@@ -1,6 +1,6 @@
 /**
- * Compiles the simulator to JavaScript in a folder of its own, so that tests can run it as a user does and patch its
- * text.
+ * Compiles the simulator to JavaScript in a temporary directory, so that tests can run it from the command line and
+ * patch its source.
  */
 import { execFile } from 'node:child_process';
 import { copyFile, mkdtemp, rm } from 'node:fs/promises';
@@ -28,10 +28,10 @@ export interface Compiled {
 export async function compile(): Promise<Compiled> {
   const folder = await mkdtemp(join(tmpdir(), 'roster-sim-'));
   const tsc = join(ROOT, 'node_modules', '.bin', 'tsc');
-  // `npm run check` checks the types.
+  // Skip type checking, which `npm run check` covers.
   const options = ['--noCheck', '--outDir', folder, '--tsBuildInfoFile', join(folder, '.tsbuildinfo')];
   await run(tsc, ['-p', join(ROOT, 'test', 'simulation', 'cluster', 'tsconfig.json'), ...options]);
-  // package.json declares that the files are ES modules.
+  // package.json marks the output as ES modules.
   await copyFile(join(ROOT, 'package.json'), join(folder, 'package.json'));
   return {
     folder,

@@ -1,11 +1,11 @@
-/** Hashes and texts that stand for larger values, for comparisons. Not for secrets. */
+/** Non-cryptographic hashes and string encodings for comparing large values. */
 
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import { RosterError } from '../../../core/errors.ts';
 import { isAuthorsRow } from '../../../core/mvcc/authors.ts';
 import type { Bucket } from '../../../core/mvcc/backend.ts';
 
-/** A running hash with two lanes of FNV-1a. Equal runs have equal hashes. */
+/** A running two-lane FNV-1a hash. Identical runs produce identical hashes. */
 export class Digest {
   #a = 0x811c9dc5;
   #b = 0x1234567;
@@ -32,7 +32,10 @@ export class Digest {
   }
 }
 
-/** JSON with byte arrays as text and bigints as "123n". Written by hand because it runs for every entry. */
+/**
+ * Serializes to JSON, with byte arrays as strings and bigints as "123n". Uses a custom serializer because it runs for
+ * every entry.
+ */
 function jsonOf(value: unknown): string | undefined {
   switch (typeof value) {
     case 'string':
@@ -58,14 +61,14 @@ function jsonOf(value: unknown): string | undefined {
   return `{${text}}`;
 }
 
-/** Converts a result of the state machine or of its model to text, so that equal results are equal texts. */
+/** Serializes a result from the state machine or its model so that equal results produce equal strings. */
 export function resultText(result: object | undefined): string {
   if (result === undefined) return '';
   if (result instanceof RosterError) return `{"refused":"${result.code}"}`;
   return jsonOf(result)!;
 }
 
-/** A hash of the readable state. Equal on all members that have applied the same entries. */
+/** Hashes the readable state. The hash is identical on all members that have applied the same entries. */
 export function stateDigest({ store, lessor }: StateMachine): string {
   const digest = new Digest().number(store.revision).number(store.compactRevision);
   const all = store.range('\0', '\0');
@@ -78,7 +81,7 @@ export function stateDigest({ store, lessor }: StateMachine): string {
   return digest.value;
 }
 
-/** Who changed the keys at `revision`, when and why. */
+/** Formats the author, time and reason of the change at `revision`. */
 export function authorText({ authors }: StateMachine['store'], revision: number): string {
   return jsonOf(authors.of(revision)) ?? '';
 }
@@ -86,8 +89,8 @@ export function authorText({ authors }: StateMachine['store'], revision: number)
 const ROWS: readonly Bucket[] = ['key', 'lease', 'members', 'members_removed', 'cluster'];
 
 /**
- * A hash of all rows, including history. Equal on all members that have applied the same entries and finished
- * compacting.
+ * Hashes all rows, including history. The hash is identical on all members that have applied the same entries and
+ * finished compacting.
  */
 export function rowsDigest({ backend, store }: StateMachine): string {
   const digest = new Digest();

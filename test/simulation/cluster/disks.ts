@@ -1,6 +1,6 @@
 /**
- * The disks of one member: one for the log, which can tear writes, stall, fill up, lose data and flip bits, and one for
- * the state. This file decides what survives a crash; when faults happen is up to the nemesis and the seed.
+ * A member's two disks: the log disk, which can tear writes, stall, fill up, lose data and flip bits, and the state
+ * disk. This module decides what survives a crash; the nemesis and the seed decide when faults occur.
  */
 
 import { type Recovered, recover } from '../../../core/log/recover.ts';
@@ -12,7 +12,7 @@ import { MemoryDisk as LogDisk } from '../../support/memory-disk.ts';
 import type { Host } from './host.ts';
 import { check } from './violation.ts';
 
-/** Runs all steps of a production start at once. */
+/** Runs a production startup generator to completion synchronously. */
 export function run<R>(steps: Generator<unknown, R>): R {
   for (;;) {
     const step = steps.next();
@@ -26,12 +26,12 @@ export class Disks {
   readonly #prng: Prng;
   #log: LogDisk;
   #stalledUntilMs = 0;
-  /** Repairs the present damage, which a start must refuse. Undefined if there is none. */
+  /** Undoes the current corruption, which startup must reject. Undefined if the log is intact. */
   #rot: (() => void) | undefined;
-  /** Copies of what a lying disk has really stored, oldest first. */
+  /** Snapshots of what a lying disk has actually persisted, oldest first. */
   #copies: LogDisk[] = [];
 
-  /** `later` runs a task on the member if it is still alive then. */
+  /** `later` schedules a task that runs only if the member is still alive. */
   constructor(host: Host, prng: Prng, later: (delayMs: number, task: () => void) => void) {
     this.#host = host;
     this.#prng = prng;
@@ -56,7 +56,7 @@ export class Disks {
     return disk;
   }
 
-  /** Crashes the process or the whole machine. Which writes in progress survive is random. */
+  /** Simulates a process crash or a power loss. A random subset of the in-flight writes survives. */
   crash(powerLoss: boolean): void {
     const chance = this.#prng.int(4);
     const survives = () => (chance === 0 ? false : chance === 1 ? true : this.#prng.int(2) === 0);
@@ -65,12 +65,12 @@ export class Disks {
     this.#log = (powerLoss ? this.#copies[0]?.afterPowerLoss(() => false) : undefined) ?? real;
   }
 
-  /** Delays all operations of the log's disk until then. */
+  /** Delays all log disk operations until time `ms`. */
   stallUntil(ms: number): void {
     this.#stalledUntilMs = Math.max(this.#stalledUntilMs, ms);
   }
 
-  /** Leaves no free space on the disk. */
+  /** Uses up all free space on the log disk. */
   fill(): void {
     this.#log.capacityBytes = this.#log.list().reduce((bytes, name) => bytes + this.#log.size(name), 0);
   }
@@ -80,36 +80,36 @@ export class Disks {
     this.#stalledUntilMs = 0;
   }
 
-  /** Whether the log is damaged so that a start must refuse it. */
+  /** Whether the log has corruption that startup must reject. */
   get rotten(): boolean {
     return this.#rot !== undefined;
   }
 
-  /** Repairs the damage, as from a backup. */
+  /** Undoes the corruption, as if restoring from a backup. */
   restore(): void {
     this.#rot?.();
     this.#rot = undefined;
   }
 
-  /** Gives up the damaged log. */
+  /** Abandons the corrupt log instead of repairing it. */
   accept(): void {
     this.#rot = undefined;
   }
 
-  /** Makes the next write to the log fail. */
+  /** Makes the next log write fail. */
   failSync(): void {
     this.#log.failNext('write', new Error('sync: input/output error'));
   }
 
-  /** From now on a power loss takes back what was confirmed since the call before the last one. */
+  /** Saves a rollback point. A power loss then discards everything acknowledged since the second most recent call. */
   keepCopy(): void {
     this.#copies = [...this.#copies, this.#log.afterPowerLoss(() => false)].slice(-2);
   }
 
   /**
-   * Flips one bit in the log of a dead member. A start must refuse the log or find everything in it, except for the
-   * last record, where damage cannot be distinguished from an incomplete write: that case is undone. With `forGood`,
-   * damage that a start refuses remains.
+   * Flips one bit in a stopped member's log. Recovery must either reject the log or return all of it. The exception is
+   * the last record, where corruption is indistinguishable from a torn write, so that flip is undone. If `permanent` is
+   * set, corruption that recovery rejects is left in place.
    */
   rot(forGood: boolean): void {
     const before = run(recover(this.#log));

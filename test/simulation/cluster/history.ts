@@ -1,4 +1,4 @@
-/** The operations of clients and their results, which the checkers examine. */
+/** Client operations and their results, as recorded for the checkers. */
 import type { InternalRequest } from '../../../core/wire/stored.ts';
 
 /** The effect of one operation on one key. `undefined` means that the key does not exist. */
@@ -8,27 +8,29 @@ export type KeyAction =
   | { readonly kind: 'delete'; readonly found: boolean }
   | { readonly kind: 'cas'; readonly expected: string | undefined; readonly value: string; readonly swapped: boolean };
 
-/** One operation. Operations of the same client do not overlap. */
+/** A single client operation. Operations from the same client never overlap. */
 export interface Operation {
   readonly id: number;
   readonly client: number;
   readonly what: string;
-  /** Moments are counted, so that no two are equal. */
+  /** Logical time of the call. Logical times are unique. */
   readonly calledAt: number;
-  /** Infinity if the outcome is not known. */
+  /** Infinity if the outcome is unknown. */
   returnedAt: number;
   readonly calledMs: number;
   /** Undefined for a read. */
   readonly request: Omit<InternalRequest, 'id'> | undefined;
-  /** Whether the read may return an older state. */
+  /** Whether the read may return stale data. */
   readonly local: boolean;
-  /** The ids under which it was proposed. All but one of these proposals are known to have failed. */
+  /**
+   * The request IDs under which the operation was proposed. All but one of these proposals are known to have failed.
+   */
   readonly requestIds: bigint[];
-  /** The result as text. */
+  /** The serialized result. */
   result: string;
-  /** The revision in the result, or 0 for an error, which has none. */
+  /** The revision in the result, or 0 for an error. */
   revision: number;
-  /** The values that a read has returned, by key. */
+  /** The values returned by a read, by key. */
   seen: ReadonlyMap<string, string> | undefined;
 }
 

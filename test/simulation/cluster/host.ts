@@ -1,4 +1,4 @@
-/** The environment of members, clients and the nemesis in a run. */
+/** The environment shared by members, clients and the nemesis during a run. */
 import type { PeerMessage } from '../../../core/node/peer-message.ts';
 import type { ConfState } from '../../../core/raft/messages.ts';
 import type { Bug } from './bugs.ts';
@@ -20,17 +20,17 @@ export interface Host {
   readonly places: Places;
   /** The initial members of the cluster. */
   readonly founders: readonly bigint[];
-  /** All processes, including those of removed members until they stop. Changes during a run. */
+  /** All processes, including removed members that have not yet stopped. Changes during a run. */
   readonly members: readonly Member[];
-  /** Every configuration that is in force somewhere or may still come into force. */
+  /** Returns every configuration that is active on some member or may still take effect. */
   configurations(): ConfState[];
-  /** Whether the other members are a majority in each of these configurations. */
+  /** Whether the remaining members form a quorum in each of those configurations. */
   canDoWithout(dead: ReadonlySet<Member>): boolean;
   /** `from` connects to `to` and announces its URLs. */
   greet(from: Member, to: bigint): void;
-  /** Creates the process for a member that is added. */
+  /** Creates the process for a newly added member. */
   newMember(id: bigint): Member;
-  /** Removes the member and its disks for good. */
+  /** Permanently removes the member and its disks. */
   discard(member: Member): void;
   send(from: Member, message: PeerMessage): void;
   /** Reports that the member has crashed. */

@@ -1,6 +1,7 @@
 /**
- * Clients that hold a lease, like agents. Each has one lease at a time, renews it three times per TTL through one
- * member until that fails, and stops renewing it at some point. They record only what they were promised.
+ * Simulated clients that hold a lease, as agents do. Each holds one lease at a time, renews it three times per TTL
+ * through the same member until a call fails, and eventually abandons it. They record only the TTLs that the cluster
+ * promised.
  */
 import { RosterError } from '../../../core/errors.ts';
 import type { Prng } from '../../../core/util/prng.ts';
@@ -10,7 +11,7 @@ import type { Member } from './member.ts';
 
 const WIRE_MS = 2;
 const TTL_SECONDS = [3, 6, 9];
-/** After each renewal, one in this number of leases is abandoned. */
+/** After each renewal, the lease is abandoned with a probability of one in this many. */
 const LEAVES = 5;
 const TIMEOUT_MS = 1_000;
 
@@ -21,7 +22,7 @@ export class Keeper {
   readonly #prng: Prng;
   #member: Member;
   #lease: { id: bigint; ttlSeconds: number } | undefined;
-  /** Identifies the present call, so that late responses can be ignored. */
+  /** Identifies the current call so that late responses can be ignored. */
   #turn = 0;
   stopped = false;
 
@@ -52,7 +53,7 @@ export class Keeper {
     });
   }
 
-  /** Runs `ask` on the member and sends back its response. */
+  /** Runs `invoke` on the member and delivers its response to `onResult`. */
   #ask<T>(turn: number, ask: (member: Member, done: (result: T) => void) => void, take: (result: T) => void): void {
     const member = this.#member;
     this.#host.time.after(WIRE_MS, () => {

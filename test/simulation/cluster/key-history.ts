@@ -1,4 +1,4 @@
-/** Splits the history into the actions on each key, for the linearizability search. */
+/** Splits the history into per-key actions for the linearizability search. */
 import type { Operation } from './history.ts';
 import { isOpen } from './history.ts';
 import type { Step } from './linearizability.ts';
@@ -6,9 +6,9 @@ import { MISSING, type Replay } from './replay.ts';
 import { actionsOf } from './requests.ts';
 
 /**
- * Keys on leases are left out, because no operation deletes them. An operation with an open outcome counts if it is in
- * the log, at any time after its call. If it never reached the log, it had no effect, and a read of its value cannot be
- * explained.
+ * Leased keys are excluded because their deletion does not correspond to a recorded key operation. An operation with an
+ * unknown outcome is included if it appears in the log, and may take effect at any time after its call. If it never
+ * reached the log, it had no effect, so any read of its value is a violation.
  */
 export function stepsByKey(
   operations: readonly Operation[],

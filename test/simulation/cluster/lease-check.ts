@@ -1,6 +1,6 @@
 /**
- * Checks that no lease ends before the time promised to its holder. Times are true times; since the clocks of members
- * may be fast by the drift of the run, the promise is shorter by that much. Also checks that leases do end.
+ * Checks that no lease expires before the time promised to its holder, and that leases do eventually expire. All times
+ * are true time. Member clocks may run fast by up to the run's drift, so the promise is shortened accordingly.
  */
 
 import type { AppliedEntry } from './state-check.ts';
@@ -24,8 +24,8 @@ export class Leases {
   }
 
   /**
-   * Records that a client, which had asked at `fromMs`, was told the remaining time of the lease. `renewed` if it had
-   * asked for a renewal.
+   * Records the remaining TTL returned to a client for a request sent at `fromMs`. `renewed` is true if the request was
+   * a renewal.
    */
   promised(id: bigint, fromMs: number, ttlSeconds: number, renewed: boolean): void {
     if (renewed) this.renewals++;
@@ -46,7 +46,7 @@ export class Leases {
     }
     for (const { id, fromMs, ttlSeconds } of this.#promises) {
       const end = ends.get(id);
-      // A renewal may not succeed after the end of the lease.
+      // A renewal must not succeed after the lease has expired.
       until.set(id, Math.max(until.get(id) ?? 0, fromMs + lifeMs(ttlSeconds)));
       check(
         end === undefined || fromMs <= end,

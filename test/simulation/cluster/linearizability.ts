@@ -1,28 +1,25 @@
 /**
- * Searches for an order that explains the history of one key, with the algorithm of Wing and Gong and Lowe's cache of
- * visited states. It uses only what clients have seen, not revisions or the log.
+ * Searches for a linearization of one key's history, using the Wing and Gong algorithm with Lowe's cache of visited
+ * states. It relies only on what clients observed, not on revisions or the log.
  */
 import type { KeyAction } from './history.ts';
 
-/** One action of a client on the key. */
+/** A single client action on the key. */
 export interface Step {
   readonly calledAt: number;
-  /** Infinity if it took effect at any time after the call. */
+  /** Infinity if the action may have taken effect at any time after the call. */
   readonly returnedAt: number;
   readonly action: KeyAction;
-  /**
-   * Of the possible next steps, the one with the smallest hint is tried first. This changes the duration of the search,
-   * not its result.
-   */
+  /** Candidate steps are tried in ascending hint order. This affects how long the search takes, not its result. */
   readonly hint?: number;
 }
 
-/** The search gives up after this number of dead ends. */
+/** The search gives up after this many dead ends. */
 export const WRONG_PLACES_MAX = 200_000;
 
 interface Moment {
   readonly step: number;
-  /** The matching return of a call. */
+  /** For a call event, the matching return event. */
   readonly end: Moment | undefined;
   before: Moment | undefined;
   after: Moment | undefined;
@@ -47,7 +44,7 @@ function apply(action: KeyAction, value: Value): { value: Value } | false {
   }
 }
 
-/** Returns all calls and returns as a list in order of time. */
+/** Builds a chronological linked list of all calls and returns, and returns its head. */
 function moments(steps: readonly Step[]): Moment {
   const times: { at: number; order: number; moment: Moment }[] = [];
   for (const [step, { calledAt, returnedAt }] of steps.entries()) {
@@ -76,7 +73,7 @@ function giveBack(moment: Moment): void {
   if (moment.after !== undefined) moment.after.before = moment;
 }
 
-/** A decision of the search: the next step, and its alternatives. */
+/** A decision point in the search: the chosen step and its alternatives. */
 interface Choice {
   /** The value before the step. */
   readonly value: Value;
@@ -88,7 +85,7 @@ interface Choice {
 class Search {
   readonly #steps: readonly Step[];
   readonly #head: Moment;
-  /** Known dead ends: the steps done, as bits, and the value after them. */
+  /** Known dead ends, keyed by the bitmask of completed steps and the resulting value. */
   readonly #wrong = new Set<string>();
   readonly #path: Choice[] = [];
   #done = 0n;
@@ -120,7 +117,7 @@ class Search {
     return true;
   }
 
-  /** Returns the open calls that precede the first return: the steps that can be next. */
+  /** Returns the pending calls that precede the first return. Any of them may be linearized next. */
   #candidates(): Moment[] {
     const candidates: Moment[] = [];
     for (let at = this.#head.after; at?.end !== undefined; at = at.after) candidates.push(at);
@@ -129,8 +126,8 @@ class Search {
   }
 
   /**
-   * Takes the first possible candidate at or after `from`. Returns its index, or the number of candidates if none is
-   * possible.
+   * Takes the first valid candidate at or after `from`. Returns its index, or the number of candidates if none is
+   * valid.
    */
   #take(candidates: readonly Moment[], from: number): number {
     for (let at = from; at < candidates.length; at++) {
@@ -162,7 +159,7 @@ class Search {
   }
 }
 
-/** Returns `undefined` if the search was given up. All steps must have taken effect. */
+/** Returns `undefined` if the search gave up. Every step must have taken effect. */
 export function isLinearizable(steps: readonly Step[]): boolean | undefined {
   return new Search(steps).run();
 }

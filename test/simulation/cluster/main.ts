@@ -1,6 +1,6 @@
 /**
- * The command `npm run sim`: runs many seeds on all processors, repeats one seed with a trace, or searches for the
- * canaries. The output is meant for people; the exit code is 1 if a check failed.
+ * Entry point for `npm run sim`. Runs many seeds on all CPUs, replays one seed with a trace, or searches for the
+ * planted bugs. Output is human-readable; the exit code is 1 if a check failed.
  */
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
@@ -53,7 +53,7 @@ async function many(): Promise<boolean> {
   return sweep.run();
 }
 
-/** Runs the seed in this process, so that a debugger can be used. */
+/** Runs the seed in-process so that a debugger can attach. */
 async function one(): Promise<boolean> {
   const seed = number('seed');
   const changes = JSON.parse(values.settings) as Partial<Settings>;

@@ -1,7 +1,7 @@
 /**
- * One member, built from the production parts in the same way as by the server, with disks in memory and a clock of its
- * own. This file owns start, crash and pause. Everything that reaches the member goes through `enter`, so that a dead
- * member receives nothing and a paused one receives it later.
+ * A simulated member, assembled from production components just as the server does it, but with in-memory disks and its
+ * own clock. This module owns starting, crashing and pausing. All input goes through `enter`, so a dead member receives
+ * nothing and a paused member receives it after resuming.
  */
 import { createStateMachine } from '../../../core/apply/create.ts';
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
@@ -34,32 +34,34 @@ import { Violation } from './violation.ts';
 
 const TICK_MS = 100;
 const IDENTITY = { clusterId: 7n };
-/** The time that a process needs to start. */
+/** Simulated process startup time. */
 const START_MS = 20;
-/** The wall clock time at the start of a run. */
+/** Wall-clock time at the start of a run. */
 const EPOCH_MS = 1_700_000_000_000;
-/** Interval at which a member publishes its name until the cluster has it. */
+/** Interval at which a member republishes its name until the cluster has recorded it. */
 const PUBLISH_AGAIN_MS = 500;
 const SPACE_RETRY_MS = 1_000;
 const STRANGERS_MAX = 32;
-/** If commits take longer than this, snapshots use larger ones, so that they finish in a reasonable time. */
+/**
+ * If commits take longer than this, snapshots are staged in larger commits so that they finish in a reasonable time.
+ */
 const SLOW_COMMIT_MS = 100;
 
 export class Member {
   readonly id: bigint;
   readonly disks: Disks;
-  /** Defined while the member serves. */
+  /** Defined only while the member is serving. */
   node: Node | undefined;
   machine: StateMachine | undefined;
   alive = false;
   paused = false;
-  /** Whether it stays down until it is called back. */
+  /** Whether the member is kept offline until it is explicitly brought back. */
   away = false;
-  /** Whether it has been removed from the cluster and has noticed that. */
+  /** Whether the member has learned that it was removed from the cluster. */
   removed = false;
-  /** Whether it is refilling a lost log. Until that is done, it does not count towards a majority. */
+  /** Whether the member is refilling a lost log. It does not count toward quorum until the refill completes. */
   refilling = false;
-  /** The points at which it will crash when it reaches them. */
+  /** Armed crash points. The member crashes when it reaches any of them. */
   readonly #diesAt = new Set<CrashPoint>();
   readonly #host: Host;
   readonly #founders: readonly bigint[];
@@ -71,11 +73,11 @@ export class Member {
   #commitAtMs = 0;
   #failsCommit = false;
   #wal: Wal | undefined;
-  /** Reset at every start. */
+  /** Reset on every start. */
   #addresses: AddressBook;
   #urls = new Map<bigint, readonly string[]>();
 
-  /** `founders` are the initial members of the cluster; empty for a member that joins later. */
+  /** `founders` lists the cluster's initial members. It is empty for a member that joins later. */
   constructor(id: bigint, host: Host, founders: readonly bigint[]) {
     const { settings } = host;
     this.id = id;
@@ -88,7 +90,7 @@ export class Member {
     this.disks = new Disks(host, this.#prng, (delayMs, task) => this.later(delayMs, task));
   }
 
-  /** The number of the present run of its process. */
+  /** Identifies the current process. Changes on every start and crash. */
   get run(): number {
     return this.#run;
   }
@@ -97,7 +99,7 @@ export class Member {
     return this.node?.status().isLeader === true;
   }
 
-  /** The time on the clock of this member. */
+  /** The current time on this member's clock. */
   get clockMs(): number {
     const ms = this.#host.time.nowMs * this.#rate;
     return EPOCH_MS + this.#skewMs + (this.#host.bug.clock?.(ms) ?? ms);
@@ -111,7 +113,7 @@ export class Member {
     });
   }
 
-  /** Runs `task` as this member: now, or after its pause. Never if it is dead. */
+  /** Runs `task` on this member immediately, or on resume if it is paused. Drops the task if the member is dead. */
   enter(task: () => void): void {
     if (!this.alive) return;
     if (this.paused) {
@@ -128,14 +130,14 @@ export class Member {
     if (this.node !== undefined) this.#host.raft.status(this.node.status());
   }
 
-  // ---- faults by the nemesis; they return whether they had an effect
+  // ---- Fault injection by the nemesis. A boolean result indicates whether the fault took effect.
 
   dieAt(point: CrashPoint): boolean {
     this.#diesAt.add(point);
     return true;
   }
 
-  /** Crashes the member if that was requested for this point. */
+  /** Crashes the member if this crash point is armed. */
   mayDie(point: CrashPoint): void {
     if (!this.#diesAt.delete(point)) return;
     this.#host.tally.count(`diedAt:${point}`);
@@ -158,13 +160,13 @@ export class Member {
     return this.alive;
   }
 
-  /** Makes its next commit of the state fail. */
+  /** Makes the next state commit fail. */
   failCommit(): boolean {
     this.#failsCommit = true;
     return this.alive;
   }
 
-  /** Cancels all planned faults. */
+  /** Cancels all pending faults. */
   mend(): void {
     this.#diesAt.clear();
     this.#failsCommit = false;
@@ -172,7 +174,7 @@ export class Member {
     if (this.paused) this.resume();
   }
 
-  /** Crashes the process or the whole machine at once. */
+  /** Immediately kills the process or simulates a power loss. */
   crash(powerLoss: boolean): boolean {
     if (!this.alive) return false;
     this.#host.tally.note(this.#host.time.nowMs, Number(this.id), powerLoss ? 'power loss' : 'killed');
@@ -190,7 +192,7 @@ export class Member {
     return true;
   }
 
-  /** Stops as a process does on SIGTERM: transfers the leadership, completes pending requests and closes the log. */
+  /** Shuts down gracefully, as on SIGTERM: transfers leadership, completes pending requests and closes the log. */
   stop(): void {
     this.enter(() => {
       const { node } = this;
@@ -203,13 +205,13 @@ export class Member {
     });
   }
 
-  // ---- calls by clients, the operator and other members
+  // ---- Calls from clients, the operator and peers
 
   hear(message: PeerMessage): void {
     this.node?.step(message);
   }
 
-  /** Another member has connected and announced its URLs. */
+  /** Called when a peer connects and announces its URLs. */
   greeted(from: bigint, urls: readonly string[]): void {
     if (this.#addresses.heard(from, urls, this.#host.time.nowMs)) this.#connect();
   }
@@ -222,7 +224,7 @@ export class Member {
     this.#urls = new Map(this.#addresses.addresses.map(({ id, peerUrls }) => [id, peerUrls]));
   }
 
-  /** Does the same as server/member/peer/peers.ts. */
+  /** Mirrors the logic in server/member/peer/peers.ts. */
   #follow({ membership, appliedIndex }: StateMachine): void {
     const { members, removed } = membership;
     this.#host.places.listed(members, appliedIndex);
@@ -237,7 +239,7 @@ export class Member {
     this.node?.transferLeadership(to, done);
   }
 
-  // ---- start and stop
+  // ---- Startup and shutdown
 
   start(): void {
     if (this.alive || this.removed || this.away) return;
@@ -247,14 +249,14 @@ export class Member {
     this.later(START_MS, () => this.#open());
   }
 
-  /** Commits of the state reach the disk in order. */
+  /** State commits reach the disk in order. */
   #deferCommit(task: () => void): void {
     const { time, settings } = this.#host;
     this.#commitAtMs = Math.max(this.#commitAtMs, time.nowMs + this.#prng.float() * settings.commitMs);
     this.later(this.#commitAtMs - time.nowMs, task);
   }
 
-  /** Opens the state and the log in the same way as server/member/start/open-storage.ts. */
+  /** Opens the state and the log, mirroring server/member/start/open-storage.ts. */
   #open(): void {
     const { place, log } = this.disks;
     const { commitMs, checkpointMs } = this.#host.settings;
@@ -269,7 +271,7 @@ export class Member {
         watch: { sliceRevisionsMax: 5, responseBytesMax: 400 },
         stagedCommitBytes: commitMs > SLOW_COMMIT_MS ? 20_000 : 500,
         leaseCheckpointIntervalMs: checkpointMs,
-        // This check would refuse to replace one of three members while another one is away.
+        // The strict check would reject replacing one of three members while another is offline.
         strictReconfigCheck: !this.#host.settings.turnover,
       },
     });
@@ -283,7 +285,7 @@ export class Member {
       if (found.kind === 'damaged') this.#damaged(machine, found);
       else if (found.kind === 'empty') this.#found(machine, found);
       else {
-        // The log was set aside before, by a process that crashed before it learned of that.
+        // A previous process moved the corrupt log aside but crashed before its callback ran.
         if (this.disks.rotten) this.disks.accept();
         this.#goOn(machine, found);
       }
@@ -294,7 +296,7 @@ export class Member {
   }
 
   get #logOptions(): WalOptions {
-    // While the disk is full, the log checks regularly whether it has room again.
+    // While the disk is full, the log periodically checks for free space.
     let full = false;
     const again = () => {
       if (!full) return;
@@ -310,10 +312,10 @@ export class Member {
     return { segmentBytes: this.#host.settings.segmentBytes, onSpace };
   }
 
-  /** The first start of a member. */
+  /** Handles a member's first start. */
   #found(machine: StateMachine, empty: EmptyLog): void {
     const founders = this.#founders.map((ID) => ({ ...defaults(MemberRow), ID, peerURLs: [peerUrl(ID)] }));
-    // A joining member gets the members from another one.
+    // A joining member gets the member list from an existing member.
     const members = founders.length > 0 ? founders : this.#host.places.latest;
     machine.bootstrap(members, confStateOf(this.#founders));
     machine.commit((failure) => {
@@ -326,7 +328,7 @@ export class Member {
     });
   }
 
-  /** Starts with a new log that the others refill, if that is possible. Otherwise the member stays down. */
+  /** Starts with an empty log for peers to refill, if possible. Otherwise the member stays down. */
   #damaged(machine: StateMachine, damage: LogDamage): void {
     const { disks, id } = this;
     if (!disks.rotten) throw new Violation('start', `${id}: the log is damaged: ${damage.message}`);
@@ -409,12 +411,14 @@ export class Member {
     return nodeConfig(this.id, { preVote, limits });
   }
 
-  /** Publishes the member's name and client URLs, as the server does. Until then it does not count as started. */
+  /**
+   * Publishes the member's name and client URLs, as the server does. The member is not considered started until then.
+   */
   #publish(): void {
     const own = this.machine?.membership.member(this.id);
     if (own !== undefined && own.name !== '') return;
     const again = () => this.later(PUBLISH_AGAIN_MS, () => this.#publish());
-    // A member that does not know about its addition yet waits for that.
+    // Wait until the member has learned of its own addition.
     if (own === undefined || this.machine?.confState.voters.length === 0) again();
     else {
       const attributes = { ID: this.id, name: `m${this.id}`, clientURLs: [`http://m${this.id}:2379`] };
@@ -422,7 +426,7 @@ export class Member {
     }
   }
 
-  /** Timers do not accumulate while a process is paused: only one tick is left. */
+  /** Ticks do not accumulate while the process is paused: only one stays pending. */
   #scheduleTick(delayMs: number): void {
     const run = this.#run;
     this.#host.time.after(delayMs / this.#rate, () => {
@@ -442,7 +446,7 @@ export class Member {
     this.later(everyMs, () => this.#keepCopies(everyMs));
   }
 
-  /** The member was removed: its process stops for good, a little later. */
+  /** Permanently stops the process shortly after the member learns of its removal. */
   #leave(): void {
     this.#host.tally.count('removedKnows');
     this.later(this.#prng.float() * 1_000, () => {
@@ -451,7 +455,7 @@ export class Member {
     });
   }
 
-  /** Takes the refill state from a hard state that was written or found. */
+  /** Updates `refilling` from a hard state that was just written or recovered. */
   writes(hardState: HardState | undefined): void {
     if (hardState === undefined) return;
     const refilling = (hardState.refilling ?? 0n) !== 0n;
@@ -459,14 +463,14 @@ export class Member {
     this.refilling = refilling;
   }
 
-  /** Returns whether this commit must fail. */
+  /** Returns whether this commit should fail, and clears the injected failure. */
   takeCommitFailure(): boolean {
     const fails = this.#failsCommit;
     this.#failsCommit = false;
     return fails;
   }
 
-  /** The process exits because of the error, and is restarted like any crashed one. */
+  /** Exits the process on a fatal error. It is then restarted as after any other crash. */
   #fatal(error: Error | undefined): void {
     this.#host.tally.note(this.#host.time.nowMs, Number(this.id), `fatal: ${error?.message}`);
     this.#host.tally.count('fatalStop');
@@ -474,7 +478,7 @@ export class Member {
   }
 }
 
-/** The first peer URL of a member. */
+/** Returns a member's initial peer URL. */
 export function peerUrl(id: bigint): string {
   return `http://m${id}:2380`;
 }

@@ -1,4 +1,4 @@
-/** Causes the faults of a run at random times, and ends them. */
+/** Injects faults at random times during a run and later heals them. */
 import type { Prng } from '../../../core/util/prng.ts';
 import type { Host } from './host.ts';
 import type { Member } from './member.ts';
@@ -7,7 +7,7 @@ import { CRASH_POINTS, INSTALL_POINTS } from './observed.ts';
 import type { Fault } from './settings.ts';
 
 const RESTART_MS = 2_000;
-/** A member that has not stopped on request after this time is killed. */
+/** A member that has not shut down gracefully within this time is killed. */
 const STOP_MS_MAX = 15_000;
 
 export class Nemesis {
@@ -16,9 +16,9 @@ export class Nemesis {
   readonly #prng: Prng;
   #mends: (() => void)[] = [];
   #over = false;
-  /** Members that stay dead after the end of the faults. */
+  /** Members that remain down after the fault phase ends. */
   readonly staysDead = new Set<Member>();
-  /** Each gets a random member, and returns whether it had an effect. */
+  /** Each injector receives a random member and returns whether the fault took effect. */
   readonly #strokes: Readonly<Record<Fault, (member: Member) => boolean>> = {
     split: () => this.#split(),
     cutPair: (member) => this.#cut([member], [this.#pick()], 'both'),
@@ -31,7 +31,7 @@ export class Nemesis {
     kill: (member) => member.crash(false),
     crashInTurn: (member) => member.dieAt(CRASH_POINTS[this.#prng.int(CRASH_POINTS.length)]!),
     crashInInstall: (member) => {
-      // A member that was cut off for a while needs a snapshot.
+      // A member that is partitioned long enough needs a snapshot to catch up.
       this.#cut([member], this.#others(member), 'both');
       return member.dieAt(INSTALL_POINTS[this.#prng.int(INSTALL_POINTS.length)]!);
     },
@@ -69,7 +69,7 @@ export class Nemesis {
     });
   }
 
-  /** Ends all faults. Some of the members for which `mayStayDead` is true stay dead. */
+  /** Heals all faults. Some members for which `mayStayDead` returns true remain down. */
   end(mayStayDead: (member: Member, dead: ReadonlySet<Member>) => boolean): void {
     this.#over = true;
     for (const mend of this.#mends.splice(0)) mend();
@@ -89,7 +89,7 @@ export class Nemesis {
     }
   }
 
-  /** Restarts a crashed member after a while. */
+  /** Restarts a crashed member after a random delay. */
   crashed(member: Member): void {
     if (this.staysDead.has(member)) return;
     this.#host.time.after(this.#prng.float() * RESTART_MS, () => {
@@ -129,7 +129,7 @@ export class Nemesis {
     return this.#prng.float() * this.#host.settings.lastingMs;
   }
 
-  /** Undoes a fault after a while, or at the end of all faults. */
+  /** Heals a fault after a random delay, or when the fault phase ends. */
   #mendLater(mend: () => void): void {
     this.#mends.push(mend);
     this.#host.time.after(this.#lasting(), mend);
@@ -158,10 +158,7 @@ export class Nemesis {
     return true;
   }
 
-  /**
-   * Pauses a member and cuts it off, so that it does not notice after the pause that the others have continued without
-   * it.
-   */
+  /** Pauses and partitions a member, so that on resuming it cannot tell that the others have moved on without it. */
   #stall(member: Member): boolean {
     if (!this.#pause(member)) return false;
     return this.#cut([member], this.#others(member), 'both');
@@ -178,7 +175,7 @@ export class Nemesis {
     return true;
   }
 
-  /** Logs are lost only on a minority of the members, because the others must have all acknowledged entries. */
+  /** Only a minority of members may lose their logs, because the rest must hold every acknowledged entry. */
   #rot(member: Member): boolean {
     const forGood = this.#mayLoseLog(member);
     member.crash(this.#coin());
@@ -187,7 +184,7 @@ export class Nemesis {
   }
 
   /**
-   * Whether the other members remain a majority in every configuration that may come into force before the log is
+   * Whether the other members still form a quorum in every configuration that may take effect before the log is
    * refilled.
    */
   #mayLoseLog(member: Member): boolean {

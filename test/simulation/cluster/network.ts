@@ -1,6 +1,6 @@
 /**
- * The network between members. It loses, duplicates, delays and reorders messages, and can be cut by the nemesis.
- * Messages are encoded, as they are between processes. There is no guarantee about order or delivery.
+ * The simulated peer network. It drops, duplicates, delays and reorders messages, and the nemesis can partition it.
+ * Messages are encoded as they would be between processes. Neither ordering nor delivery is guaranteed.
  */
 import { PeerMessage } from '../../../core/node/peer-message.ts';
 import type { Prng } from '../../../core/util/prng.ts';
@@ -9,13 +9,11 @@ import type { Settings } from './settings.ts';
 import type { Tally } from './tally.ts';
 import type { Timeline } from './timeline.ts';
 
-/**
- * On a cut connection, one in this number of messages is reported as undeliverable, as a closed connection would be.
- */
+/** On a cut link, one in this many messages is reported as undeliverable, as it would be on a closed connection. */
 const UNREACHABLE_TOLD = 20;
 
 export class Network {
-  /** The number of cuts on each connection, by `from>to`. */
+  /** The number of active cuts on each link, keyed by `from>to`. */
   readonly #cuts = new Map<string, number>();
   readonly #settings: Settings;
   readonly #time: Timeline;
@@ -24,7 +22,7 @@ export class Network {
   readonly #deliver: (message: PeerMessage) => void;
   /** Called for some of the messages that could not be delivered. */
   onUnreachable: (from: bigint, to: bigint) => void = () => {};
-  /** If set, messages are delayed, but nothing else happens to them. */
+  /** When set, messages are only delayed: no loss, duplication or jitter. */
   calm = false;
   delivered = 0;
 
@@ -64,7 +62,7 @@ export class Network {
     }
     this.#time.after(delay, () => {
       const message = decode(PeerMessage, bytes);
-      // Messages in transit are lost when the connection is cut.
+      // In-flight messages are lost when the link is cut.
       if (this.isCut(message.from, message.to)) this.#tally.count('messageCut');
       else {
         this.delivered++;
@@ -77,7 +75,7 @@ export class Network {
     return (this.#cuts.get(`${from}>${to}`) ?? 0) > 0;
   }
 
-  /** Cuts the connection in this direction. The returned function removes this cut. */
+  /** Cuts the link in one direction. Returns a function that undoes this cut. */
   cut(from: bigint, to: bigint): () => void {
     const wire = `${from}>${to}`;
     this.#cuts.set(wire, (this.#cuts.get(wire) ?? 0) + 1);

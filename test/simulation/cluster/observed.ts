@@ -1,7 +1,4 @@
-/**
- * Wraps the log and the state machine of a member: reports all calls to the checkers, and provides the points at which
- * the member can crash.
- */
+/** Wrappers for a member's log and state machine that report every call to the checkers and provide crash points. */
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import type {
   ApplyResult,
@@ -27,14 +24,14 @@ import {
 import type { Host } from './host.ts';
 import type { Member } from './member.ts';
 
-/** Interrupts the current work of a member that crashes. */
+/** Thrown to abort a member's current work when it crashes. */
 export class Crash extends Error {}
 
 /** Points at which a member can crash. */
 export const CRASH_POINTS = ['append', 'send', 'apply', 'commit', 'confChange'] as const;
 /**
- * Points during the installation of a snapshot: content received, installation begun, state adopted, log reset, reset
- * complete, mark cleared.
+ * Crash points during snapshot installation: content received, install started, state adopted, log reset started, log
+ * reset complete, marker cleared.
  */
 export const INSTALL_POINTS = ['received', 'install', 'adopted', 'reset', 'resetDone', 'installed'] as const;
 export type CrashPoint = (typeof CRASH_POINTS)[number] | (typeof INSTALL_POINTS)[number];

@@ -1,7 +1,7 @@
 /**
- * The operator of the cluster. Adds, promotes, removes and replaces members through any member, and starts and stops
- * their processes. Its decisions use what the cluster reports, not what the checkers know; only the processes follow
- * the real configuration.
+ * The simulated cluster operator. Adds, promotes, removes and replaces members through any member, and starts and stops
+ * their processes. Decisions are based on what the cluster reports, not on what the checkers know; only process
+ * management uses the true configuration.
  */
 import { RosterError } from '../../../core/errors.ts';
 import type { ApplyResult } from '../../../core/machine/machine.ts';
@@ -16,35 +16,34 @@ import type { Host } from './host.ts';
 import { type Member, peerUrl } from './member.ts';
 import { Turnover } from './turnover.ts';
 
-/** The largest number of processes, including those of removed members. */
+/** Maximum number of processes, including those of removed members. */
 const PROCESSES_MAX = 8;
 const VOTERS_MAX = 5;
-/** Changes requested at the same time. The cluster makes them one after the other. */
+/** Maximum number of concurrent change requests. The cluster applies them one at a time. */
 const CHANGES_MAX = 2;
-/** The process of a removed member that does not notice its removal (a ghost) is stopped after at most this time. */
+/** Maximum time before the operator stops a ghost: a removed member that has not noticed its removal. */
 const GHOST_MS_MAX = 8_000;
 const LOOK_MS = 250;
-/** A change without a response may stay pending this long in a paused member. */
+/** How long an unacknowledged change may remain pending on a paused member. */
 const OPEN_MS = 20_000;
 const FIRST_NEW_ID = 11n;
-/** The longest time that a moved member keeps listening on its old address. */
+/** Maximum time that a moved member keeps listening on its old address. */
 const MOVE_MS_MAX = 8_000;
 
 export class Operator {
   readonly #host: Host;
   readonly #prng: Prng;
   #nextId = FIRST_NEW_ID;
-  /** The number of changes in progress. */
   #busy = 0;
   #over = false;
-  /** Members that are being added, until the outcome is known. */
+  /** Members whose addition was requested but has no known outcome yet. */
   readonly #adding = new Set<bigint>();
   readonly #ghosts = new Set<Member>();
-  /** Members whose address is being changed, or may still change. */
+  /** Members with an address change that is in progress or may still take effect. */
   readonly #moving = new Set<bigint>();
   #moves = 0;
   readonly #turnover: Turnover | undefined;
-  /** Requested changes whose outcome is not known yet. */
+  /** Requested changes whose outcome is not yet known. */
   readonly open = new Set<Omit<MemberChange, 'id'>>();
 
   constructor(host: Host, prng: Prng) {
@@ -60,7 +59,7 @@ export class Operator {
     this.#plan();
   }
 
-  /** Requests no more changes. Processes still follow the configuration. */
+  /** Stops requesting changes. Processes continue to track the configuration. */
   end(): void {
     this.#over = true;
     this.#turnover?.end();
@@ -88,7 +87,7 @@ export class Operator {
     });
   }
 
-  /** Starts a process for every member of the configuration, and stops all others after a while. */
+  /** Starts a process for every member in the configuration and stops all other processes after a delay. */
   #follow(): void {
     const { conf, entries } = this.#host.state;
     if (conf === undefined) return;
@@ -108,7 +107,7 @@ export class Operator {
     }
   }
 
-  /** Voters that are in an uncommitted change. The change may not be committed without them. */
+  /** Returns the voters in uncommitted changes, which may be unable to commit without them. */
   #coming(conf: ConfState): bigint[] {
     const { raft, state } = this.#host;
     return raft.changesAfter(state.confIndex).flatMap((entry) => {
@@ -121,7 +120,7 @@ export class Operator {
     return from.length === 0 ? undefined : from[this.#prng.int(from.length)];
   }
 
-  /** Requests one change, based on the configuration that a random member knows. */
+  /** Requests one change, based on a random member's view of the configuration. */
   #act(): void {
     const through = this.#pick(this.#host.members.filter(({ node }) => node !== undefined));
     if (through === undefined) return;
@@ -157,7 +156,7 @@ export class Operator {
     });
   }
 
-  /** Changes the address of a member or the cluster version. */
+  /** Updates either a member's address or the cluster version. */
   #update(node: Node, id: bigint): void {
     if (this.#prng.int(2) > 0 && !this.#moving.has(id)) {
       this.#move(node, id);
@@ -169,7 +168,9 @@ export class Operator {
     );
   }
 
-  /** The member listens on its new address before the cluster learns it, and leaves the old one some time later. */
+  /**
+   * The member listens on its new address before the cluster learns of it, and closes the old address some time later.
+   */
   #move(node: Node, id: bigint): void {
     const { places, tally, time } = this.#host;
     const url = `http://m${id}-${++this.#moves}:2380`;
@@ -202,8 +203,8 @@ export class Operator {
   }
 
   /**
-   * Voters do not change from the loss of a log to the end of its refill, because that could cost the majority
-   * (core/raft/refill.ts). The cluster cannot know of the loss before the member starts again.
+   * The voter set must not change between a log loss and the end of its refill, because that could break quorum
+   * (core/raft/refill.ts). The cluster cannot detect the loss until the member restarts.
    */
   get #isLogLost(): boolean {
     return this.#host.members.some(({ disks, refilling }) => disks.rotten || refilling);

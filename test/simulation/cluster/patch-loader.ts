@@ -1,10 +1,10 @@
 /**
- * A module loader that changes the text of modules, for canaries. Production code therefore needs no switches for bugs.
- * If the text to be replaced does not occur exactly once, the code has changed and the canary must be updated.
+ * A module loader that plants bugs by patching module source, so that production code needs no bug switches. If the
+ * search string does not occur exactly once, the code has changed and the patch must be updated.
  */
 import type { LoadHook } from 'node:module';
 
-/** Replaces `find` by `replace` in the compiled `file`, such as `core/raft/leadership`. */
+/** Replaces `find` with `replace` in the compiled `file`, such as `core/raft/leadership`. */
 export interface Patch {
   readonly file: string;
   readonly find: string;

@@ -1,16 +1,16 @@
 /**
- * Maps peer URLs to members, as DNS, routers and listeners do for real processes. Also keeps the latest list of
- * members, which a joining member gets from the operator.
+ * Maps peer URLs to members, standing in for DNS, routing and listeners. Also tracks the latest member list, which the
+ * operator passes to a joining member.
  */
 import type { Member as MemberRow } from '../../../core/wire/messages.ts';
 
 export class Places {
-  /** The URLs on which each member listens, the newest last. */
+  /** The URLs that each member listens on, newest last. */
   readonly #open = new Map<bigint, string[]>();
   #latest: readonly MemberRow[] = [];
   #latestIndex = -1;
 
-  /** The member also listens on `url` from now on. */
+  /** Adds `url` to the URLs that the member listens on. */
   open(id: bigint, url: string): void {
     const urls = this.#open.get(id) ?? [];
     if (!urls.includes(url)) this.#open.set(id, [...urls, url]);
@@ -24,7 +24,7 @@ export class Places {
     );
   }
 
-  /** The URLs on which the member listens. */
+  /** Returns the URLs that the member listens on. */
   of(id: bigint): readonly string[] {
     return this.#open.get(id) ?? [];
   }
@@ -33,7 +33,7 @@ export class Places {
     return this.of(id).some((url) => urls.includes(url));
   }
 
-  /** Records the list of members that a member has after `appliedIndex` entries. */
+  /** Records the member list as of `appliedIndex`. */
   listed(members: readonly MemberRow[], appliedIndex: number): void {
     if (appliedIndex < this.#latestIndex || members.length === 0) return;
     this.#latest = members;

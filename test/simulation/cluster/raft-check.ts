@@ -1,7 +1,6 @@
 /**
- * Checks the properties of figure 3 of the Raft paper from outside: from what members write, send, apply and report.
- * Also checks that votes and acknowledgements are durable before they are sent, and that durable data is still there
- * after a restart.
+ * Checks the properties in figure 3 of the Raft paper by observing what members write, send, apply and report. Also
+ * checks that votes and acknowledgments are durable before they are sent, and that durable data survives a restart.
  */
 import type { NodeStatus } from '../../../core/node/node.ts';
 import type { RecoveredLog } from '../../../core/node/world.ts';
@@ -13,7 +12,7 @@ import { check } from './violation.ts';
 const { APPEND, APPEND_RESPONSE, HEARTBEAT, VOTE_RESPONSE } = MessageType.values;
 const RAFT = 'raft';
 
-/** The log of one member as it was given to its disk, and how much of it the disk has confirmed. */
+/** A member's log as submitted to its disk, and how much of it is durable. */
 class LogView {
   prevIndex = 0;
   prevTerm = 0;
@@ -22,11 +21,11 @@ class LogView {
   changes: Entry[] = [];
   durableIndex = 0;
   hardState: HardState = { term: 0, vote: 0n, commit: 0 };
-  /** Writes that are not confirmed yet, oldest first. */
+  /** Writes that are not yet durable, oldest first. */
   writes: { lastIndex: number; hardState: HardState | undefined; reset: boolean }[] = [];
   /** The index of the last installed snapshot. The log may not have been reset to it yet. */
   adoptedIndex = -1;
-  /** Since the last start of the member. */
+  /** Reset when the member restarts. */
   commitIndex = 0;
   leaderTerm = 0;
 
@@ -44,47 +43,47 @@ class LogView {
     if (entry.type === EntryType.values.CONF_CHANGE) this.changes.push(entry);
   }
 
-  /** Drops entry `index` and all later ones. */
+  /** Drops the entries from `index` onward. */
   cut(index: number): void {
     this.terms.length = index - this.prevIndex - 1;
     while (this.changes.length > 0 && this.changes.at(-1)!.index >= index) this.changes.pop();
   }
 }
 
-/** An entry that at least one log has at an index. */
+/** An entry seen at a given index in at least one log. */
 interface KnownEntry {
   readonly term: number;
   readonly digest: number;
-  /** The term of the entry before it, or `undefined` if that is not known. */
+  /** The term of the preceding entry, or `undefined` if unknown. */
   prevTerm: number | undefined;
 }
 
 export class RaftCheck {
   readonly #logs = new Map<bigint, LogView>();
   readonly #leaders = new Map<number, bigint>();
-  /** The candidate that a member has voted for, by `member/term`. */
+  /** The candidate that each member voted for, keyed by `member/term`. */
   readonly #votes = new Map<string, bigint>();
-  /** By index: the entries that logs have there, one per term. */
+  /** The entries seen at each index, one per term. */
   readonly #entries: KnownEntry[][] = [];
-  /** By index: the term of the applied entry, and the term of the member that applied it first. */
+  /** For each index, the applied entry's term and the current term of the member that first applied it. */
   readonly #applied: { term: number; seenInTerm: number }[] = [];
   readonly #watchesDisk: boolean;
 
-  /** `watchesDisk`: whether to check that votes and acknowledgements are durable when they are sent. */
+  /** `checksDurability` enables the check that votes and acknowledgments are durable before they are sent. */
   constructor(watchesDisk = true) {
     this.#watchesDisk = watchesDisk;
   }
 
   /**
-   * The log of the member was damaged and is refilled (core/raft/refill.ts). Its earlier votes no longer count: no
-   * candidate that it could vote for again can win with the old vote.
+   * Records that the member's log was corrupt and is being refilled (core/raft/refill.ts). Its earlier votes no longer
+   * count: no candidate that it could vote for again can win with the old vote.
    */
   forgets(id: bigint): void {
     this.#logs.delete(id);
     for (const key of this.#votes.keys()) if (key.startsWith(`${id}/`)) this.#votes.delete(key);
   }
 
-  /** The member starts with this log. */
+  /** Records that the member started with this log. */
   started(id: bigint, { entries, prevIndex, prevTerm, hardState }: RecoveredLog): void {
     const before = this.#logs.get(id);
     const log = new LogView();
@@ -100,10 +99,7 @@ export class RaftCheck {
     this.#logs.set(id, log);
   }
 
-  /**
-   * Everything that the disk has confirmed must still be there, unless a snapshot or a write in progress has replaced
-   * it.
-   */
+  /** All durable data must survive a restart, unless a snapshot or an in-flight write replaced it. */
   #nothingLost(id: bigint, before: LogView, now: LogView): void {
     const { term, vote } = before.hardState;
     const same =
@@ -125,7 +121,7 @@ export class RaftCheck {
     );
   }
 
-  /** The member starts a write. `persisted` must follow, in order. */
+  /** Records the start of a write. `onPersisted` must follow for each write, in order. */
   appended(id: bigint, entries: readonly Entry[], hardState: HardState | undefined): void {
     const log = this.#log(id);
     if (hardState !== undefined) this.#keepsWord(id, log, hardState);
@@ -144,19 +140,22 @@ export class RaftCheck {
     log.writes.push({ lastIndex: log.lastIndex, hardState, reset: false });
   }
 
-  /** A term never decreases, and the vote in a term never changes. */
+  /** The term must never decrease, and the vote must never change within a term. */
   #keepsWord(id: bigint, log: LogView, { term, vote }: HardState): void {
     const last = log.writes.findLast((write) => write.hardState !== undefined)?.hardState ?? log.hardState;
     const kept = term > last.term || (term === last.term && (last.vote === 0n || last.vote === vote));
     check(kept, RAFT, () => `${id} writes term ${term}, vote ${vote} after term ${last.term}, vote ${last.vote}`);
   }
 
-  /** The member has installed a snapshot. A reset of its log follows. */
+  /** Records that the member installed a snapshot. A log reset follows. */
   adopted(id: bigint, index: number): void {
     this.#log(id).adoptedIndex = index;
   }
 
-  /** The member drops its log and continues after this index. `persisted` must follow, in order. */
+  /**
+   * Records that the member is discarding its log and continuing after `index`. `onPersisted` must follow, in write
+   * order.
+   */
   reset(id: bigint, index: number, term: number, hardState: HardState): void {
     const log = this.#log(id);
     this.#keepsWord(id, log, hardState);
@@ -169,7 +168,7 @@ export class RaftCheck {
     log.writes.push({ lastIndex: index, hardState, reset: true });
   }
 
-  /** The oldest write of the member is durable. */
+  /** Records that the member's oldest pending write is durable. */
   persisted(id: bigint): void {
     const log = this.#log(id);
     const write = log.writes.shift();
@@ -196,7 +195,7 @@ export class RaftCheck {
     }
   }
 
-  /** The member has applied entry `index`. */
+  /** Records that the member applied entry `index`. */
   applied(id: bigint, index: number, term: number, nodeTerm: number): void {
     const before = this.#applied[index];
     if (before !== undefined) {
@@ -224,7 +223,7 @@ export class RaftCheck {
     }
   }
 
-  /** The member has crashed. */
+  /** Records that the member crashed. */
   stopped(id: bigint): void {
     this.#log(id).leaderTerm = 0;
   }
@@ -233,7 +232,7 @@ export class RaftCheck {
     return this.#leaders.size;
   }
 
-  /** The configuration changes after entry `index` in any log. */
+  /** Returns the configuration changes after `index` from all logs. */
   changesAfter(index: number): Entry[] {
     const changes = [...this.#logs.values()].flatMap((log) => log.changes.filter((entry) => entry.index > index));
     return changes.sort((a, b) => a.index - b.index);
@@ -252,7 +251,7 @@ export class RaftCheck {
     this.#leaders.set(term, id);
   }
 
-  /** Log Matching: entries with the same index and term are equal, and so are the entries before them. */
+  /** Log Matching: entries with the same index and term are identical, as are all preceding entries. */
   #matches({ index, term, type, data }: Entry, prevTerm: number | undefined): void {
     const digest = crc32(data) ^ type;
     this.#entries[index] ??= [];
@@ -270,7 +269,7 @@ export class RaftCheck {
     });
   }
 
-  /** Leader Completeness: every later leader has the entries that were committed in an earlier term. */
+  /** Leader Completeness: a leader has every entry committed in an earlier term. */
   #has(leader: bigint, log: LogView, index: number): void {
     if (index <= log.prevIndex) return;
     const { term } = this.#applied[index]!;

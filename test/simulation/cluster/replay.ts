@@ -1,6 +1,6 @@
 /**
- * Replays the whole log on a model that shares no code with the store. Checks the result of every entry, and that every
- * response to a client agrees with the model and with the order of events.
+ * Replays the entire log against a model that shares no code with the store. Verifies each entry's result, and that
+ * every client response is consistent with the model and with real-time order.
  */
 import type { KeyValue } from '../../../core/wire/messages.ts';
 import { Model, refused } from '../../core/apply/model.ts';
@@ -39,7 +39,7 @@ export class Replay {
     }
   }
 
-  /** The content of a snapshot must equal the state that the log produces. */
+  /** A snapshot's content must match the state produced by replaying the log. */
   #checkInstalled({ id, index, revision, pairs, leases }: InstalledState): void {
     const expected = [...this.model.now.values()].sort((a, b) => (a.key < b.key ? -1 : 1)).map(pairText);
     const where = `the snapshot at ${index} that ${id} installed`;
@@ -53,7 +53,7 @@ export class Replay {
     check(leases.join() === known.join(), REPLAY, () => `${where} has leases ${leases.join()}, not ${known.join()}`);
   }
 
-  /** Returns 'anything' for entries outside of the key space, whose results are only compared between members. */
+  /** Returns 'anything' for entries outside the keyspace, whose results are compared only across members. */
   #answer({ request, change }: AppliedEntry): object | undefined | 'anything' {
     if (change !== undefined) return 'anything';
     if (request === undefined) return undefined;
@@ -70,7 +70,7 @@ export class Replay {
     return { header, ID, TTL: Math.max(Number(TTL), TTL_SECONDS_MIN), error: '' };
   }
 
-  /** Returns the entry of an operation, if there is one. Several entries are a violation. */
+  /** Returns the operation's log entry, if any. More than one entry is a violation. */
   entryOf(operation: Operation): AppliedEntry | undefined {
     const found = operation.requestIds.flatMap((id) => this.#byRequest.get(id) ?? []);
     check(found.length <= 1, REPLAY, () => `operation ${operation.id} (${operation.what}) took effect twice`);
@@ -78,8 +78,8 @@ export class Replay {
   }
 
   /**
-   * Checks that every acknowledged write is in the log with the result that the client got, and that no operation comes
-   * before another one that was acknowledged before its call (strict serializability).
+   * Checks that every acknowledged write is in the log with the result the client received, and that no operation is
+   * ordered before one that was acknowledged before it began (strict serializability).
    */
   check(operations: readonly Operation[]): void {
     for (const operation of operations) {
@@ -110,7 +110,9 @@ export class Replay {
     }
   }
 
-  /** The position of an operation in the log: 2 * index for a write, directly after the entry for a read. */
+  /**
+   * Returns the operation's position in the log: 2 * index for a write, or just after the observed entry for a read.
+   */
   place(operation: Operation): number {
     if (operation.request !== undefined) return 2 * this.entryOf(operation)!.index;
     return 2 * this.#firstIndexAt(operation.revision) + 1;
@@ -135,7 +137,7 @@ export class Replay {
     const known = operations.filter((operation) => !isOpen(operation));
     const returned = known.toSorted((a, b) => a.returnedAt - b.returnedAt);
     let next = 0;
-    // The latest position and revision that any client has been told so far.
+    // The highest position and revision returned to any client so far.
     let furthest: { place: number; revision: number; operation: Operation | undefined } | undefined;
     let newest = 0;
     for (const operation of known.toSorted((a, b) => a.calledAt - b.calledAt)) {
@@ -159,7 +161,7 @@ export class Replay {
   }
 }
 
-/** Orders the fields as the store does, so that the texts can be compared. */
+/** Orders the fields as the store does, so that serialized results can be compared. */
 function inOrder(answer: { header?: object; succeeded?: boolean; responses?: object[] }): object {
   const { header, succeeded, responses, ...rest } = answer;
   return header === undefined ? rest : { header, succeeded, responses };

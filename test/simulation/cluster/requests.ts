@@ -1,4 +1,4 @@
-/** Builds the requests of clients, and derives their effects on each key. */
+/** Builds client requests and derives their effect on each key. */
 
 import type { ProposedRequest } from '../../../core/machine/machine.ts';
 import { defaults } from '../../../core/wire/binary.ts';
@@ -21,7 +21,9 @@ function rangeOf(key: string): m.RangeRequest {
   return { ...defaults(m.RangeRequest), key };
 }
 
-/** If the first key has the value `expected`, puts `value` to all keys. Otherwise reads them. */
+/**
+ * Builds a transaction that writes `value` to all keys if the first key equals `expected`, and otherwise reads them.
+ */
 export function casOf(keys: readonly string[], expected: string | undefined, value: string): m.TxnRequest {
   const { CREATE, VALUE } = m.CompareTarget.values;
   const base = { ...defaults(m.Compare), key: keys[0]!, result: m.CompareResult.values.EQUAL };
@@ -34,13 +36,16 @@ export function casOf(keys: readonly string[], expected: string | undefined, val
   };
 }
 
-/** Reads the key at an earlier revision in a replicated transaction, which must give the same result on all members. */
+/**
+ * Builds a replicated transaction that reads the key at an earlier revision, which must yield the same result on every
+ * member.
+ */
 export function pastOf(key: string, revision: number, value: string): m.TxnRequest {
   const past = { request_range: { ...rangeOf(key), revision } };
   return { compare: [], success: [past, { request_put: putOf(key, value) }], failure: [] };
 }
 
-/** Reads all keys from the state of the member. */
+/** Reads all keys from the member's local state. */
 export function readAll(member: Member): { seen: Map<string, string>; revision: number } {
   const result = member.machine!.range({ ...rangeOf('\0'), range_end: '\0' });
   if (result instanceof Error) throw result;
@@ -55,7 +60,7 @@ interface ResultShape {
   responses?: { response_range?: { kvs: { value: string }[] } }[];
 }
 
-/** Returns the effect of a write on each of its keys, given its result as text. */
+/** Returns a write's effect on each of its keys, given its serialized result. */
 export function actionsOf(request: Omit<InternalRequest, 'id'> | ProposedRequest, text: string): [string, KeyAction][] {
   const result = JSON.parse(text) as ResultShape;
   if (result.refused !== undefined) return [];
@@ -76,7 +81,7 @@ export function actionsOf(request: Omit<InternalRequest, 'id'> | ProposedRequest
     const value = textOf(request_put!.value);
     if (place === 0 && swapped) return [key, { kind: 'cas', expected, value, swapped }];
     if (swapped) return [key, { kind: 'put', value }];
-    // The value that it read says more than the failed comparison.
+    // The value read is more informative than the failed comparison.
     return [key, { kind: 'read', value: result.responses?.[place]?.response_range?.kvs[0]?.value }];
   });
 }

@@ -1,4 +1,4 @@
-/** Runs one seed to its end. The outcome is plain data that can be sent between processes. */
+/** Runs one seed to completion. The outcome is plain data that can be sent between processes. */
 import type { Bug } from './bugs.ts';
 import type { Settings } from './settings.ts';
 import { Simulation } from './simulation.ts';
@@ -6,9 +6,9 @@ import { Violation } from './violation.ts';
 
 export interface Task {
   seed: number;
-  /** Overrides the settings of the seed. */
+  /** Overrides the settings derived from the seed. */
   settings?: Partial<Settings>;
-  /** Prints every event, and gives errors their stacks. */
+  /** Prints every event and captures error stack traces. */
   trace?: boolean;
 }
 
@@ -31,7 +31,7 @@ export interface Failed {
 
 export type Outcome = Passed | Failed;
 
-/** A run creates thousands of errors whose stacks are never used. */
+/** A run creates thousands of errors whose stack traces are never used. */
 const STACK_FRAMES = 0;
 
 export function runSeed({ seed, settings = {}, trace = false }: Task, bug: Bug = {}): Outcome {

@@ -1,4 +1,4 @@
-/** A few seeds in this process, so that `npm test` runs the simulator too. sim.test.ts runs many more. */
+/** Runs a few seeds in-process so that `npm test` also exercises the simulator. sim.test.ts runs many more. */
 import { expect, it } from 'vitest';
 import { runSeed } from './seed-run.ts';
 

@@ -1,11 +1,11 @@
 /**
- * The settings that follow from a seed: the faults and their strength, the number of members and clients, and their
- * configuration. As in swarm testing, every fault is absent from about half of the runs, because faults hide each
+ * Settings derived from a seed: the faults and their intensity, the number of members and clients, and their
+ * configuration. As in swarm testing, each fault is disabled in about half of the runs, because faults can mask each
  * other.
  */
 import { Prng } from '../../../core/util/prng.ts';
 
-/** The faults that the nemesis can cause. */
+/** The faults that the nemesis can inject. */
 export const FAULTS = [
   'split',
   'cutPair',
@@ -38,53 +38,53 @@ export interface Settings {
   keepers: number;
   watchers: number;
   faultMs: number;
-  /** The mean time between two faults, and the longest duration of a cut or pause. */
+  /** Mean time between faults, and maximum duration of a partition or pause. */
   strokeMs: number;
   lastingMs: number;
   faults: readonly Fault[];
-  /** The mean time between two membership changes, or 0 for none. */
+  /** Mean time between membership changes, or 0 to disable them. */
   memberChangeMs: number;
-  /** Whether members stay away while the operator replaces all others that they know (turnover.ts). */
+  /** Whether members stay offline while the operator replaces every peer they know about (turnover.ts). */
   turnover: boolean;
-  /** The operator removes a voter only if there are more than this. */
+  /** The operator removes a voter only if the voter count exceeds this. */
   votersMin: number;
-  /** Probabilities per message. */
+  /** Per-message probabilities. */
   loss: number;
   duplication: number;
   spike: number;
-  /** The minimum delay of a message, a random addition that reorders messages, and a rare large one. */
+  /** Base message delay, random jitter that reorders messages, and a rare latency spike. */
   delayMs: number;
   jitterMs: number;
   spikeMs: number;
-  /** The longest duration of a disk operation and of a commit of the backend. */
+  /** Maximum latency of a disk operation and of a backend commit. */
   diskMs: number;
   commitMs: number;
   sectorBytes: number;
   segmentBytes: number;
-  /** Clocks run between 1 - drift and 1 + drift times as fast as true time. */
+  /** Clocks run at between 1 - drift and 1 + drift times the rate of true time. */
   drift: number;
   preVote: boolean;
-  /** The longest pause of a client between two operations. */
+  /** Maximum client think time between operations. */
   thinkMs: number;
   clientTimeoutMs: number;
   keys: number;
-  /** Probabilities of operations that only some runs have. */
+  /** Probabilities of operations that are enabled in only some runs. */
   leases: number;
   compactions: number;
-  /** The interval at which the remaining time of leases is written to the log. */
+  /** Interval at which remaining lease TTLs are checkpointed to the log. */
   checkpointMs: number;
   /** The probability that a watcher reads slowly. */
   slowReader: number;
   applyEntriesMax: number;
-  /** The number of log entries kept for slow followers. Others get a snapshot. */
+  /** Number of log entries retained for slow followers. Followers that are further behind get a snapshot. */
   keepEntries: number;
-  /** The approximate size of the chunks of a snapshot. */
+  /** Approximate snapshot chunk size. */
   chunkBytes: number;
-  /** The number of members that stay dead after the faults, while the others must make progress. */
+  /** Number of members that remain down after the fault phase. The rest must still make progress. */
   staysDead: number;
 }
 
-/** The largest deviation of a member's clock from true time. */
+/** Maximum relative drift of a member's clock. */
 export const DRIFT_MAX = 0.05;
 
 export function settingsOf(seed: number): Settings {

@@ -1,13 +1,16 @@
-/** Reduces a failing run: fewer faults, members and clients and less time, as long as the same checker fails. */
+/**
+ * Shrinks a failing run by reducing faults, members, clients and duration for as long as the same checker keeps
+ * failing.
+ */
 import type { Outcome, Task } from './seed-run.ts';
 import { type Settings, settingsOf } from './settings.ts';
 
-/** The number of runs spent on one failure. */
+/** Maximum number of runs spent shrinking one failure. */
 export const SHRINK_RUNS_MAX = 150;
 
 type Change = Partial<Settings>;
 
-/** Settings that can be 0, the most disturbing first. */
+/** Settings that can be set to 0, most disruptive first. */
 const TO_NOTHING = [
   'memberChangeMs',
   'loss',
@@ -23,7 +26,7 @@ const TO_NOTHING = [
   'staysDead',
 ] as const satisfies readonly (keyof Settings)[];
 
-/** Possible simplifications of `from`, the largest first. */
+/** Yields possible simplifications of `from`, largest first. */
 function* smaller(from: Settings): Generator<Change> {
   const { faults } = from;
   const half = faults.length >> 1;
@@ -44,7 +47,7 @@ function* smaller(from: Settings): Generator<Change> {
 }
 
 export interface Shrunk {
-  /** The settings that differ from those of the seed. */
+  /** The settings that differ from the seed's own. */
   settings: Change;
   outcome: Outcome & { ok: false };
   runs: number;

@@ -1,4 +1,4 @@
-/** Runs whole clusters through `npm run sim`, and tests how it handles failing runs. */
+/** Runs full clusters through `npm run sim` and tests its handling of failed runs. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { byTier } from '../../support/tier.ts';
 import { BUGS } from './bugs.ts';
@@ -16,20 +16,20 @@ beforeAll(async () => {
 });
 afterAll(() => compiled.remove());
 
-describe('a cluster of production code', () => {
-  it(`keeps every promise over ${SEEDS} seeds`, { timeout: SEEDS * SEED_TIMEOUT_MS }, async () => {
+describe('a simulated cluster running production code', () => {
+  it(`upholds every invariant across ${SEEDS} seeds`, { timeout: SEEDS * SEED_TIMEOUT_MS }, async () => {
     const { code, output } = await compiled.sim('--seeds', `${SEEDS}`, '--no-shrink');
     console.log(output);
     expect(output).toMatch(new RegExp(`^${SEEDS} of ${SEEDS} seeds, 0 failed; \\d+ a minute`, 'm'));
     expect(code).toBe(0);
-    // Every fault must have happened at least once, or the run proves nothing about it.
+    // Every fault must fire at least once; otherwise the run proves nothing about it.
     const fired = /^faults that fired: (.*)$/m.exec(output)![1];
     for (const fault of FAULTS) expect(fired).toContain(`${fault} `);
     for (const what of ['snapshotInstalled', 'member:promote', 'refillDone', 'leasesExpired'])
       expect(output).toContain(what);
   });
 
-  it('runs the same way for a seed in any process', async () => {
+  it('is deterministic for a given seed across processes', async () => {
     for (const seed of [3, 4]) {
       const { output } = await compiled.sim('--seed', `${seed}`);
       expect(JSON.parse(output)).toEqual(runSeed({ seed }));
@@ -38,8 +38,8 @@ describe('a cluster of production code', () => {
   });
 });
 
-describe('a run that fails', () => {
-  it('is reduced to a smaller one that breaks the same promise', async () => {
+describe('a failing run', () => {
+  it('is shrunk to a smaller run that violates the same invariant', async () => {
     const run = (task: Task) => Promise.resolve(runSeed(task, BUGS.hastyLog()));
     const failed = await run({ seed: 22 });
     if (failed.ok) return expect.fail('the bug was not found');

@@ -1,6 +1,6 @@
 /**
- * One run: a cluster of production code with clients, watchers, the faults of its seed, and checkers that run all the
- * time and at the end. Everything depends on the seed alone, never on a real clock.
+ * A single simulation run: a cluster running production code, with clients, watchers, the seed's faults, and checkers
+ * that run both continuously and at the end. The run depends only on the seed, never on a real clock.
  */
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import type { PeerMessage } from '../../../core/node/peer-message.ts';
@@ -33,19 +33,22 @@ import { check, Violation } from './violation.ts';
 import { Watching } from './watchers.ts';
 
 /**
- * After the faults, a majority must acknowledge a write within this time: enough for three unlucky elections and the
- * work that was pending.
+ * Once the faults end, a quorum must acknowledge a write within this many ticks, which allows for three failed
+ * elections plus pending work.
  */
 const LIVENESS_TICKS = 150;
 /**
- * Additional time for a slow backend: commits for a start, for sending and receiving a snapshot, and for its
- * installation.
+ * Additional allowance for a slow backend, in commits: for startup, and for sending, receiving and installing a
+ * snapshot.
  */
 const LIVENESS_COMMITS = 6;
 const TICK_MS = 100;
-/** After that, clients continue for this time with all members running. */
+/** After the liveness check, clients keep running for this long with all members up. */
 const CALM_MS = 4_000;
-/** Then leases must expire, including the extension by a new leader, and all members must catch up within this time. */
+/**
+ * Time limit for the final phase, in which leases must expire (including any extension by a new leader) and all members
+ * must catch up.
+ */
 const REST_MS = 45_000;
 const PROBE_MS = 100;
 const READ_MS = 1_000;
@@ -53,9 +56,9 @@ const HASH_MS = 500;
 
 export interface SimulationOptions {
   bug?: Bug;
-  /** Overrides the settings of the seed. */
+  /** Overrides the settings derived from the seed. */
   settings?: Partial<Settings>;
-  /** Called with a line for every event. */
+  /** Called with one trace line per event. */
   print?: ((line: string) => void) | undefined;
 }
 
@@ -157,7 +160,7 @@ export class Simulation implements Host {
     member?.enter(() => member.hear(message));
   }
 
-  // ---- the run
+  // ---- Run phases
 
   /** Throws a Violation if a check fails. */
   run(): Report {
@@ -186,7 +189,7 @@ export class Simulation implements Host {
     };
   }
 
-  /** Liveness: after the end of the faults, a majority must acknowledge a write in time. */
+  /** Heals all faults and checks liveness: a quorum must acknowledge a write in time. */
   #heal(): void {
     this.#operator.end();
     this.#nemesis.end((member, dead) => this.canDoWithout(new Set([...dead, member])));
@@ -225,8 +228,8 @@ export class Simulation implements Host {
   }
 
   /**
-   * The configuration that was applied last, and those that can follow from uncommitted changes and from requests of
-   * the operator.
+   * Returns the most recently applied configuration, plus any that could result from uncommitted changes or pending
+   * operator requests.
    */
   configurations(): ConfState[] {
     const now = this.#configuration();
@@ -267,7 +270,7 @@ export class Simulation implements Host {
     }
   }
 
-  /** The processes of members in the present configuration. */
+  /** Returns the processes of the members in the current configuration. */
   #inForce(): Member[] {
     const { voters, learners } = this.#configuration();
     const ids = [...voters, ...learners];
@@ -315,7 +318,7 @@ export class Simulation implements Host {
     tally.add('outcomeOpen', this.#ledger.operations.filter(isOpen).length);
   }
 
-  /** Every member, including learners, must answer a linearizable read. */
+  /** Every member, including learners, must serve a linearizable read. */
   #checkReads(): void {
     const waiting = new Set(this.#inForce());
     for (const member of waiting) {
@@ -350,7 +353,7 @@ export class Simulation implements Host {
   }
 }
 
-/** Describes the kind of a message. */
+/** Summarizes a non-Raft peer message for the trace. */
 function partOf(message: PeerMessage): string {
   const { forward, forward_reply: forwardReply, ask, answer, chunk_request: chunkRequest } = message;
   if (forward !== undefined) return `forward ${forward.term} ${forward.batch}`;
@@ -360,11 +363,12 @@ function partOf(message: PeerMessage): string {
   return chunkRequest === undefined ? 'chunk' : 'chunkRequest';
 }
 
-/** Of the result, only the voters are correct. */
+/** Returns a key that identifies the configuration's voter sets. */
 function votersOf({ voters, voters_outgoing }: ConfState): string {
   return `${[...voters].sort()}/${[...voters_outgoing].sort()}`;
 }
 
+/** Applies a membership change to `conf`. Only the voters in the result are accurate. */
 function votersAfter(conf: ConfState, { add, promote, remove }: Omit<MemberChange, 'id'>): ConfState {
   const others = conf.voters.filter((id) => id !== remove);
   const voter = add?.isLearner === false ? add.ID : promote;

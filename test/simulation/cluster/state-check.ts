@@ -1,6 +1,6 @@
 /**
- * Compares the results of each entry and the state after it between all members, whether they got there through the log
- * or through a snapshot. Also keeps the history of all applied entries for the final checks.
+ * Compares each entry's result and the resulting state across all members, whether they reached it through the log or a
+ * snapshot. Also records every applied entry for the final checks.
  */
 import type { StateMachine } from '../../../core/apply/state-machine.ts';
 import type { StatePoint } from '../../../core/machine/machine.ts';
@@ -10,7 +10,7 @@ import { authorText, resultText, rowsDigest, stateDigest } from './digest.ts';
 import { check } from './violation.ts';
 
 const STATE = 'state';
-/** The complete state is compared after every entry whose index is a multiple of this. */
+/** The full state is compared after each entry whose index is a multiple of this value. */
 const DIGEST_EVERY = 16;
 
 export interface AppliedEntry {
@@ -19,34 +19,34 @@ export interface AppliedEntry {
   readonly request: InternalRequest | undefined;
   /** Defined for a membership change. */
   readonly change: MemberChange | undefined;
-  /** The result on the member that applied the entry first, as text. */
+  /** The serialized result from the first member to apply the entry. */
   readonly result: string;
-  /** The true time at which it was applied first. */
+  /** The true time at which the entry was first applied. */
   readonly atMs: number;
 }
 
-/** The state that a snapshot has installed, to be compared with the state that the log produces. */
+/** The state installed from a snapshot, for comparison with the state produced by replaying the log. */
 export interface InstalledState {
   readonly id: bigint;
   readonly index: number;
   readonly revision: number;
-  /** `key mod_revision version lease value`, in order. */
+  /** Formatted as `key mod_revision version lease value`, in key order. */
   readonly pairs: readonly string[];
   readonly leases: readonly bigint[];
 }
 
 export class StateCheck {
-  /** By index. There is no entry 0. */
+  /** Indexed by log index. There is no entry 0. */
   readonly entries: AppliedEntry[] = [];
   readonly byRequest = new Map<bigint, AppliedEntry>();
   readonly installs: InstalledState[] = [];
-  /** The configuration after the last entry that any member has applied. */
+  /** The configuration as of the highest entry applied by any member. */
   conf: ConfState | undefined;
   confIndex = 0;
-  /** By index: a summary of the state after the entry, at some indexes with a hash of the complete state. */
+  /** A summary of the state after each entry, by index. Some also include a hash of the full state. */
   readonly #outlines: string[] = [];
 
-  /** A member has applied the entry. `machine` is its state afterwards. */
+  /** Records that a member applied an entry. `machine` holds the resulting state. */
   applied(
     id: bigint,
     index: number,
@@ -84,7 +84,7 @@ export class StateCheck {
     check(other === own, STATE, () => `after entry ${index} ${id} is at ${own}, another at ${other}`);
   }
 
-  /** A member has installed a snapshot. */
+  /** Records that a member installed a snapshot. */
   installed(id: bigint, { index, term, conf }: StatePoint, machine: StateMachine): void {
     const entry = this.entries[index];
     check(entry?.term === term, STATE, () => `${id} installed entry ${index} of ${term}, applied: ${entry?.term}`);
@@ -106,7 +106,7 @@ export class StateCheck {
     this.byRequest.set(id, entry);
   }
 
-  /** Checks that all members at rest, with no compaction in progress, store the same rows. */
+  /** Checks that all members store the same rows. Members must be quiescent, with no compaction in progress. */
   equal(machines: ReadonlyMap<bigint, StateMachine>): void {
     let first: string | undefined;
     for (const [id, machine] of machines) {
@@ -137,7 +137,7 @@ function outlineOf({ store, lessor, membership, confState }: StateMachine): stri
 
 const compared = new WeakSet<object>();
 
-/** Checks that Raft's configuration and the list of members name the same voters and learners. */
+/** Checks that the Raft configuration and the member list agree on voters and learners. */
 function sameMembers(index: number, { membership, confState }: StateMachine): void {
   const { members } = membership;
   if (compared.has(members) && compared.has(confState)) return;

@@ -1,17 +1,17 @@
-/** Runs many seeds in parallel, and reports the totals and the failures. */
+/** Runs many seeds in parallel and reports totals and failures. */
 import type { Outcome, Task } from './seed-run.ts';
 import type { Settings } from './settings.ts';
 import { type Shrunk, shrink } from './shrink.ts';
 import { Workers } from './workers.ts';
 
 const PROGRESS_MS = 10_000;
-/** Only this number of failures is reduced, because further ones probably have the same cause. */
+/** Only this many failures are shrunk, because the rest probably share the same cause. */
 const SHRINKS_MAX = 3;
 
 export interface SweepOptions {
   seeds: number;
   from: number;
-  /** Overrides the settings of each seed. */
+  /** Overrides the settings derived from each seed. */
   settings: Partial<Settings>;
   workers: number;
   shrinks: boolean;
@@ -37,7 +37,7 @@ export class Sweep {
     this.#options = options;
   }
 
-  /** Returns true if no seed has failed. */
+  /** Returns true if every seed passed. */
   async run(): Promise<boolean> {
     const { seeds, from, workers: count, print } = this.#options;
     const workers = new Workers(count);
@@ -85,7 +85,7 @@ export class Sweep {
     return `${what}; ${seedsPerMinute} a minute, ${hours.toFixed(1)} simulated hours at ${rate} an hour, ${this.#operations} operations`;
   }
 
-  /** Lists how often each event has happened, the faults first. */
+  /** Formats the count of each event, faults first. */
   #counts(): string {
     const named = [...this.totals].sort(([a], [b]) => (a < b ? -1 : 1));
     const list = (wanted: boolean) =>

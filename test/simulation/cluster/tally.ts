@@ -1,4 +1,4 @@
-/** Counts the events of a run, and hashes them in order. */
+/** Counts a run's events and hashes them in order. */
 import { Digest } from './digest.ts';
 
 export class Tally {
@@ -20,7 +20,7 @@ export class Tally {
     this.#trace.number(count);
   }
 
-  /** Records an event with its time and the member or client. */
+  /** Records an event with its time and the member or client involved. */
   note(atMs: number, who: number, what: string): void {
     this.#trace
       .number(Math.round(atMs * 1000))
@@ -29,7 +29,7 @@ export class Tally {
     this.#print?.(`${atMs.toFixed(3)} ${who} ${what}`);
   }
 
-  /** A hash of all events so far. It is the same for two runs of a seed. */
+  /** A hash of all events so far. Runs with the same seed produce the same hash. */
   get traceHash(): string {
     return this.#trace.value;
   }

@@ -15,12 +15,12 @@ export class Timeline {
   readonly #queue = new Heap<Happening>((a, b) => a.atMs < b.atMs || (a.atMs === b.atMs && a.order < b.order));
   #order = 0;
 
-  /** Runs `run` after `delayMs`. Tasks with the same time run in the order in which they were scheduled. */
+  /** Schedules `run` after `delayMs`. Tasks due at the same time run in FIFO order. */
   after(delayMs: number, run: () => void): void {
     this.#queue.push({ atMs: this.nowMs + delayMs, order: this.#order++, run, heapIndex: NOT_IN_HEAP });
   }
 
-  /** Runs all tasks until `untilMs`, or until `enough` returns true after a task. */
+  /** Runs tasks until `untilMs`, or until `isDone` returns true after a task. */
   runUntil(untilMs: number, enough: () => boolean = () => false): boolean {
     for (let next = this.#queue.peek(); next !== undefined && next.atMs <= untilMs; next = this.#queue.peek()) {
       this.#queue.pop();

@@ -1,13 +1,13 @@
 /**
- * The hardest plan of the operator: some members are away for a long time, and all voters that they know are replaced,
- * so that unknown members lead when they return. This file decides who leaves and which change is next; the operator
- * requests the changes.
+ * The operator's most demanding scenario: some members stay offline for a long time while every voter they know is
+ * replaced, so they return to a leader they have never seen. This module decides which members leave and which change
+ * comes next; the operator requests the changes.
  */
 import type { Prng } from '../../../core/util/prng.ts';
 import type { Host } from './host.ts';
 import type { Member } from './member.ts';
 
-/** Members return after at most this time, whether or not the others have been replaced. */
+/** Maximum time that members stay offline, whether or not the others have been replaced. */
 const AWAY_MS_MAX = 12_000;
 const LOOK_MS = 200;
 
@@ -17,7 +17,7 @@ export class Turnover {
   readonly #host: Host;
   readonly #prng: Prng;
   #away: Member[] = [];
-  /** The voters at the time when the members left. */
+  /** The voters at the time the members went offline. */
   #known: readonly bigint[] = [];
   #votersMax = 0;
   #returnMs = 0;
@@ -37,14 +37,15 @@ export class Turnover {
     });
   }
 
-  /** All members return. */
+  /** Brings all offline members back. */
   end(): void {
     this.#over = true;
     this.#return();
   }
 
   /**
-   * Returns the next change that replaces the voters known to the absent members, while the others remain a majority.
+   * Returns the next change toward replacing the voters known to the offline members, while preserving quorum among the
+   * rest.
    */
   next(voters: readonly bigint[]): Step {
     const away = this.#away.map(({ id }) => id);

@@ -1,4 +1,4 @@
-/** The error that a checker throws when a property does not hold. */
+/** Thrown by a checker when an invariant is violated. */
 
 export class Violation extends Error {
   override name = 'Violation';

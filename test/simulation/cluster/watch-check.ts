@@ -1,6 +1,6 @@
 /**
- * Compares the events that a watcher has received over all its streams with the model: in order, each event once, none
- * missing, revisions never split, and no progress response ahead of earlier events.
+ * Compares the events a watcher received across all its streams with the model. Events must arrive in order, exactly
+ * once and without gaps; a revision must never be split; and a progress response must never overtake earlier events.
  */
 import type { WatchResponse } from '../../../core/wire/messages.ts';
 import type { Model } from '../../core/apply/model.ts';
@@ -11,16 +11,16 @@ const WATCH = 'watch';
 
 export class WatchLog {
   readonly name: string;
-  /** The watched range, as in a request. */
+  /** The watched range, as specified in a watch request. */
   readonly key: string;
   readonly rangeEnd: string;
   /** The next revision that the watcher expects. */
   next: number;
   /** The received events, in order of arrival. */
   readonly #events: { revision: number; text: string }[] = [];
-  /** The ranges of revisions that it has watched. A compaction starts a new one. */
+  /** The watched revision ranges. A compaction starts a new range. */
   readonly #runs: { from: number; to: number }[];
-  /** The latest revision of a progress response. */
+  /** The highest revision reported by a progress response. */
   #told = 0;
 
   constructor(name: string, key: string, rangeEnd: string, from: number) {
@@ -35,7 +35,7 @@ export class WatchLog {
     return this.#events.length;
   }
 
-  /** Records a response with events, or a progress response. */
+  /** Records an event response or a progress response. */
   took(response: WatchResponse): void {
     const { events } = response;
     if (events.length === 0) {
@@ -57,7 +57,7 @@ export class WatchLog {
     this.next = last + 1;
   }
 
-  /** The revisions that the watcher still needed were compacted. It continues at `revision`. */
+  /** Records that revisions the watcher still needed were compacted, and resumes at `revision`. */
   compacted(revision: number): void {
     check(
       revision > this.next - 1,
@@ -69,7 +69,7 @@ export class WatchLog {
     this.next = revision;
   }
 
-  /** At rest, the watcher must have received all events of the model. */
+  /** Once the cluster is quiescent, the watcher must have received every event in the model. */
   check(model: Model): void {
     this.#runs.at(-1)!.to = model.revision + 1;
     const expected: string[] = [];

@@ -1,6 +1,6 @@
 /**
- * Watching clients. Each watches a range of keys on one member, and resumes from the next revision on another one when
- * that member crashes, or at random. watch-check.ts checks the events.
+ * Simulated watch clients. Each watches a key range on one member and resumes from the next revision on another member,
+ * either at random or when its member crashes. watch-check.ts verifies the events.
  */
 import type { Prng } from '../../../core/util/prng.ts';
 import type { WatchStream } from '../../../core/watch/watch-stream.ts';
@@ -21,10 +21,10 @@ export class Watching {
   #member: Member | undefined;
   #node: Member['node'];
   #stream: WatchStream | undefined;
-  /** Identifies the present stream, so that responses of earlier ones can be ignored. */
+  /** Identifies the current stream so that responses from earlier streams can be ignored. */
   #session = 0;
   calm = false;
-  /** Members that can deliver all events. Undefined: any member. */
+  /** Members that can deliver every event, or undefined to allow any member. */
   #settledOn: readonly Member[] | undefined;
 
   constructor(number: number, host: Host, prng: Prng) {
@@ -42,14 +42,14 @@ export class Watching {
   }
 
   /**
-   * From now on, the watcher uses only these members of the cluster. A member that was removed while it was down, or
-   * that never learned of its addition, has no new events, and real clients would get an error from it.
+   * Restricts the watcher to these cluster members. A member that was removed while down, or that never learned of its
+   * addition, has no new events, and real clients would get an error from it.
    */
   settle(members: readonly Member[]): void {
     this.#settledOn = members;
   }
 
-  /** Checks whether the member still runs, changes to another one at random, or requests progress. */
+  /** Reconnects if the member is down or at random. Otherwise, occasionally requests progress. */
   #look(): void {
     const outside = this.#member !== undefined && this.#settledOn?.includes(this.#member) === false;
     const gone = outside || this.#node === undefined || this.#member?.node !== this.#node;

@@ -1,6 +1,6 @@
 /**
- * A process that runs seeds on request. If its argument is the name of a canary, it adds that bug before it loads the
- * code.
+ * Worker process that runs seeds on request. If given the name of a planted bug as an argument, it applies that bug
+ * before loading the code.
  */
 import { register } from 'node:module';
 import { findCanary } from './canaries.ts';

@@ -5,7 +5,10 @@ import { cpuSecondsOf } from '../../../bench/support/proc.ts';
 import type { Outcome, Task } from './seed-run.ts';
 
 const WORKER = fileURLToPath(new URL('./worker.js', import.meta.url));
-/** A run that takes more processor time is considered endless. Beside other work, a run can wait for minutes. */
+/**
+ * A run that exceeds this much CPU time is considered hung. Wall time is unsuitable because a run can be starved for
+ * minutes on a busy host.
+ */
 const RUN_SECONDS_MAX = 120;
 const LOOK_MS = 10_000;
 
@@ -21,7 +24,7 @@ export class Workers {
   readonly #all = new Set<ChildProcess>();
   readonly #waiting: Waiting[] = [];
 
-  /** With `canary`, the processes run code with that bug. */
+  /** If `bugName` is given, the workers run with that bug planted. */
   constructor(count: number, canary?: string) {
     this.#canary = canary;
     for (let i = 0; i < count; i++) this.#spawn();
@@ -33,7 +36,7 @@ export class Workers {
     this.#idle.push(child);
   }
 
-  /** Resolves with the outcome, even if the process has crashed. */
+  /** Resolves with the outcome even if the worker crashes. */
   run(task: Task): Promise<Outcome> {
     return new Promise((resolve) => {
       this.#waiting.push({ task, done: resolve });
@@ -57,7 +60,7 @@ export class Workers {
       done(outcome);
       this.#next();
     };
-    /** The process may have failed for another reason than the run, so the run is repeated once in a new one. */
+    /** The worker may have failed for an unrelated reason, so retry the run once in a new worker. */
     const lost = (message: string) => {
       over();
       child.kill('SIGKILL');
@@ -80,9 +83,9 @@ export class Workers {
   }
 }
 
-/** Calls `then` when the process has worked for too long from now on. Returns the function that ends the wait. */
+/** Calls `onHang` once the process has used too much additional CPU time. Returns a function that stops monitoring. */
 function whenEndless({ pid }: ChildProcess, then: () => void): () => void {
-  // Without /proc, all of the time counts.
+  // Fall back to wall time if /proc is unavailable.
   const worked = () => cpuSecondsOf(pid!).catch(() => performance.now() / 1000);
   const before = worked();
   let isOver = false;

@@ -1,6 +1,6 @@
 /**
- * Bugs that are planted in the compiled product at load time, to prove that the checks find them. Each mechanism of outage
- * protection has one that disables it.
+ * Bugs planted in the compiled product at load time to prove that the checks detect them. Every outage protection
+ * mechanism has a bug that disables it.
  */
 import { ROLLOUT_BUGS } from './rollouts/bugs.ts';
 import type { Bug } from './task.ts';

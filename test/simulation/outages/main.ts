@@ -1,4 +1,4 @@
-/** The command `npm run sim:outages`. The exit code is 1 if a check has failed. */
+/** Entry point for `npm run sim:outages`. The exit code is 1 if a check failed. */
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { findBug } from './bugs.ts';

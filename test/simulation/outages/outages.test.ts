@@ -1,4 +1,6 @@
-/** Runs the outage simulator as a user does. Seeds are deterministic, so a failure can be replayed with `--seed`. */
+/**
+ * Runs the outage simulator from the command line. Seeds are deterministic, so a failure can be replayed with `--seed`.
+ */
 import { execFile } from 'node:child_process';
 import { copyFile, mkdtemp, readFile, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -16,7 +18,7 @@ let folder: string;
 
 beforeAll(async () => {
   folder = await mkdtemp(join(tmpdir(), 'roster-outages-'));
-  // `npm run check` checks the types.
+  // Skip type checking, which `npm run check` covers.
   const options = ['--noCheck', '--outDir', folder, '--tsBuildInfoFile', join(folder, '.tsbuildinfo')];
   const tsc = join(ROOT, 'node_modules', '.bin', 'tsc');
   await promisify(execFile)(tsc, ['-p', join(ROOT, 'test', 'simulation', 'outages', 'tsconfig.json'), ...options]);
@@ -35,18 +37,18 @@ function simulate(...args: string[]): Promise<{ code: unknown; output: string }>
 }
 
 describe('the outage simulator', { timeout: byTier({ ci: 600_000, soak: 3_600_000 }) }, () => {
-  it('finds no violation in the first seeds', async () => {
+  it('finds no violations in the first outage seeds', async () => {
     const seeds = byTier({ quick: 2, ci: 8, soak: 300 });
     expect(await simulate('--seeds', String(seeds))).toEqual({ code: 0, output: `${seeds} passed, 0 failed\n` });
   });
 
-  it('finds no violation in the first seeds of rollouts', async () => {
+  it('finds no violations in the first rollout seeds', async () => {
     const seeds = byTier({ quick: 2, ci: 10, soak: 200 });
     const result = await simulate('--scenario', 'rollouts', '--seeds', String(seeds));
     expect(result).toEqual({ code: 0, output: `${seeds} passed, 0 failed\n` });
   });
 
-  it('needs at most twelve times the requests for a rollout to ten times the instances', async () => {
+  it('needs at most 12 times as many requests to roll out to 10 times as many instances', async () => {
     const count = async (instances: number) => {
       const { code, output } = await simulate('--scenario', 'rollouts', '--instances', String(instances));
       expect(code, output).toBe(0);
@@ -64,7 +66,7 @@ describe('the outage simulator', { timeout: byTier({ ci: 600_000, soak: 3_600_00
   });
 
   const bugs = byTier({ ci: BUGS.filter(({ isRare }) => !isRare), soak: BUGS });
-  it.each(bugs)('finds the bug $name with the check $checker', async ({ name, checker }) => {
+  it.each(bugs)('detects the $name bug with the $checker check', async ({ name, checker }) => {
     const { code, output } = await simulate('--bug', name, '--seeds', '50');
     expect(output).toMatch(new RegExp(`^seed \\d+ failed at [\\d.]+ s, ${checker}: `));
     expect(code).toBe(1);

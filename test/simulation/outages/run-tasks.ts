@@ -4,11 +4,11 @@ import { fileURLToPath } from 'node:url';
 import type { Outcome, Scenario, Task } from './task.ts';
 
 const WORKER = fileURLToPath(new URL('./worker.js', import.meta.url));
-/** A seed takes about a second. This limit ends a synchronous loop. */
+/** A seed takes about a second. This timeout kills a worker stuck in a synchronous loop. */
 const SEED_MS_MAX = 120_000;
 const INSTANCE_MS_MAX = 1_000;
 
-/** Runs tasks in one worker until there are none left. Several calls can share an iterator. */
+/** Runs tasks in a single worker until none remain. Multiple calls can share one iterator. */
 export async function* runTasks(tasks: Iterable<Task>, scenario: Scenario, bug?: string): AsyncGenerator<Outcome> {
   const worker = fork(WORKER, bug === undefined ? [scenario] : [scenario, bug]);
   try {

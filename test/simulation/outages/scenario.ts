@@ -1,4 +1,4 @@
-/** One run: start a fleet, inject overlapping faults, end them, and wait for the outputs to converge. */
+/** A single run: starts a fleet, injects overlapping faults, ends them, and waits for the outputs to converge. */
 import type { Prng } from '../../../core/util/prng.ts';
 import { sleep } from '../../../lib/host/wait.ts';
 import { READMISSION_MS, RECONNECT_MS, VERIFY_MS } from './checks/bounds.ts';
@@ -28,7 +28,10 @@ const FAULTS: Record<string, Fault> = {
 const WARM_UP_MS = 20_000;
 const FAULTS_MS = 420_000;
 const SETTLE_MS = RECONNECT_MS + READMISSION_MS + VERIFY_MS;
-/** The longest pause between two faults differs by seed, because some bugs need overlapping faults and others calm. */
+/**
+ * The maximum delay between faults varies by seed, because some bugs need overlapping faults and others need quiet
+ * periods.
+ */
 const PAUSES_MS_MAX = [15_000, 30_000, 60_000];
 
 export async function run(prng: Prng, { faults }: Task, journal: Journal): Promise<void> {
@@ -54,7 +57,7 @@ export async function run(prng: Prng, { faults }: Task, journal: Journal): Promi
   while (!ending.signal.aborted) {
     await backUp(context);
     running.push(FAULTS[context.pick(names)]!(context));
-    // Races need faults in quick succession.
+    // Faults must occur in quick succession to trigger races.
     await context.wait([1, prng.int(5) === 0 ? 100 : pauseMsMax]);
   }
   await Promise.all(running);
@@ -63,7 +66,7 @@ export async function run(prng: Prng, { faults }: Task, journal: Journal): Promi
   checker.checkEnd();
 }
 
-/** Each seed uses only some faults, so that rare combinations of them recur within one run. */
+/** Each seed uses a subset of the faults so that rare combinations recur within a run. */
 function chooseFaults(prng: Prng): readonly string[] {
   return Object.keys(FAULTS).filter((name) => name === 'partitionHosts' || prng.int(10) < 3);
 }

@@ -1,7 +1,7 @@
-/** The messages between a worker and its parent. */
+/** Messages exchanged between a worker and its parent. */
 import type { Patch } from '../cluster/patch-loader.ts';
 
-/** `outages` checks the lists of instances, and `rollouts` rolling restarts. */
+/** `outages` checks instance lists; `rollouts` checks rolling restarts. */
 export const SCENARIOS = ['outages', 'rollouts'] as const;
 export type Scenario = (typeof SCENARIOS)[number];
 
@@ -9,7 +9,7 @@ export interface Task {
   readonly seed: number;
   /** The names of the faults to inject. By default, the seed chooses them. */
   readonly faults?: readonly string[] | undefined;
-  /** With `rollouts`: measure one rollout of this many instances, without faults. */
+  /** For `rollouts`: measure a single fault-free rollout to this many instances. */
   readonly instances?: number | undefined;
   /** Whether to return the timeline. */
   readonly trace?: boolean;
@@ -27,10 +27,10 @@ export interface Bug {
   /** Default: `outages`. */
   readonly scenario?: Scenario;
   readonly patches: readonly Patch[];
-  /** Faults that expose the bug with one of the first seeds. */
+  /** Faults that expose the bug within the first few seeds. */
   readonly faults: readonly string[];
-  /** The check that must find it. */
+  /** The check that must detect the bug. */
   readonly checker: string;
-  /** It takes several seeds, so only the soak tier looks for it. */
+  /** Whether detection takes several seeds. Only the soak tier searches for such bugs. */
   readonly isRare?: boolean;
 }

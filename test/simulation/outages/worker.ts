@@ -1,4 +1,7 @@
-/** A process that runs seeds on request. Its arguments name the scenario, and a bug to plant before the product is loaded. */
+/**
+ * Worker process that runs seeds on request. Its arguments are the scenario and, optionally, a bug to plant before the
+ * product is loaded.
+ */
 import { register } from 'node:module';
 import { Prng } from '../../../core/util/prng.ts';
 import type { Patch } from '../cluster/patch-loader.ts';
@@ -9,7 +12,7 @@ import { installPlatform, resetPlatform } from './platform/install.ts';
 import { nowMs, simulate } from './platform/scheduler.ts';
 import type { Outcome, Task } from './task.ts';
 
-/** A dynamic import completes at an arbitrary virtual time. */
+/** Replaces dynamic imports with static ones, because a dynamic import completes at an arbitrary virtual time. */
 const STATIC_IMPORTS: readonly Patch[] = [
   { file: 'client/config/config', find: "await import('./release-subscription.js')", replace: 'subscriptions' },
   {
@@ -32,10 +35,10 @@ async function runSeed(task: Task): Promise<Outcome> {
   const journal = new Journal();
   let failure: Outcome['failure'];
   resetPlatform(seed);
-  // Every timeout and failed check creates an error.
+  // Skip stack traces unless tracing, because every timeout and failed check creates an error.
   Error.stackTraceLimit = trace ? 10 : 0;
   try {
-    // The operator works on the store's host, which no partition separates from the store.
+    // The operator runs on the store's host, so it is never partitioned from the store.
     await simulate(STORE_HOST, () => run(new Prng(seed), task, journal));
   } catch (error) {
     const isViolation = error instanceof Violation;

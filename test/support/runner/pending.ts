@@ -1,8 +1,8 @@
-/** The `await` expressions of test code that have not finished. track-awaits.ts makes them report here. */
+/** Tracks unfinished `await` expressions in test code. track-awaits.ts instruments them to report here. */
 const PLACES_MAX = 12;
 
 const pending = new Set<{ readonly place: string; readonly sinceMs: number }>();
-// Fake timers replace `performance`.
+// Capture the real clock, because fake timers replace `performance`.
 const now = performance.now.bind(performance);
 
 function trackAwait(value: unknown, place: string): unknown {
@@ -20,7 +20,7 @@ export function forgetPending(): void {
   pending.clear();
 }
 
-/** One line for each place where test code is waiting, the longest wait first. */
+/** Returns one line for each location where test code is waiting, longest wait first. */
 export function describePending(): string {
   const sinceByPlace = new Map<string, number>();
   for (const { place, sinceMs } of pending) if (!sinceByPlace.has(place)) sinceByPlace.set(place, sinceMs);

@@ -4,7 +4,7 @@ import { ForksPoolWorker, type PoolOptions, type PoolRunnerInitializer } from 'v
 
 const NAME = 'loopback';
 const LOOPBACK_UP = 'PATH="$PATH:/usr/sbin:/sbin" ip link set lo up';
-/** The arguments of `unshare`. Other users than root need a user namespace, and drop its capabilities again. */
+/** Arguments for `unshare`. Non-root users need a user namespace and then drop its capabilities. */
 const UNSHARE =
   process.getuid?.() === 0
     ? ['--net', 'sh', '-c', `${LOOPBACK_UP} && exec "$@"`, 'sh']
@@ -22,7 +22,7 @@ class LoopbackWorker extends ForksPoolWorker {
   override readonly name = NAME;
 
   override start(): Promise<void> {
-    // Vitest has no option for the program of a worker, but adopts a process that is already there.
+    // Vitest has no option to set a worker's executable, but it adopts an existing child process.
     Object.assign(this, {
       _fork: fork(this.entrypoint, [], {
         execPath: 'unshare',
@@ -56,8 +56,8 @@ const poolOf = (Worker: new (options: PoolOptions) => ForksPoolWorker): PoolRunn
 const isHostAllowed = process.env.ROSTER_TEST_NETWORK === 'host';
 const hasNamespaces = !isHostAllowed && spawnSync('unshare', [...UNSHARE, 'true']).status === 0;
 
-/** For tests in one process. Where there are no namespaces, the socket guard confines them. */
+/** Pool for in-process tests. Where namespaces are unavailable, the socket guard confines them. */
 export const fastPool = hasNamespaces ? poolOf(LoopbackWorker) : 'forks';
 
-/** For tests that start other programs, which only a namespace confines. */
+/** Pool for tests that spawn other processes, which only a namespace can confine. */
 export const slowPool = hasNamespaces || isHostAllowed ? fastPool : poolOf(RefusedWorker);

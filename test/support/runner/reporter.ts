@@ -2,15 +2,16 @@ import type { Reporter, TestCase, TestModule } from 'vitest/node';
 import { setting } from '../tier.ts';
 
 /**
- * Folders whose tests use no clock, process or peer. A test that fails there once has found a bug, even if it passes on
- * the second attempt.
+ * Directories whose tests use no real clock, subprocess or peer. A failure there indicates a real bug, even if the test
+ * passes on retry.
  */
 const EXACT =
   /\/test\/(?:core\/(?:apply|lease|log|membership|mvcc|node|raft|util|watch|wire)|conformance|simulation\/cluster)\//;
 
 /**
- * Ends the run with the line `N passed, N failed, N skipped`. Before that, it lists the slowest files (ROSTER_TEST_SLOWEST)
- * and each test that passed only on retry (ROSTER_TEST_RETRIES), with the error of the first attempt.
+ * Prints `N passed, N failed, N skipped` at the end of the run. Before that, lists the slowest files
+ * (ROSTER_TEST_SLOWEST) and each test that passed only on retry (ROSTER_TEST_RETRIES), with the error from its first
+ * attempt.
  */
 export default class SummaryReporter implements Reporter {
   onTestRunEnd(modules: readonly TestModule[], unhandled: readonly unknown[]): void {

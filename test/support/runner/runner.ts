@@ -17,7 +17,7 @@ function explainTimeout(error: { message: string }): void {
   error.message = error.message.replace(TIMED_OUT, (_, first) => `${first} ${describePending()}`);
 }
 
-/** The CPU time of this process and, on Linux, of its children that have exited. */
+/** Returns the CPU time of this process, plus that of its exited children on Linux. */
 function cpuMs(): number {
   const { user, system } = process.cpuUsage();
   const stat = existsSync('/proc/self/stat') ? readFileSync('/proc/self/stat', 'latin1') : '';
@@ -25,7 +25,7 @@ function cpuMs(): number {
   return (user + system) / 1_000 + (childUser + childSystem) * MS_PER_CLOCK_TICK;
 }
 
-/** Runs in each test process. It explains timeouts, and measures the CPU time of each file. */
+/** Runs in each test process. Adds context to timeout errors and measures each file's CPU time. */
 export default class Runner extends TestRunner {
   #cpuAtStartMs = 0;
 

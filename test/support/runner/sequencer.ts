@@ -1,12 +1,15 @@
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
-/** Files that take a minute or more in CI, or a large part of `npm test`. */
+/** Files that take a minute or more in CI, or account for much of `npm test`. */
 const LONG =
   /\/(?:upgrade|install|chaos|sim|canaries|three-members-of-roster|grpc-proxy\/client|client\/etcd\/(?:roster|etcd)|broken-lines|startup-errors|read-memory|(?:like-)?etcdctl|v2-like-etcdctl|logins|process\/users|template-limits)\.test\.ts$/;
-/** Other files between two long ones, so that these do not all compete for the CPU at once. */
+/** Number of other files scheduled between long ones, so that the long files do not all compete for CPU at once. */
 const GAP = 4;
 
-/** Starts the long files early, so that a run does not end with one busy worker. In a fresh clone, Vitest knows only file sizes. */
+/**
+ * Starts long files early so that a run does not end waiting on a single worker. In a fresh clone, Vitest can sort only
+ * by file size.
+ */
 export class LongFirstSequencer extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const sorted = await super.sort(files);

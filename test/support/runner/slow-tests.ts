@@ -1,10 +1,10 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
-/** Tests with real clusters, and comparisons with etcd. */
+/** Tests that use real clusters or compare against etcd. */
 const SLOW_FOLDERS = /^test\/(?:e2e|compatibility\/(?!consumers)[^/]+)\//;
 
-/** Whether `file` or a test helper that it imports starts other processes. */
+/** Whether `file`, or any test helper it imports, spawns other processes. */
 function startsProcesses(file: string, seen = new Set<string>()): boolean {
   if (seen.has(file)) return false;
   seen.add(file);
@@ -14,7 +14,7 @@ function startsProcesses(file: string, seen = new Set<string>()): boolean {
   return helpers.some((helper) => helper.startsWith('test/') && startsProcesses(helper, seen));
 }
 
-/** The test files that `npm run test:slow` runs and `npm test` leaves out: all that start other processes. */
+/** Lists the test files that `npm run test:slow` runs and `npm test` excludes: those that spawn other processes. */
 export function slowTests(): string[] {
   return readdirSync('test', { recursive: true, encoding: 'utf8' })
     .filter((file) => file.endsWith('.test.ts'))

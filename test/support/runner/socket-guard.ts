@@ -1,4 +1,4 @@
-/** Makes every address but loopback unreachable for the sockets of this process, as a loopback-only namespace does. */
+/** Makes all non-loopback addresses unreachable from this process's sockets, like a loopback-only network namespace. */
 import dgram from 'node:dgram';
 import dns from 'node:dns';
 import { syncBuiltinESMExports } from 'node:module';
@@ -7,7 +7,7 @@ import { hostname } from 'node:os';
 
 const LOCAL = new net.BlockList();
 LOCAL.addSubnet('127.0.0.0', 8);
-// The wildcard addresses lead to this host.
+// The wildcard addresses route to this host.
 LOCAL.addAddress('0.0.0.0');
 LOCAL.addAddress('::', 'ipv6');
 LOCAL.addAddress('::1', 'ipv6');
@@ -17,7 +17,7 @@ const NO_NAME_SERVER = ['127.0.0.1:1'];
 const isRemote = (host: unknown): host is string =>
   typeof host === 'string' && net.isIP(host) !== 0 && !LOCAL.check(host, net.isIPv6(host) ? 'ipv6' : 'ipv4');
 
-/** Whether resolving `name` could ask a name server. */
+/** Whether resolving `name` could query a name server. */
 const needsNameServer = (name: string): boolean =>
   Boolean(name) && net.isIP(name) === 0 && name !== 'localhost' && name !== hostname();
 
@@ -48,7 +48,7 @@ function guardTcp(): void {
       setImmediate(() => this.destroy(unreachable('connect', host)));
       return this;
     }
-    // Node emits this before it connects, and gives up if the socket is destroyed by then.
+    // Node.js emits this event before connecting and aborts if the socket has been destroyed by then.
     this.on('lookup', (_error, address) => isRemote(address) && this.destroy(unreachable('connect', address)));
     return connect.apply(this, args);
   };

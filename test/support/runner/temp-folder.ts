@@ -1,4 +1,4 @@
-/** Gives a test run its own temporary folder, in memory if possible, and removes it afterwards. */
+/** Gives each test run its own temporary directory, in memory if possible, and removes it afterward. */
 import { accessSync, chmodSync, constants, mkdtempSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -8,7 +8,7 @@ import { TIER } from '../tier.ts';
 const MEMORY = '/dev/shm';
 const FREE_BYTES_MIN = 6 * 2 ** 30;
 
-/** In a container, it is usually small and mounted with `noexec`. */
+/** In a container, /dev/shm is usually small and mounted with `noexec`. */
 function isUsable(folder: string): boolean {
   const probe = join(folder, `roster-probe-${process.pid}`);
   try {
@@ -25,7 +25,8 @@ function isUsable(folder: string): boolean {
 
 export default function setup(project: TestProject): (() => void) | undefined {
   if (!project.isRootProject()) return undefined;
-  // Each new member writes and syncs up to 128 MiB for its log, which stalls every other test. A soak uses the real disk.
+  // Each new member writes and syncs up to 128 MiB of log, which would stall every other test. Soak runs use the real
+  // disk.
   const folder = mkdtempSync(join(TIER !== 'soak' && isUsable(MEMORY) ? MEMORY : tmpdir(), 'roster-'));
   // Some tests run programs as other users.
   chmodSync(folder, 0o1777);

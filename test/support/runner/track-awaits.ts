@@ -1,10 +1,10 @@
-/** Rewrites each `await` in test code, so that a test that times out can tell where it is waiting (pending.ts). */
+/** Instruments each `await` in test code so that a timed-out test can report where it is waiting (see pending.ts). */
 import { relative } from 'node:path';
 import MagicString from 'magic-string';
 import { type Plugin, parseSync, Visitor } from 'vite';
 
 const EXCERPT_MAX = 100;
-/** Functions that tests send to a browser or a thread run without the tracker. */
+/** Falls back to a no-op, because functions that tests send to a browser or a worker thread run without the tracker. */
 const TRACK = '(globalThis.trackAwait ?? ((value) => value))';
 
 export function trackAwaits(): Plugin {
@@ -17,7 +17,7 @@ export function trackAwaits(): Plugin {
       const text = new MagicString(code);
       new Visitor({
         AwaitExpression({ start, end, argument }) {
-          // Vitest hoists these by their form.
+          // Vitest recognizes dynamic imports by their syntax when hoisting, so leave them unchanged.
           if (argument.type === 'ImportExpression') return;
           const excerpt = code.slice(start, end).replace(/\s+/g, ' ').slice(0, EXCERPT_MAX);
           const place = `${path}:${code.slice(0, start).split('\n').length}: ${excerpt}`;

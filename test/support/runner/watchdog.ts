@@ -1,4 +1,6 @@
-/** Ends a test process whose event loop is blocked. Vitest's timeouts are timers, which cannot fire then. */
+/**
+ * Kills a test process whose event loop is blocked. Vitest's timeouts are timers, so they cannot fire in that state.
+ */
 import { Worker } from 'node:worker_threads';
 
 const HEARTBEAT_MS = 1_000;
@@ -34,7 +36,7 @@ thread.unref();
 let activity: { name: string; limitMs: number } | undefined;
 setInterval(() => activity && thread.postMessage(activity), HEARTBEAT_MS).unref();
 
-/** Names what runs from now on, and for how long it may block. A limit of 0 means none, as it does for Vitest. */
+/** Sets the name of the current activity and how long it may block. As in Vitest, 0 means no limit. */
 export function watch(name: string, limitMs: number): void {
   activity = { name, limitMs: limitMs || 2 ** 30 };
   thread.postMessage(activity);

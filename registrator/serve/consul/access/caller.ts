@@ -1,4 +1,4 @@
-/** A caller that has presented a token, and what the store permits it. */
+/** A caller that has presented a token, and its permissions in the store. */
 
 import type { Client } from '../../../../client/etcd/client.ts';
 import type { CallOptions, DelegatedCall } from '../../../../client/kv/api.ts';
@@ -15,21 +15,21 @@ export interface Access {
 }
 
 export class Caller {
-  /** The same for all passwords and JWTs of one user. Unverified until the store has accepted a request. */
+  /** Identical for all of a user's passwords and JWTs. Unverified until the store has accepted a request. */
   readonly id: string;
   readonly #client: Client;
-  /** Why the store last rejected the token; undefined once it has accepted it. */
+  /** The error from the store's most recent rejection of the token. Cleared once the token is accepted. */
   #rejection: Refusal | undefined;
 
-  /** `client` has the caller's credentials. */
+  /** `client` must use the caller's credentials. */
   constructor(id: string, client: Client) {
     this.id = id;
     this.#client = client;
   }
 
   /**
-   * Options that record a write of the agent under this caller. The caller cannot write by itself: flags, locks and
-   * sessions are outside its permissions.
+   * Call options that attribute the agent's write to this caller. The caller cannot perform the write itself, because
+   * its permissions do not cover flags, locks and sessions.
    */
   get attribution(): DelegatedCall {
     return { authorToken: this.#client.token };
@@ -40,8 +40,8 @@ export class Caller {
   }
 
   /**
-   * The store checks the permissions of a transaction even if its comparison fails, so this changes nothing. Without
-   * accesses, it only verifies the token. Rejects with a {@link Refusal} if the token is invalid.
+   * Tests permissions with a no-op transaction: the store checks permissions even when the comparison fails. If
+   * `accesses` is empty, only verifies the token. Rejects with a {@link RequestError} if the token is invalid.
    */
   async may(accesses: readonly Access[], options?: CallOptions): Promise<boolean> {
     const success = packed(accesses.map(operationOf), 2);
@@ -53,13 +53,14 @@ export class Caller {
       return response !== undefined;
     } catch (error) {
       if (!(error instanceof RosterError) || error.kind !== 'refused') throw error;
-      // "Too many requests" says nothing about the token, but is also the response to repeated wrong passwords.
+      // "Too many requests" does not imply an invalid token, but the store also returns it after repeated wrong
+      // passwords.
       if (isPermanent(error)) this.#rejection = new Refusal(403, `ACL not found: ${error.message}`);
       throw this.#rejection ?? error;
     }
   }
 
-  /** @throws Refusal */
+  /** @throws RequestError if the token is invalid or permission is denied */
   async check(accesses: readonly Access[], options?: CallOptions): Promise<void> {
     if (!(await this.may(accesses, options))) throw new Refusal(403, 'Permission denied');
   }
@@ -73,7 +74,7 @@ export function prefixAccess(key: string, writes: boolean): Access {
   return { span: { key, isPrefix: true }, writes };
 }
 
-/** A deletion stands for any write: unlike puts, deletions may overlap in one transaction. */
+/** Uses a delete to test write permission because, unlike puts, deletes may overlap within a transaction. */
 function operationOf({ span, writes }: Access): RequestOp {
   return writes ? del(toTarget(span)) : get(toTarget(span), { count_only: true });
 }

@@ -1,6 +1,6 @@
 /**
- * Authorizes requests to the agent. With authentication enabled on the store, the store decides what a token may do.
- * Otherwise it cannot verify tokens, and every request is anonymous.
+ * Authorizes requests to the agent. If authentication is enabled, the store determines each token's permissions.
+ * Otherwise, tokens cannot be verified and every request is anonymous.
  */
 import type { Context } from 'hono';
 import { isAuthEnabled } from '../../../../client/etcd/auth-status.ts';
@@ -12,16 +12,16 @@ import { Refusal } from '../../../request-error.ts';
 import { type Access, Caller } from './caller.ts';
 import { credentialsOf, identityOf, tokenOf } from './token.ts';
 
-/** Limit on callers whose connections to the store stay open. */
+/** Maximum number of callers with open store connections. */
 export const CALLERS_MAX = 100;
-/** Limit on the granted requests that are remembered per caller. */
+/** Maximum number of cached grants per caller. */
 export const GRANTS_MAX = 5_000;
-/** How long a request waits for the store when an earlier decision can stand in. */
+/** How long to wait for the store when a cached decision is available as a fallback. */
 const RECHECK_TIMEOUT_MS = 1_000;
 const CONSUL_TOKEN = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
 
 export interface CallersOptions {
-  /** Connects to the store as somebody else. */
+  /** Connects to the store with a caller's credentials. */
   readonly connect: (credentials: Credentials) => Client;
   /** Whether anonymous requests are denied. */
   readonly requireToken: boolean;
@@ -29,7 +29,7 @@ export interface CallersOptions {
 
 interface Known {
   readonly caller: Caller;
-  /** When the store last granted a list of accesses, by its JSON. */
+  /** When the store last granted each access list, keyed by the list's JSON. */
   readonly grants: Map<string, number>;
 }
 
@@ -37,19 +37,19 @@ export class Callers {
   readonly #own: Client | undefined;
   readonly #options: CallersOptions;
   readonly #stop = new AbortController();
-  /** By token. The one that was used last is at the end. */
+  /** Keyed by token, in LRU order (most recently used last). */
   readonly #known = new Map<string, Known>();
-  /** The store's last answer; undefined before the first one. */
+  /** The last known authentication status, or undefined before the first response. */
   #hasAuth: boolean | undefined;
   #refreshing: Promise<void> | undefined;
 
-  /** `own` is undefined for Redis. */
+  /** `agentClient` is undefined for Redis. */
   constructor(own: Client | undefined, options: CallersOptions) {
     this.#own = own;
     this.#options = options;
   }
 
-  /** Finds out whether authentication is enabled, so that the answer is known during a later outage. */
+  /** Fetches the authentication status up front, so that it is available during a later outage. */
   start(): void {
     const { signal } = this.#stop;
     untilAnswered(signal, () => this.#readAuthStatus()).catch((error: unknown) => {
@@ -62,7 +62,10 @@ export class Callers {
     this.#forgetCallers();
   }
 
-  /** Returns undefined for an anonymous request. @throws Refusal */
+  /**
+   * Returns undefined for an anonymous request.
+   * @throws RequestError if the request is not authorized
+   */
   async check(context: Context, accesses: readonly Access[]): Promise<Caller | undefined> {
     const token = tokenOf(context);
     if (token === undefined || !(await this.#readAuthStatus())) {
@@ -75,9 +78,9 @@ export class Callers {
   }
 
   /**
-   * Like {@link check}, for requests that the agent serves from memory and that must work during an outage. While the
-   * store is unreachable or overloaded, its last decision stands, as with Consul's down policy `extend-cache`. A grant
-   * younger than `maxAgeMs` is reused without asking.
+   * Like {@link check}, for requests that are served from memory and must work during an outage. While the store is
+   * unreachable or overloaded, its last decision is reused, as with Consul's `extend-cache` down policy. A grant newer
+   * than `maxAgeMs` is reused without contacting the store.
    */
   async checkLocal(
     context: Context,
@@ -86,7 +89,7 @@ export class Callers {
   ): Promise<void> {
     const token = tokenOf(context);
     if (token !== undefined) await this.#refreshAuthStatus();
-    // A leftover Consul token names no user of the store, so it need not wait until the store can verify it.
+    // A leftover Consul token cannot identify a store user, so it does not need to wait for verification.
     const isUnverified = token !== undefined && this.#hasAuth === undefined;
     if (isUnverified && (this.#options.requireToken || !CONSUL_TOKEN.test(token))) {
       throw new Refusal(500, 'No cluster leader: cannot verify the token until the agent has connected to the cluster');
@@ -118,7 +121,7 @@ export class Callers {
   async #readAuthStatus(timeoutMs?: number): Promise<boolean> {
     this.#hasAuth =
       this.#own !== undefined && (await isAuthEnabled(this.#own, timeoutMs === undefined ? {} : { timeoutMs }));
-    // A client that logs in now gets no token, and would later be identified by the agent's certificate.
+    // A client that authenticates now would get no token, and would later be identified by the agent's certificate.
     if (!this.#hasAuth) this.#forgetCallers();
     return this.#hasAuth;
   }
@@ -128,7 +131,7 @@ export class Callers {
     this.#known.clear();
   }
 
-  /** Concurrent requests share one call. If it fails, the last answer stands. */
+  /** Concurrent requests share one call. On failure, the last known status is kept. */
   #refreshAuthStatus(): Promise<void> {
     const refresh = async (): Promise<void> => {
       try {

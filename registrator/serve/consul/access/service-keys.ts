@@ -1,4 +1,4 @@
-/** The permissions that stand for a service: those on the keys that the agent writes for it. */
+/** Maps access to a service to permissions on the keys that the agent writes for it. */
 
 import { entriesOf } from '../../../layouts/entries.ts';
 import type { Layout } from '../../../layouts/layout.ts';
@@ -9,12 +9,12 @@ import { type Access, keyAccess, prefixAccess } from './caller.ts';
 export function serviceAccesses(services: readonly Service[], layouts: readonly Layout[], writes: boolean): Access[] {
   return services.flatMap((service) => {
     const keys = [...entriesOf([{ ...service, state: 'up' }], withoutImplicit(layouts)).keys()];
-    // A service that no layout writes must not be open to every user.
+    // If no layout writes the service, require access to every layout instead of allowing all users.
     return keys.length === 0 ? layoutAccesses(layouts, writes) : keys.map((key) => keyAccess(key, writes));
   });
 }
 
-/** For requests that concern all services. */
+/** Lists the permissions required by requests that affect all services. */
 export function layoutAccesses(layouts: readonly Layout[], writes: boolean): Access[] {
   return withoutImplicit(layouts).map(({ root }) => prefixAccess(root, writes));
 }

@@ -1,21 +1,21 @@
-/** The token of a request: `NAME:PASSWORD` of a store user, or a token that the store has issued. */
+/** Request tokens. A token is either a store user's `NAME:PASSWORD` or a token issued by the store. */
 import { createHash } from 'node:crypto';
 import type { Context } from 'hono';
 import { readJwtUser } from '../../../../client/transport/jwt.ts';
 import type { Credentials } from '../../../../client/transport/login.ts';
 import { Refusal } from '../../../request-error.ts';
 
-/** Consul's clients send their token in one of these places. */
+/** Reads the token from any of the headers or parameters that Consul clients use. */
 export function tokenOf({ req }: Context): string | undefined {
   const own = req.header('x-consul-token');
   const authorization = req.header('authorization') ?? '';
   const [, scheme, given = ''] = /^(Bearer|Basic) +(\S+)$/i.exec(authorization) ?? [];
   const sent = scheme?.toLowerCase() === 'basic' ? Buffer.from(given, 'base64').toString('utf8') : given;
-  // A header in another form must not pass as an anonymous request.
+  // A malformed Authorization header must not be treated as an anonymous request.
   return own || sent || req.query('token') || authorization || undefined;
 }
 
-/** @throws Refusal */
+/** @throws RequestError if the token contains invalid characters */
 export function credentialsOf(token: string): Credentials {
   const colon = token.indexOf(':');
   if (colon >= 0) return { user: token.slice(0, colon), password: token.slice(colon + 1) };
@@ -24,7 +24,7 @@ export function credentialsOf(token: string): Credentials {
   return { token };
 }
 
-/** Identifies the holder of a token that the store has accepted, without revealing the token. */
+/** Returns a stable identity for the holder of an accepted token, without revealing the token. */
 export function identityOf(token: string): string {
   const user = credentialsOf(token).user ?? readJwtUser(token);
   return user === undefined ? `token:${createHash('sha256').update(token).digest('hex')}` : `user:${user}`;

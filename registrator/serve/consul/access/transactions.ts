@@ -1,23 +1,26 @@
-/** Transaction helpers of the KV store: spans, deletions with exceptions, and more operations than etcd's limit. */
+/**
+ * Transaction helpers for the KV store: key spans, prefix deletes with exclusions, and nesting to exceed etcd's
+ * operation limit.
+ */
 import { prefixRange } from '../../../../client/kv/key.ts';
 import { del, type Target } from '../../../../client/kv/txn.ts';
 import { prefixEnd, utf8ToByteString } from '../../../../core/util/bytes.ts';
 import type { RequestOp, ResponseOp } from '../../../../core/wire/messages.ts';
 
-/** A key, or all keys that begin with it. */
+/** A single key or a prefix. */
 export interface Span {
   readonly key: string;
   readonly isPrefix: boolean;
 }
 
-/** etcd's default limit on the operations of a transaction. A nested one gets what its parent leaves. */
+/** etcd's default limit on operations per transaction. A nested transaction gets whatever its parent does not use. */
 const OPS_MAX = 128;
 
 export function toTarget({ key, isPrefix }: Span): Target {
   return isPrefix ? prefixRange(key) : key;
 }
 
-/** Deletes all keys below the prefix, except for these: a transaction can change a key only once. */
+/** Deletes all keys under `prefix` other than those in `except`, since a transaction can modify each key only once. */
 export function deleteTree(prefix: string, except: Iterable<string>): RequestOp[] {
   const kept = [...except].map(utf8ToByteString).sort((a, b) => (a < b ? -1 : 1));
   const start = utf8ToByteString(prefix);
@@ -29,8 +32,8 @@ export function deleteTree(prefix: string, except: Iterable<string>): RequestOp[
 }
 
 /**
- * Returns the operations as few nested ones, so that a transaction can have more of them than the store allows. Undefined
- * if it cannot, because of its comparisons.
+ * Packs operations into as few nested transactions as possible, to exceed the store's per-transaction limit. Returns
+ * undefined if they do not fit alongside the comparisons.
  */
 export function packed(ops: readonly RequestOp[], compares = 0): RequestOp[] | undefined {
   if (Math.max(ops.length, compares) <= OPS_MAX) return [...ops];
@@ -45,7 +48,7 @@ export function packed(ops: readonly RequestOp[], compares = 0): RequestOp[] | u
   return undefined;
 }
 
-/** Returns the responses to {@link packed} operations in their order. */
+/** Flattens the responses to operations from {@link packOps}, preserving their order. */
 export function unpacked(responses: readonly ResponseOp[]): ResponseOp[] {
   return responses.flatMap((one) => one.response_txn?.responses ?? [one]);
 }

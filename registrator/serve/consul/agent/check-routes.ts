@@ -1,4 +1,4 @@
-/** The service and node checks of this agent: how applications add them and report their status. */
+/** Routes for registering this agent's service and node checks and reporting their status. */
 import { Hono } from 'hono';
 import { CHECK_STATUSES, type CheckStatus } from '../../../../model/services/check-result.ts';
 import { waitForStore } from '../../../agent/store-wait.ts';
@@ -90,7 +90,7 @@ function edit({ service, request }: Registered, change: (definition: ConsulServi
   return { definition: change(definition), file };
 }
 
-/** Clients that send heartbeats register again when they see either of these messages. */
+/** Heartbeating clients re-register when they see either of these messages. */
 function rejectUnknown(check: string): never {
   const id = JSON.stringify(check);
   throw new Refusal(404, `Unknown check ID ${id}. CheckID ${id} does not have associated TTL`);
@@ -106,6 +106,6 @@ async function report(
   if (!check.hasTtl) throw new Refusal(500, `CheckID ${JSON.stringify(id)} does not have associated TTL`);
   const before = check.status;
   check.report(status, output.slice(0, OUTPUT_CHARS_MAX));
-  // A repeated failure may be the retry of one that is still pending.
+  // A repeated failure may be a retry of a report that is still pending.
   if (check.status !== before || status === 'critical') await waitForStore(agent);
 }

@@ -1,13 +1,13 @@
 import type { CheckStatus } from '../../../../model/services/check-result.ts';
 import type { ApiSources } from '../../../sources/api/sources.ts';
 
-/** The service and node checks of this agent, for the sessions that depend on them. */
+/** Exposes this agent's service and node checks to the sessions that depend on them. */
 export interface LocalChecks {
-  /** Resolves when saved registrations and definition files have been loaded, and their checks have a result. */
+  /** Resolves once saved registrations and definition files have loaded and their checks have reported. */
   readonly ready: Promise<void>;
-  /** Undefined if the check does not exist. */
+  /** Returns undefined if the check does not exist. */
   statusOf(id: string): CheckStatus | undefined;
-  /** Calls `listener` after a status has changed or a check was removed. */
+  /** Calls `listener` after a check changes status or is removed. */
   onChange(listener: () => void): void;
 }
 

@@ -1,4 +1,4 @@
-/** The services of this agent by the ids that Consul's clients know. */
+/** Looks up this agent's services by their Consul IDs. */
 import type { RunningAgent } from '../../../agent/agent.ts';
 import { type Defined, toRequest } from '../../../definitions/consul/form.ts';
 import { Refusal } from '../../../request-error.ts';
@@ -27,7 +27,10 @@ export class LocalServices {
     }));
   }
 
-  /** Also accepts the store ID, which agents of 0.2.0 show in their catalog. @throws Refusal */
+  /**
+   * Also accepts the store ID, which version 0.2.0 agents expose in their catalog.
+   * @throws RequestError if the service does not exist
+   */
   find(id: string): Known {
     const alias = this.#registrations.byAlias(id);
     const service = alias === undefined ? undefined : this.#agent.services().get(fullName(alias.service));

@@ -1,4 +1,4 @@
-/** What the routes below `/v1/agent/` share. */
+/** Shared dependencies and helpers for the `/v1/agent/` routes. */
 import type { Context } from 'hono';
 import { parseGoBoolean } from '../../../../lib/text/go-boolean.ts';
 import type { RunningAgent } from '../../../agent/agent.ts';
@@ -28,18 +28,21 @@ export interface AgentParts {
   readonly dnsAddress?: DnsAddress | undefined;
 }
 
-/** Returns the values by their names: those for which `?filter=` is true. */
+/** Returns the entries that match `?filter=`, as an object keyed by name. */
 export function selected(context: Context, fields: Fields, entries: readonly [string, object][]): object {
   const kept = new Set(readFilter(context, fields)(entries.map(([, value]) => value)));
   return Object.fromEntries(entries.filter(([, value]) => kept.has(value)));
 }
 
-/** Reads why an operator takes something out of use. */
+/** Reads the operator's maintenance reason from `?reason=`. */
 export function readReason({ req }: Context): string {
   return (req.query('reason') ?? '').slice(0, OUTPUT_CHARS_MAX);
 }
 
-/** Reads `?enable=`. @throws Refusal */
+/**
+ * Reads `?enable=`.
+ * @throws RequestError if it is missing or invalid
+ */
 export function readSwitch({ req }: Context): boolean {
   const text = req.query('enable');
   if (text === undefined) throw new Refusal(400, 'Missing value for enable');

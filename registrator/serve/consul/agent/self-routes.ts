@@ -1,4 +1,4 @@
-/** The agent's own node, the other members, and the leader. */
+/** Routes that describe the agent's own node, the other members and the leader. */
 import { Hono } from 'hono';
 import { ROSTER_VERSION } from '../../../../core/util/roster-version.ts';
 import { defaultReason } from '../../../../model/services/consul-view.ts';
@@ -12,7 +12,7 @@ import { refuseOtherDatacenter } from '../protocol/query.ts';
 import { consulJson, nodeId } from '../protocol/views.ts';
 import { type AgentParts, type DnsAddress, readReason, readSwitch } from './parts.ts';
 
-/** Clients compare this with the releases that introduced a feature. */
+/** Clients use this version for feature detection. */
 const CONSUL_VERSION = '1.20.0';
 const SERF_STATUS = { alive: 1, failed: 4 } as const;
 
@@ -61,7 +61,7 @@ function selfView(agent: RunningAgent, datacenter: string, dns: DnsAddress | und
     Member: memberView(member, datacenter),
     Meta: agent.node.details.meta,
     Coord: null,
-    // Nomad detects features by these. As in Consul, -1 means that a port is disabled.
+    // Nomad uses these fields for feature detection. As in Consul, -1 means that a port is disabled.
     DebugConfig: {
       DNSPort: dns?.port ?? -1,
       DNSAddrs:

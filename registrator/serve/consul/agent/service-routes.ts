@@ -1,4 +1,4 @@
-/** The services of this agent: what they are, how healthy they are, and how programs register them. */
+/** Routes for listing, health-checking and registering this agent's services. */
 import { createHash } from 'node:crypto';
 import { type Context, Hono } from 'hono';
 import { sleep } from '../../../../lib/host/wait.ts';
@@ -18,7 +18,7 @@ import { clientGone } from '../protocol/waits.ts';
 import { type AgentParts, readReason, readSwitch, selected } from './parts.ts';
 import { aggregatedStatus, checkViews, type Known, serviceView } from './views.ts';
 
-/** Interval at which a waiting query compares the hash of a service, in milliseconds. */
+/** How often a blocking query rechecks a service's content hash. */
 const HASH_MS = 250;
 const ERRORS_SHOWN_MAX = 20;
 type Status = ReturnType<typeof aggregatedStatus>;
@@ -40,7 +40,7 @@ function readRoutes({ services, waits }: AgentParts): Hono {
   app.get('/agent/service/:id{.+}', async (context) => {
     const view = () => withHash(serviceView(services.find(context.req.param('id')), datacenterOf(context)));
     const { hash } = context.req.query();
-    // Whoever knows the hash waits until it is another one.
+    // Hash-based blocking: wait until the content hash differs from the client's.
     if (hash !== undefined && hash === view().ContentHash) {
       const signal = clientGone(context);
       const endMs = performance.now() + readBlocking(context).waitMs;
@@ -99,7 +99,7 @@ function changeRoutes({ agent, services, registrations }: AgentParts): Hono {
       const checks = before === undefined ? [] : fromRequest(before.request).definition.checks;
       return { definition: withChecks({ ...definition, checks }, definition.checks) };
     });
-    // In Consul, maintenance mode is one of the existing checks.
+    // Consul models maintenance mode as a check, so replacing the checks also ends maintenance.
     const replaced = replaces && registrations.byAlias(definition.id);
     if (replaced) agent.maintain(fullName(replaced.service), false);
     await waitForStore(agent);
@@ -128,7 +128,6 @@ function changeRoutes({ agent, services, registrations }: AgentParts): Hono {
   return app;
 }
 
-/** Adds the hash of the content, which changes with it. */
 function withHash(view: object): { ContentHash: string } {
   return { ...view, ContentHash: createHash('sha256').update(JSON.stringify(view)).digest('hex').slice(0, 16) };
 }

@@ -1,4 +1,4 @@
-/** Shows this agent's services and checks in the JSON forms of Consul's agent API. */
+/** Converts this agent's services and checks to the JSON format of Consul's agent API. */
 import { type CheckResult, type CheckStatus, worstStatus } from '../../../../model/services/check-result.ts';
 import {
   consulAddressOf,
@@ -12,7 +12,7 @@ import type { Service } from '../../../service/service.ts';
 import type { Registered } from '../../../sources/api/registrations.ts';
 import { hostCheckView, taggedView } from '../protocol/views.ts';
 
-/** A service of this agent, with its registration unless it is a container or in a native file. */
+/** A service on this agent. `registered` is undefined for containers and services from native files. */
 export interface Known {
   readonly service: Service;
   readonly registered: Registered | undefined;
@@ -33,7 +33,7 @@ export function serviceView({ service }: Known, datacenter: string): object {
   };
 }
 
-/** Unlike those in the catalog, these have their latest output. */
+/** Unlike the catalog's checks, these include the latest output. */
 export function checkViews({ service, registered }: Known, node: string): { readonly CheckID: string }[] {
   const owner = { ServiceID: consulIdOf(service), ServiceName: service.name, ServiceTags: service.tags };
   const checks = [...(registered?.checks ?? []).map(({ result }) => result), ...stateChecks(service)];
@@ -51,6 +51,6 @@ function stateChecks(service: Service): CheckResult[] {
   if (service.delayedUntil !== undefined && service.state === 'failing') {
     return checks.map((check) => ({ ...check, output: service.failures?.[0]?.output ?? '' }));
   }
-  // Without Consul's details, a failing check cannot be told from flap damping.
+  // Without Consul details, a failing check is indistinguishable from flap damping.
   return checks.filter(({ type }) => service.consul !== undefined || type === 'maintenance');
 }

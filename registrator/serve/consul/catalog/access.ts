@@ -1,4 +1,4 @@
-/** The parts of an answer that are left out, instead of rejected, if the caller may not read them. */
+/** Filters out the parts of a response that the caller cannot read, instead of rejecting the request. */
 import type { Context } from 'hono';
 import { RosterError } from '../../../../core/errors.ts';
 import type { Catalog } from '../../../catalog/catalog.ts';
@@ -18,7 +18,7 @@ export interface AccessParts {
   readonly callers: Pick<Callers, 'checkLocal'>;
 }
 
-/** Resolves with undefined if the caller may not read the catalog, or the agent has not read it yet. */
+/** Resolves to undefined if the caller cannot read the catalog or the agent has not loaded it yet. */
 export type ListMembers = (context: Context) => Promise<CatalogNode[] | undefined>;
 
 export function memberLister(parts: AccessParts): ListMembers {
@@ -30,7 +30,9 @@ export function memberLister(parts: AccessParts): ListMembers {
   };
 }
 
-/** Service names ignore case, but permissions do not. The guard has checked only the spelling in the request. */
+/**
+ * Service names are case-insensitive, but permissions are not. The guard checks only the spelling used in the request.
+ */
 export async function listReadableSpellings(parts: AccessParts, context: Context, name: string): Promise<string[]> {
   const { catalog } = parts;
   const readable = [name];

@@ -1,4 +1,4 @@
-/** Lets identical queries share one serialized answer for as long as their index stays the same. */
+/** Lets identical queries share one serialized response until their index changes. */
 
 export const CACHED_ANSWERS_MAX = 2_000;
 export const CACHED_BYTES_MAX = 32 * 1024 * 1024;
@@ -6,13 +6,13 @@ export const CACHED_BYTES_MAX = 32 * 1024 * 1024;
 interface Answer {
   readonly index: number;
   readonly body: Promise<Buffer>;
-  /** The clients that wait for the body; undefined once it is built. */
+  /** One disconnect check per client waiting for the body. Undefined once the body is built. */
   clients: (() => boolean)[] | undefined;
   bytes: number;
 }
 
 export class AnswerCache {
-  /** The oldest comes first. */
+  /** Oldest first. */
   readonly #answers = new Map<string, Answer>();
   #bytes = 0;
 
@@ -20,7 +20,9 @@ export class AnswerCache {
     return this.#answers.has(key);
   }
 
-  /** `build` may give up when `isAbandoned` reports that all its clients are gone. Failures are not cached. */
+  /**
+   * `build` may abort once `isAbandoned` reports that all waiting clients have disconnected. Failures are not cached.
+   */
   get(
     key: string,
     index: number,

@@ -1,4 +1,6 @@
-/** The indexes of Consul's blocking queries, by topic. An index can be higher than the last change, but never lower. */
+/**
+ * Tracks the blocking query index for each topic. An index may be higher than the topic's last change, but never lower.
+ */
 import { SetIndex } from '../../../../core/util/set-index.ts';
 import type { Topic } from './topics.ts';
 
@@ -8,14 +10,14 @@ export const DRIFT_MAX = 10_000;
 export class Indexes {
   readonly #first: number;
   readonly #exists: (topic: Topic) => boolean;
-  /** Only for topics that exist, so the catalog limits its size. */
+  /** Contains only existing topics, so its size is bounded by the catalog's. */
   readonly #changed = new Map<Topic, number>();
   readonly #waiting = new SetIndex<{ readonly index: number; wake(): void }>();
-  /** When a service or node last disappeared. All that do not exist have this index. */
+  /** The index at which a service or node was last removed. Shared by all nonexistent topics. */
   #lastGone: number;
   #latest: number;
 
-  /** `revision` must be positive, because clients treat the index 0 as an error. */
+  /** `revision` must be positive, because clients treat index 0 as an error. */
   constructor(revision: number, exists: (topic: Topic) => boolean) {
     this.#first = revision;
     this.#lastGone = revision;
@@ -28,7 +30,8 @@ export class Indexes {
   }
 
   advance(topics: Iterable<Topic>, revision: number): void {
-    // A hold changes without a new revision, and a restored store counts from a lower one. Both must wake readers.
+    // A hold can change without a new revision, and a restored store restarts from a lower revision. Both must wake
+    // readers.
     this.#latest = Math.max(revision, this.#latest + 1);
     for (const topic of topics) {
       if (this.#exists(topic)) this.#changed.set(topic, this.#latest);
@@ -40,7 +43,7 @@ export class Indexes {
     }
   }
 
-  /** Makes the next change exceed an index that a client has from another agent, or from before a restart. */
+  /** Ensures that the next change exceeds an index that a client obtained from another agent or before a restart. */
   witness(index: number, revision: number): void {
     if (index <= revision + DRIFT_MAX) this.#latest = Math.max(this.#latest, index);
   }

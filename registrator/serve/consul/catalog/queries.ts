@@ -1,4 +1,4 @@
-/** What each catalog and health endpoint reads. */
+/** The query behind each catalog and health endpoint. */
 import type { Instance } from '../../../../model/services/instance.ts';
 import type { Catalog } from '../../../catalog/catalog.ts';
 import {
@@ -42,7 +42,7 @@ export interface Query {
 }
 
 export interface Endpoint {
-  /** What follows the path, in the words of Consul's error for its absence. */
+  /** The path parameter, as named in Consul's "Missing ..." error. */
   readonly subject?: 'service name' | 'node name' | 'check state';
   readonly fields: Fields;
   readonly supportsPassing?: true;
@@ -127,7 +127,8 @@ function readNodeChecks(query: Query): Result {
 function readChecksInState(query: Query): Result {
   const groups = selectNodes(query).map((node) => ({ node, entries: listEntries(query, node) }));
   const isWanted = ({ Status }: CheckView): boolean => query.subject === 'any' || query.subject === Status;
-  // Go's watch, which Traefik uses, ignores an unchanged body, and an instance without checks has no row of its own.
+  // Consul's Go watch package, which Traefik uses, ignores unchanged bodies. Instances without checks have no rows, so
+  // stamp the index to change the body.
   const stamp = (check: CheckView): CheckView =>
     query.subject === 'any' && check.CheckID === 'serfHealth' ? { ...check, ModifyIndex: query.index } : check;
   return { rows: expand(groups, ({ node, entries }) => listChecks(node, entries, isWanted).map(stamp)) };

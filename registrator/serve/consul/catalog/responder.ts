@@ -1,4 +1,4 @@
-/** Answers a catalog or health query. With `?index`, it first waits for a change that affects the query. */
+/** Responds to catalog and health queries. With `?index`, first blocks until a change affects the query. */
 
 import type { Context } from 'hono';
 import { DETAILS_DENIED } from '../../../catalog/catalog.ts';
@@ -24,7 +24,7 @@ import { SendBudget } from './send-budget.ts';
 import { serialize } from './serialize.ts';
 import { findTopics, isWide, type Topic } from './topics.ts';
 
-/** Limit on the wait for the first list. */
+/** Maximum time to wait for the initial sync. */
 const LIST_WAIT_MS = 5_000;
 /** Parameters that have no effect on the body. */
 const UNKEYED = /&(?:index|wait|token)=[^&]*/g;
@@ -37,7 +37,10 @@ export class Responder {
   readonly #parts: CatalogParts;
   readonly #cache = new AnswerCache();
   readonly #unsent = new SendBudget();
-  /** Building one answer at a time limits memory. Small answers do not wait behind those for the whole catalog. */
+  /**
+   * Responses are built one at a time to bound memory use. Separate queues keep small responses from waiting behind
+   * whole-catalog responses.
+   */
   readonly #builds = { wide: new SerialQueue(), narrow: new SerialQueue() };
   #indexes: Indexes | undefined;
 
@@ -45,7 +48,7 @@ export class Responder {
     this.#parts = parts;
   }
 
-  /** @throws Refusal */
+  /** @throws RequestError if the query is invalid or cannot be served */
   async respond(context: Context, endpoint: Endpoint, subject: string): Promise<Response> {
     const { catalog, nodes, waits } = this.#parts;
     const { req } = context;
@@ -53,7 +56,7 @@ export class Responder {
     refuseConflicts(context);
     const blocking = readBlocking(context);
     refuseOtherDatacenter(context);
-    // An invalid filter must fail before the wait.
+    // Reject an invalid filter before blocking.
     if (blocking.index > 0 && req.query('filter'))
       await waits.pacer.turn().then(() => readFilter(context, endpoint.fields));
 
@@ -66,14 +69,14 @@ export class Responder {
     const hidesDetails = catalog.hidesDetails(service);
     if (hidesDetails && filtersByDetails(context, service)) throw new Refusal(500, DETAILS_DENIED);
 
-    // The body may turn out newer than this index, which only makes the client ask again.
+    // The body may be newer than this index, which at worst causes an extra client request.
     const index = indexes.of(topic);
     const services = service === undefined ? [] : await listReadableSpellings(this.#parts, context, service);
     const key = formatCacheKey(req.url, services);
-    // An index from another agent must not go backward, unless it is from another store.
+    // Never go back from an index issued by another agent, unless it came from a different store.
     const shownIndex = blocking.index > index && blocking.index <= nodes.revision ? blocking.index : index;
     const headers = buildHeaders(context, shownIndex, this.#cache.has(key));
-    // Failing instead would freeze the clients that need only addresses.
+    // Return partial results, because an error would block updates for clients that only need addresses.
     if (hidesDetails) headers['x-consul-results-filtered-by-acls'] = 'true';
     const build = (isAbandoned: () => boolean): Promise<Buffer> =>
       this.#build(context, endpoint, { index, subject, services, onlyPassing }, isAbandoned);
@@ -83,7 +86,7 @@ export class Responder {
     return new Response(body, { headers });
   }
 
-  /** The catalog is mirrored from the first request on. */
+  /** Starts mirroring the catalog on the first request. */
   async #start(): Promise<Indexes> {
     const { nodes } = this.#parts;
     await nodes.ready(LIST_WAIT_MS);
@@ -103,7 +106,7 @@ export class Responder {
 
   #block(context: Context, indexes: Indexes, topic: Topic, { index, waitMs }: Blocking): Promise<void> {
     const { catalog, nodes } = this.#parts;
-    // The client's revision may have changed no service, so the catalog would not learn of it.
+    // The client's revision may not have changed any service, in which case the catalog would never observe it.
     if (index > Math.max(indexes.of(topic), nodes.revision)) catalog.requestProgress();
     indexes.witness(index, nodes.revision);
     return indexes.wait(topic, index, waitMs, (cancel) => onClientGone(context, cancel));
@@ -128,7 +131,7 @@ export class Responder {
   }
 }
 
-/** An instance without details also lacks its node, which matters only to the queries of one service. */
+/** An instance with hidden details also has no node, which matters only for single-service queries. */
 function filtersByDetails({ req }: Context, service: string | undefined): boolean {
   const filter = req.query('filter') ?? '';
   if (req.query('tag') !== undefined || /Tags|Service\.?(?:Meta|Weights)/.test(filter)) return true;
@@ -141,7 +144,7 @@ function formatCacheKey(url: string, services: readonly string[]): string {
   return `${path} ${parameters.replace(UNKEYED, '')} ${services.join('/')}`;
 }
 
-/** A plain object, because `Headers` costs more than a shared answer. */
+/** Returns a plain object, because constructing `Headers` costs more than serving a cached response. */
 function buildHeaders({ req }: Context, index: number, isHit: boolean): Record<string, string> {
   const headers = {
     'content-type': 'application/json',

@@ -1,8 +1,8 @@
-/** Limits the memory of responses that slow clients have not read yet. A shared response counts once. */
+/** Bounds the memory used by responses that slow clients have not read yet. A shared response counts once. */
 import { Refusal } from '../../../request-error.ts';
 
 export const UNSENT_BYTES_MAX = 256 * 1024 * 1024;
-/** A smaller response fits into the socket buffer. */
+/** Smaller responses fit in the socket buffer. */
 const COUNTED_BYTES_MIN = 64 * 1024;
 
 type Body = { readonly length: number };
@@ -11,7 +11,10 @@ export class SendBudget {
   readonly #readers = new Map<Body, number>();
   #bytes = 0;
 
-  /** `onClosed` must call its argument when the response has been sent or its client is gone. @throws Refusal */
+  /**
+   * `onClosed` must invoke its callback once the response has been sent or the client has disconnected.
+   * @throws RequestError if the budget is exhausted
+   */
   reserve(body: Body, onClosed: (release: () => void) => void): void {
     if (body.length < COUNTED_BYTES_MIN) return;
     const readers = this.#readers.get(body) ?? 0;

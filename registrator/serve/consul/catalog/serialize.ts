@@ -1,13 +1,13 @@
-/** Filters and encodes the result of a query in batches, between which the event loop can run. */
+/** Filters and encodes a query result in batches, yielding to the event loop between them. */
 import type { Pacer } from '../../http/pacer.ts';
 import type { Select } from '../filter/filter.ts';
 
 export const BATCH_ROWS = 500;
 
 export interface Result<Row extends object = object> {
-  /** What `?filter` selects from. */
+  /** The rows to which `?filter` applies. */
   readonly rows: Iterable<Row>;
-  /** Builds the answer from the selected rows. By default, it is their list. */
+  /** Builds the response from the selected rows. By default, the response is an array of the rows. */
   assemble?(rows: Row[]): unknown;
 }
 

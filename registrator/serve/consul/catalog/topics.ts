@@ -1,4 +1,4 @@
-/** Which queries a change of the catalog affects. Each query depends on one topic. */
+/** Maps catalog changes to the queries that they affect. Each query depends on one topic. */
 import { listServiceChecks } from '../../../../model/services/consul-view.ts';
 import type { Listed } from '../../../catalog/catalog.ts';
 import { listSerfChecks, listServerInstances } from '../../../catalog/consul-entries.ts';
@@ -6,14 +6,14 @@ import { nodeNameOf } from '../../../catalog/node.ts';
 import type { DirectoryChange, NodeChange, NodeDirectory } from '../../../catalog/nodes.ts';
 import { serviceView } from './views.ts';
 
-/** `nodes` and `registrations` do not change with health. */
+/** Health changes do not affect `nodes` or `registrations`. */
 export type Topic = `service/${string}` | `node/${string}` | `state/${string}` | 'nodes' | 'registrations';
 
 export const serviceTopic = (name: string): Topic => `service/${name.toLowerCase()}`;
 export const nodeTopic = (name: string): Topic => `node/${name.toLowerCase()}`;
 export const stateTopic = (status: string): Topic => `state/${status}`;
 
-/** Whether its queries read the whole catalog. */
+/** Whether queries on this topic read the whole catalog. */
 export const isWide = (topic: Topic): boolean => !topic.startsWith('service/') && !topic.startsWith('node/');
 
 export function findTopics({ instances, nodes, holding }: DirectoryChange, directory: NodeDirectory): Set<Topic> {
@@ -28,7 +28,7 @@ export function findTopics({ instances, nodes, holding }: DirectoryChange, direc
   return topics;
 }
 
-/** Clients such as APISIX watch `state/any` to learn of any change, even for instances without checks. */
+/** Clients such as APISIX watch `state/any` to detect any change, even to instances without checks. */
 function addInstance(topics: Set<Topic>, instance: Listed): void {
   topics.add(serviceTopic(instance.name)).add('state/any');
   topics.add(nodeTopic(nodeNameOf(instance)));

@@ -1,4 +1,4 @@
-/** The JSON forms of Consul's catalog and health endpoints. */
+/** JSON representations for Consul's catalog and health endpoints. */
 import type { CheckResult } from '../../../../model/services/check-result.ts';
 import {
   consulAddressOf,
@@ -17,7 +17,9 @@ export type CheckView = ReturnType<typeof checkView>;
 
 const hashedIds = new WeakMap<CatalogNode, string>();
 
-/** Unlike in Consul, an external node always has an ID: Traefik tells instances apart by node ID and service ID. */
+/**
+ * Unlike in Consul, an external node always has an ID, because Traefik identifies instances by node ID and service ID.
+ */
 function idOf(node: CatalogNode): string {
   if (!hashedIds.has(node)) hashedIds.set(node, node.id ?? nodeId(node.name));
   return hashedIds.get(node)!;
@@ -53,7 +55,7 @@ export function serviceView(instance: Listed) {
     Port: instance.port,
     Meta: consulMetaOf(instance),
     TaggedAddresses: taggedView(instance.addresses),
-    // The stored weight is 0 while an instance is not up. Consul keeps the registered one.
+    // The stored weight is 0 unless the instance is up, but Consul reports the registered weight.
     Weights: { Passing: state === 'up' ? weight : readWeightAttribute(attrs), Warning: consul?.warningWeight ?? 1 },
     EnableTagOverride: consul?.enableTagOverride ?? false,
     Proxy: {},
@@ -63,7 +65,7 @@ export function serviceView(instance: Listed) {
   };
 }
 
-/** An entry of `catalog/service/NAME`. */
+/** Builds an entry for `catalog/service/NAME`. */
 export function catalogView({ node, instance }: Entry, datacenter: string) {
   const service = serviceView(instance);
   return {
@@ -90,7 +92,10 @@ export function catalogView({ node, instance }: Entry, datacenter: string) {
   };
 }
 
-/** An entry of `health/service/NAME`. Its node checks are those stored with the instance, which explain its state. */
+/**
+ * Builds an entry for `health/service/NAME`. Uses the node checks stored with the instance, since those explain its
+ * state.
+ */
 export function healthView(entry: Entry, datacenter: string): object {
   const { node, instance } = entry;
   const nodeChecks = [...listNodeChecks(instance), ...listSerfChecks(node, instance)];

@@ -1,4 +1,4 @@
-/** Applies a request to a copy of one node and its external instances, by Consul's rules. */
+/** Applies a request to a working copy of a node and its external instances, following Consul's semantics. */
 import type { NodeDetails } from '../../../../model/fleet/node-details.ts';
 import { type CheckResult, worstStatus } from '../../../../model/services/check-result.ts';
 import type { ConsulDetails } from '../../../../model/services/consul-details.ts';
@@ -15,9 +15,9 @@ import { Refusal } from '../../../request-error.ts';
 import type { Service } from '../../../service/service.ts';
 import type { ExternalCheck, Registration, Removal } from './request.ts';
 
-/** Limit on the checks of one external node or instance, which accumulate over requests. */
+/** Maximum number of checks per external node or instance. Checks accumulate across requests. */
 export const EXTERNAL_CHECKS_MAX = 100;
-/** Clients send these back with a service that they have read. */
+/** Read-only fields, which clients echo when they re-register a service that they have fetched. */
 const READ_ONLY = new Set(['createindex', 'modifyindex', 'contenthash', 'datacenter']);
 
 export interface InstanceEdit {
@@ -27,11 +27,14 @@ export interface InstanceEdit {
 
 export class NodeDraft {
   readonly name: string;
-  /** Undefined if the node is to have no record. */
+  /** Undefined if the node should have no record. */
   details: NodeDetails | undefined;
   readonly #facts: NodeFacts;
   readonly #stored: readonly Listed[];
-  /** The new state of the instances that the request touches, without node checks. A new one has the key undefined. */
+  /**
+   * The new state of each instance that the request modifies, excluding node checks. A new instance is stored under the
+   * key `undefined`.
+   */
   readonly #edits = new Map<Listed | undefined, Service | undefined>();
   #checks: readonly CheckResult[];
 
@@ -48,7 +51,7 @@ export class NodeDraft {
     return [...this.#edits].map(([before, after]) => ({ before, after: after && host.apply(after) }));
   }
 
-  /** @throws Refusal */
+  /** @throws RequestError if the request is invalid or conflicts with an agent */
   async register(request: Registration): Promise<void> {
     const { agent, instances } = this.#facts;
     const { service, checks, skipnodeupdate: keepsNode } = request;
@@ -67,7 +70,7 @@ export class NodeDraft {
     for (const check of checks) this.#putCheck(check);
   }
 
-  /** Leaves the instances of agents alone, as Consul's agents would register them again. */
+  /** Skips agent-managed instances, which Consul agents would re-register anyway. */
   deregister({ serviceid, checkid }: Removal): void {
     if (checkid && !serviceid) this.#removeCheck(checkid);
     else {
@@ -147,7 +150,7 @@ export class NodeDraft {
     return found[0];
   }
 
-  /** Records from before 0.3.0 and those in the `address` layout have only their store ID. */
+  /** Records written before version 0.3.0, and records in the `address` layout, have only a store ID. */
   #hasId(instance: Listed | Service, id: string): boolean {
     return instance.consul?.id === id || instance.id === id || instance.id === toStoreId(this.name, id, instance.port);
   }
@@ -169,7 +172,7 @@ function withDetails(service: Service, change: Partial<ConsulDetails>): Service 
   return { ...service, consul, state: consul.isUnresolved ? 'starting' : state };
 }
 
-/** No agent owns the instance, so its host name is resolved only when it is registered. */
+/** No agent owns the instance, so its hostname is resolved only at registration time. */
 async function withAddress(service: Service, address: string): Promise<Service> {
   const hostname = isInstanceAddress(address) ? undefined : address;
   const ip = hostname === undefined ? address : await resolveHostname(hostname, undefined);

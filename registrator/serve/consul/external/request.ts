@@ -1,4 +1,4 @@
-/** Reads the bodies of `/v1/catalog/register` and `/v1/catalog/deregister`. Errors have Consul's texts. */
+/** Parses `/v1/catalog/register` and `/v1/catalog/deregister` request bodies. Error messages match Consul's. */
 import type { Context } from 'hono';
 import { z } from 'zod';
 import { isNodeAddress } from '../../../../model/fleet/node-details.ts';
@@ -50,7 +50,7 @@ const removal = z.looseObject({
 });
 
 export interface ExternalCheck {
-  /** Empty for a check of the node. */
+  /** Empty for a node check. */
   readonly serviceId: string;
   readonly result: CheckResult;
 }
@@ -58,7 +58,7 @@ export interface ExternalCheck {
 export type Registration = Omit<z.infer<typeof registration>, 'check' | 'checks'> & { checks: ExternalCheck[] };
 export type Removal = z.infer<typeof removal>;
 
-/** @throws Refusal */
+/** @throws RequestError if the request is invalid */
 export async function readRegistration(context: Context): Promise<Registration> {
   const { check: single, checks, ...rest } = await read(context, registration);
   const { node, address, service } = rest;
@@ -75,10 +75,10 @@ export async function readRegistration(context: Context): Promise<Registration> 
   };
 }
 
-/** @throws Refusal */
+/** @throws RequestError if the request is invalid */
 export const readRemoval = (context: Context): Promise<Removal> => read(context, removal);
 
-/** Unlike Consul, accepts a check without an ID or a name as the status of the service. */
+/** Unlike Consul, accepts a check with no ID or name and treats it as the service's status. */
 function toCheck(given: z.infer<typeof check>, node: string, registeredId: string): ExternalCheck {
   if (given.node && given.node.toLowerCase() !== node.toLowerCase()) {
     throw new Refusal(500, `check node "${given.node}" does not match node "${node}"`);

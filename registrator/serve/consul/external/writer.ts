@@ -1,4 +1,7 @@
-/** Stores external nodes and instances, without a lease. Each has its own transaction, and a request can be repeated. */
+/**
+ * Writes external nodes and instances without a lease. Each is written in its own transaction, and requests are safe to
+ * retry.
+ */
 import type { Context } from 'hono';
 import { isDenial } from '../../../../client/kv/denial.ts';
 import { keyBytes } from '../../../../client/kv/key.ts';
@@ -21,11 +24,11 @@ import type { Callers } from '../access/callers.ts';
 import { layoutAccesses, serviceAccesses } from '../access/service-keys.ts';
 import { formatOrigin, type InstanceEdit, NodeDraft } from './draft.ts';
 
-/** Limit on the wait until this agent's catalog shows a write. */
+/** How long to wait for a write to appear in this agent's catalog. */
 const CATALOG_WAIT_MS = 5_000;
-/** The same for the writes of others. A store may leave a progress request unanswered. */
+/** How long to wait for other clients' writes to appear. The store may never respond to a progress request. */
 const CATCH_UP_MS = 500;
-/** Limit on attempts while other agents change the same instance. */
+/** Maximum number of attempts when other agents modify the same instance concurrently. */
 const ATTEMPTS_MAX = 10;
 
 export interface ExternalParts {
@@ -47,7 +50,7 @@ export class ExternalWriter {
     this.#parts = parts;
   }
 
-  /** Rejects with a {@link Refusal} or a RosterError. */
+  /** Rejects with a {@link RequestError} or a RosterError. */
   async update(context: Context, node: string, change: Change): Promise<void> {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       await this.#catchUp();
@@ -73,7 +76,7 @@ export class ExternalWriter {
     const { edits, details } = draft;
     const [before, after] = [facts.external, details].map((each) => each && writeExternalNode(each));
     if (details?.id !== undefined && details.id !== facts.external?.id) this.#rejectKnownId(name, details.id);
-    // A node belongs to all its instances, so changing it needs the permission for each of them.
+    // A node is shared by all its instances, so changing it requires permission on each of them.
     const shown = before ?? writeExternalNode({ address: nodes.get(name)?.address, meta: {}, checks: [] });
     const isNodeChanged = before !== after && shown !== after;
     const residents = isNodeChanged ? facts.instances.map((each) => ({ before: each, after: undefined })) : [];
@@ -87,7 +90,7 @@ export class ExternalWriter {
         return false;
     }
     if (before === after || (await this.#writeNode(name, after, caller))) return true;
-    // Permission on the instance's keys has always been enough to register it.
+    // For compatibility, permission on an instance's keys remains sufficient to register it.
     const reason = `the agent's user needs readwrite permission on ${formatNodePrefix(name)}`;
     if (edits.length === 0) throw new Refusal(403, `Permission denied: ${reason}`);
     log.warn({ node: name, reason }, 'cannot update an external node; only its instances were updated');
@@ -102,7 +105,7 @@ export class ExternalWriter {
     throw new Refusal(409, `node ${holder.name} already has the ID ${id}; to rename a node, deregister it first`);
   }
 
-  /** Resolves with false if a key is on a lease, or has changed since the catalog saw it. */
+  /** Resolves to false if a key is attached to a lease or has changed since the catalog read it. */
   async #writeInstance(edit: InstanceEdit, layouts: readonly Layout[], caller: Caller | undefined): Promise<boolean> {
     const { client, catalog } = this.#parts;
     const operations = new Map<string, RequestOp>();
@@ -123,7 +126,7 @@ export class ExternalWriter {
     return succeeded;
   }
 
-  /** Resolves with false if the agent lacks the permission. */
+  /** Resolves to false if the agent lacks permission. */
   async #writeNode(name: string, value: string | undefined, caller: Caller | undefined): Promise<boolean> {
     const { client, nodes } = this.#parts;
     const key = formatExternalNodeKey(name);

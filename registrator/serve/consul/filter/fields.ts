@@ -1,4 +1,4 @@
-/** The fields by which Consul's API filters each kind of entry. */
+/** The filterable fields for each entry type in Consul's API. */
 import type { Fields } from './filter.ts';
 
 const texts = { values: 'text' } as const;
@@ -37,7 +37,7 @@ export const NODE_FIELDS: Fields = {
   Meta: texts,
 };
 
-/** A service of one node: those of an agent, of `catalog/node/NAME`, and within {@link HEALTH_FIELDS}. */
+/** A service on a single node. Used for agent services, `catalog/node/NAME` and {@link HEALTH_FIELDS}. */
 export const SERVICE_FIELDS: Fields = {
   Kind: 'text',
   ID: 'text',
@@ -59,7 +59,7 @@ export const HEALTH_FIELDS: Fields = {
   Checks: { each: CHECK_FIELDS },
 };
 
-/** The entries of `catalog/service/NAME`, by which newer releases also filter `catalog/services`. */
+/** Entries of `catalog/service/NAME`. Newer Consul versions also filter `catalog/services` by these fields. */
 export const CATALOG_FIELDS: Fields = {
   ID: 'text',
   Node: 'text',

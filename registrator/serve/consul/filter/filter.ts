@@ -1,6 +1,6 @@
 /**
- * Selects entries by a filter expression. Selectors are the fields of the JSON that the route answers with, and
- * {@link Fields} says which of them Consul knows. An entry may leave out fields that are empty.
+ * Evaluates filter expressions. Selectors refer to fields in the route's JSON response, and {@link Fields} lists the
+ * ones that Consul supports. Entries may omit empty fields.
  */
 import { PATTERN_TIMEOUT_MS, PatternError, testPattern } from '../../../../lib/go-template/pattern.ts';
 import { parseGoBoolean } from '../../../../lib/text/go-boolean.ts';
@@ -9,7 +9,7 @@ import { type Comparison, type Expression, FilterError, parseFilter } from './sy
 /** The type of a field. */
 export type Field = 'text' | 'int' | 'bool' | 'texts' | { readonly values: Field } | { readonly each: Fields } | Fields;
 
-/** An object with these fields. `values` is an object with any keys, `each` a list of objects. */
+/** Describes an object's fields. `values` denotes a map with arbitrary keys, and `each` denotes a list of objects. */
 export interface Fields {
   readonly [name: string]: Field;
 }
@@ -18,13 +18,15 @@ export type Select = <T extends object>(entries: readonly T[]) => T[];
 
 type Test = (value: unknown) => boolean;
 
-/** Limit on the time of all calls to one compiled filter. The patterns of each call share a shorter limit. */
+/**
+ * Total time budget across all calls to one compiled filter. Within each call, the patterns share a shorter timeout.
+ */
 export const FILTER_BUDGET_MS = 2_000;
-/** A key that the object does not have. */
+/** Sentinel for a key that is absent from a map. */
 const MISSING = Symbol('missing');
 const INT_LIMIT = 2n ** 63n;
 
-/** Setting a time limit is expensive, so a pattern is run on the strings of all entries in advance. */
+/** Setting up a timeout is expensive, so each pattern is matched against all entries in one batch beforehand. */
 interface Pattern {
   readonly source: string;
   readonly steps: readonly Step[];
@@ -32,8 +34,8 @@ interface Pattern {
 }
 
 /**
- * Returns a function that selects the entries for which the expression is true. An empty expression selects all.
- * @throws FilterError
+ * Returns a function that selects the entries matching the expression. An empty expression matches everything.
+ * @throws FilterError if the expression is invalid
  */
 export function compileFilter(text: string, fields: Fields): Select {
   if (text === '') return (entries) => [...entries];
@@ -69,7 +71,7 @@ function compileComparison(comparison: Comparison, fields: Fields, patterns: Pat
     const shown = !negated ? operator : operator === 'Is Empty' ? 'Is Not Empty' : `Not ${operator}`;
     throw new FilterError(`Invalid match operator "${shown}" for selector "${selector.join('.')}"`);
   }
-  // A missing key has no value that could be equal.
+  // A missing key never matches, so only negated operators succeed.
   const holds: Test = (value) => (value === MISSING ? negated : test(value) !== negated);
   return (entry) => someValue(entry, steps, 0, holds);
 }
@@ -77,11 +79,11 @@ function compileComparison(comparison: Comparison, fields: Fields, patterns: Pat
 interface Step {
   readonly name: string;
   readonly field: Field;
-  /** What an object without this field has. */
+  /** The value to use when an object lacks this field. */
   readonly absent: unknown;
 }
 
-/** Throws if Consul has no such field. */
+/** Throws if the selector is not a valid Consul field. */
 function stepsTo(selector: readonly string[], fields: Fields): Step[] {
   let parent: Field = fields;
   return selector.map((name, at) => {
@@ -113,7 +115,7 @@ function emptyOf(field: Field): unknown {
   return { text: '', int: 0, bool: false, texts: [] }[field];
 }
 
-/** Whether `test` holds for a value at the end of the steps. There are several if the steps lead through a list. */
+/** Whether `test` passes for any value at the end of the path. A path through a list yields several values. */
 function someValue(value: unknown, steps: readonly Step[], depth: number, test: Test): boolean {
   if (depth === steps.length || value === MISSING) return test(value);
   if (Array.isArray(value)) return value.some((item) => someValue(item, steps, depth, test));
@@ -122,7 +124,7 @@ function someValue(value: unknown, steps: readonly Step[], depth: number, test: 
   return someValue(Object.hasOwn(fields, name) ? (fields[name] ?? absent) : absent, steps, depth + 1, test);
 }
 
-/** Returns undefined if the operator does not work for the type of the field. */
+/** Returns undefined if the operator does not apply to the field's type. */
 function compileOperator(comparison: Comparison, steps: readonly Step[], patterns: Pattern[]): Test | undefined {
   const { selector, operator, value } = comparison;
   const { field } = steps.at(-1)!;

@@ -1,13 +1,13 @@
 /**
- * Parses the filter expressions of Consul's API (go-bexpr): `ServiceMeta.zone == eu and "v1" in ServiceTags`. Errors
- * have Consul's texts: the furthest position that the parser has reached, and what it expected there.
+ * Parses Consul filter expressions (go-bexpr), such as `ServiceMeta.zone == eu and "v1" in ServiceTags`. Error messages
+ * match Consul's: they report the furthest position reached and the tokens expected there.
  */
 import { byteStringToUtf8, utf8ToByteString } from '../../../../core/util/bytes.ts';
 import { unquoteString } from '../../../../lib/go-template/literals.ts';
 
 export type Operator = 'Equal' | 'In' | 'Is Empty' | 'Matches';
 
-/** The test of one value. `value` is empty for `Is Empty`. */
+/** A test of a single value. `value` is empty for `Is Empty`. */
 export interface Comparison {
   readonly kind: 'comparison';
   readonly selector: readonly string[];
@@ -21,19 +21,19 @@ export type Expression =
   | { readonly kind: 'and' | 'or'; readonly left: Expression; readonly right: Expression }
   | { readonly kind: 'not'; readonly inner: Expression };
 
-/** The message is Consul's. */
+/** The message matches Consul's. */
 export class FilterError extends Error {
   override name = 'FilterError';
 }
 
-/** Limit on the length of an expression, in characters. */
+/** Maximum expression length, in characters. */
 export const FILTER_CHARS_MAX = 4_096;
-/** Limit on comparisons in one expression. */
+/** Maximum number of comparisons per expression. */
 export const COMPARISONS_MAX = 100;
-/** Limit on parentheses and `not` inside one another. */
+/** Maximum nesting depth of parentheses and `not`. */
 export const DEPTH_MAX = 50;
 
-/** The operators between a selector and a value, and whether spaces around them are optional. */
+/** Operators that appear between a selector and a value. Surrounding spaces are optional only for `==` and `!=`. */
 const INFIX: readonly (readonly [words: readonly string[], Operator, negated: boolean])[] = [
   [['=='], 'Equal', false],
   [['!='], 'Equal', true],
@@ -44,13 +44,16 @@ const INFIX: readonly (readonly [words: readonly string[], Operator, negated: bo
 ];
 const SPACE = ' \t\r\n';
 
-/** @throws FilterError */
+/** @throws FilterError if the expression is invalid */
 export function parseFilter(text: string): Expression {
   if (text.length > FILTER_CHARS_MAX) throw new FilterError(`filters are limited to ${FILTER_CHARS_MAX} characters`);
   return new Parser(text).parse();
 }
 
-/** Each method returns undefined, and stays where it was, if its part of the grammar is not at the current position. */
+/**
+ * Backtracking parser. Each method returns undefined, without consuming input, if its rule does not match at the
+ * current position.
+ */
 class Parser {
   readonly #text: string;
   #at = 0;
@@ -156,13 +159,13 @@ class Parser {
     return { kind: 'comparison', ...fields };
   }
 
-  /** Words with spaces around them. */
+  /** Consumes keywords surrounded by whitespace, which is optional if `tight` is set. */
   #words(words: readonly string[], tight = false): boolean {
     const space = (): boolean => this.#space() || tight;
     return space() && words.every((word) => this.#literal(word) && space());
   }
 
-  /** `Service.Meta["any key"]` */
+  /** Parses a selector such as `Service.Meta["any key"]`. */
   #selector(): string[] | undefined {
     const first = this.#identifier();
     if (first === undefined) return undefined;
@@ -191,7 +194,7 @@ class Parser {
     return name;
   }
 
-  /** A bare word, a number or a string. */
+  /** Parses a bare word, number or string. */
   #value(): string | undefined {
     return this.#selector()?.join('.') ?? this.#number() ?? this.#string();
   }
@@ -239,7 +242,7 @@ class Parser {
     return found;
   }
 
-  /** Notes what could have been at the current position. */
+  /** Records a token that was expected at the current position. */
   #miss(expected: string): void {
     if (this.#at < this.#furthest) return;
     if (this.#at > this.#furthest) this.#expected.clear();
@@ -251,7 +254,7 @@ class Parser {
     throw new FilterError(`${this.#place(this.#at)}: rule "${rule}": ${message}`);
   }
 
-  /** Line and column from 1, and the offset in bytes. */
+  /** Formats a position as its 1-based line and column, followed by its byte offset. */
   #place(at: number): string {
     const before = this.#text.slice(0, at);
     const lines = before.split('\n');

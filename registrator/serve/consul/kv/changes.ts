@@ -1,6 +1,6 @@
 /**
- * What has lately changed below a prefix of the store. All blocking queries share one watch, which begins with the first
- * of them. It keeps no values: a query reads them when something has changed.
+ * Tracks recent changes under a store prefix. All blocking queries share one watch, which starts with the first query.
+ * Values are not cached: a query reads them after a change.
  */
 import { keyBytes, prefixRange } from '../../../../client/kv/key.ts';
 import type { KeyCalls } from '../../../../client/kv/key-calls.ts';
@@ -15,10 +15,10 @@ import type { Span } from '../access/transactions.ts';
 import { confirmRevision } from '../protocol/quorum.ts';
 import { CONFIRM_INTERVAL_MS, Watchdog } from './watchdog.ts';
 
-/** Limit on the changes that are remembered. */
+/** Number of recent changes to retain. */
 export const CHANGES_MAX = 10_000;
 
-/** A change of a span, or a time of which nobody knows whether the span has changed. */
+/** A change to a span. If `isKnown` is false, the history has a gap and the span may or may not have changed. */
 interface Change {
   readonly revision: number;
   readonly isKnown: boolean;
@@ -26,7 +26,7 @@ interface Change {
 
 interface Waiting extends Span {
   readonly index: number;
-  /** Called without a change when the agent stops. */
+  /** Called with no argument when the agent stops. */
   readonly wake: (change?: Change) => void;
   readonly fail: () => void;
 }
@@ -39,7 +39,7 @@ export class Changes {
   readonly #watchdog: Watchdog;
   #running: Promise<void> | undefined;
   readonly #tracker: FreshnessTracker;
-  /** All changes after this revision are known; undefined before the watch. */
+  /** The history is complete after this revision. Undefined until the watch starts. */
   #since: number | undefined;
   /** The store has reached at least this revision. */
   #reached = 0;
@@ -48,7 +48,7 @@ export class Changes {
   #changes: { key: string; revision: number }[] = [];
   readonly #waiting = new Set<Waiting>();
 
-  /** `reader` is the name in logs and metrics. */
+  /** `reader` is the name used in logs and metrics. */
   constructor(client: KeyCalls, root: string, reader: string, log: Logger) {
     this.#client = client;
     this.#root = root;
@@ -62,7 +62,7 @@ export class Changes {
     return this.#running && this.#tracker.freshness;
   }
 
-  /** True from the moment an unreachable quorum has failed the waiters until it is reachable again. */
+  /** True from when the waiters are failed because the quorum is unreachable until it is reachable again. */
   get isCutOff(): boolean {
     const { freshness } = this.#tracker;
     const isReachable = freshness.state === 'stale' && ['rejected', 'lagging'].includes(freshness.cause);
@@ -70,9 +70,9 @@ export class Changes {
   }
 
   /**
-   * Resolves when the span may have changed after the revision `index`, with the revision of the change. Resolves with
-   * undefined after `timeoutMs` or when `signal` fires. Rejects with a {@link Refusal} if the agent cannot confirm that
-   * its watch is current.
+   * Resolves to the revision of the change once the span may have changed after revision `index`. Resolves to undefined
+   * after `timeoutMs` or when `signal` aborts. Rejects with a {@link RequestError} if the agent cannot confirm that its
+   * watch is current.
    */
   async after(span: Span, index: number, timeoutMs: number, signal: AbortSignal): Promise<number | undefined> {
     this.#running ??= this.#run();
@@ -80,7 +80,7 @@ export class Changes {
     for (let from = index; ; ) {
       const change = await this.#next(span, from, endMs - performance.now(), signal);
       if (change === undefined || change.isKnown || span.isPrefix) return change?.revision;
-      // The index of a key can be much older than what is remembered.
+      // A key's index can be much older than the retained history, so check the key itself.
       const { kvs, header } = await this.#client.range({ key: keyBytes(span.key), keys_only: true }, { signal });
       if (kvs[0] === undefined || kvs[0].mod_revision !== index) return change.revision;
       from = header!.revision;
@@ -117,8 +117,8 @@ export class Changes {
   }
 
   /**
-   * After a restore, an index that the store has not reached is from the old history, and no change would wake its query.
-   * Otherwise such a query waits, as in Consul.
+   * After a restore, an index beyond the store's revision belongs to the old history, and no change would ever wake its
+   * query. Without a restore, such a query keeps waiting, as in Consul.
    */
   async #wakeFromOtherHistory(): Promise<void> {
     if (this.#isChecking || !this.#hasSeenReset) return;
@@ -181,7 +181,7 @@ export class Changes {
     }
   }
 
-  /** Nothing is known about the time before `revision`. */
+  /** Discards the history before `revision`. */
   #restart(revision: number, isReset: boolean): void {
     this.#changes = [];
     this.#since = revision;
@@ -204,7 +204,7 @@ export class Changes {
   }
 }
 
-/** A binary search, so that deleting a large tree does not compare every key with every query. */
+/** Uses binary search, so that deleting a large tree does not compare every key with every query. */
 function coversAny(span: Span, sorted: readonly string[]): boolean {
   let [low, high] = [0, sorted.length];
   while (low < high) {

@@ -1,4 +1,4 @@
-/** Turns the result of operations into a transaction of the store, which fails if the keys have changed meanwhile. */
+/** Converts evaluated operations into a store transaction that fails if the keys have changed since they were read. */
 import { prefixRange } from '../../../../client/kv/key.ts';
 import { absent, created, del, put, unchanged, unchangedSince } from '../../../../client/kv/txn.ts';
 import type { Compare, RequestOp } from '../../../../core/wire/messages.ts';
@@ -7,7 +7,10 @@ import { delayKey, type Entry, lockKey, readState, STATES_ROOT, sessionKey, stat
 import type { Draft } from './operations.ts';
 import type { Snapshot } from './snapshot.ts';
 
-/** Above this number of keys, one comparison covers the states of all: etcd limits their number. */
+/**
+ * Above this many keys, a single range comparison covers all their states, because etcd limits the number of
+ * comparisons.
+ */
 const SINGLE_MAX = 20;
 
 export interface Commit {
@@ -56,7 +59,7 @@ export function commitOf(draft: Draft, snapshot: Snapshot): Commit {
 function conditions({ changed, seen }: Draft, snapshot: Snapshot): Compare[] {
   const compare: Compare[] = [];
   const keys = new Set([...changed.keys(), ...seen.keys]);
-  /** A deletion does not show in a comparison of many states. It matters if the state has a lock, or a result needs it. */
+  /** A range comparison does not detect deletions, which matter if the state holds a lock or a result depends on it. */
   const isSingle = (key: string): boolean => {
     const { state } = snapshot.cell(key);
     return state !== undefined && (seen.keys.has(key) || readState(state).held !== undefined);

@@ -1,11 +1,11 @@
-/** Any client of the store can write under `/_roster/consul/`, so readers skip and report what they cannot use. */
+/** Any store client can write under `/_roster/consul/`, so readers skip and report invalid records. */
 import type { z } from 'zod';
 import { SkippedKeys } from '../../../../client/mirror/skipped-keys.ts';
 import { byteStringToUtf8 } from '../../../../core/util/bytes.ts';
 import type { KeyValue } from '../../../../core/wire/messages.ts';
 import type { Logger } from '../../../../lib/host/log.ts';
 
-/** Limit on the reports that are remembered. Beyond it, nothing more is logged. */
+/** Maximum number of invalid records tracked. Additional records are not logged. */
 export const REPORTS_MAX = 1_000;
 
 export type OnDamaged = (record: Pick<KeyValue, 'key'>, reason: string) => void;
@@ -21,7 +21,7 @@ export function damageReporter(log: Logger): OnDamaged {
   };
 }
 
-/** Returns undefined if the value is not JSON that matches the schema. */
+/** Returns undefined unless the value is JSON that matches the schema. */
 export function parseRecord<T>(pair: KeyValue, schema: z.ZodType<T>, onDamaged?: OnDamaged): T | undefined {
   let json: unknown;
   try {

@@ -1,11 +1,13 @@
-/** Lists one level of keys. Each page starts after the last subdirectory, whose other keys are never read. */
+/** Lists one level of keys. Each page starts after the last subdirectory seen, so its remaining keys are never read. */
 import { prefixRange } from '../../../../client/kv/key.ts';
 import type { KeyCalls } from '../../../../client/kv/key-calls.ts';
 import { LISTING_ATTEMPTS_MAX } from '../../../../client/kv/pages.ts';
 import { RosterError } from '../../../../core/errors.ts';
 import { type ByteString, byteStringToUtf8, prefixEnd, utf8ToByteString } from '../../../../core/util/bytes.ts';
 
-/** A request costs about as much as this many keys. Pages grow while the children are smaller than that. */
+/**
+ * One request costs about as much as reading this many keys. Pages grow while children average fewer keys than this.
+ */
 const KEYS_PER_CHILD = 32;
 const PAGE_KEYS_MAX = 2_000;
 
@@ -14,7 +16,10 @@ export interface Names {
   readonly revision: number;
 }
 
-/** Cuts the keys after the first separator behind the prefix, and returns each name once, all at one revision. */
+/**
+ * Truncates each key after the first separator following the prefix and returns the distinct names, all read at one
+ * revision.
+ */
 export async function listDirectory(
   client: Pick<KeyCalls, 'range'>,
   prefix: string,

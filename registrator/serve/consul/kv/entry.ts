@@ -1,10 +1,10 @@
 /**
- * A key of Consul's KV store and what Consul knows of it. The value lies at a key of its own, as plain as etcd's clients
- * write it. Flags and locks lie beside it, below `/_roster/consul/`:
+ * An entry in the Consul KV store. The value is stored as is under its own key, just as an etcd client would write it.
+ * Flags and locks are stored separately, under `/_roster/consul/`:
  *
- * - `keys/KEY`: a {@link KeyState}, if the key has flags or was ever locked;
- * - `locks/KEY`: exists while a session holds the lock, and ends with the lease of the session;
- * - `delays/KEY`: exists while nobody may take the lock, because its last session has ended without releasing it;
+ * - `keys/KEY`: a {@link KeyState}, if the key has flags or has ever been locked.
+ * - `locks/KEY`: exists while a session holds the lock, and expires with the session's lease.
+ * - `delays/KEY`: exists during the lock delay, after a session ends without releasing the lock.
  * - `sessions/ID`: see sessions.ts.
  */
 import { z } from 'zod';
@@ -19,23 +19,23 @@ export const SESSIONS_ROOT = `${ROOT}/sessions/`;
 /** Consul's limit. Longer delays are accepted and capped. */
 export const LOCK_DELAY_SECONDS_MAX = 60;
 
-/** `key` begins with a slash: it is the key of the value. */
+/** `key` is the value's store key, which starts with a slash. */
 export const stateKey = (key: string): string => `${STATES_ROOT}${key}`;
 export const lockKey = (key: string): string => `${LOCKS_ROOT}${key}`;
 export const delayKey = (key: string): string => `${ROOT}/delays${key}`;
 export const sessionKey = (id: string): string => `${SESSIONS_ROOT}${id}`;
 
-/** An integer in decimal digits, at least `min` and less than `limit`. */
+/** Schema for a decimal integer string in the range [`min`, `limit`). */
 const digits = (min: bigint, limit: bigint) =>
   z.string().refine((text) => /^(?:0|-?[1-9]\d{0,19})$/.test(text) && BigInt(text) >= min && BigInt(text) < limit);
 
 const held = z.object({
   session: z.string(),
-  /** The agent that made the session. It is the first to end the lock after the session. */
+  /** The agent that created the session. It is first in line to release the lock when the session ends. */
   node: z.string(),
-  /** The lease of the session, in decimal digits. */
+  /** The session's lease ID, in decimal. */
   lease: digits(-(2n ** 63n), 2n ** 63n),
-  /** For how long nobody may take the lock after the session has ended. */
+  /** How long the lock stays unavailable after the session ends. */
   delaySeconds: z
     .number()
     .nonnegative()
@@ -43,13 +43,13 @@ const held = z.object({
   /** Whether the key is deleted with the session. */
   deletes: z.boolean(),
 });
-/** The lock of a key. */
+/** A lock held on a key. */
 export type Held = z.infer<typeof held>;
 
 const state = z.object({
-  /** 64 bits, in decimal digits. */
+  /** An unsigned 64-bit integer, in decimal. */
   flags: digits(0n, 2n ** 64n).default('0'),
-  /** How often the lock has changed hands. */
+  /** The number of times that the lock has been acquired. */
   lockIndex: z.int().nonnegative().default(0),
   held: held.optional(),
 });
@@ -60,23 +60,25 @@ export const NO_STATE: KeyState = { flags: '0', lockIndex: 0 };
 export interface Entry {
   readonly value: Uint8Array;
   readonly state: KeyState;
-  /** The revisions of the store that created and last changed the key; undefined for those of a running transaction. */
+  /**
+   * The store revisions at which the key was created and last modified. Undefined if set by the current transaction.
+   */
   readonly created: number | undefined;
   readonly modified: number | undefined;
 }
 
-/** Other programs may write to the key of a state. What cannot be read counts as missing. */
+/** Other applications can write to state keys, so an invalid state is treated as missing. */
 export function readState(pair: KeyValue | undefined, onDamaged?: OnDamaged): KeyState {
   return (pair && parseRecord(pair, state, onDamaged)) ?? NO_STATE;
 }
 
-/** Returns undefined for the state of a key without flags that was never locked, which is not stored. */
+/** Returns undefined for the default state (no flags, never locked), which is not stored. */
 export function stateText({ flags, lockIndex, held: lock }: KeyState): string | undefined {
   if (flags === '0' && lockIndex === 0 && lock === undefined) return undefined;
   return JSON.stringify({ flags, lockIndex, held: lock });
 }
 
-/** A state that is older than its key belongs to an earlier key: an etcd client has deleted that one. */
+/** Ignores a state older than its key. Such a state belongs to a previous key that an etcd client deleted. */
 export function entryOf(
   value: KeyValue | undefined,
   state: KeyValue | undefined,

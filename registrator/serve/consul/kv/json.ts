@@ -1,10 +1,10 @@
-/** Reads and writes JSON with whole numbers of 64 bits, which JavaScript's own functions round. */
+/** Parses and serializes JSON containing 64-bit integers, which the built-in functions would round. */
 import type { Context } from 'hono';
 import type { Entry } from './entry.ts';
 
 export const JSON_HEADERS = { 'content-type': 'application/json' };
 
-/** A number with more digits than JavaScript keeps. */
+/** An integer too large to represent exactly as a JavaScript number. */
 export class WholeNumber {
   readonly digits: string;
 
@@ -13,12 +13,12 @@ export class WholeNumber {
   }
 }
 
-/** A text, or a whole number that could be rounded. */
+/** Matches a string, or an integer long enough to lose precision. */
 const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|(?<![\d.eE+-])\d{16,}(?![\d.eE])/g;
-/** Cannot be part of a text, where quotation marks have a backslash. */
+/** Cannot match inside a string, where quotes are escaped. */
 const FLAGS = /"Flags":( ?)"(\d+)"/g;
 
-/** Like JSON.parse, but returns large whole numbers as {@link WholeNumber}. */
+/** Like JSON.parse, but returns large integers as {@link LargeInteger}. */
 export function parseWhole(text: string): unknown {
   const rounded: unknown = JSON.parse(text);
   if (!/\d{16}/.test(text)) return rounded;
@@ -29,7 +29,7 @@ export function parseWhole(text: string): unknown {
   );
 }
 
-/** An entry in the form of Consul. {@link kvText} writes its flags as a number. */
+/** Converts an entry to Consul's format. {@link stringifyKv} serializes its flags as a number. */
 export function entryView(name: string, { value, state, created, modified }: Entry, revision: number): object {
   return {
     LockIndex: state.lockIndex,

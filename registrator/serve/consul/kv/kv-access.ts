@@ -1,4 +1,4 @@
-/** Authorizes requests for keys and sessions. Anonymous requests can write only if the agent allows that. */
+/** Authorizes KV and session requests. Anonymous requests can write only if the agent allows it. */
 import type { Context } from 'hono';
 import { Refusal } from '../../../request-error.ts';
 import type { Access, Caller } from '../access/caller.ts';
@@ -13,14 +13,17 @@ export class KvAccess {
     this.#anyoneWrites = anyoneWrites;
   }
 
-  /** Returns undefined for an anonymous request. @throws Refusal */
+  /**
+   * Returns undefined for an anonymous request.
+   * @throws RequestError if the request is not authorized
+   */
   async check(context: Context, accesses: readonly Access[]): Promise<Caller | undefined> {
     const caller = await this.#callers.check(context, accesses);
     if (caller === undefined && accesses.some(({ writes }) => writes)) this.#checkAnonymousWrite();
     return caller;
   }
 
-  /** Like {@link check}, for a write that names no key. */
+  /** Like {@link check}, for a write that does not target a key. */
   async checkWriter(context: Context): Promise<Caller | undefined> {
     const caller = await this.#callers.check(context, []);
     if (caller === undefined) this.#checkAnonymousWrite();

@@ -1,4 +1,4 @@
-/** `/v1/kv/KEY`. */
+/** The `/v1/kv/KEY` routes. */
 import { type Context, Hono } from 'hono';
 import { EMPTY_BYTES } from '../../../../core/util/bytes.ts';
 import { Refusal } from '../../../request-error.ts';
@@ -9,7 +9,7 @@ import { answerKvError, checkRead, type KvParts, limitValues, SharedReads, setIn
 import { checkLockSessions } from './session-access.ts';
 
 const UINT64_LIMIT = 2n ** 64n;
-/** A browser must not run a value as a page. */
+/** Prevents browsers from rendering a value as a page. */
 const RAW_HEADERS = {
   'content-type': 'text/plain',
   'x-content-type-options': 'nosniff',
@@ -27,7 +27,7 @@ interface Answer {
   /** Undefined if nothing was found. */
   readonly body: Uint8Array<ArrayBuffer> | undefined;
   readonly revision: number;
-  /** The index of a single key. */
+  /** The modify index, for single-key reads. */
   readonly modified?: number | undefined;
 }
 
@@ -111,7 +111,7 @@ async function remove(context: Context, parts: KvParts): Promise<Response> {
   return consulJson(context, await change(context, parts, operation));
 }
 
-/** Returns whether the operation has succeeded. */
+/** Returns whether the operation succeeded. */
 async function change(context: Context, { store, access, sessions }: KvParts, operation: Operation): Promise<boolean> {
   const span = { key: operation.key, isPrefix: operation.verb === 'delete-tree' };
   const caller = await access.check(context, [{ span, writes: true }]);
@@ -122,7 +122,9 @@ async function change(context: Context, { store, access, sessions }: KvParts, op
   return failures.length === 0;
 }
 
-/** Two slashes count as one: Consul redirects such requests, which turns the PUT of many clients into a GET. */
+/**
+ * Collapses repeated slashes. Consul redirects such requests instead, which makes many clients turn a PUT into a GET.
+ */
 function nameOf({ req }: Context): string {
   const path = new URL(req.url).pathname.replace(/\/{2,}/g, '/');
   try {

@@ -1,6 +1,6 @@
 /**
- * The sessions of this node. The agent renews those without a TTL, and invalidates a session as soon as one of its checks
- * is critical or removed. A restarted agent adopts its sessions from the store.
+ * Manages this node's sessions. The agent renews sessions that have no TTL, and invalidates a session as soon as one of
+ * its checks becomes critical or is removed. After a restart, the agent adopts its sessions from the store.
  */
 import type { Client } from '../../../../client/etcd/client.ts';
 import { isPermanent, RosterError } from '../../../../core/errors.ts';
@@ -11,10 +11,10 @@ import type { OnDamaged } from './damaged.ts';
 import { sessionKey } from './entry.ts';
 import { localCheckIds, type NewSession, type Session, ttlMs } from './session.ts';
 
-/** Limit on the sessions of one node. */
+/** Maximum number of sessions per node. */
 export const SESSIONS_MAX = 10_000;
 const RENEWAL_MS = 15_000;
-/** Limit on the leases that are renewed or looked up at the same time. */
+/** Maximum number of leases renewed or queried concurrently. */
 const REFRESH_BATCH = 50;
 
 export type LeasedSession = Omit<Session, 'created'>;
@@ -30,11 +30,11 @@ interface LocalSessionsOptions {
 }
 
 export class LocalSessions {
-  /** Resolves after the signal has fired. */
+  /** Resolves after the signal aborts. */
   readonly stopped: Promise<unknown>;
   readonly #options: LocalSessionsOptions;
   readonly #sessions = new Map<string, LeasedSession>();
-  /** Sessions that are still in the store after a check has failed, with the reason. They never recover. */
+  /** Invalidated sessions that are still in the store, with the reason. They never recover. */
   readonly #invalid = new Map<string, string>();
   #areChecksReady = false;
   #isDestroying = false;
@@ -44,7 +44,7 @@ export class LocalSessions {
     this.stopped = Promise.all([this.#watchChecks(), this.#maintain()]);
   }
 
-  /** @throws Refusal if the node cannot take the session. */
+  /** @throws RequestError if a check is missing or critical, or the session limit has been reached */
   async admit(session: NewSession): Promise<void> {
     if (localCheckIds(session).length > 0) await this.#options.checks?.ready;
     const failure = this.#failureOf(session);
@@ -85,7 +85,7 @@ export class LocalSessions {
   }
 
   #verify(sessions: Iterable<LeasedSession>): void {
-    // Checks are also missing while the agent starts and stops.
+    // Checks are absent during agent startup and shutdown, which must not invalidate sessions.
     if (!this.#areChecksReady || this.#options.signal.aborted) return;
     for (const session of sessions) {
       const failure = this.#failureOf(session);
@@ -136,7 +136,9 @@ export class LocalSessions {
     }
   }
 
-  /** Renews a session without a TTL, and forgets any session that has expired or was destroyed through another agent. */
+  /**
+   * Renews a session that has no TTL, and drops any session that has expired or was destroyed through another agent.
+   */
   #refresh(session: LeasedSession): Promise<void> {
     const { client, signal } = this.#options;
     const { id, lease } = session;
@@ -149,7 +151,10 @@ export class LocalSessions {
     });
   }
 
-  /** One session must not block the others, for example if its lease has a key outside the agent's permissions. */
+  /**
+   * Isolates failures so that one session cannot block the others, for example if its lease has a key that the agent
+   * cannot access.
+   */
   async #attempt(id: string, action: string, request: () => Promise<void>): Promise<void> {
     const { signal, onDamaged } = this.#options;
     try {

@@ -1,4 +1,4 @@
-/** Opens Consul's KV store, with sessions, locks and transactions, over the keys below a prefix of the store. */
+/** Serves the Consul KV API, including sessions, locks and transactions, from the keys under a store prefix. */
 import { Hono } from 'hono';
 import type { Client } from '../../../../client/etcd/client.ts';
 import type { Readers } from '../../../../client/mirror/report.ts';
@@ -18,16 +18,16 @@ import { KvStore } from './store.ts';
 import { txnRoute } from './txn-route.ts';
 
 export interface KvOptions {
-  /** The keys that stand for `kv/`, as in `/config`. */
+  /** The store prefix that maps to `kv/`, such as `/config`. */
   readonly prefix: string;
-  /** The name of this agent, by which others know its sessions. */
+  /** This agent's node name, which identifies its sessions to other agents. */
   readonly node: string;
   readonly log: Logger;
   readonly waits: Waits;
   readonly callers: Callers;
   /** Whether requests without a token can write. */
   readonly anyoneWrites: boolean;
-  /** Without them, sessions can depend only on `serfHealth`. */
+  /** If omitted, sessions can depend only on `serfHealth`. */
   readonly checks?: LocalChecks | undefined;
 }
 
@@ -48,7 +48,8 @@ export function openKv(client: Client, options: KvOptions): OpenedKv {
   const sessionChanges = new Changes(client, SESSIONS_ROOT, 'consul-sessions', log);
   const parts = { root, store, sessions, access, waits, changes, sessionChanges };
   const routes = new Hono();
-  // A lock holder retries its failed query before it gives up. If each retry waited, its session could expire first.
+  // Fail fast: a lock holder retries a failed query before giving up, and its session could expire if each retry
+  // blocked.
   routes.on('GET', ['/v1/kv/*', '/v1/session/*'], async (context, next) =>
     parts.changes.isCutOff || parts.sessionChanges.isCutOff ? context.text('No cluster leader', 500) : next(),
   );

@@ -1,6 +1,5 @@
 /**
- * What the operations of a transaction do to the keys. Works on what was read from the store, and changes nothing there.
- * Errors have Consul's texts.
+ * Evaluates a transaction's operations against a snapshot, without modifying the store. Error messages match Consul's.
  */
 import { bytesEqual, EMPTY_BYTES } from '../../../../core/util/bytes.ts';
 import { type Entry, type Held, NO_STATE } from './entry.ts';
@@ -15,24 +14,24 @@ const NO_ENTRY: Entry = { value: EMPTY_BYTES, state: NO_STATE, created: 0, modif
 
 export interface Operation {
   readonly verb: string;
-  /** The key of the value in the store. */
+  /** The value's key in the store. */
   readonly key: string;
-  /** The key as the client knows it. */
+  /** The key name as seen by the client. */
   readonly name: string;
   readonly value: Uint8Array;
-  /** 64 bits, in decimal digits. */
+  /** An unsigned 64-bit integer, in decimal. */
   readonly flags: string;
   readonly index: number;
   readonly session: string;
 }
 
-/** What the store has at one revision. */
+/** A view of the store at one revision. */
 export interface Base {
   readonly revision: number;
   entry(key: string): Entry | undefined;
-  /** The keys that begin with the prefix, in their order. */
+  /** Returns the entries under the prefix, in key order. */
   tree(prefix: string): readonly (readonly [key: string, Entry])[];
-  /** Whether nobody may take the lock for now. */
+  /** Whether a lock delay is in effect for the key. */
   isDelayed(key: string): boolean;
   session(id: string): Session | undefined;
 }
@@ -43,7 +42,7 @@ export interface Result {
   readonly withValue: boolean;
 }
 
-/** Why an operation failed, and whether Consul calls that an error or answers `false`. */
+/** A failed operation. `isError` indicates whether Consul returns an error rather than `false`. */
 export interface Failure {
   readonly at: number;
   readonly text: string;
@@ -59,11 +58,11 @@ class OperationError extends Error {
   }
 }
 
-/** The keys as the operations leave them. */
+/** The state of the keys after the operations are applied. */
 export class Draft {
-  /** The changed keys. Undefined: deleted. */
+  /** The modified keys. Undefined marks a deletion. */
   readonly changed = new Map<string, Entry | undefined>();
-  /** Prefixes below which everything was deleted, before later changes. */
+  /** Prefixes that were deleted recursively. Entries in `changed` apply on top of these deletions. */
   readonly cleared: string[] = [];
   /** Keys, prefixes and sessions on which the results depend. */
   readonly seen = { keys: new Set<string>(), trees: new Set<string>(), sessions: new Set<string>() };
@@ -73,12 +72,12 @@ export class Draft {
     this.#base = base;
   }
 
-  /** The earliest revision that the changes can get. */
+  /** The earliest revision at which the changes can commit. */
   get revision(): number {
     return this.#base.revision + 1;
   }
 
-  /** Returns the key for a result that does not depend on it. */
+  /** Reads a key without recording a dependency on it. */
   peek(key: string): Entry | undefined {
     if (this.changed.has(key)) return this.changed.get(key);
     return this.cleared.some((prefix) => key.startsWith(prefix)) ? undefined : this.#base.entry(key);
@@ -99,11 +98,11 @@ export class Draft {
       .sort(([a], [b]) => Buffer.compare(Buffer.from(a), Buffer.from(b)));
   }
 
-  /** Writes nothing if the key is already like this: otherwise its readers would wake. */
+  /** Skips the write if the key is unchanged, to avoid waking its readers. */
   put(key: string, wanted: Pick<Entry, 'value' | 'state'>): Entry {
     const before = this.peek(key);
     if (before !== undefined && isEqual(before, wanted)) return before;
-    // The store never sees a deletion that the same transaction overwrites.
+    // Keep the create revision: the store never sees a deletion that the same transaction overwrites.
     const entry = { ...wanted, created: this.#base.entry(key)?.created, modified: undefined };
     this.changed.set(key, entry);
     return entry;
@@ -118,7 +117,7 @@ export class Draft {
     this.cleared.push(prefix);
   }
 
-  /** The lock that the session takes. Throws if it cannot have it. */
+  /** Returns the lock that the session would hold. Throws if the session cannot acquire it. */
   lock(key: string, name: string, id: string): Held {
     const session = this.session(id);
     const held = this.get(key)?.state.held;
@@ -145,7 +144,7 @@ export class Draft {
   }
 }
 
-/** Runs all operations, also after a failure. The draft counts only if none has failed. */
+/** Evaluates every operation, even after a failure. The draft is valid only if none failed. */
 export function evaluate(operations: readonly Operation[], base: Base) {
   const draft = new Draft(base);
   const results: Result[] = [];

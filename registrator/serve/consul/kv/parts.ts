@@ -1,4 +1,4 @@
-/** What the routes of the KV store share. */
+/** Shared dependencies and helpers for the KV routes. */
 import type { Context, ErrorHandler, MiddlewareHandler } from 'hono';
 import { bodyLimit } from 'hono/body-limit';
 import { GrpcStatus, RosterError } from '../../../../core/errors.ts';
@@ -12,11 +12,11 @@ import type { KvAccess } from './kv-access.ts';
 import type { Sessions } from './sessions.ts';
 import type { KvStore } from './store.ts';
 
-/** Consul's limit on a value, and on the body of a transaction. */
+/** Consul's size limit for a value or a transaction body. */
 export const VALUE_BYTES_MAX = 512 * 1024;
 
 export interface KvParts {
-  /** The prefix of the store's keys that stands for `kv/`: it begins and ends with a slash. */
+  /** The store prefix that maps to `kv/`. Starts and ends with a slash. */
   readonly root: string;
   readonly store: KvStore;
   readonly sessions: Sessions;
@@ -26,7 +26,7 @@ export interface KvParts {
   readonly waits: Waits;
 }
 
-/** Clients look for `too large`, `is too large` or `Value exceeds` in the text, and then send smaller parts. */
+/** Clients look for `too large`, `is too large` or `Value exceeds` in the message, and then retry in smaller chunks. */
 export const limitValues: MiddlewareHandler = bodyLimit({
   maxSize: VALUE_BYTES_MAX,
   onError: (context) => {
@@ -37,13 +37,13 @@ export const limitValues: MiddlewareHandler = bodyLimit({
 });
 
 export interface Waited {
-  /** The index of the request, if nothing has changed since; otherwise 0. */
+  /** The request's index if nothing has changed since, and 0 otherwise. */
   readonly index: number;
-  /** The change for which the request has waited. */
+  /** The revision of the change that ended the wait. */
   readonly changed: number | undefined;
 }
 
-/** Waits for a change of the span, if the request asks for that. */
+/** For a blocking query, waits until the span changes. */
 export async function waited(context: Context, span: Span, changes: Changes, waits: Waits): Promise<Waited> {
   const { index, waitMs } = readBlocking(context);
   if (index === 0) return { index, changed: undefined };
@@ -52,7 +52,7 @@ export async function waited(context: Context, span: Span, changes: Changes, wai
   return { index: changed === undefined ? index : 0, changed };
 }
 
-/** Identical queries that the same change has woken share one read. */
+/** Lets identical queries woken by the same change share one read. */
 export class SharedReads {
   readonly #running = new Map<string, Promise<unknown>>();
 
@@ -72,8 +72,8 @@ export function checkRead(context: Context): void {
 }
 
 /**
- * Sets the headers of a read. Without a change, the index stays as the client had it, although other keys have moved the
- * revision of the store. An index that the store does not have yet comes from another store.
+ * Sets the response headers for a read. If nothing changed, returns the client's index, even though other keys may have
+ * advanced the store's revision. An index beyond that revision came from a different store and is ignored.
  */
 export function setIndex(context: Context, revision: number, unchanged = 0): void {
   const index = unchanged > 0 && unchanged <= revision ? unchanged : revision;
@@ -82,7 +82,7 @@ export function setIndex(context: Context, revision: number, unchanged = 0): voi
   context.header('x-consul-lastcontact', '0');
 }
 
-/** The store does not say which key it has denied, so the response names both prefixes. */
+/** The store does not report which key was denied, so the response names both prefixes. */
 export function answerKvError(root: string): ErrorHandler {
   return (error, context) => answerError(error, context, `needs readwrite permission on ${root} and ${ROOT}/`);
 }

@@ -1,4 +1,7 @@
-/** Which sessions a caller with a token may read, renew and destroy. `caller` is undefined for anonymous requests. */
+/**
+ * Determines which sessions an authenticated caller may read, renew and destroy. `caller` is undefined for anonymous
+ * requests.
+ */
 import { Refusal } from '../../../request-error.ts';
 import { type Caller, keyAccess, prefixAccess } from '../access/caller.ts';
 import { SESSIONS_ROOT, sessionKey } from './entry.ts';
@@ -7,9 +10,9 @@ import type { Session } from './session.ts';
 import type { Sessions } from './sessions.ts';
 
 /**
- * Admits the session's creator, and callers with permission on its record. As the store does for a lease, it also admits
- * callers with permission on every key that the session has locked.
- * @throws Refusal
+ * Allows the session's creator and callers with permission on its record. Also allows callers with permission on every
+ * key that the session has locked, as the store does for leases.
+ * @throws RequestError if permission is denied
  */
 export async function checkSession(
   caller: Caller | undefined,
@@ -20,14 +23,19 @@ export async function checkSession(
   if (caller === undefined || caller.id === session.owner) return;
   const writes = mode === 'write';
   const locked = await sessions.lockedKeys(session);
-  // Sessions from agents of 0.2.0 have no owner, and their creators must be able to renew them while waiting for a lock.
+  // Sessions from version 0.2.0 agents have no owner, and their creators must be able to renew them while waiting for a
+  // lock.
   const isDecidedByLocks = locked.length > 0 || session.owner === undefined;
   if (isDecidedByLocks && (await caller.may(locked.map((key) => keyAccess(key, writes))))) return;
   if (await caller.may([keyAccess(sessionKey(session.id), writes)])) return;
   throw new Refusal(403, 'Permission denied: the session belongs to another user');
 }
 
-/** Locking a key with a session would let the caller manage that session. @throws Refusal */
+/**
+ * Requires access to each session used for locking, because locking a key with a session would let the caller manage
+ * it.
+ * @throws RequestError if permission is denied
+ */
 export async function checkLockSessions(
   caller: Caller | undefined,
   operations: readonly Operation[],
@@ -36,7 +44,7 @@ export async function checkLockSessions(
   if (caller === undefined) return;
   for (const id of new Set(operations.filter(({ verb }) => verb === 'lock').map(({ session }) => session))) {
     const { session } = await sessions.get(id);
-    // Anybody can manage an anonymous session by omitting the token.
+    // Anyone can manage an anonymous session by omitting the token.
     if (session !== undefined && session.owner !== '') await checkSession(caller, session, sessions, 'write');
   }
 }

@@ -1,4 +1,4 @@
-/** `/v1/session/...`. */
+/** The `/v1/session/...` routes. */
 import { type Context, Hono } from 'hono';
 import { Refusal } from '../../../request-error.ts';
 import { limitBodies, readJson } from '../../http/body.ts';

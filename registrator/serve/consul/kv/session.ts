@@ -1,4 +1,4 @@
-/** A session of Consul's API, which can hold locks: its request, its value in the store, and its JSON. */
+/** Consul sessions, which can hold locks: request parsing, the stored format and the JSON representation. */
 import { z } from 'zod';
 import { byteStringToUtf8 } from '../../../../core/util/bytes.ts';
 import type { KeyValue } from '../../../../core/wire/messages.ts';
@@ -14,11 +14,11 @@ const TTL_MS_MIN = 10_000;
 const TTL_MS_MAX = 24 * 3_600_000;
 const LOCK_DELAY_NS = 15e9;
 const LOCK_DELAY_NS_MAX = LOCK_DELAY_SECONDS_MAX * 1e9;
-/** Consul takes a lower number for seconds. */
+/** Consul interprets smaller numbers as seconds. */
 const NANOSECONDS_MIN = 1_000;
-/** The agent's own liveness, on which sessions depend by default. */
+/** The agent's liveness check, on which sessions depend by default. */
 const NODE_CHECK = 'serfHealth';
-/** Limit on each list of checks. */
+/** Maximum length of each list of checks. */
 const CHECKS_MAX = 64;
 
 const checkIds = z.array(z.string()).max(CHECKS_MAX).nullish();
@@ -35,16 +35,19 @@ const stored = z.object({
   node: z.string(),
   lockDelayNs: z.number().nonnegative().transform(capLockDelay),
   behavior: z.enum(['release', 'delete']),
-  /** A Go duration; empty if the session lives as long as its agent. */
+  /** A Go duration, or empty if the session lives as long as its agent. */
   ttl: z.string().refine((ttl) => ttl === '' || parseGoDuration(ttl) !== undefined),
-  /** A zero TTL as the client wrote it. Agents of 0.2.0 renew a session only if `ttl` is empty. */
+  /**
+   * A zero TTL, as the client wrote it. Stored separately because version 0.2.0 agents renew a session only if `ttl` is
+   * empty.
+   */
   zeroTtl: z.string().optional(),
-  /** `NodeChecks`. */
+  /** Consul's `NodeChecks` field. */
   checks: z.array(z.string()),
   serviceChecks: z.array(z.string()).optional(),
-  /** `Checks`, which Consul 1.7 split into the two lists above. */
+  /** Consul's `Checks` field, which Consul 1.7 split into the two lists above. */
   legacyChecks: z.array(z.string()).optional(),
-  /** The caller that created the session; empty if it was anonymous. Agents of 0.2.0 do not record it. */
+  /** The caller that created the session, or empty if anonymous. Version 0.2.0 agents do not record it. */
   owner: z.string().optional(),
 });
 export type NewSession = z.infer<typeof stored>;
@@ -54,7 +57,7 @@ export interface Session extends NewSession {
   readonly created: number;
 }
 
-/** Returns undefined if another program has written something else to the key. */
+/** Returns undefined if the key is missing or does not contain a valid session. */
 export function readSession(pair: KeyValue | undefined, onDamaged: OnDamaged): Session | undefined {
   const session = pair && parseRecord(pair, stored, onDamaged);
   if (pair === undefined || session === undefined) return undefined;
@@ -65,7 +68,10 @@ export function readSession(pair: KeyValue | undefined, onDamaged: OnDamaged): S
   return undefined;
 }
 
-/** Reads the request for a session of this node. Like Consul, it ignores unknown fields. @throws Refusal */
+/**
+ * Parses a request to create a session on this node. Ignores unknown fields, as Consul does.
+ * @throws RequestError if the request is invalid
+ */
 export function sessionOf(body: unknown, id: string, node: string): NewSession {
   if (typeof body !== 'object' || body === null || Array.isArray(body)) {
     throw new Refusal(400, 'Request decode failed: expected a JSON object');
@@ -95,12 +101,12 @@ export function sessionOf(body: unknown, id: string, node: string): NewSession {
   };
 }
 
-/** The milliseconds of a TTL; undefined if the session has none. */
+/** Returns the session's TTL in milliseconds, or undefined if it has none. */
 export function ttlMs({ ttl }: Pick<NewSession, 'ttl'>): number | undefined {
   return ttl === '' ? undefined : parseGoDuration(ttl);
 }
 
-/** The checks that the session's agent must watch. */
+/** Lists the checks that the session's agent must watch. */
 export function localCheckIds({ checks, serviceChecks = [], legacyChecks = [] }: NewSession): string[] {
   return [...legacyChecks, ...checks, ...serviceChecks].filter((id) => id !== NODE_CHECK);
 }

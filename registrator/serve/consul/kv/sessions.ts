@@ -1,4 +1,7 @@
-/** The sessions of Consul's API: keys on leases of twice their TTL, which is when Consul expires them. */
+/**
+ * Consul sessions. Each session is a key attached to a lease of twice the session's TTL, which is when Consul expires
+ * it.
+ */
 import { randomUUID } from 'node:crypto';
 import type { Client } from '../../../../client/etcd/client.ts';
 import type { DelegatedCall } from '../../../../client/kv/api.ts';
@@ -21,9 +24,11 @@ import { type LeasedSession, LocalSessions } from './local-sessions.ts';
 import { readSession, type Session, sessionOf, ttlMs } from './session.ts';
 import type { KvStore } from './store.ts';
 
-/** The lease of a session without a TTL. A restarted agent has this long to renew it. */
+/** Lease TTL for a session that has no TTL. A restarted agent has this long to renew the lease. */
 const OWN_TTL_SECONDS = 60;
-/** How long other agents leave the end of a lock to the one that made its session, in milliseconds, and up to twice that. */
+/**
+ * How long other agents wait for the agent that created a session to release its locks. Jitter can double the delay.
+ */
 const OTHERS_MS = 500;
 
 interface SessionsOptions {
@@ -65,7 +70,7 @@ export class Sessions {
     this.#running = Promise.all([this.#local.stopped, this.#watchLocks()]);
   }
 
-  /** Of the watch on the locks; undefined without the permission to read them. */
+  /** Freshness of the lock watch, or undefined if the agent lacks permission to read locks. */
   get freshness(): Freshness | undefined {
     return this.#tracker.isActive ? this.#tracker.freshness : undefined;
   }
@@ -105,7 +110,7 @@ export class Sessions {
     return keysOfLocks(keys);
   }
 
-  /** Returns false if the session has ended. */
+  /** Returns false if the session has expired or been invalidated. */
   async renew(session: Session): Promise<boolean> {
     if (this.#local.isInvalid(session.id)) return false;
     const { TTL: left } = await this.#client.leaseKeepAliveOnce(session.lease);
@@ -120,7 +125,7 @@ export class Sessions {
       if (!(error instanceof RosterError) || error.code !== 'LeaseNotFound') throw error;
     }
     this.#local.delete(session.id);
-    // The client may look at the locks right after the response.
+    // Release the locks before responding, because the client may read them right afterward.
     await this.#endLocks(keys);
   }
 
@@ -129,14 +134,18 @@ export class Sessions {
       try {
         await this.#store.endLock(key, node);
       } catch (error) {
-        // For example, a record can name a key outside the agent's permissions. The other locks must still end.
+        // For example, a record may refer to a key that the agent cannot access. The remaining locks must still be
+        // released.
         if (!isPermanent(error)) throw error;
         this.#onDamaged({ key: keyBytes(stateKey(key)) }, `cannot release the lock: ${error.message}`);
       }
     }
   }
 
-  /** Any agent can do this, but one is enough. */
+  /**
+   * Releases the locks of this agent's sessions immediately, and the rest after a delay so that agents do not all race
+   * to release them.
+   */
   async #endSoon(keys: readonly string[]): Promise<void> {
     const { signal } = this.#stop;
     try {
@@ -144,12 +153,12 @@ export class Sessions {
       await sleep(OTHERS_MS * (1 + Math.random()), signal);
       if (!signal.aborted) await this.#endLocks(keys);
     } catch (error) {
-      // The next client that wants the lock ends it.
+      // The next client that tries to acquire the lock releases it.
       if (!(error instanceof RosterError)) throw error;
     }
   }
 
-  /** Ends the locks whose sessions have ended while no agent was there. */
+  /** Releases locks whose sessions expired while no agent was watching. */
   async #endOldLocks(live: readonly KeyValue[]): Promise<void> {
     const locked = new Set(keysOfLocks(live.map(({ key }) => key)));
     const { kvs } = await this.#client.getPrefix(`${STATES_ROOT}/`);
@@ -158,7 +167,7 @@ export class Sessions {
     await this.#endLocks(keys.filter((key) => !locked.has(key)));
   }
 
-  /** Ends the locks of ended sessions, so that those who wait for a lock wake. */
+  /** Releases the locks of invalidated sessions, which wakes the clients waiting for them. */
   async #watchLocks(): Promise<void> {
     const { signal } = this.#stop;
     const warn = (error: RosterError): number => {
@@ -175,7 +184,7 @@ export class Sessions {
           if (gone.length > 0) void this.#endSoon(keysOfLocks(gone.map(({ kv }) => kv.key)));
         }
       } catch (error) {
-        // Ending the old locks has failed.
+        // Releasing the orphaned locks failed.
         if (!(error instanceof RosterError)) throw error;
         if (!signal.aborted) await sleep(warn(error), signal);
       }
@@ -183,7 +192,7 @@ export class Sessions {
   }
 }
 
-/** Returns the keys that the lock records among `records` belong to. */
+/** Maps the lock records in `records` to the keys that they lock. */
 function keysOfLocks(records: readonly ByteString[]): string[] {
   const locks = records.filter((key) => key.startsWith(`${LOCKS_ROOT}/`));
   return locks.map((key) => byteStringToUtf8(key).slice(LOCKS_ROOT.length));

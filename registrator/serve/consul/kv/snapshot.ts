@@ -1,4 +1,4 @@
-/** Reads from the store what the operations of a transaction need, all at one revision. */
+/** Reads everything that a transaction's operations need from the store at a single revision. */
 
 import { prefixRange } from '../../../../client/kv/key.ts';
 import type { KeyCalls } from '../../../../client/kv/key-calls.ts';
@@ -60,7 +60,8 @@ export class Snapshot implements Base {
 
   isDelayed(key: string): boolean {
     const { delay, isLocked, isDamaged } = this.cell(key);
-    // The holder of a lock with a damaged state is unknown, so nobody gets the lock until that session ends.
+    // If the state is corrupt, the lock holder is unknown, so the lock cannot be acquired until the holder's session is
+    // invalidated.
     return delay !== undefined || (isLocked && isDamaged);
   }
 
@@ -68,7 +69,7 @@ export class Snapshot implements Base {
     return this.#sessions.get(id);
   }
 
-  /** The keys whose session has ended, but not yet their lock. */
+  /** Returns the keys that are still marked as locked although their session is gone. */
   abandoned(): string[] {
     return [...this.#cells].flatMap(([key, { state, isLocked, value }]) => {
       const held = entryOf(value ?? state, state)?.state.held;

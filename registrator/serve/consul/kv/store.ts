@@ -1,4 +1,4 @@
-/** Consul's KV store over the keys of an etcd v3 store: transactions, and the end of locks whose session has ended. */
+/** Consul's KV store on top of etcd v3. Runs transactions and releases the locks of invalidated sessions. */
 
 import type { Client } from '../../../../client/etcd/client.ts';
 import type { DelegatedCall } from '../../../../client/kv/api.ts';
@@ -16,14 +16,14 @@ import { delayKey, type Entry, LOCK_DELAY_SECONDS_MAX, lockKey, readState, state
 import { evaluate, type Failure, type Operation, type Result } from './operations.ts';
 import { entriesOf, readSnapshot, type Snapshot } from './snapshot.ts';
 
-/** Limit on attempts for one transaction while others change the same keys. */
+/** Maximum attempts for a transaction that conflicts with concurrent writes. */
 const ATTEMPTS_MAX = 50;
 
 export interface Outcome {
   readonly results: readonly Result[];
-  /** Nothing was changed if there are any. */
+  /** If non-empty, nothing was written. */
   readonly failures: readonly Failure[];
-  /** The revision of the store that shows the results. */
+  /** The store revision that the results reflect. */
   readonly revision: number;
 }
 
@@ -36,7 +36,7 @@ export class KvStore {
     this.#onDamaged = onDamaged;
   }
 
-  /** Runs all operations or none. `options` apply to the write. */
+  /** Runs the operations atomically. `options` apply to the write. */
   async run(operations: readonly Operation[], options?: DelegatedCall): Promise<Outcome> {
     const backoff = new Backoff(1, 100);
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
@@ -58,7 +58,7 @@ export class KvStore {
         const { succeeded, header } = await this.#client.txn({ compare: [...compare], success }, options);
         if (succeeded) return { results, failures, revision: header!.revision };
       } catch (error) {
-        // A session has ended since the keys were read.
+        // A session expired after the keys were read, so retry.
         if (!(error instanceof RosterError) || error.code !== 'LeaseNotFound') throw error;
       }
     }
@@ -71,14 +71,14 @@ export class KvStore {
     return { entry: entriesOf(values!, states!, this.#onDamaged)[0]?.[1], revision: header!.revision };
   }
 
-  /** Returns all keys that begin with the prefix, in their order. */
+  /** Returns all entries under the prefix, sorted by key. */
   async list(prefix: string): Promise<{ entries: [key: string, Entry][]; revision: number }> {
     const { kvs, revision } = await this.#client.getPrefix(prefix);
     const states = kvs.length === 0 ? [] : (await this.#client.getPrefix(stateKey(prefix), { revision })).kvs;
     return { entries: entriesOf(kvs, states, this.#onDamaged), revision };
   }
 
-  /** Returns all keys that begin with the prefix, without their values. With a separator, returns one level. */
+  /** Returns the key names under the prefix. With a separator, returns only one level. */
   async names(prefix: string, separator: string): Promise<Names> {
     if (separator !== '') return listDirectory(this.#client, prefix, separator);
     const { kvs, revision } = await this.#client.getPrefix(prefix, { keysOnly: true });
@@ -86,9 +86,9 @@ export class KvStore {
   }
 
   /**
-   * Ends the lock of a session that has ended: releases or deletes the key, and keeps others from taking the lock for as
-   * long as the session demanded. Does nothing if the lock is held, or if another agent was faster. With `node`, only ends
-   * locks of sessions that this agent made.
+   * Releases the lock of an invalidated session: unlocks or deletes the key and applies the session's lock delay. Does
+   * nothing if the lock is still held or another agent has already released it. With `node`, releases only locks whose
+   * session belongs to that node.
    */
   async endLock(key: string, node?: string): Promise<void> {
     const found = await this.#client.txn({ success: [get(key), get(stateKey(key)), get(lockKey(key))] });
@@ -113,7 +113,10 @@ export class KvStore {
     if (!succeeded && lease !== undefined) await this.#client.leaseRevoke(lease);
   }
 
-  /** Agents of 0.2.0 write lock delays of any length. Returns whether one was past the limit. */
+  /**
+   * Clears lock delays that have outlasted the limit, which version 0.2.0 agents do not enforce. Returns whether any
+   * were cleared.
+   */
   async #endOverdueDelays(operations: readonly Operation[], snapshot: Snapshot): Promise<boolean> {
     let hasEnded = false;
     for (const { verb, key } of operations) {
@@ -138,7 +141,7 @@ function tooMany(): Refusal {
   return new Refusal(413, 'Transaction contains too many operations for the store');
 }
 
-/** Changes the revision of a key, but not its value. */
+/** Bumps a key's revision without changing its value. */
 function touch(key: string): RequestOp {
   return put(key, undefined, 0n, { ignore_value: true });
 }

@@ -1,4 +1,4 @@
-/** `/v1/txn`: several operations on keys, of which all happen or none. */
+/** `/v1/txn`: applies multiple KV operations atomically. */
 import { type Context, Hono } from 'hono';
 import { messageOf } from '../../../../lib/host/log.ts';
 import { Refusal } from '../../../request-error.ts';
@@ -8,11 +8,11 @@ import { isWrite, type Operation } from './operations.ts';
 import { answerKvError, type KvParts, limitValues } from './parts.ts';
 import { checkLockSessions } from './session-access.ts';
 
-/** Consul's limit since release 1.15; it was 64 before. */
+/** Consul's limit since version 1.15 (previously 64). */
 const OPERATIONS_MAX = 128;
 const FIELDS = ['verb', 'key', 'value', 'flags', 'index', 'session', 'namespace', 'partition'];
 
-/** What Consul adds to the answers of transactions that only read. */
+/** Fields that Consul adds to the response of a read-only transaction. */
 const READ_FIELDS = { Index: 0, LastContact: 0, KnownLeader: true, ConsistencyLevel: '' };
 
 export function txnRoute({ root, store, access, sessions }: KvParts): Hono {
@@ -60,7 +60,7 @@ async function readOperations({ req }: Context, root: string): Promise<Operation
     throw new Refusal(413, `Transaction contains too many operations (${body.length} > ${OPERATIONS_MAX})`);
   }
   return body.map((one: unknown) => {
-    // The Go client sends the other kinds as null.
+    // The Go client sends the other operation types as null.
     const [kind, fields] = Object.entries(Object(one) as object).find(([, value]) => value !== null) ?? [];
     if (kind?.toLowerCase() !== 'kv') {
       throw refuse(`${kind ?? 'an empty operation'} is not supported; only KV operations are supported`);

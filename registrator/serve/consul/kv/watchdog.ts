@@ -1,6 +1,6 @@
 /**
- * Fails the requests that wait on a watch when the store stops confirming it. A lock holder learns that it may have lost
- * its lock only when its blocking query fails.
+ * Fails the requests blocked on a watch when the cluster stops confirming that the watch is current. A failed blocking
+ * query is the only way for a lock holder to learn that it may have lost its lock.
  */
 
 /** Outlasts a leader election, and is well below the shortest session TTL of 10 s. */
@@ -22,12 +22,12 @@ export class Watchdog {
     this.#watch = watch;
   }
 
-  /** True from the moment it has failed the waiters until the next confirmation. */
+  /** True from the time the waiters are failed until the next confirmation. */
   get isOverdue(): boolean {
     return this.#isOverdue;
   }
 
-  /** Must be called when a request starts to wait. */
+  /** Must be called when a request starts waiting. */
   arm(): void {
     this.#timer ??= setTimeout(() => {
       this.#timer = undefined;

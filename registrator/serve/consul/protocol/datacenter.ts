@@ -1,4 +1,4 @@
-/** The name of the only datacenter, which routes read from their context. */
+/** Stores the name of the single datacenter in the request context for routes to read. */
 import type { Context, MiddlewareHandler } from 'hono';
 import { DEFAULT_DATACENTER } from '../../../catalog/node.ts';
 

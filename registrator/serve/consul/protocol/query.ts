@@ -1,4 +1,4 @@
-/** Reads the parameters that the requests of Consul's API have in common. Errors have Consul's texts. */
+/** Parses the query parameters common to Consul API requests. Error messages match Consul's. */
 import type { Context } from 'hono';
 import { parseGoDuration } from '../../../../lib/flags/duration.ts';
 import { parseGoBoolean } from '../../../../lib/text/go-boolean.ts';
@@ -7,15 +7,15 @@ import { compileFilter, type Fields, type Select } from '../filter/filter.ts';
 import { FilterError } from '../filter/syntax.ts';
 import { datacenterOf } from './datacenter.ts';
 
-/** How long a blocking query waits by default, and at most. */
+/** Default and maximum wait time of a blocking query. */
 const WAIT_DEFAULT_MS = 5 * 60_000;
 const WAIT_MAX_MS = 10 * 60_000;
-/** Up to this share of the wait is added at random, so that waiting clients do not return at the same time. */
+/** Maximum random jitter, as a fraction of the wait time, so that blocked clients do not all return at once. */
 const WAIT_JITTER = 1 / 16;
 const INDEX_LIMIT = 2n ** 64n;
 
 export interface Blocking {
-  /** Wait until the index is above this one; 0 if the query does not wait. */
+  /** Block until the index exceeds this value. 0 for a non-blocking query. */
   readonly index: number;
   readonly waitMs: number;
 }
@@ -31,12 +31,12 @@ export function readBlocking({ req }: Context): Blocking {
   return { index: Number(index), waitMs: limitMs * (1 + Math.random() * WAIT_JITTER) };
 }
 
-/** Refuses requests for another datacenter, whose services are not in this store. */
+/** Rejects requests for another datacenter, whose services are not in this store. */
 export function refuseOtherDatacenter(context: Context, name = context.req.query('dc')): void {
   if (name && name !== datacenterOf(context)) throw new Refusal(500, 'No path to datacenter');
 }
 
-/** Refuses demands on consistency that exclude each other. */
+/** Rejects mutually exclusive consistency modes. */
 export function refuseConflicts({ req }: Context): void {
   if (!isGiven(req.query('consistent'))) return;
   const other = ['stale', 'cached'].find((name) => isGiven(req.query(name)));
@@ -57,7 +57,9 @@ export function readFlag({ req }: Context, name: string): boolean {
   return flag;
 }
 
-/** Reads `?node-meta=KEY:VALUE`. As in Consul, the last value for a key counts, and a missing one is empty. */
+/**
+ * Reads `?node-meta=KEY:VALUE`. As in Consul, the last value for a key wins, and a missing value is the empty string.
+ */
 export function readNodeMeta({ req }: Context): [key: string, value: string][] {
   const pairs = (req.queries('node-meta') ?? []).map((pair) => pair.split(':'));
   return [...new Map(pairs.map(([key = '', ...value]) => [key, value.join(':')]))];

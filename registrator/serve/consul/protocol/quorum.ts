@@ -9,8 +9,8 @@ import type { Layout } from '../../../layouts/layout.ts';
 const LEADER_TIMEOUT_MS = 4_000;
 
 /**
- * Returns the store's revision from a linearizable read, which only a member in contact with a quorum can serve, or
- * the error of that read. The agent needs read permission on `key`, which does not have to exist.
+ * Returns the store's revision from a linearizable read, or the error if the read fails. Only a member in contact with
+ * a quorum can serve such a read. The agent needs read permission on `key`, which does not have to exist.
  */
 export async function confirmRevision(
   client: KeyCalls,
@@ -26,7 +26,10 @@ export async function confirmRevision(
   }
 }
 
-/** Returns the check behind `/v1/status/leader`. `client` is undefined for Redis, where a working registry counts. */
+/**
+ * Creates the check behind `/v1/status/leader`. With Redis, `client` is undefined and the check passes as long as
+ * registry writes succeed.
+ */
 export function leaderCheck(
   agent: RunningAgent,
   client: KeyCalls | undefined,

@@ -1,6 +1,6 @@
 /**
- * Only the default namespace and partition exist, and no peers. A request for another one must fail, because it would
- * otherwise read, overwrite or delete the local data.
+ * Only the default namespace and partition exist, and there are no peers. A request for any other tenant must fail,
+ * because it would otherwise read, overwrite or delete local data.
  */
 import type { MiddlewareHandler } from 'hono';
 import { Refusal } from '../../../request-error.ts';
@@ -33,7 +33,7 @@ export const rejectOtherTenants: MiddlewareHandler = ({ req }, next) => {
   return next();
 };
 
-/** Checks objects from a request body, or lists of them. @throws Refusal */
+/** Validates objects, or arrays of objects, from a request body. @throws Refusal */
 export function rejectOtherTenantFields(...objects: readonly unknown[]): void {
   for (const object of objects.flat()) {
     for (const [name, value] of Object.entries(Object(object) as object)) {

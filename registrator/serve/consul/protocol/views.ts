@@ -1,10 +1,10 @@
-/** The JSON forms that Consul's agent and catalog endpoints share. */
+/** JSON representations shared by Consul's agent and catalog endpoints. */
 import { createHash } from 'node:crypto';
 import type { Context } from 'hono';
 import type { HostCheck } from '../../../../model/services/instance.ts';
 import type { Service } from '../../../service/service.ts';
 
-/** Consul's nodes have UUIDs. Equal names have equal ones on every agent. */
+/** Consul identifies nodes by UUID. Deriving it from the name gives a node the same ID on every agent. */
 export function nodeId(node: string): string {
   const hex = createHash('sha256').update(node).digest('hex');
   return [hex.slice(0, 8), hex.slice(8, 12), hex.slice(12, 16), hex.slice(16, 20), hex.slice(20, 32)].join('-');
@@ -20,7 +20,7 @@ export function taggedView(addresses: Service['addresses'] = {}): Record<string,
   );
 }
 
-/** A check that belongs to no service. */
+/** Formats a node-level check, which belongs to no service. */
 export function hostCheckView(node: string, { id, name, status, notes, output, type }: HostCheck) {
   return {
     Node: node,
@@ -39,7 +39,7 @@ export function hostCheckView(node: string, { id, name, status, notes, output, t
   };
 }
 
-/** `?pretty` indents the JSON, for people. */
+/** Builds a JSON response, indented if the request has `?pretty`. */
 export function consulJson(context: Context, value: unknown, status: 200 | 404 | 409 | 429 | 503 = 200): Response {
   const text = context.req.query('pretty') === undefined ? JSON.stringify(value) : JSON.stringify(value, null, 4);
   return context.body(`${text}\n`, status, { 'content-type': 'application/json' });

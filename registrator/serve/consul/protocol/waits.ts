@@ -1,4 +1,4 @@
-/** Counts the blocking queries of an agent, so that they never use up the connections that registrations need. */
+/** Limits the agent's blocking queries so that they never exhaust the connections needed for registrations. */
 import type { ServerResponse } from 'node:http';
 import type { Context } from 'hono';
 import { readConnectionBudget } from '../../../../lib/host/descriptors.ts';
@@ -6,18 +6,21 @@ import { onAbort } from '../../../../lib/host/wait.ts';
 import { Refusal } from '../../../request-error.ts';
 import { Pacer } from '../../http/pacer.ts';
 
-/** Limit on the queries that wait for a change at the same time: more than the programs of a host need. */
+/** Maximum number of concurrent blocking queries. This is more than the applications on one host need. */
 export const WAITING_MAX = 5_000;
-/** With a low limit on file descriptors, the other connections are for registrations and heartbeats. */
+/**
+ * Fraction of the connection budget available to blocking queries. The rest is reserved for registrations and
+ * heartbeats, which matters when the file descriptor limit is low.
+ */
 const WAITING_SHARE = 0.8;
 
 export class Waits {
-  /** Shared by all reads of the agent. */
+  /** Shared by all reads that the agent serves. */
   readonly pacer = new Pacer();
   readonly max = Math.min(WAITING_MAX, Math.floor(readConnectionBudget() * WAITING_SHARE));
   #count = 0;
 
-  /** Runs `wait`. Rejects with a {@link Refusal} if too many others wait. */
+  /** Runs `wait`. Rejects with a {@link Refusal} if too many queries are already blocked. */
   async during<T>(wait: () => Promise<T>): Promise<T> {
     if (this.#count >= this.max) {
       throw new Refusal(
@@ -41,7 +44,7 @@ export function isClientGone(context: Context): boolean {
   return outgoingOf(context)?.destroyed ?? context.req.raw.signal.aborted;
 }
 
-/** Also calls `listener` after the response has been sent. */
+/** Calls `listener` when the client disconnects or the response has been sent. */
 export function onClientGone(context: Context, listener: () => void): void {
   const outgoing = outgoingOf(context);
   if (outgoing === undefined) onAbort(context.req.raw.signal, listener);
@@ -49,7 +52,10 @@ export function onClientGone(context: Context, listener: () => void): void {
   else outgoing.on('close', listener);
 }
 
-/** Fires when the client is gone. `context.req.raw` has such a signal, too, but costs more than most answers. */
+/**
+ * Returns a signal that aborts when the client disconnects. `context.req.raw` also has one, but accessing it costs more
+ * than serving most requests.
+ */
 export function clientGone(context: Context): AbortSignal {
   const gone = new AbortController();
   onClientGone(context, () => gone.abort());

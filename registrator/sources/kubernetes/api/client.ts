@@ -1,4 +1,4 @@
-/** A read-only client of the Kubernetes API. */
+/** A read-only Kubernetes API client. */
 import http, { type IncomingMessage } from 'node:http';
 import https from 'node:https';
 import type { Status } from 'kubernetes-types/meta/v1.js';
@@ -12,10 +12,10 @@ export const API_LIMITS = {
   bodyChars: 128 << 20,
   /** The API server limits an object to 3 MiB. */
   eventChars: 8 << 20,
-  /** The API server's own limit on a request. */
+  /** Matches the API server's own request timeout. */
   requestSilenceMs: 60_000,
   connectMs: 5_000,
-  /** A watch has no heartbeat, so it is short, and its orderly end shows that no event was lost. */
+  /** Watches have no heartbeat, so they are kept short. A clean end of the response proves that no events were lost. */
   watchSeconds: 5,
   watchSilenceMs: 9_000,
   /** As in client-go. */
@@ -27,7 +27,7 @@ export class ApiError extends Error {
   override name = 'ApiError';
   /** The HTTP status; undefined if there was no valid response. */
   readonly status: number | undefined;
-  /** Set if the server is throttling requests. The same request can be repeated after this delay. */
+  /** Set if the server is throttling requests. The request can be retried after this delay. */
   readonly retryAfterMs: number | undefined;
 
   constructor(message: string, status?: number, retryAfterMs?: number) {
@@ -47,7 +47,7 @@ export interface WatchEvent {
 /** Both methods fail with an {@link ApiError}. */
 export interface KubernetesApi {
   get(path: string, query: Query, signal: AbortSignal): Promise<unknown>;
-  /** Ends after a few seconds, and only if the server has ended the response. */
+  /** Completes after a few seconds, when the server ends the response. Any other termination throws. */
   watch(path: string, resourceVersion: string, signal: AbortSignal): AsyncIterable<WatchEvent>;
 }
 
@@ -61,7 +61,7 @@ export class ApiClient implements KubernetesApi {
     this.#credentials = credentials;
     this.#limits = limits;
     this.#transport = credentials.server.startsWith('https:') ? https : http;
-    // The timeout also closes idle connections, which may have died unnoticed.
+    // The timeout also closes idle connections, which may have been dropped silently.
     this.#agent = new this.#transport.Agent({ keepAlive: true, timeout: limits.connectMs });
   }
 
@@ -84,6 +84,7 @@ export class ApiClient implements KubernetesApi {
     try {
       let line = '';
       for await (const chunk of await this.#open(path, query, watchSilenceMs, signal)) {
+        // Events are newline-delimited JSON, and one event can span several chunks.
         for (const part of (chunk as string).split(/(?<=\n)/)) {
           line += part;
           if (line.length > eventChars) throw new Error(`an event exceeds ${eventChars} characters`);
@@ -123,11 +124,12 @@ export class ApiClient implements KubernetesApi {
       const forget = onAbort(signal, () => fail('canceled'));
       request.on('error', reject).on('close', forget);
       request.on('timeout', () => fail('timed out'));
-      // The request has been sent only after the TLS handshake.
+      // `finish` fires only after the TLS handshake, so the shorter connect timeout applies until then.
       request.on('finish', () => request.setTimeout(silenceMs));
     });
     const { statusCode: status, statusMessage } = response;
     if (status === 200) return response;
+    // The credentials may have been rotated. Reload them for the next request.
     if (status === 401) this.#credentials.renew();
     const { message } = objectOf(await this.#readBody(response));
     throw new ApiError(
@@ -161,7 +163,10 @@ function parseEvent(line: string): WatchEvent {
   throw new ApiError(`${code} ${message}`, code, toRetryDelay(code, details?.retryAfterSeconds));
 }
 
-/** Other statuses, even with Retry-After, may mean that the server has been restored or is too far behind. */
+/**
+ * Only 429 is retried. Any other status, even with Retry-After, may mean that the server was restored from a backup or
+ * is too far behind.
+ */
 function toRetryDelay(status: number | undefined, seconds: string | number | undefined): number | undefined {
   if (status !== 429) return undefined;
   return Math.min(Math.max(Number(seconds) || 0, 1) * 1_000, API_LIMITS.retryAfterMs);

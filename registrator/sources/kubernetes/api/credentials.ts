@@ -11,8 +11,12 @@ import { type AccessOptions, type ApiAccess, type ExecPlugin, findAccess, type M
 const PLUGIN_TIMEOUT_MS = 30_000;
 const PLUGIN_OUTPUT_BYTES_MAX = 1 << 20;
 const PLUGIN_ERROR_CHARS_MAX = 500;
-/** Plugins are often slow Python programs, so one whose credentials are rejected does not run for every retry. */
+/**
+ * Minimum interval between plugin runs after a failure or rejected credentials. Plugins are often slow Python programs,
+ * so they should not run on every retry.
+ */
 const PLUGIN_RETRY_MS = 5_000;
+/** Credentials are refreshed this long before they expire. */
 const EXPIRY_MARGIN_MS = 10_000;
 
 const text = z.string().nullish();
@@ -25,6 +29,7 @@ export class Credentials {
   readonly #options: AccessOptions;
   readonly #closing = new AbortController();
   #access: ApiAccess;
+  /** The latest exec plugin run. The promise is cached so that concurrent requests share one run. */
   #issued: { readonly status: Promise<PluginStatus>; readonly startedMs: number; expiresMs: number } | undefined;
 
   /** @throws UsageError */
@@ -40,9 +45,10 @@ export class Credentials {
 
   async read(): Promise<Omit<RequestOptions, 'headers'> & { token?: string | undefined }> {
     const access = this.#access;
-    // Like kubectl, never send credentials in plain text.
+    // Like kubectl, never send credentials over plain HTTP.
     if (!access.server.startsWith('https:')) return {};
     const [ca, cert, key, token] = await Promise.all([access.ca, access.cert, access.key, access.token].map(load));
+    // A static token or client certificate takes precedence over the exec plugin.
     const issued = access.exec && !token && !cert ? await this.#issue(access.exec, ca) : undefined;
     return {
       ...(ca && trustOptions(ca)),
@@ -54,14 +60,14 @@ export class Credentials {
     };
   }
 
-  /** Picks up credentials that have been replaced since the server last accepted them. */
+  /** Reloads the credentials after the server rejects them, in case they have been rotated. */
   renew(): void {
     if (this.#issued) this.#issued.expiresMs = this.#issued.startedMs + PLUGIN_RETRY_MS;
     try {
       const access = findAccess(this.#options);
       if (access.server === this.server) this.#access = access;
     } catch (error) {
-      // The file may be half written, and the next rejection reads it again.
+      // The file may be partially written. The next rejection reloads it.
       if (!(error instanceof UsageError)) throw error;
     }
   }
@@ -92,7 +98,7 @@ async function load(material: Material | undefined): Promise<string | undefined>
   return material && ('text' in material ? material.text : readFile(material.path, 'utf8'));
 }
 
-/** Errors never quote the arguments or the standard output, which may contain secrets. */
+/** Errors never include the arguments or stdout, which may contain secrets. */
 function runPlugin(plugin: ExecPlugin, cluster: object, signal: AbortSignal): Promise<PluginStatus> {
   const { apiVersion, command, args } = plugin;
   const spec = { interactive: false, ...(plugin.provideClusterInfo && { cluster }) };

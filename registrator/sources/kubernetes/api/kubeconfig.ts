@@ -1,4 +1,4 @@
-/** Finds the API server and the credentials for it, in kubeconfig files or in the pod's service account. */
+/** Locates the API server and its credentials, from kubeconfig files or the pod's service account. */
 import { existsSync, readFileSync } from 'node:fs';
 import { delimiter, dirname, join, resolve } from 'node:path';
 import { z } from 'zod';
@@ -10,10 +10,13 @@ import { messageOf } from '../../../../lib/host/log.ts';
 import { formatEndpoint } from '../../../../model/services/instance.ts';
 
 const SERVICE_ACCOUNT_DIRECTORY = '/var/run/secrets/kubernetes.io/serviceaccount';
-/** Ignoring one of these would connect by another route or as another user. */
+/** These fields are rejected, because ignoring them would connect through a different route or as a different user. */
 const UNSUPPORTED = ['proxy-url', 'auth-provider', 'username', 'as'];
 
-/** A file is read for every request, because tokens and certificates rotate. */
+/**
+ * A token, key or certificate, either inline or in a file. Files are reread for every request because credentials
+ * rotate.
+ */
 export type Material = { readonly text: string } | { readonly path: string };
 
 export interface ExecPlugin {
@@ -80,7 +83,11 @@ const fileSchema = z.object({
 type ConfigFile = z.infer<typeof fileSchema> & { readonly path: string };
 type Text = z.infer<typeof text>;
 
-/** @throws UsageError */
+/**
+ * In order of precedence: `--kubeconfig`, `$KUBECONFIG`, the pod's service account (unless a context is specified),
+ * `~/.kube/config`.
+ * @throws UsageError
+ */
 export function findAccess({ kubeconfig, context, env }: AccessOptions): ApiAccess {
   if (kubeconfig !== undefined) return selectContext([readConfig(kubeconfig)], context, env);
   const { KUBECONFIG: list, KUBERNETES_SERVICE_HOST: ip, KUBERNETES_SERVICE_PORT: port = '443', HOME = '/' } = env;

@@ -1,18 +1,21 @@
-/** A live copy of all objects of one kind. Only a complete list or an event changes it; a failure never does. */
+/**
+ * Maintains a local cache of all objects of one kind by listing and then watching them. Only a complete list or a watch
+ * event changes the cache, so a failure leaves the last known state in place.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import { Backoff, onAbort, sleep } from '../../../../lib/host/wait.ts';
 import { ApiError, type KubernetesApi } from './client.ts';
 import { type ApiObject, checkCount, keyOf, listAll, type Resource } from './resources.ts';
 
 export const RETRY_MS = { first: 100, longest: 5_000 } as const;
-/** A watch that ends sooner has been cut short, and confirms nothing. */
+/** A watch that ends sooner than this was cut short and does not prove that the cache is current. */
 const WATCH_MS_MIN = 1_000;
-/** A list counts as stalled after this time without a page. */
+/** A list is considered stalled if no page arrives for this long. */
 const PAGE_MS_MAX = 10_000;
 
 export interface ReflectorEvents<T> {
   onChange(key: string, before: T | undefined, after: T | undefined): void;
-  /** The copy is current. */
+  /** Called when a complete list or a cleanly ended watch confirms that the cache is current. */
   onConfirmed(): void;
   onFailure(error: unknown): void;
 }
@@ -23,9 +26,10 @@ export class Reflector<T> {
   readonly #events: ReflectorEvents<T>;
   readonly #objects = new Map<string, T>();
   readonly #backoff = new Backoff(RETRY_MS.first, RETRY_MS.longest);
+  /** Aborts the current list-and-watch cycle. */
   #round = new AbortController();
   #isListed = false;
-  /** The resource version of the copy. */
+  /** The resource version that the cache reflects. The next watch resumes from it. */
   #version = '';
   #pageAtMs = Number.NEGATIVE_INFINITY;
 
@@ -39,12 +43,12 @@ export class Reflector<T> {
     return this.#objects;
   }
 
-  /** Whether a list has been read since the start or the last {@link relist}. */
+  /** Whether a list has completed since startup or the last {@link relist}. */
   get isListed(): boolean {
     return this.#isListed;
   }
 
-  /** Whether that list is still arriving. */
+  /** Whether a list is incomplete but still making progress. */
   get isListing(): boolean {
     return !this.#isListed && performance.now() - this.#pageAtMs < PAGE_MS_MAX;
   }
@@ -54,7 +58,10 @@ export class Reflector<T> {
     this.#round.abort();
   }
 
-  /** Lists again after any failure but throttling, because a restored API server may accept a resource version that it never had. */
+  /**
+   * Lists and watches until `stop` aborts. Relists after any failure other than throttling, because an API server
+   * restored from a backup may accept a resource version that it never issued.
+   */
   async run(stop: AbortSignal): Promise<void> {
     onAbort(stop, () => this.#round.abort());
     while (!stop.aborted) {
@@ -77,6 +84,8 @@ export class Reflector<T> {
     };
     const { objects, version } = await listAll(this.#api, this.#resource, signal, { onPage });
     signal.throwIfAborted();
+    // Apply the list as a diff, so that listeners see the deletions missed while disconnected and nothing for unchanged
+    // objects.
     for (const key of this.#objects.keys()) if (!objects.has(key)) this.#set(key, undefined);
     for (const [key, object] of objects) this.#set(key, object);
     this.#isListed = true;
@@ -94,6 +103,7 @@ export class Reflector<T> {
       else if (event.type !== 'BOOKMARK') this.#set(keyOf(object), this.#resource.reduce(object));
       checkCount(this.#resource, this.#objects.size);
     }
+    // Back off after a short watch so that a server that keeps closing the stream does not cause a busy loop.
     if (performance.now() - startedMs < WATCH_MS_MIN) await sleep(this.#backoff.next(), signal);
     else {
       this.#backoff.reset();
@@ -101,7 +111,7 @@ export class Reflector<T> {
     }
   }
 
-  /** Rethrows any other error. */
+  /** Waits out a throttling error so that the watch can resume without a relist. Rethrows any other error. */
   async #waitIfThrottled(error: unknown, signal: AbortSignal): Promise<void> {
     if (!(error instanceof ApiError) || error.retryAfterMs === undefined) throw error;
     this.#events.onFailure(error);
@@ -114,6 +124,7 @@ export class Reflector<T> {
 
   #set(key: string, object: T | undefined): void {
     const before = this.#objects.get(key);
+    // Objects are reduced to the fields in use, so updates to other fields stop here.
     if (isDeepStrictEqual(before, object)) return;
     if (object === undefined) this.#objects.delete(key);
     else this.#objects.set(key, object);

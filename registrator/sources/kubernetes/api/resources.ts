@@ -1,4 +1,7 @@
-/** The Kubernetes objects that the agent reads, reduced to the fields that it uses. The API server has validated them. */
+/**
+ * The Kubernetes objects that the agent reads, reduced to the fields that it uses. The API server has already validated
+ * them.
+ */
 import type { Namespace, Node, Service } from 'kubernetes-types/core/v1.js';
 import type { Endpoint, EndpointSlice } from 'kubernetes-types/discovery/v1.js';
 import type { ListMeta, ObjectMeta } from 'kubernetes-types/meta/v1.js';
@@ -8,7 +11,7 @@ import { ApiError, type KubernetesApi, type Query } from './client.ts';
 
 export const SERVICE_LABEL = 'kubernetes.io/service-name';
 const PAGE_ITEMS = 250;
-/** Limit on the objects of one kind. Kubernetes itself is tested with 10,000 Services. */
+/** Maximum number of objects per kind. Kubernetes itself is tested with 10,000 Services. */
 export const OBJECTS_MAX = 200_000;
 
 export interface ApiObject {
@@ -32,7 +35,7 @@ export interface KubeService {
   readonly namespace: string;
   readonly name: string;
   readonly labels: Readonly<Record<string, string>>;
-  /** Only Roster's. */
+  /** Only the `roster.*` annotations. */
   readonly annotations: Readonly<Record<string, string>>;
   readonly type: string;
   /** The primary IP family. */
@@ -51,10 +54,10 @@ export interface KubeEndpoint {
 }
 
 export interface KubeSlice {
-  /** `<namespace>/<name>`. */
+  /** The owning Service, as `<namespace>/<name>`. */
   readonly service: string;
   readonly family: string;
-  /** Target ports by the name of the Service's port. */
+  /** Target ports, keyed by Service port name. */
   readonly ports: ReadonlyMap<string, number | undefined>;
   readonly endpoints: readonly KubeEndpoint[];
 }
@@ -105,14 +108,17 @@ export const NODES: Resource<KubeNode> = {
   }),
 };
 
-/** An absent `ready` means true. With `publishNotReadyAddresses`, a terminating pod is ready too. */
+/**
+ * A missing `ready` means true. `terminating` is checked first because, with `publishNotReadyAddresses`, a terminating
+ * pod is also ready.
+ */
 function reduceEndpoint({ addresses, conditions, targetRef, nodeName, zone }: Endpoint): KubeEndpoint {
   const state = conditions?.terminating ? 'draining' : conditions?.ready === false ? 'failing' : 'up';
   const pod = targetRef?.kind === 'Pod' ? targetRef.name : undefined;
   return { ip: addresses[0] ?? '', state, pod, node: nodeName, zone };
 }
 
-/** `<namespace>/<name>`, or only the name of an object without a namespace. */
+/** Returns `<namespace>/<name>`, or just the name for a cluster-scoped object. */
 export const keyOf = ({ metadata }: ApiObject): string =>
   [metadata?.namespace, metadata?.name].filter(Boolean).join('/');
 
@@ -128,7 +134,7 @@ export async function listAll<T>(
   for (;;) {
     const page = (await api.get(resource.path, query, signal)) as { metadata?: ListMeta; items?: ApiObject[] | null };
     const { resourceVersion: version, continue: next } = page.metadata ?? {};
-    // A proxy's response must never pass for an empty cluster.
+    // Never mistake a proxy's response for an empty list, which would deregister every instance.
     if (!version || page.items === undefined) throw new ApiError(`${resource.path} did not return a list`);
     for (const item of page.items ?? []) objects.set(keyOf(item), resource.reduce(item));
     checkCount(resource, objects.size);
@@ -142,7 +148,10 @@ export function checkCount({ path }: Resource<unknown>, count: number): void {
   if (count > OBJECTS_MAX) throw new ApiError(`${path} has more than ${OBJECTS_MAX} objects`);
 }
 
-/** Kubernetes has no cluster ID. By convention, the UID of this namespace serves as one, as it cannot be deleted. */
+/**
+ * Kubernetes has no cluster ID. By convention, the UID of the `kube-system` namespace is used instead, because that
+ * namespace cannot be deleted.
+ */
 export async function readClusterUid(api: KubernetesApi, signal: AbortSignal): Promise<string> {
   const { metadata } = (await api.get('/api/v1/namespaces/kube-system', {}, signal)) as Namespace;
   if (!metadata?.uid) throw new ApiError('the namespace kube-system has no UID');

@@ -1,6 +1,6 @@
-/** Answers of Consul and of the registrator in a form that can be compared field by field. */
+/** Normalizes responses from Consul and the agent so that they can be compared field by field. */
 
-/** Fields that differ, with the reason. They are left out of the comparison. */
+/** Fields excluded from the comparison, each with the reason it differs. */
 export type Differences = Readonly<Record<string, string>>;
 
 const DIFFERENCES: Differences = {
@@ -17,7 +17,7 @@ const DIFFERENCES: Differences = {
   Definition: 'as before',
   consul: 'a service of Consul itself',
 };
-/** The same for fields of nodes. */
+/** Node fields excluded from the comparison. */
 const NODE_DIFFERENCES: Differences = {
   ID: 'random in Consul',
   Address: 'the two agents have different addresses',
@@ -26,7 +26,7 @@ const NODE_DIFFERENCES: Differences = {
 };
 
 function comparable(value: unknown, further: Differences): unknown {
-  // Consul lists the tags of all instances, and the checks of an agent's service, in random order.
+  // Consul returns instance tags and a local service's checks in random order.
   if (Array.isArray(value)) {
     if (value.every((one) => typeof one === 'string')) return value.toSorted();
     return value
@@ -40,7 +40,7 @@ function comparable(value: unknown, further: Differences): unknown {
     ...further,
   };
   const kept = Object.entries(value).filter(([name]) => !Object.hasOwn(differences, name));
-  // Consul writes null for a service without attributes or tags, but only in some answers.
+  // In some responses, Consul returns null for a service with no metadata or tags.
   return Object.fromEntries(
     kept.map(([name, one]) => {
       if (one === null && name === 'Meta') return [name, {}];

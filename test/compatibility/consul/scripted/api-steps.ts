@@ -1,4 +1,4 @@
-/** Requests for api.test.ts, in their order. */
+/** The requests that api.test.ts sends, in order. */
 import { expect } from 'vitest';
 import type { Answer, Differences } from './answers.ts';
 
@@ -6,9 +6,9 @@ export interface Step {
   readonly method: string;
   readonly path: string;
   readonly body?: string | object | undefined;
-  /** Fields of this answer that are left out, with the reason. */
+  /** Response fields to exclude from the comparison, each with a reason. */
   readonly without?: Differences;
-  /** Why the registrator answers something else, and what. */
+  /** The agent's expected response when it differs from Consul's, and the reason. */
   readonly differs?: Partial<Answer> & { readonly why: string };
 }
 
@@ -16,7 +16,7 @@ const get = (path: string, without: Differences = {}): Step => ({ method: 'GET',
 const put = (path: string, body?: string | object): Step => ({ method: 'PUT', path, body });
 const register = (fields: object): Step => put('agent/service/register', fields);
 const differing = (step: Step, why: string, own: Partial<Answer>): Step => ({ ...step, differs: { ...own, why } });
-/** The status is Consul's, the text is not. */
+/** The status matches Consul's, but the error message differs. */
 const inOwnWords = (step: Step, text: string): Step =>
   differing(step, 'names the mistake in its own words', { body: expect.stringContaining(text) });
 const newer = (step: Step, own: Partial<Answer>): Step => differing(step, 'as newer releases of Consul', own);
@@ -43,13 +43,13 @@ const ID = 'h1:web1:80';
 const CHECK = `service:${ID}`;
 
 export const STEPS: readonly Step[] = [
-  // Who the agent is.
+  // Agent identity.
   differing(get('status/leader'), 'a fixed port: nobody connects to it', { body: '127.0.0.1:8300' }),
   differing(get('status/peers'), 'a fixed port: nobody connects to it', { body: ['127.0.0.1:8300'] }),
   get('agent/self', SELF),
   get('agent/members', MEMBER),
 
-  // Registrations with mistakes.
+  // Invalid registrations.
   inOwnWords(register({}), 'name: Missing service name'),
   inOwnWords(register({ Name: 'a', Prot: 1 }), '"prot"'),
   inOwnWords(register({ Name: 'a', Port: 'x' }), 'port: '),
@@ -83,7 +83,7 @@ export const STEPS: readonly Step[] = [
   newer(register({ Name: 'newer', Port: 9, Check: { TTL: '1m', H2PING: '' } }), { status: 200, body: '' }),
   put('agent/service/deregister/newer'),
 
-  // One service and its check. Names of fields can be in any case.
+  // A single service and its check. Field names are case-insensitive.
   register({
     id: ID,
     name: 'web',
@@ -108,7 +108,7 @@ export const STEPS: readonly Step[] = [
   get(`agent/check/pass/${CHECK}`),
   inOwnWords(put(`agent/check/update/${CHECK}`, '{'), 'not valid JSON'),
 
-  // What does not exist.
+  // Unknown services and checks.
   ...[
     get('agent/service/none'),
     get('agent/health/service/id/none'),
@@ -117,7 +117,7 @@ export const STEPS: readonly Step[] = [
   ].map((step) => missing(step, 'service ID "none"')),
   ...['pass', 'deregister'].map((word) => missing(put(`agent/check/${word}/none`), 'check ID "none"')),
 
-  // Further checks of the service, and checks of the node.
+  // Additional service checks and node checks.
   put('agent/check/register', {}),
   inOwnWords(put('agent/check/register', { Name: 'x' }), 'expected exactly one of'),
   differing(put('agent/check/register', { Name: 'x', ServiceID: 'none', TTL: '1m' }), 'a mistake of the caller', {
@@ -138,7 +138,7 @@ export const STEPS: readonly Step[] = [
   put('catalog/deregister', {}),
   put('catalog/deregister', { Node: 'h1', ServiceID: 'none' }),
 
-  // Invalid and rare reads.
+  // Invalid and uncommon reads.
   ...[
     'agent/maintenance',
     'catalog/register',

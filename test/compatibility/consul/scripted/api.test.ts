@@ -1,4 +1,6 @@
-/** What the differential test does not generate: invalid requests, rare endpoints and blocking queries. */
+/**
+ * Covers cases that the differential test does not generate: invalid requests, uncommon endpoints and blocking queries.
+ */
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { findPeer } from '../../../support/peers.ts';
 import { answer } from './answers.ts';
@@ -24,15 +26,15 @@ describe.skipIf(program === undefined)("Consul's API", () => {
       const theirs = await answer(pair.consul, path, request, without);
       const expected = { ...theirs, ...own };
       expect(await answer(pair.agent, path, request, without)).toEqual(expected);
-      // Otherwise the difference is gone, and its reason with it.
+      // Fail if a documented difference no longer exists.
       if (why !== undefined) expect(theirs).not.toEqual(expected);
     };
-    // Both need a moment until other agents can see a change.
+    // On both sides, a change takes a moment to become visible to other agents.
     if (method === 'GET') await vi.waitFor(compare, { timeout: 30_000 });
     else await compare();
   });
 
-  it('lets readers of a service wait until its hash changes', async () => {
+  it('blocks a service query until the content hash changes', async () => {
     const ask = (url: string, path: string, request: RequestInit = {}) =>
       fetch(`${url}/v1/agent/service/${path}`, request);
     const register = async (url: string, fields: object): Promise<void> => {
@@ -59,7 +61,7 @@ describe.skipIf(program === undefined)("Consul's API", () => {
     }
   });
 
-  it('moves the index of a service only with its own changes, and wakes its readers', async () => {
+  it("advances a service's index and wakes blocking queries only when that service changes", async () => {
     for (const url of [pair.consul, pair.agent]) {
       const read = async (path: string): Promise<{ index: number; size: number }> => {
         const response = await fetch(`${url}/v1/health/service/${path}`);
@@ -68,7 +70,7 @@ describe.skipIf(program === undefined)("Consul's API", () => {
       };
       const put = (path: string, body = ''): Promise<Response> =>
         fetch(`${url}/v1/agent/service/${path}`, { method: 'PUT', body });
-      /** Waits for this many instances. Consul also wakes readers when nothing has changed for them. */
+      /** Waits for `size` instances. Loops because Consul can wake a blocking query spuriously. */
       const changed = async (path: string, { index }: { index: number }, size: number): ReturnType<typeof read> => {
         const next = await read(`${path}?index=${index}&wait=1m`);
         return next.size === size ? next : changed(path, next, size);

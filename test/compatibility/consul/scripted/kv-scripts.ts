@@ -1,13 +1,13 @@
-/** Requests for kv.test.ts. `{A}` stands for the id of the session `A`. */
+/** Request scripts for kv.test.ts. `{A}` is a placeholder for the ID of session `A`. */
 export interface Step {
   method: string;
   path: string;
   body?: string | undefined;
-  /** The name of the session that this request makes. */
+  /** The name of the session that this request creates. */
   session?: string;
-  /** Repeat the request until it has this answer. */
+  /** Retry the request until it returns this body. */
   until?: string;
-  /** What the registrator answers instead. The script says why. */
+  /** The agent's response when it differs from Consul's. A comment in the script gives the reason. */
   differs?: { status?: number; body?: unknown };
 }
 
@@ -104,7 +104,7 @@ export const SCRIPTS: Readonly<Record<string, readonly Step[]>> = {
     get('kv/a?wait=2'),
     get('kv/a?dc=dc2'),
     get('kv/a?stale&consistent'),
-    // Consul redirects, which turns the PUT of many clients into a GET.
+    // Consul redirects, which makes many clients turn the PUT into a GET.
     differing(put('kv/b//c', 'x'), true, 200),
     differing(get('kv/b//c?raw'), 'x', 200),
     del('kv/b/c'),
@@ -154,7 +154,7 @@ export const SCRIPTS: Readonly<Record<string, readonly Step[]>> = {
     put('kv/l?acquire={A}', '5'),
     get('kv/l'),
     put('kv/l', '6'),
-    // Consul 1.7 forgets how often the lock was taken at a write without `acquire`.
+    // Consul 1.7 resets LockIndex on a write without `acquire`.
     differing(get('kv/l'), [
       {
         LockIndex: 3,

@@ -1,4 +1,6 @@
-/** The same requests for keys, sessions, locks and transactions to Consul and to the registrator, on Roster and on etcd. */
+/**
+ * Sends the same KV, session, lock and transaction requests to Consul and to the agent, backed by both Roster and etcd.
+ */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { startStore } from '../../../registrator/store.ts';
 import { startEtcd } from '../../../support/etcd.ts';
@@ -9,7 +11,7 @@ import { type ConsulPair, startConsulPair } from './pair.ts';
 const program = findPeer('consul');
 const etcd = findPeer('etcd');
 
-/** One side of the comparison. It knows the ids of its sessions, and the last indexes of each key. */
+/** Runs script steps against one implementation, tracking its session IDs and the last indexes of each key. */
 class Side {
   readonly #url: string;
   readonly #sessions = new Map<string, string>();
@@ -42,7 +44,7 @@ class Side {
     return text.replace(/\{(\w)\}/g, (_all, name: string) => this.#sessions.get(name)!);
   }
 
-  /** Replaces ids by their names, and indexes by whether they have changed. */
+  /** Replaces session IDs with their names, and indexes with whether they changed. */
   #comparable(value: unknown, path: string): unknown {
     if (Array.isArray(value)) return value.map((one) => this.#comparable(one, path));
     if (typeof value === 'string') {

@@ -1,4 +1,4 @@
-/** A real Consul and the registrator's API, to send the same requests to both. */
+/** Runs a real Consul next to the agent's API so that both can receive the same requests. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -16,7 +16,7 @@ export interface ConsulPair {
   stop(): Promise<void>;
 }
 
-/** Starts both, with the node `h1`. The agent serves `/kv` of a new store as `kv/`. */
+/** Starts both as node `h1`. The agent serves the `/kv` prefix of a fresh store at `kv/`. */
 export async function startConsulPair(program: string, openStore = startStore): Promise<ConsulPair> {
   const [consul, store] = await Promise.all([startConsul(program), openStore()]);
   const agent = await startAgent(store);

@@ -27,7 +27,7 @@ const mockPlace = async () => {
   const make = () => {
     const client = new RedisMock({ host, lazyConnect: true });
     const [type, set] = [client.type.bind(client), client.set.bind(client)];
-    // Adds what the mock lacks: the configuration, the type of binary values, and the keyspace notifications.
+    // Adds what the mock lacks: CONFIG, TYPE for binary values, and keyspace notifications.
     return Object.assign(client, {
       config: async () => ['notify-keyspace-events', 'AK'],
       type: async (key: string) => (await type(key)) ?? 'string',

@@ -9,7 +9,7 @@ import { RedisBackend, type RedisBackendOptions } from '../../../../confd/keys/b
 import { Mirror } from '../../../../confd/keys/mirror.ts';
 import type { KeyPlace } from '../../../conformance/key-source.ts';
 
-/** A running etcd store. */
+/** Creates a key source fixture backed by a running etcd-compatible store. */
 export async function storePlace(endpoint: string): Promise<KeyPlace> {
   const client = new Client({ endpoints: [endpoint] });
   return {
@@ -25,7 +25,7 @@ export async function storePlace(endpoint: string): Promise<KeyPlace> {
   };
 }
 
-/** One YAML file. */
+/** Creates a key source fixture backed by a single YAML file. */
 export async function filePlace(): Promise<KeyPlace> {
   const folder = await mkdtemp(join(tmpdir(), 'roster-values-'));
   const path = join(folder, 'values.yaml');
@@ -44,7 +44,7 @@ export async function filePlace(): Promise<KeyPlace> {
   };
 }
 
-/** A Redis server. `admin` writes its keys. */
+/** Creates a key source fixture backed by a Redis server. Keys are written through `admin`. */
 export function redisPlace(admin: Redis, options: RedisBackendOptions): KeyPlace {
   return {
     open: (log, watch) => new ListedKeys(new RedisBackend(options, log), log, watch),

@@ -21,8 +21,8 @@ import { flattenTree } from '../../../../model/config/tree.ts';
 const values = (text: string | Buffer, name = 'values.yaml') =>
   Object.fromEntries(flattenTree(parseValues(name, typeof text === 'string' ? Buffer.from(text) : text)));
 
-describe('a file of values', () => {
-  it('has the same keys and values as in confd for YAML', () => {
+describe('a values file', () => {
+  it('yields the same keys and values as confd for YAML', () => {
     const text = `key: foobar
 database: {host: 127.0.0.1, port: "3306", replicas: 3, ratio: 1.50, debug: yes, empty: , none: {}}
 upstream:
@@ -80,7 +80,7 @@ on: {<<: {x: merged}, y: 1}
     });
   });
 
-  it('can have a byte order mark, CRLF line ends or UTF-16 text, and can be empty', () => {
+  it('can be empty, or use a byte order mark, CRLF line endings or UTF-16', () => {
     const text = 'a: é\r\nb: |\r\n  one\r\n  two\r\n';
     const expected = { '/a': 'é', '/b': 'one\ntwo\n' };
     expect(values(`\ufeff${text}`)).toEqual(expected);
@@ -97,12 +97,12 @@ on: {<<: {x: merged}, y: 1}
     ['v.yaml', Buffer.from('a: caf\xe9\n', 'latin1'), 'v.yaml: line 1 is not valid UTF-8'],
     ['v.yaml', Buffer.from('a: "#caf\xe9"\n', 'latin1'), 'v.yaml: the value of /a is not valid UTF-8'],
     ['v.json', `${'{"a":'.repeat(DEPTH_MAX + 1)}1${'}'.repeat(DEPTH_MAX + 1)}`, 'levels of nested maps'],
-  ])('%s with %j is refused', (name, text, message) => {
+  ])('%s containing %j is rejected', (name, text, message) => {
     expect(() => values(text, name)).toThrow(message);
   });
 });
 
-describe('files as a backend', () => {
+describe('the file backend', () => {
   let folder: string;
   beforeEach(async () => {
     folder = await mkdtemp(join(tmpdir(), 'roster-values-'));
@@ -113,7 +113,7 @@ describe('files as a backend', () => {
     return Object.fromEntries(pairs);
   };
 
-  it('are read in order, folders with their subfolders, and the last value wins', async () => {
+  it('reads paths in order, recurses into directories, and lets the last value win', async () => {
     await mkdir(join(folder, 'sub'));
     await writeFile(join(folder, 'b.yaml'), 'x: b\ny: b\n');
     await writeFile(join(folder, 'a.json'), '{"x": "a"}');
@@ -124,7 +124,7 @@ describe('files as a backend', () => {
     expect(await read([folder, join(folder, 'a.json')], '*.yaml')).toEqual({ '/x': 'a', '/y': 'last' });
   });
 
-  it('are rejected if they are missing, too large or too many', async () => {
+  it('rejects missing files, oversized files and too many files', async () => {
     const large = join(folder, 'large.yaml');
     await writeFile(large, 'a'.repeat(FILE_BYTES_MAX + 1));
     await expect(read([large])).rejects.toThrow(
@@ -143,7 +143,7 @@ describe('files as a backend', () => {
     );
   });
 
-  it('follow a mounted ConfigMap, and keep the last valid values if a file becomes invalid', async () => {
+  it('watches a mounted ConfigMap and keeps the last valid values if a file becomes invalid', async () => {
     const put = async (version: string, text: string) => {
       await mkdir(join(folder, version));
       await writeFile(join(folder, version, 'values.yaml'), text);
@@ -182,7 +182,7 @@ describe('a file that is being written', () => {
   });
   afterEach(() => rm(folder, { recursive: true, force: true }));
 
-  it('keeps its last values while it has no content', async () => {
+  it('keeps its last values while it is empty', async () => {
     const path = join(folder, 'values.yaml');
     const backend = new FilesBackend({ paths: [path], filter: '*' }, silentLogger);
     const read = async () => Object.fromEntries((await backend.read()).pairs);
@@ -196,19 +196,19 @@ describe('a file that is being written', () => {
     expect(await read()).toEqual({});
   });
 
-  it('is read when it has not changed for a moment', async () => {
+  it('is read once it has stopped changing', async () => {
     const path = join(folder, 'values.yaml');
     await writeFile(path, 'a: 1\n');
     const { mtimeMs } = await settled(path);
     expect(Date.now() - mtimeMs).toBeGreaterThanOrEqual(SETTLE_MS);
-    // The clock of a file server may be ahead.
+    // A file server's clock may be ahead of ours.
     await utimes(path, new Date(), new Date(Date.now() + 3_600_000));
     expect((await settled(path)).size).toBe(5);
     await expect(settled(join(folder, 'none'))).rejects.toThrow('ENOENT');
   });
 });
 
-describe('the environment as a backend', () => {
+describe('the environment backend', () => {
   it('names keys like confd, and maps a double underscore to an underscore', () => {
     expect(['KEY', 'DATABASE_HOST', 'Max__Conns_A'].map(keyOfVariable)).toEqual([
       '/key',
@@ -217,7 +217,7 @@ describe('the environment as a backend', () => {
     ]);
   });
 
-  it('keeps the bytes of a variable', () => {
+  it('preserves the raw bytes of an environment variable', () => {
     const module = fileURLToPath(new URL('../../../../dist/confd/keys/backends/environment.js', import.meta.url));
     const script = `import(${JSON.stringify(module)}).then(async ({ EnvironmentBackend }) => {
       const { pairs } = await new EnvironmentBackend(process.env).read();
@@ -246,7 +246,7 @@ describe('a Redis address', () => {
   });
 });
 
-it('the Redis backend gives up a server that does not answer when it is told to stop', async () => {
+it('the Redis backend abandons an unresponsive server when the read is aborted', async () => {
   const sockets = new Set<Socket>();
   const server = createServer((socket) => void sockets.add(socket));
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));

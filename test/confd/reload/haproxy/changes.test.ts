@@ -8,21 +8,21 @@ const C = 'server c 10.0.0.3:80';
 const WEB = 'global\nbackend web\n';
 const RELOAD = expect.any(String);
 
-/** Plans the change from one list of lines to another, both after `head`. */
+/** Plans the change from `before` to `after`, each appended to `head`. */
 function plan(head: string, before: string, after: string): string[] | string {
   const changes = planChanges(`${head}\n${before}\n`, `${head}\n${after}\n`);
   return typeof changes === 'string' ? changes : changes.map(({ kind, id }) => `${kind} ${id}`);
 }
 
-/** The arguments with which a server is added, apart from the defaults that every server gets. */
+/** Returns the arguments used to add a server, excluding the defaults that every server gets. */
 function added(head: string, options = ''): string {
   const changes = planChanges(head, `${head}\n${A} ${options}`);
   if (typeof changes === 'string') throw new Error(changes);
   return formatServer(changes[0]!.server).replace(/^.*pool-purge-delay 5s /, '');
 }
 
-describe('a change of an HAProxy configuration', () => {
-  it('becomes additions, moves, new weights and removals', () => {
+describe('an HAProxy configuration change', () => {
+  it('is planned as additions, moves, weight changes and removals', () => {
     const after = 'server d [::1]:80 # new\n\nserver b 10.0.0.2:80 weight 7\nserver a 10.0.0.9:81';
     expect(plan(WEB, `${A}\n${B}\n${C}`, after)).toEqual(['add web/d', 'weigh web/b', 'move web/a', 'remove web/c']);
     expect(plan(WEB, A, A)).toEqual([]);
@@ -49,11 +49,11 @@ describe('a change of an HAProxy configuration', () => {
     ['no transport for a check port', WEB, 'ssl check port 81', 'ssl check port 81 weight 1'],
     ['a fixed connection limit', WEB, 'maxconn 9', 'maxconn 9 weight 1 minconn 9'],
     ['no resolver', `${WEB}default-server resolvers dns init-addr none`, '', 'weight 1'],
-  ])('gives an added server %s', (_what, head, options, expected) => {
+  ])('derives the options of an added server: %s', (_what, head, options, expected) => {
     expect(added(head, options)).toBe(expected);
   });
 
-  it('keeps the inherited weight of a server that loses its own', () => {
+  it("falls back to the inherited weight when a server's own weight is removed", () => {
     const head = `${WEB}default-server weight 50\n`;
     expect(planChanges(`${head}${A} weight 2`, `${head}${A}`)).toMatchObject([{ server: { weight: '50' } }]);
   });
@@ -77,7 +77,7 @@ describe('a change of an HAProxy configuration', () => {
     ['consistent hashing', `${WEB}balance source\nhash-type consistent`],
     ['an ordered algorithm', 'defaults\nbalance first\nbackend web'],
     ['rules on numeric IDs', `${WEB}http-response deny if { srv_id 1 }`],
-  ])('needs a reload in a file with %s', (_what, head) => {
+  ])('requires a reload if the file has %s', (_what, head) => {
     expect(plan(head, A, `${A}\n${B}`)).toEqual(RELOAD);
   });
 
@@ -103,7 +103,7 @@ describe('a change of an HAProxy configuration', () => {
     ['a second ranked backup', `${B} backup`, `${A} backup\n${B} backup`],
     ['reordered backups', `${A} backup\n${B} backup`, `${B} backup\n${A} backup`],
     ['a backup before an unsupported one', 'server z z:80 backup', `${A} backup\nserver z z:80 backup`],
-  ])('needs a reload for %s', (_what, before, after) => {
+  ])('requires a reload for %s', (_what, before, after) => {
     expect(plan(WEB, before, after)).toEqual(RELOAD);
   });
 
@@ -113,7 +113,7 @@ describe('a change of an HAProxy configuration', () => {
     ['cookies', 'cookie id insert', `${A} cookie a`, '', 'remove web/a'],
     ['an unsupported server', 'server z z.example:80 disabled', '', A, 'add web/a'],
     ['an unsupported backend', 'balance first\nbackend db', '', A, 'add db/a'],
-  ])('needs no reload despite %s', (_what, head, before, after, change) => {
+  ])('does not require a reload despite %s', (_what, head, before, after, change) => {
     expect(plan(`${WEB}${head}`, before, after)).toEqual([change]);
   });
 });

@@ -41,7 +41,10 @@ function askWeight(): Promise<string> {
   return text(socket);
 }
 
-/** Resolves when the HAProxy that `begin` starts or reloads has read `lb.cfg`. It continues when the result is called. */
+/**
+ * Resolves once the HAProxy process that `begin` starts or reloads has read `lb.cfg`. HAProxy then blocks until the
+ * returned function is called.
+ */
 async function stallLoading(begin: () => void): Promise<() => Promise<void>> {
   const path = shop.out('last.cfg');
   await rm(path);
@@ -68,7 +71,7 @@ beforeEach(async (context) => {
 });
 
 describe('confirm_reload = "haproxy"', () => {
-  it('confirms reloads and runtime updates, and quotes why HAProxy rejected a reload', async () => {
+  it("confirms reloads and runtime updates, and quotes HAProxy's reason for rejecting a reload", async () => {
     await define(`reload_cmd = "kill -USR2 ${master.pid}"`, SOCKET, CONFIRM, 'reload_cmd_timeout = "10s"');
     const renderer = shop.start();
     await expectApplied(renderer, 'string one', true);
@@ -90,12 +93,12 @@ describe('confirm_reload = "haproxy"', () => {
   it.each([
     ['rejects the reload', ''],
     ['keeps running after reload_cmd fails', "grep -q 'string four' OUT/lb.cfg && "],
-  ])('does not resend an unchanged file soon if HAProxy %s', async (_name, guard) => {
+  ])('backs off before resending an unchanged file if HAProxy %s', async (_name, guard) => {
     await change('three', `bind 127.0.0.1:${(await proxies.occupyPort()).port}`);
     await define(`reload_cmd = "${guard}kill -USR2 ${master.pid}"`, SOCKET, CONFIRM);
     const renderer = shop.start();
     await expect.poll(() => renderer.status()[0]?.nextRetryMs, SOON).toBeGreaterThan(Date.now() + REFUSED_MIN_MS / 2);
-    // This key causes a render with the same output.
+    // This write triggers a render with identical output.
     const failures = shop.failures.length;
     await shop.put({ '/app/weight': '1' });
     await expect.poll(() => shop.failures.length, SOON).toBeGreaterThan(failures);
@@ -104,7 +107,7 @@ describe('confirm_reload = "haproxy"', () => {
     await expectApplied(renderer, 'string four', true);
   });
 
-  it('retries a rejected file as soon as someone else has reloaded HAProxy', async () => {
+  it('retries a rejected file as soon as HAProxy is reloaded externally', async () => {
     const busy = await proxies.occupyPort();
     await change('three', `bind 127.0.0.1:${busy.port}`);
     await define(`reload_cmd = "kill -USR2 ${master.pid}"`, SOCKET, CONFIRM);
@@ -116,7 +119,7 @@ describe('confirm_reload = "haproxy"', () => {
     await expectApplied(renderer, 'string three', true);
   });
 
-  it('keeps retrying slowly if the failed reload has removed the socket, as one with -sf does', async () => {
+  it('keeps the long backoff if the failed reload removed the socket, as a reload with -sf does', async () => {
     await define('reload_cmd = "rm -f OUT/admin.sock; false"', SOCKET, CONFIRM);
     const renderer = shop.start();
     await expect.poll(() => shop.reloads, SOON).toHaveLength(1);
@@ -128,13 +131,13 @@ describe('confirm_reload = "haproxy"', () => {
     expect(shop.reloads).toHaveLength(2);
   });
 
-  it('retries soon if HAProxy is not running', async () => {
+  it('retries quickly if HAProxy is not running', async () => {
     await define('reload_cmd = "false"', 'haproxy_socket = "OUT/absent.sock"', CONFIRM);
     shop.start();
     await expect.poll(() => shop.reloads.length, SOON).toBeGreaterThan(1);
   });
 
-  it('loses no signal when reloads follow each other at once', async () => {
+  it('does not lose signals during back-to-back reloads', async () => {
     const confirmation = { kind: 'haproxy', socket: shop.out('admin.sock') } as const;
     for (let count = 0; count < 10; count++) {
       const observation = await observe(confirmation, {}, SOON.timeout);
@@ -143,7 +146,7 @@ describe('confirm_reload = "haproxy"', () => {
     }
   });
 
-  it('fails if the same worker keeps answering', async () => {
+  it('fails if the old worker keeps responding', async () => {
     await define('reload_cmd = "true"', SOCKET, CONFIRM, 'reload_cmd_timeout = "1s"');
     const renderer = shop.start();
     await expect.poll(() => renderer.status()[0]?.error?.message, SOON).toContain('did not start a new worker');
@@ -166,7 +169,7 @@ describe('confirm_reload = "haproxy"', () => {
   });
 });
 
-describe("during someone else's reload of HAProxy", () => {
+describe('during an external HAProxy reload', () => {
   async function startRenderer(): Promise<Renderer> {
     await define(`reload_cmd = "kill -USR2 ${master.pid}"`, SOCKET, CONFIRM);
     const renderer = shop.start();
@@ -180,7 +183,7 @@ describe("during someone else's reload of HAProxy", () => {
     await once(master, 'exit');
   }
 
-  it('a reload waits for its turn', async () => {
+  it('a reload waits for the external reload to finish', async () => {
     const renderer = await startRenderer();
     const resume = await stallLoading(() => master.kill('SIGUSR2'));
     await change('two');
@@ -192,7 +195,7 @@ describe("during someone else's reload of HAProxy", () => {
     expect(shop.failures).toEqual([]);
   });
 
-  it('a runtime update is repeated by a reload', async () => {
+  it('a runtime update is reapplied with a reload', async () => {
     const renderer = await startRenderer();
     const resume = await stallLoading(() => master.kill('SIGUSR2'));
     await shop.put({ '/app/weight': '7' });
@@ -202,7 +205,7 @@ describe("during someone else's reload of HAProxy", () => {
     expect(await askWeight()).toMatch(/^7 \(initial 7\)/);
   });
 
-  it('a successor that was started with -sf counts as a reload in progress', async () => {
+  it('a new process started with -sf counts as a reload in progress', async () => {
     await stopMaster();
     const { pid } = proxies.start(commandLine);
     await expect.poll(() => ask(port), SOON).toBe('one');
@@ -212,7 +215,7 @@ describe("during someone else's reload of HAProxy", () => {
     expect((await waitForWorker(shop.out('admin.sock'), SOON.timeout))?.pid).not.toBe(pid);
   });
 
-  it('a worker that was already starting confirms nothing', async () => {
+  it('a worker that was already starting does not confirm the reload', async () => {
     await stopMaster();
     const resume = await stallLoading(() => proxies.start([...commandLine, '-W']));
     const observation = await observe({ kind: 'haproxy', socket: shop.out('admin.sock') }, {}, SOON.timeout);

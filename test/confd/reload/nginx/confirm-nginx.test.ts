@@ -54,7 +54,7 @@ async function change(answer: string, extra = ''): Promise<void> {
   await shop.put({ '/app/state': JSON.stringify({ answer, extra }) });
 }
 
-/** Once the renderer reports success, nginx must give the answer at the first attempt. */
+/** Once the renderer reports success, nginx must serve the new response on the first request. */
 async function expectLive(renderer: Renderer, answer: string): Promise<void> {
   await expect
     .poll(() => shop.read('nginx.conf')?.includes(`"${answer}"`) && renderer.status()[0], SOON)
@@ -84,7 +84,7 @@ beforeEach(async (context) => {
   expect(await shop.renderer().once(context.signal)).toBe(0);
 });
 
-describe('confirm_reload = "nginx" tells accepted from rejected reloads', () => {
+describe('confirm_reload = "nginx" distinguishes accepted from rejected reloads', () => {
   it('with reload_pid_file', async () => {
     await startNginx();
     await define(PID_FILE, CONFIRM);
@@ -102,7 +102,7 @@ describe('confirm_reload = "nginx" tells accepted from rejected reloads', () => 
     await expectAcceptsAndRejects(shop.start());
   });
 
-  it('with exec_cmd behind a shell, which is restarted', async () => {
+  it('with a shell-wrapped exec_cmd that is restarted', async () => {
     await define(`exec_cmd = "${shellLine()} 2> /dev/null; exit"`, CONFIRM);
     await expectAcceptsAndRejects(shop.start(), /nginx exited/);
   });
@@ -125,7 +125,7 @@ describe('confirm_reload = "nginx" tells accepted from rejected reloads', () => 
     await expectAcceptsAndRejects(shop.start());
   });
 
-  it('without a readable log, and leaves a pipe to its reader', async () => {
+  it('without a readable log, and without consuming a piped log', async () => {
     const master = await startNginx('stderr');
     await define(PID_FILE, CONFIRM);
     await expectAcceptsAndRejects(shop.start(), /rejected or did not receive the reload; see its error log$/);
@@ -134,7 +134,7 @@ describe('confirm_reload = "nginx" tells accepted from rejected reloads', () => 
 });
 
 describe('confirm_reload = "nginx"', () => {
-  it('waits while nginx retries bind(), and confirms if that succeeds', async () => {
+  it('waits while nginx retries bind() and confirms the reload if it succeeds', async () => {
     await startNginx();
     await define(PID_FILE, CONFIRM);
     const renderer = shop.start();
@@ -153,14 +153,14 @@ describe('confirm_reload = "nginx"', () => {
     await define('reload_cmd = "touch OUT/sent"', 'nginx_pid_file = "OUT/nginx.pid"', CONFIRM);
     const renderer = shop.start();
     await expect.poll(() => shop.read('sent'), SOON).toBe('');
-    // The delay is the input here: a longer one on a slow machine changes nothing.
+    // This delay is the test input. A longer delay on a slow machine does not affect the result.
     await sleep(IDLE_MS_MAX + 500);
     master.kill('SIGHUP');
     await expectLive(renderer, 'one');
     expect(shop.failures).toEqual([]);
   });
 
-  it('notices a quick rejection behind a command, even if the log is unreadable', async () => {
+  it('detects a fast rejection after reload_cmd, even if the log is unreadable', async () => {
     const { pid } = await startNginx('stderr');
     await change('two', 'bad;');
     await define(
@@ -172,7 +172,7 @@ describe('confirm_reload = "nginx"', () => {
     await expectFailure(shop.start(), /nginx rejected/);
   });
 
-  it('rolls back a rejected file, and confirms the previous one', async () => {
+  it('rolls back a rejected file and confirms the reload of the previous file', async () => {
     await startNginx();
     await define(PID_FILE, CONFIRM, 'rollback = true');
     const renderer = shop.start();
@@ -182,7 +182,7 @@ describe('confirm_reload = "nginx"', () => {
     expect(shop.reloads.map(({ ok }) => ok)).toEqual([true, false, true]);
   });
 
-  it('does not credit a slow reload to the next file', async () => {
+  it('does not attribute a slow reload to the next file', async () => {
     await startNginx();
     await define(PID_FILE, CONFIRM, 'reload_cmd_timeout = "1s"');
     const renderer = shop.start();
@@ -208,7 +208,7 @@ describe('confirm_reload = "nginx"', () => {
     await expectFailure(renderer, /nginx rejected the reload: \(output hidden because it may contain a secret\)$/);
   });
 
-  it('does not take the replacement of a crashed worker for a reload', async () => {
+  it('does not mistake a respawned worker for a reload', async () => {
     await startNginx();
     const { master } = await readByPidFile(shop.out('nginx.pid'));
     await define(`reload_cmd = "kill -KILL ${master!.workers[0]}"`, 'nginx_pid_file = "OUT/nginx.pid"', CONFIRM);
@@ -233,7 +233,7 @@ describe('confirm_reload = "nginx"', () => {
     expect(shop.reloads).toEqual([]);
   });
 
-  it('confirms the start of exec_cmd, even if an earlier run has confirmed the file', async () => {
+  it('confirms the start of exec_cmd even if an earlier run confirmed the file', async () => {
     await define(`exec_cmd = ${JSON.stringify(commandLine())}`, CONFIRM);
     await expectLive(shop.start(), 'one');
     await shop.stop();
@@ -248,7 +248,7 @@ describe('confirm_reload = "nginx"', () => {
     await expectLive(shop.start(), 'one');
   });
 
-  it('covers the other resources that share the reload', async () => {
+  it('applies to other resources that share the reload', async () => {
     await startNginx();
     await shop.put({ '/other': '' });
     await shop.template('other', '{{getv "/other"}}');

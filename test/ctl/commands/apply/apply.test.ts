@@ -8,7 +8,7 @@ import { temporaryFolders, write } from '../../folders.ts';
 import { rosterctl } from '../../run-ctl.ts';
 import { type Store, stores } from '../../stores.ts';
 
-/** rosterctl apply on Roster and etcd. */
+/** Tests rosterctl apply against Roster and etcd. */
 describe.each(stores)('apply on %s', (_name, start) => {
   let store: Store;
   let client: Client;
@@ -37,7 +37,7 @@ describe.each(stores)('apply on %s', (_name, start) => {
     expect(await state()).toEqual({});
   });
 
-  it('shows the plan with exit code 2, then makes all changes in one transaction', async () => {
+  it('prints the plan with exit code 2, then applies all changes in one transaction', async () => {
     await client.put('/config/web/other', 'of somebody else');
     const path = await folder({ port: '8080', 'db/host': 'db1', 'nginx.conf': 'listen 80;\nend\n' });
     const summary = '3 to create, 0 to change, 0 to delete, 0 unchanged\n';
@@ -73,7 +73,7 @@ describe.each(stores)('apply on %s', (_name, start) => {
     expect(await revision()).toBe(before + 1);
   });
 
-  it('an empty folder deletes everything only with --force', async () => {
+  it('requires --force to prune everything when the directory is empty', async () => {
     const path = await folder({ port: '8080' });
     await apply(path);
     await rm(join(path, 'port'));
@@ -87,12 +87,12 @@ describe.each(stores)('apply on %s', (_name, start) => {
     expect(await state()).toEqual({});
   });
 
-  it('deletes only keys that it has written, and only with --prune', async () => {
+  it('deletes only keys that it manages, and only with --prune', async () => {
     await client.put('/config/web/same', 'was there before');
     await client.put('/config/webshop', 'neighbour');
     const path = await folder({ old: '1', edited: '1', same: 'was there before', stays: '1' });
     expect((await apply(path)).code).toBe(0);
-    // Another folder, applied to a prefix within this one, has records of its own.
+    // A second directory applied to a nested prefix keeps its own records.
     const inner = await folder({ key: '1' });
     expect((await apply(inner, '--prefix', '/config/web/inner')).code).toBe(0);
     await client.put('/config/web/edited', 'by hand');
@@ -121,7 +121,7 @@ describe.each(stores)('apply on %s', (_name, start) => {
     });
   });
 
-  it("does not overwrite a colleague's changes, and accepts them once they are in the folder", async () => {
+  it('does not overwrite out-of-band changes, and accepts them once they are in the directory', async () => {
     await client.put('/config/web/theirs', 'a');
     const path = await folder({ port: '1', gone: '1', theirs: 'b' });
     expect((await apply(path)).stdout).toContain('already exists and is not managed by rosterctl apply');
@@ -142,7 +142,7 @@ describe.each(stores)('apply on %s', (_name, start) => {
     expect(await state()).toEqual(before);
     expect((await apply(path, '--plan')).code).toBe(2);
 
-    // The colleague's value is copied into the folder. The next change is no conflict any more.
+    // Once the out-of-band value is copied into the directory, the next change no longer conflicts.
     await writeFile(join(path, 'port'), '2');
     await rm(join(path, 'gone'));
     expect((await apply(path)).code).toBe(0);
@@ -155,7 +155,7 @@ describe.each(stores)('apply on %s', (_name, start) => {
     expect(await state()).toMatchObject({ '/config/web/port': '4' });
   });
 
-  it('reads files as people and Kubernetes save them', async () => {
+  it('handles editor backups, hidden files and Kubernetes volume symlinks', async () => {
     const path = await folder({
       '.git/config': 'x',
       '.hidden': 'x',
@@ -185,7 +185,7 @@ describe.each(stores)('apply on %s', (_name, start) => {
     expect((await state())['/config/web/port']).toBe('80\n');
   });
 
-  it('makes a key of each option with --flatten', async () => {
+  it('creates one key per setting with --flatten', async () => {
     const path = await folder({
       'web.yaml': 'port: 8080\ntls:\n  names: [a, b]\n',
       'db.TOML': 'host = "db1"',
@@ -211,7 +211,7 @@ describe.each(stores)('apply on %s', (_name, start) => {
     ]);
   });
 
-  it('splits many changes into transactions that the store accepts, and says so', async () => {
+  it('splits a large change set into multiple transactions and warns about it', async () => {
     const files = Object.fromEntries(Array.from({ length: 300 }, (_, i) => [`k${i}`, `${i}`]));
     const path = await folder(files);
     const { stdout } = await apply(path);
@@ -221,7 +221,7 @@ describe.each(stores)('apply on %s', (_name, start) => {
     expect((await apply(path)).stdout).toContain('Nothing to change.');
   });
 
-  it('leaves the files of one of two folders, and no mixture, after concurrent runs', async () => {
+  it('never mixes the contents of two directories that are applied concurrently', async () => {
     const names = Array.from({ length: 20 }, (_, i) => `k${i}`);
     const folders = await Promise.all(
       ['a', 'b'].map((value) => folder(Object.fromEntries(names.map((name) => [name, value])))),
@@ -261,7 +261,7 @@ describe.each(stores)('apply on %s', (_name, start) => {
   });
 });
 
-it('needs access only to the prefix and its records, and tells a refused login from a difference', async () => {
+it('needs permissions only on the prefix and its records, and exits differently for an authentication failure and a diff', async () => {
   const store = await startRoster();
   const made = await mkdtemp(join(tmpdir(), 'rosterctl-apply-'));
   const ctl = (...args: string[]) => rosterctl(args, { env: { ETCDCTL_ENDPOINTS: store.endpoint } });

@@ -5,7 +5,7 @@ import { temporaryFolders } from '../../folders.ts';
 import { rosterctl } from '../../run-ctl.ts';
 import { type Store, stores } from '../../stores.ts';
 
-/** rosterctl diff and config show on Roster and etcd. */
+/** Tests rosterctl diff and config show against Roster and etcd. */
 describe.each(stores)('comparing configurations on %s', (_name, start) => {
   let store: Store;
   let client: Client;
@@ -40,7 +40,7 @@ describe.each(stores)('comparing configurations on %s', (_name, start) => {
     await store?.stop();
   });
 
-  it('compares two prefixes, with the exit codes of diff', async () => {
+  it('compares two prefixes and uses the same exit codes as diff(1)', async () => {
     expect(await ctl('diff', '/config/prod', '/config/test/')).toEqual({
       code: 1,
       stdout: [
@@ -76,7 +76,7 @@ describe.each(stores)('comparing configurations on %s', (_name, start) => {
     expect(names.stdout).toContain('\n\n- debug\n~ port\n+ text\n\n');
   });
 
-  it('fits into 80 columns', async () => {
+  it('fits in 80 columns', async () => {
     await client.put('/long/a/key', `${'x'.repeat(300)}1${'y'.repeat(300)}`);
     await client.put('/long/b/key', `${'x'.repeat(300)}2${'y'.repeat(300)}`);
     const { stdout } = await ctl('diff', '/long/a', '/long/b');
@@ -102,7 +102,7 @@ describe.each(stores)('comparing configurations on %s', (_name, start) => {
     });
   });
 
-  it('compares a prefix with a folder', async () => {
+  it('compares a prefix with a directory', async () => {
     const path = await folder({ host: 'db1', port: '81', debug: '1' });
     expect(await ctl('diff', '--dir', path, '/config/prod/')).toEqual({
       code: 1,
@@ -111,7 +111,7 @@ describe.each(stores)('comparing configurations on %s', (_name, start) => {
     });
   });
 
-  it('returns 2 for every error, because 1 means different', async () => {
+  it('exits with 2 on any error, because 1 means that differences were found', async () => {
     const codes = async (...lines: string[][]) => Promise.all(lines.map(async (line) => (await ctl(...line)).code));
     expect(await codes(['diff'], ['diff', '/a'], ['diff', '/a', '/b', '/c'], ['diff', '/a', '/b', '--wrong'])).toEqual([
       2, 2, 2, 2,
@@ -119,7 +119,7 @@ describe.each(stores)('comparing configurations on %s', (_name, start) => {
     expect(await codes(['diff', '--dir', '/none', '/a'], ['diff', '/a', '/b', '-w', 'table'])).toEqual([2, 2]);
   });
 
-  it('config show merges layers, and tells where each value comes from', async () => {
+  it('config show merges layers and shows the origin of each value', async () => {
     const layers = ['/config/common', '/config/web/', '/config/web/staging/'];
     expect(await ctl('config', 'show', ...layers)).toEqual({
       code: 0,

@@ -12,13 +12,13 @@ import { type Store, stores } from '../../stores.ts';
 
 const folder = temporaryFolders();
 
-/** When `key` was written at `revision`; 0 if the store does not know. */
+/** Returns the time at which `key` was written at `revision`, or 0 if unknown. */
 async function timeOf(client: Client, key: string, revision: number): Promise<number> {
   const answer = await client.authors({ changes: [{ key, revision }] }).catch(() => undefined);
   return answer?.authors[0]?.time_ms ?? 0;
 }
 
-/** The pairs of a store that was restored from `source`, and when each was written. */
+/** Restores a store from `source`, and returns its key-value pairs and their write times. */
 async function restored(
   source: string,
   ...flags: string[]
@@ -60,7 +60,7 @@ describe.each(stores)('backup of %s', (name, start) => {
     await store?.stop();
   });
 
-  it('saves verified snapshots and keeps as many as asked for', async () => {
+  it('saves verified snapshots and retains the requested number', async () => {
     const path = await folder({ 'notes.txt': 'not of backup' });
     for (const value of ['1', '2', '3']) {
       await client.put('/b', value);
@@ -73,7 +73,7 @@ describe.each(stores)('backup of %s', (name, start) => {
     expect(await readdir(path)).toHaveLength(3);
     expect((await restored(path)).pairs).toEqual({ '/b': '3' });
 
-    // The newest one is damaged: the one before it is restored.
+    // If the newest snapshot is corrupt, the previous one is restored.
     const newest = files.at(-1)!.path;
     const content = await readFile(newest);
     content[content.length >> 1]! ^= 1;
@@ -90,7 +90,7 @@ describe.each(stores)('backup of %s', (name, start) => {
     await client.delete('/b');
   });
 
-  it('tells when the next snapshot is due, and keeps others out of the folder meanwhile', async () => {
+  it('reports when the next snapshot is due, and locks the directory while waiting', async () => {
     const path = await folder();
     expect(await backup([path])).toMatchObject({ code: 0, stderr: '' });
     const [first] = await backupFiles(path, 'snapshot');
@@ -120,7 +120,7 @@ describe.each(stores)('backup of %s', (name, start) => {
     expect(await readdir(path)).toEqual([basename(first!.path)]);
   });
 
-  it('restores the state of any time from snapshots and archived changes', async () => {
+  it('restores to any point in time from snapshots and archived changes', async () => {
     const path = await folder();
     const end = new AbortController();
     const archivedRevision = async () => {
@@ -133,7 +133,7 @@ describe.each(stores)('backup of %s', (name, start) => {
     const put = async (key: string, value: string) => (await client.put(key, value)).header!.revision;
     const oldest = await put('/before', '1');
     const running = backup([path, '--every', '1h', '--archive'], end.signal);
-    // The name of a snapshot has the second after which it was complete.
+    // The timestamp in a snapshot's name is its completion time, rounded up to the second.
     const isComplete = async () => ((await backupFiles(path, 'snapshot'))[0]?.timeMs ?? Date.now()) < Date.now();
     await expect.poll(isComplete).toBe(true);
 
@@ -166,7 +166,7 @@ describe.each(stores)('backup of %s', (name, start) => {
 
     const before = await restored(path, '--until', new Date(mistakeAt).toISOString());
     expect(before.pairs).toEqual({ '/before': '1', '/port': '81', '/x': '1', '/y': '1' });
-    // From the snapshot, and from the archive.
+    // Write times are restored from both the snapshot and the archive.
     expect(before.times['/port']! > 0).toBe(name === 'Roster');
     expect(before.times['/before']).toBe(await timeOf(client, '/before', oldest));
     expect(before.times['/port']).toBe(await timeOf(client, '/port', good));
@@ -177,7 +177,7 @@ describe.each(stores)('backup of %s', (name, start) => {
     await client.delete('/', { prefix: true });
   });
 
-  it('continues an archive, and saves a snapshot if changes were compacted meanwhile', async () => {
+  it('resumes an archive, and saves a snapshot if changes were compacted in the meantime', async () => {
     const path = await folder();
     const run = async (until: () => Promise<boolean>) => {
       const end = new AbortController();
@@ -192,7 +192,7 @@ describe.each(stores)('backup of %s', (name, start) => {
     await client.put('/c', '2');
     const { header } = await client.put('/c', '3');
     await client.compact(header!.revision, { physical: true });
-    // The name of a snapshot has the second in which it was saved.
+    // The timestamp in a snapshot's name has one-second resolution, so wait until it has passed.
     const saved = (await backupFiles(path, 'snapshot'))[0]!.timeMs;
     await expect.poll(() => Date.now()).toBeGreaterThan(saved);
     const second = await run(async () => (await snapshots()) === 2);
@@ -211,7 +211,7 @@ describe.each(stores)('backup of %s', (name, start) => {
     await client.delete('/c');
   });
 
-  it('refuses what it cannot do', async () => {
+  it('rejects invalid arguments and unusable paths', async () => {
     const error = async (...args: string[]) => (await backup(args)).stderr;
     expect(await error()).toContain('backup requires exactly one directory');
     expect(await error('/tmp', '--archive')).toContain('--archive requires --every');

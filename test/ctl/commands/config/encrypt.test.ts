@@ -44,7 +44,7 @@ describe('rosterctl config encrypt and config decrypt', () => {
     }
   });
 
-  it('print bare values despite ETCDCTL_WRITE_OUT', async () => {
+  it('print raw values regardless of ETCDCTL_WRITE_OUT', async () => {
     const { file } = await withKeyFile();
     const run = async (stdin: string, ...args: string[]) =>
       (await rosterctl(['config', ...args, '--secret-key-file', file], { stdin, env: { ETCDCTL_WRITE_OUT: 'json' } }))
@@ -96,7 +96,7 @@ describe('rosterctl config encrypt and config decrypt', () => {
 });
 
 describe('the config seal alias', () => {
-  it('is interchangeable with config encrypt and config decrypt, also when abbreviated', async () => {
+  it('is interchangeable with config encrypt and config decrypt, even when abbreviated', async () => {
     const { config } = await withKeyFile();
     expect((await config('decrypt', (await config('seal', 'one')).stdout)).stdout).toBe('one\n');
     const encrypted = (await config('encrypt', 'two')).stdout;

@@ -61,7 +61,7 @@ describe.each(stores)('config reencrypt on %s', (_, start) => {
     expect(await read('/b/web/db/99')).toContain('sealed(k2.');
   });
 
-  it('prints JSON, and rejects in a plan a release that is too large', async () => {
+  it('prints JSON, and rejects an oversized release during --plan', async () => {
     await run('config', 'publish', '/json/', `password=${old}`, '-m', 'First');
     const result = { prefix: '/json/', keys: ['/json/password'], failed: [], releases: [] };
     expect(JSON.parse((await reencrypt('/json/', '--plan', '-w', 'json')).stdout)).toEqual(result);
@@ -75,7 +75,7 @@ describe.each(stores)('config reencrypt on %s', (_, start) => {
     expect(JSON.parse((await reencrypt('/json/', '-w', 'json')).stdout)).toEqual({ ...result, releases });
   });
 
-  it('fails for values that are managed by apply or undecryptable, after re-encrypting the others', async () => {
+  it('fails on apply-managed or undecryptable values after re-encrypting the rest', async () => {
     const repository = await folder({ managed: old });
     await run('apply', repository, '--prefix', '/c/');
     await run('put', '/c/copy', old);
@@ -85,7 +85,7 @@ describe.each(stores)('config reencrypt on %s', (_, start) => {
     expect((await run('apply', repository, '--prefix', '/c/', '--plan')).code).toBe(0);
   });
 
-  it("skips values that are managed by apply with only a team's grants", async () => {
+  it('skips apply-managed values when the user has only team-scoped permissions', async () => {
     await run('apply', await folder({ managed: old }), '--prefix', '/team/');
     const grants = ['/team/', '/roster/apply/default//team/'].map(
       (prefix) => `role grant-permission t readwrite ${prefix} --prefix`,
@@ -109,7 +109,7 @@ describe.each(stores)('config reencrypt on %s', (_, start) => {
     });
   });
 
-  it.each(['plain', 'released'])('does not overwrite a concurrent change of a %s key', async (kind) => {
+  it.each(['plain', 'released'])('does not overwrite a concurrent change to a %s key', async (kind) => {
     await run('put', `/${kind}/key`, old);
     if (kind === 'released') await run('config', 'publish', '/released/', '-m', 'First');
     vi.spyOn(ClientStore.prototype, 'commit').mockImplementationOnce(async function (this: ClientStore, transaction) {

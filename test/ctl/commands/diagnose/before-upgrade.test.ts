@@ -46,7 +46,7 @@ function judged(size: number, changed: Partial<Examined> = {}) {
 const serious = (lines: readonly string[]) => lines.filter((line) => !line.startsWith('note'));
 
 describe('doctor --before-upgrade', () => {
-  it('tells of a healthy cluster what runs there, when it was saved, and the way back', () => {
+  it('reports the version, last snapshot and downgrade path of a healthy cluster', () => {
     expect(judged(3)).toEqual([
       'note: the last snapshot was saved 2 h ago',
       'note: the cluster is running Roster 0.2.0 with the 0.2.0 feature set',
@@ -81,7 +81,7 @@ describe('doctor --before-upgrade', () => {
       { reserves: { ...reserves, diskFreeBytes: 500_000 } },
       ['wrong: m3:1 has 500 kB of free disk space, less than its database size (1.0 MB)'],
     ],
-  ])('judges %s', (_, size, changed, expected) => {
+  ])('evaluates %s', (_, size, changed, expected) => {
     expect(serious(judged(size, changed))).toEqual(expected);
   });
 
@@ -89,14 +89,14 @@ describe('doctor --before-upgrade', () => {
     [undefined, 'cannot determine when the last snapshot was saved'],
     [0, 'no snapshot has been saved since the members started'],
     [NOW_MS - 25 * HOUR_MS, 'the last snapshot was saved 25 h ago'],
-  ])('asks for a snapshot when the last one was at %s', (snapshotAtMs, text) => {
+  ])('recommends a snapshot when the last snapshot time is %s', (snapshotAtMs, text) => {
     const one = examined(1, { reserves: { ...reserves, snapshotAtMs } });
     const notes = beforeUpgrade({ members: members(1), examined: [one], given: [] }, NOW_MS);
     const remedy = 'Run rosterctl snapshot save FILE.';
     expect(notes).toContainEqual({ severity: 'warning', text, remedy });
   });
 
-  it('names the oldest release as the way back, and leaves that of etcd to etcd', () => {
+  it('reports the oldest version as the downgrade target, and defers to etcd for etcd members', () => {
     const old = status(3, { roster: undefined as never });
     const mixed = judged(3, { release: 'Roster 0.1.0', status: old });
     expect(mixed).toContain(
@@ -106,7 +106,7 @@ describe('doctor --before-upgrade', () => {
     expect(beforeUpgrade({ members: members(1), examined: [etcd], given: [] }, NOW_MS).at(-1)!.text).toContain('etcd');
   });
 
-  it('reads the metrics of a member', () => {
+  it('parses member metrics', () => {
     const metrics = [
       'etcd_network_active_peers{Local="1",Remote="2b"} 1',
       'etcd_network_active_peers{Local="1",Remote="3"} 0',

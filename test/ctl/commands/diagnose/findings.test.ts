@@ -6,7 +6,7 @@ import { type Examined, findings } from '../../../../ctl/commands/diagnose/findi
 import { readProblems } from '../../../../ctl/commands/diagnose/problems.ts';
 import { remedy } from '../../../../ctl/context/hints.ts';
 
-/** The findings of doctor for states that a test cannot produce with a real cluster. */
+/** Tests doctor findings for states that are hard to reproduce on a real cluster. */
 
 const status = (more: Partial<StatusResponse> = {}, id = 1n): StatusResponse => ({
   ...defaults(StatusResponse),
@@ -38,12 +38,12 @@ const find = (list: Examined[], members: Member[] = [member()]) =>
   findings({ members, examined: list, given: ['a:1'] });
 
 describe('doctor', () => {
-  it('finds nothing wrong with a healthy member', () => {
+  it('reports no problems for a healthy member', () => {
     expect(find([examined()])).toEqual([]);
     expect(find([examined({ clockSkewMs: 900, readMs: 100 })])).toEqual([]);
   });
 
-  it('says that it cannot check the peer port of an older member with TLS', () => {
+  it('reports that it cannot check the TLS peer port of an older member', () => {
     const secured = [member({ peerURLs: ['https://a:2'] })];
     const texts = (release: string, members = secured) =>
       find([examined({ release })], members).map(({ text }) => text);
@@ -182,12 +182,12 @@ describe('doctor', () => {
     expect(even!.text).toMatch(/^2 voting members/);
   });
 
-  it('does not count learners towards the quorum', () => {
+  it('does not count learners toward quorum', () => {
     const [unstarted] = find([examined()], [member(), member({ ID: 2n, name: '', isLearner: true })]);
     expect(unstarted!.remedy).toBe('Start it with --initial-cluster-state existing, or remove it.');
   });
 
-  it('passes on what the members report, once if several report the same', () => {
+  it('relays problems reported by members and merges duplicates', () => {
     const metrics = [
       'roster_member_problems 2',
       'roster_member_problem{name="disk_full",severity="wrong",text="its \\"disk\\" is full",remedy="Free it."} 1',
@@ -200,13 +200,13 @@ describe('doctor', () => {
     ]);
   });
 
-  it('knows nothing of members that report nothing', () => {
+  it('produces no findings for members that do not report problems', () => {
     const others = ['', 'etcd_server_has_leader 1\n', 'roster_store_live_bytes 1\n'].map(readProblems);
     expect(others).toEqual([undefined, undefined, 'older']);
     expect(others.flatMap((problems) => find([examined({ problems })]))).toEqual([]);
   });
 
-  it('reports a client certificate that ends soon', () => {
+  it('reports a client certificate that expires soon', () => {
     const day = 24 * 60 * 60 * 1000;
     const at = (days: number) =>
       findings({
@@ -245,6 +245,6 @@ it.each([
   [otherError(GrpcStatus.UNAVAILABLE, 'x: no answer'), /--endpoints/],
 ])('suggests a remedy for %s', (error, pattern) => expect(remedy(error)).toMatch(pattern));
 
-it('suggests no remedy for an error that explains itself', () => {
+it('suggests no remedy for a self-explanatory error', () => {
   expect(remedy(rosterError('LeaseNotFound'))).toBeUndefined();
 });

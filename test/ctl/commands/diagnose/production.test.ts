@@ -18,7 +18,7 @@ async function readChecklist(endpoint: string, ...flags: string[]): Promise<Reco
   return Object.fromEntries(items.map(({ check, result }) => [check, result]));
 }
 
-it('fails a default member only with --production, and counts only stored, recent backups', async () => {
+it('fails a member with default settings only under --production, and counts only recent, recorded backups', async () => {
   const member = await startRoster();
   onTestFinished(() => member.stop());
   const { endpoint } = member;
@@ -42,7 +42,7 @@ it('fails a default member only with --production, and counts only stored, recen
   expect(await readChecklist(endpoint, '--user=root:pw')).toMatchObject({ backup: 'pass', authentication: 'pass' });
 });
 
-it('confirms no setting for an unreachable member, and reports a member with two endpoints once', async () => {
+it('marks settings as unknown when a member is unreachable, and reports a member with two endpoints once', async () => {
   const cluster = await startCluster(3, ['--auto-compaction-retention', '1h']);
   onTestFinished(() => cluster.stop());
   const { endpoint } = cluster.members[0]!;
@@ -56,7 +56,7 @@ it('confirms no setting for an unreachable member, and reports a member with two
   await expect.poll(async () => (await diagnose()).stdout.match(/has no leader/g), { timeout: 60_000 }).toHaveLength(1);
 });
 
-it('requires TLS on every reachable listener, and a peer CA that users do not share', () => {
+it('requires TLS on every externally reachable listener, and a peer CA that is not shared with clients', () => {
   const secure = {
     ...readServeFlags([], {}),
     'listen-client-urls': ['https://10.0.0.1:2379', 'http://127.0.0.1:2379'],

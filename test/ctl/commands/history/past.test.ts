@@ -4,8 +4,8 @@ import { parseTime, shortTime } from '../../../../ctl/output/time.ts';
 import { type RunOptions, rosterctl } from '../../run-ctl.ts';
 import { type Store, stores } from '../../stores.ts';
 
-describe('times', () => {
-  /** A Thursday, in the time zone of the machine. */
+describe('time parsing', () => {
+  /** A Thursday, in the local time zone. */
   const now = new Date(2026, 11, 24, 3, 10, 5);
   const read = (text: string) => {
     const moment = parseTime(text, now);
@@ -28,9 +28,9 @@ describe('times', () => {
     ['2026-12-20', 'Sun Dec 20 2026 00:00:00'],
     ['2026-12-20 18:00', 'Sun Dec 20 2026 18:00:00'],
     ['2026-12-20T18:00:30', 'Sun Dec 20 2026 18:00:30'],
-  ])('reads %s', (text, time) => expect(read(text)).toBe(time));
+  ])('parses %s', (text, time) => expect(read(text)).toBe(time));
 
-  it('reads exact forms for scripts', () => {
+  it('parses exact timestamps for use in scripts', () => {
     const exact = { time: new Date(Date.UTC(2026, 11, 24, 18)), exact: true };
     const texts = ['2026-12-24T18:00:00Z', '2026-12-24T19:00:00.000+01:00', '2026-12-24 13:00:00 -0500', '@1798135200'];
     for (const text of texts) expect(parseTime(text, now)).toEqual(exact);
@@ -48,9 +48,9 @@ describe('times', () => {
     '2026-12-24T24:00',
     '2x ago',
     '1e3',
-  ])('refuses %j', (text) => expect(parseTime(text, now)).toBeUndefined());
+  ])('rejects %j', (text) => expect(parseTime(text, now)).toBeUndefined());
 
-  it('shows times in a form that can be typed again', () => {
+  it('formats times so that they can be parsed back', () => {
     for (const ms of [0, 3_600_000, 86_400_000, 9 * 86_400_000]) {
       const time = new Date(now.getTime() - ms);
       expect(parseTime(shortTime(time, now), now)?.time).toEqual(time);
@@ -58,7 +58,7 @@ describe('times', () => {
   });
 });
 
-describe.each(stores)('the past on %s', (name, start) => {
+describe.each(stores)('history and point-in-time reads on %s', (name, start) => {
   const isRoster = name === 'Roster';
   const me = `${userInfo().username}@${hostname()}`;
   let store: Store;
@@ -69,7 +69,7 @@ describe.each(stores)('the past on %s', (name, start) => {
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
     return stdout;
   };
-  /** Without revisions and times. */
+  /** Returns the history table with revisions and times stripped. */
   const table = async (...args: string[]) =>
     (await said('history', '-w', 'table', ...args))
       .replace(/^ *\d+ {2}(?:\d\d:\d\d:\d\d|-) +/gm, '')
@@ -79,7 +79,7 @@ describe.each(stores)('the past on %s', (name, start) => {
   });
   afterAll(() => store?.stop());
 
-  it('history says who, what and why, newest first', async () => {
+  it('history shows the author, change and reason, newest first', async () => {
     await said('put', '/h/a', 'one', '-m', 'why not', '--author', 'ann@pc');
     await ctl(['put', '/h/a', 'two'], { env: { ETCDCTL_AUTHOR: 'bob@pc' } });
     await said('put', '/h/b', 'x'.repeat(100));
@@ -103,7 +103,7 @@ describe.each(stores)('the past on %s', (name, start) => {
     expect(await said('history', '/h/', '--keys-only')).not.toContain('two');
   });
 
-  it('history is paged, and tells what is missing', async () => {
+  it('history paginates, and prints hints for omitted results', async () => {
     const first = await ctl(['history', '/h/', '--limit', '3']);
     const [, cursor] = /^to see older changes, add --cursor (\S+), or --limit 0 for all\n$/.exec(first.stderr)!;
     expect(first.stdout.trim().split('\n').length).toBeGreaterThan(3);
@@ -115,7 +115,7 @@ describe.each(stores)('the past on %s', (name, start) => {
     });
   });
 
-  it('history -w json has what it always had, the newest last', async () => {
+  it('history -w json keeps its original format, with the newest change last', async () => {
     const { key, compactRevision, changes } = JSON.parse(await said('history', '/h/a', '-w', 'json'));
     expect({ key, compactRevision }).toEqual({ key: '/h/a', compactRevision: 0 });
     const author = (name: string, reason?: string) =>
@@ -127,7 +127,7 @@ describe.each(stores)('the past on %s', (name, start) => {
     ]);
   });
 
-  it('get -w fields adds its fields behind those of etcd', async () => {
+  it("get -w fields appends its additional fields after etcd's", async () => {
     const lines = (await said('get', '/h/', '--prefix', '-w', 'fields', '--rev', '2')).split('\n');
     const names = lines.slice(4, -1).map((line) => /^"(\w+)"/.exec(line)![1]);
     const added = isRoster ? ['ModTime', 'ModAuthor', 'ModAuthorKind', 'ModReason'] : [];
@@ -136,7 +136,7 @@ describe.each(stores)('the past on %s', (name, start) => {
     );
   });
 
-  it('get, diff, restore, du and export read at a time', async () => {
+  it('get, diff, restore, du and export support point-in-time reads', async () => {
     await said('put', '/t/a', 'good');
     if (!isRoster) {
       const { code, stderr } = await ctl(['get', '/t/a', '--at', '1s']);
@@ -180,7 +180,7 @@ describe.each(stores)('the past on %s', (name, start) => {
     await refused(['restore', '/t/a'], 'restore requires --at, or --rev');
   });
 
-  it('the reason of a transaction is shown once, and a key with an ended lease was deleted by the store', async () => {
+  it("history shows a transaction's reason once, and attributes a delete to lease expiry", async () => {
     await ctl(['txn', '-m', 'all at once'], { stdin: '\nput /x/a 1\nput /x/b 1\n\n\n' });
     expect((await said('history', '/x/')).split('all at once')).toHaveLength(isRoster ? 2 : 1);
     await said('put', '/x/lease', '1', '--ttl', '1');
@@ -189,14 +189,14 @@ describe.each(stores)('the past on %s', (name, start) => {
     expect(last).toMatch(isRoster ? / {2}lease expired {2,}- deleted$/ : / {2}- +- +- deleted$/);
   });
 
-  it('a key that never was is no silent success of restore', async () => {
+  it('restore warns about a key that never existed', async () => {
     const rev = String(JSON.parse(await said('get', 'x', '-w', 'json')).header.revision);
     const { stdout, stderr } = await ctl(['restore', '/h/', '--rev', rev]);
     expect(stderr).toBe('key /h/ does not exist at either revision; to restore a prefix, use --prefix\n');
     expect(stdout).toContain('Nothing to change.');
   });
 
-  it('a reason is one line', async () => {
+  it('rejects a multi-line reason', async () => {
     const { code, stderr } = await ctl(['put', '/h/a', '1', '-m', 'two\nlines']);
     expect({ code, stderr }).toMatchObject({
       code: 1,
@@ -204,7 +204,7 @@ describe.each(stores)('the past on %s', (name, start) => {
     });
   });
 
-  it("Roster's own records are left out unless asked for", async () => {
+  it("omits Roster's internal records unless requested", async () => {
     await said('put', '/_roster/x', '1');
     expect(await said('history', '--limit', '0')).not.toContain('_roster');
     expect(await said('history', '--limit', '0', '--own')).toContain('_roster');
@@ -214,7 +214,7 @@ describe.each(stores)('the past on %s', (name, start) => {
     expect((await ctl(['diff', '/', '--rev1', revision, '--own'])).stdout).toContain('+ /_roster/x');
   });
 
-  it.runIf(isRoster)('copied keys have the one who copies as their author, and say where they come from', async () => {
+  it.runIf(isRoster)('attributes copied keys to the user who copied them, and records their source', async () => {
     const exported = await said('export', '--prefix', '/h/');
     await said('del', '/h/', '--prefix');
     await ctl(['import', '-', '--yes'], { stdin: exported });
@@ -231,14 +231,14 @@ describe.each(stores)('the past on %s', (name, start) => {
     }
   });
 
-  it.runIf(isRoster)('the commands of the v2 API say who and why, too', async () => {
+  it.runIf(isRoster)('v2 commands also record the author and reason', async () => {
     const { code } = await ctl(['--api', '2', 'set', '/v2/a', '1', '-m', 'old tools']);
     expect(code).toBe(0);
     const found = (await said('history', '--limit', '0', '--own')).split('\n');
     expect(found.some((line) => line.includes('old tools'))).toBe(true);
   });
 
-  it('the last change before a compaction keeps its value', async () => {
+  it('history keeps the value of the last change before a compaction', async () => {
     for (const value of ['lost', 'kept']) await said('put', '/z/a', value);
     await said('put', '/z/b', 'old');
     const revision = JSON.parse(await said('get', 'x', '-w', 'json')).header.revision;

@@ -32,7 +32,7 @@ const entriesOf = async (text: string | Uint8Array): Promise<Entry[]> => {
 };
 
 describe('the export format', () => {
-  it('preserves any keys and values', async () => {
+  it('round-trips arbitrary keys and values', async () => {
     const octets = fc.oneof(fc.string({ unit: 'grapheme' }).map(Buffer.from), fc.uint8Array().map(Buffer.from));
     const lease = fc.option(fc.bigInt({ min: 1n, max: 2n ** 63n - 1n }), { nil: 0n });
     const pair = fc.record({ key: octets.filter(({ length }) => length > 0), value: octets, lease });
@@ -52,7 +52,7 @@ describe('the export format', () => {
     );
   });
 
-  it('accepts the encodings, line ends and layouts that editors write', async () => {
+  it('accepts the encodings, line endings and formatting that editors produce', async () => {
     const text =
       '{\n  "prefix": "/ä/",\n  "keys": {\n    "/ä/1": "é😀",\n    "/ä/2": { "lines": ["a", "b"] }\n  }\n}\n';
     const utf16 = Buffer.from(`\ufeff${text}`, 'utf16le');
@@ -81,7 +81,7 @@ describe('the export format', () => {
     }
   });
 
-  it('reports line and column of a mistake', async () => {
+  it('reports the line and column of an error', async () => {
     const keys = (lines: string) => `{ "keys": {\n${lines}\n} }`;
     const wrong: [string | Uint8Array, string][] = [
       ['', 'line 1, column 1: expected { at the start of the file; found the end of the file'],
@@ -183,10 +183,10 @@ describe.each(stores)('export and import on %s', (_name, start) => {
     expect(await state()).toEqual(before);
   });
 
-  it('handle more data than one page or one transaction holds', async () => {
+  it('handle data larger than one page or one transaction', async () => {
     const rows = Array.from({ length: 900 }, (_, i) => ({ key: `/many/${i}`, value: `${i} `.repeat(100) }));
     await fill(client, rows);
-    // One request has no room for two of these.
+    // Two of these values do not fit in one request.
     for (const i of [1, 2, 3]) await client.put(`/many/large${i}`, 'x'.repeat(900_000));
     const before = await state();
     const { stdout } = await ctl('export --prefix /many/');
@@ -214,7 +214,7 @@ describe.each(stores)('export and import on %s', (_name, start) => {
     await client.leaseRevoke(lease);
   });
 
-  it('refuse --prune without a prefix, and a missing file', async () => {
+  it('reject --prune without a prefix, and a missing file', async () => {
     await writeFile(path, '{"keys":{"/a":"1"}}');
     expect(await ctl(`import ${path} --prune --yes`)).toMatchObject({
       code: 128,

@@ -15,7 +15,7 @@ import { type RunningRoster, startRoster } from '../../../support/roster.ts';
 import { fill } from '../../fill.ts';
 import { type RunOptions, rosterctl } from '../../run-ctl.ts';
 
-/** rosterctl migrate between real servers. */
+/** Tests rosterctl migrate between real servers. */
 
 interface Store {
   server: RunningRoster | RunningEtcd;
@@ -47,13 +47,13 @@ const migrate = (from: Store, to: Store, line = '', options: RunOptions = {}) =>
     { env, ...options },
   );
 
-/** The value and lease of each key. */
+/** Returns the value and lease of each key. */
 async function state({ client }: Store, prefix = ''): Promise<Record<string, string>> {
   const { kvs } = await client.getPrefix(prefix);
   return Object.fromEntries(kvs.map(({ key, value, lease }) => [key, `${Buffer.from(value)} ${lease}`]));
 }
 
-/** Puts, deletes and transactions, one after another, until `done` is called. */
+/** Issues a continuous stream of puts, deletes and transactions until `done` is called. */
 function writing({ client }: Store): { done(): Promise<number> } {
   let stopped = false;
   const run = async (): Promise<number> => {
@@ -83,7 +83,7 @@ const many = Array.from({ length: 1_500 }, (_, i) => ({ key: `/old/${i}`, value:
 
 describe('rosterctl migrate', () => {
   it.skipIf(etcd === undefined).each(['etcd to Roster', 'Roster to etcd'])(
-    'copies a store during writes: %s',
+    'copies a store under concurrent writes: %s',
     async (way) => {
       const servers = [await store(startEtcd(etcd)), await store(startRoster())];
       const [from, to] = way === 'etcd to Roster' ? [servers[0]!, servers[1]!] : [servers[1]!, servers[0]!];
@@ -94,8 +94,8 @@ describe('rosterctl migrate', () => {
       expect(live).toMatchObject({ code: 0, stderr: '', stdout: equal });
       expect(await writer.done()).toBeGreaterThan(0);
 
-      // If nothing was written during the comparison, as on a slow machine, the first run is complete already, and
-      // another one needs --overwrite.
+      // If no writes happened during the comparison, as can occur on a slow machine, the first run already completed
+      // the migration and the second run needs --overwrite.
       const last = await migrate(from, to, live.stdout.includes('\nMigration complete.') ? '--overwrite' : '');
       expect(last).toMatchObject({ code: 0, stderr: '', stdout: equal });
       expect(last.stdout).toMatch(/\nMigration complete\. .* has no new changes, so you can switch clients to .*\.\n/);
@@ -112,7 +112,7 @@ describe('rosterctl migrate', () => {
     },
   );
 
-  it('says in the reason of each copy who wrote the key at the source, also after another copy', async () => {
+  it("records the original author in each copied key's reason, even across a second migration", async () => {
     const [from, to, last] = [await store(startRoster()), await store(startRoster()), await store(startRoster())];
     const put = (key: string, author: string, reason?: string) =>
       rosterctl(
@@ -154,7 +154,7 @@ describe('rosterctl migrate', () => {
     for (const [key, text] of Object.entries(expected)) expect(await reasonOf(last, key)).toMatch(text);
   });
 
-  it('follows changes across a restart of the target, and continues after an interruption and a compaction', async () => {
+  it('keeps replicating across a target restart, and resumes after an interruption and a compaction', async () => {
     const [from, to] = [await store(startRoster()), await store(startRoster())];
     await from.client.put('/a', '1');
     const interrupt = new AbortController();
@@ -173,7 +173,7 @@ describe('rosterctl migrate', () => {
     await to.server.start();
     await expect.poll(() => state(to, '/'), { timeout: 60_000 }).toEqual({ '/b': '2 0' });
     interrupt.abort();
-    // A slow restart makes the migration stale for a while.
+    // If the restart is slow, the migration is briefly reported as stale.
     const stderr = /^(?:migration is (?:stale: .*|current)\n)*Interrupted\. Run the same command again to resume\.\n$/;
     expect(await running).toMatchObject({ code: 5, stderr: expect.stringMatching(stderr) });
 
@@ -186,7 +186,7 @@ describe('rosterctl migrate', () => {
     expect(await state(to)).toEqual({ '/b': '2 0', '/c': '3 0' });
   });
 
-  it('writes each revision as one transaction, and a large revision as several', async () => {
+  it('writes each revision as one transaction, and splits a large revision into several', async () => {
     const [from, to] = [await store(startRoster(['--max-txn-ops', '1000'])), await store(startRoster())];
     const interrupt = new AbortController();
     const text = { stdout: '' };
@@ -211,7 +211,7 @@ describe('rosterctl migrate', () => {
     expect(Object.keys(await state(to, '/large/'))).toHaveLength(300);
   });
 
-  it('copies one prefix to another, and refuses the source as its own target', async () => {
+  it('copies one prefix to another, and rejects migrating a store onto itself', async () => {
     const [from, to] = [await store(startRoster()), await store(startRoster())];
     await fill(
       from.client,
@@ -226,7 +226,7 @@ describe('rosterctl migrate', () => {
     expect(Object.keys(await state(from))).toEqual(['/a/1', '/a/2', '/b']);
   });
 
-  it('overwrites a target that has keys only with --overwrite', async () => {
+  it('requires --overwrite for a non-empty target', async () => {
     const [from, to] = [await store(startRoster()), await store(startRoster())];
     await from.client.put('/same', '1');
     await to.client.put('/same', '2');
@@ -237,7 +237,7 @@ describe('rosterctl migrate', () => {
     expect(await state(to)).toEqual({ '/same': '1 0' });
   });
 
-  it('copies users with their passwords, roles, and whether auth is on', async () => {
+  it('copies users, passwords, roles and the authentication status', async () => {
     const [from, to] = [await store(startRoster()), await store(startRoster())];
     const { client } = from;
     await client.put('/a', '1');
@@ -300,7 +300,7 @@ describe('rosterctl migrate', () => {
     ]);
   });
 
-  it('answers the migrate commands of etcdctl and etcdutl', async () => {
+  it('accepts the etcdctl and etcdutl forms of the migrate command', async () => {
     for (const line of ['migrate', 'migrate --data-dir x', 'migrate --data-dir x --target-version 3.6 --force']) {
       const { code, stdout } = await rosterctl(line.split(' '));
       expect({ code, stdout }).toEqual({ code: 0, stdout: expect.stringContaining('Nothing to migrate') });

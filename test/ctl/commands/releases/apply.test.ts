@@ -1,4 +1,4 @@
-/** `rosterctl apply` together with releases, and the validation of plans. */
+/** Tests how `rosterctl apply` interacts with releases, and how plans are validated. */
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import { formatSubscriberKey } from '../../../../model/releases/report.ts';
 import { type RunningRoster, startRoster } from '../../../support/roster.ts';
@@ -31,7 +31,7 @@ it.each<[string, () => Promise<Outcome>]>([
   ['a release', () => apply(ONE, '-m', 'x')],
   ['a promoted canary', () => apply(ONE, '-m', 'x', '--canary', '1').then(() => config('promote'))],
   ['a run without -m', () => apply(ONE).then(() => config('publish'))],
-])('manages a key again after the rollback of %s that pruned it', async (_, prune) => {
+])('resumes managing a key after rolling back %s that pruned it', async (_, prune) => {
   await apply(BOTH, '-m', 'x');
   await subscribe();
   expect((await prune()).code).toBe(0);
@@ -45,7 +45,7 @@ it.each<[string, () => Promise<Outcome>]>([
   expect(await readNames()).toEqual(['a']);
 });
 
-it('leaves a pruned key to whoever creates it again, also across a rollback', async () => {
+it('does not reclaim a pruned key that another writer recreated, even across a rollback', async () => {
   await apply(BOTH, '-m', 'x');
   await apply(ONE, '-m', 'x');
   await config('publish', 'b=2');
@@ -70,7 +70,7 @@ it("does not take over another writer's key through a forced promotion or an abo
   expect(await readNames()).toEqual(['a', 'other']);
 });
 
-it('rejects in a plan whatever the real command rejects', async () => {
+it('rejects the same inputs with --plan as without it', async () => {
   const expectRejected = async (text: string, command: (...flags: string[]) => Promise<Outcome>) => {
     for (const flags of [['--plan'], []])
       expect(await command(...flags)).toMatchObject({ code: 1, stderr: expect.stringContaining(text) });

@@ -9,7 +9,7 @@ const P = '/config/web/';
 const schema = z.object({ port: z.string(), pool: z.coerce.number<string>().max(40) });
 type Values = z.infer<typeof schema>;
 
-/** Releases that a few programs try first, on Roster and etcd. */
+/** Tests canary releases against Roster and etcd. */
 describe.each(stores)('a canary on %s', (kind, start) => {
   let store: Store;
   let client: RosterClient;
@@ -31,7 +31,7 @@ describe.each(stores)('a canary on %s', (kind, start) => {
       const [name, labels] = [`web-${i}`, { zone: i < 3 ? 'a' : 'b' }];
       programs.set(name, await client.config(P, { schema, instance: name, labels }));
     }
-    // The status is also good while some programs have not reported yet.
+    // config status also succeeds before every instance has reported, so wait for all of them first.
     await vi.waitUntil(async () => (await status()).programs.length === programs.size, { timeout: 60_000 });
     await settled();
   });
@@ -46,7 +46,7 @@ describe.each(stores)('a canary on %s', (kind, start) => {
     await store?.stop();
   });
 
-  it('runs on as many programs as wanted, then on all, and the keys change only then', async () => {
+  it('runs on the requested share of instances, and changes the keys only once promoted', async () => {
     const before = await client.etcd.getPrefix(P);
     const { stdout } = await publish(P, 'pool=20', '-m', 'For the sale', '--canary', '25%');
     expect(stdout).toMatch(
@@ -67,7 +67,7 @@ describe.each(stores)('a canary on %s', (kind, start) => {
       stderr: expect.stringContaining('canary in progress for release 2 of /config/web/'),
     });
 
-    // A program that starts now decides by the same rule.
+    // An instance that starts mid-canary is assigned by the same rule.
     const late = await client.config(P, { schema, instance: 'web-0' });
     expect(late.value.pool).toBe(programs.get('web-0')!.value.pool);
     late.close();
@@ -81,7 +81,7 @@ describe.each(stores)('a canary on %s', (kind, start) => {
     expect(await client.get(`${P}pool`)).toBe('20');
   });
 
-  it('ends with the release of the others, which tells who refused it', async () => {
+  it('reports which instance rejected it, and is aborted by republishing the stable release', async () => {
     await publish(P, 'pool=50', '-m', 'For the sale', '--canary', 'instance=web-7');
     await expect
       .poll(async () => (await run('config', 'status', P)).stdout, { timeout: 60_000 })
@@ -95,11 +95,11 @@ describe.each(stores)('a canary on %s', (kind, start) => {
     await settled();
     const history = JSON.parse((await run('history', P, '-w', 'json')).stdout);
     expect(history.releases[0]).toMatchObject({ release: 2, only: '1 of 8, ended' });
-    // The number is not used again.
+    // The aborted release number is not reused.
     expect((await publish(P, 'pool=12', '-m', 'Less')).stdout).toContain('Published release 3 of /config/web/');
   });
 
-  it('republishing an aborted canary is not a rollback, but returning to a promoted one is', async () => {
+  it('counts as a rollback when republished only if it was promoted, not if it was aborted', async () => {
     await publish(P, 'pool=20', '-m', 'For the sale', '--canary', '2');
     await publish(`${P}@1`);
     expect((await publish(`${P}@2`)).stdout).toContain(
@@ -116,7 +116,7 @@ describe.each(stores)('a canary on %s', (kind, start) => {
     ]);
   });
 
-  it('history fits 80 columns, with messages under their rows if the columns are wide', async () => {
+  it('fits in 80 columns in history, with the message below its row if the columns are wide', async () => {
     await publish(
       P,
       'pool=20',
@@ -137,7 +137,7 @@ describe.each(stores)('a canary on %s', (kind, start) => {
     expect(lines.filter((line) => line.length > 80)).toEqual([]);
   });
 
-  it('history tells who published a release from who ended its canary', async () => {
+  it('shows its publisher in history separately from the user who promoted it', async () => {
     await publish(P, 'pool=20', '-m', 'For the sale', '--canary', '2', '--author', 'ann');
     expect(await publish(`${P}@2`, '--author', 'bob')).toMatchObject({ code: 0 });
     const { releases } = JSON.parse((await run('history', P, '-w', 'json')).stdout);
@@ -145,7 +145,7 @@ describe.each(stores)('a canary on %s', (kind, start) => {
     expect(releases[0].editors).toEqual(kind === 'Roster' ? ['bob'] : undefined);
   });
 
-  it('--promote-after promotes after the delay, and aborts if an instance rejects the release', async () => {
+  it('is promoted after the --promote-after delay, or aborted if an instance rejects the release', async () => {
     const trial = ['--canary', '2', '--promote-after', '4s'];
     const good = await publish(P, 'pool=20', '-m', 'good', ...trial);
     expect(good).toMatchObject({
@@ -159,7 +159,7 @@ describe.each(stores)('a canary on %s', (kind, start) => {
     expect(new Set(Object.values(pools()))).toEqual(new Set([20]));
   });
 
-  it('--everyone-after is an alias of --promote-after', async () => {
+  it('accepts --everyone-after as an alias of --promote-after', async () => {
     const promoted = await publish(P, 'pool=20', '-m', 'good', '--canary', '2', '--everyone-after', '4s');
     expect(promoted).toMatchObject({
       code: 0,
@@ -169,7 +169,7 @@ describe.each(stores)('a canary on %s', (kind, start) => {
     expect(new Set(Object.values(pools()))).toEqual(new Set([20]));
   });
 
-  it.each(['config publish', 'apply'])('%s validates --promote-after and its alias', async (line) => {
+  it.each(['config publish', 'apply'])('validates --promote-after and its alias in %s', async (line) => {
     const command = line.split(' ');
     const args = line === 'apply' ? [await folder({ pool: '20' }), '--prefix', P, '--force'] : [P, 'pool=20'];
     const errorOf = async (...flags: string[]) => {
@@ -190,7 +190,7 @@ describe.each(stores)('a canary on %s', (kind, start) => {
     expect(help.match(/--everyone-after/g)).toHaveLength(1);
   });
 
-  it('apply tries what is in a folder, and knows it as its own when it is for everyone', async () => {
+  it('can be started by apply, which manages the keys once it is promoted', async () => {
     const apply = async (files: Record<string, string>, ...more: string[]) =>
       run('apply', await folder(files), '--prefix', P, '--prune', '-m', 'From git', ...more);
     expect(await apply({ port: '8080', pool: '10', zone: 'a' })).toMatchObject({ code: 0 });
@@ -201,7 +201,7 @@ describe.each(stores)('a canary on %s', (kind, start) => {
     expect(pools()).toMatchObject({ 'web-1': 20, 'web-2': 10 });
     await publish(`${P}@3`);
     await settled();
-    // No conflict, and what apply has written it may delete.
+    // The promoted values do not conflict, and apply may prune the keys that it wrote.
     const bad = await apply({ port: '8080', pool: '90' }, '--canary', '1', '--everyone-after', '1m');
     expect(bad).toMatchObject({ code: 1, stderr: expect.stringMatching(/web-\d rejected release 4: .*pool/) });
     expect(await apply({ port: '8080', pool: '30' })).toMatchObject({ code: 0 });
@@ -214,12 +214,12 @@ describe.each(stores)('a canary on %s', (kind, start) => {
     });
   });
 
-  it('a program starts with a release while the keys are broken for it, and tells it', async () => {
+  it('starts an instance on the last valid release when the current values are invalid, and reports it', async () => {
     await publish(P, 'pool=20', '-m', 'More');
     await settled();
     const start = () => client.config(P, { schema, instance: 'late' });
     const told = async () => (await run('config', 'status', P)).stdout;
-    // Somebody has changed a key by hand.
+    // A key is changed manually, outside a release.
     await client.put(`${P}pool`, '70');
     let late = await start();
     expect(late.value.pool).toBe(20);
@@ -228,7 +228,7 @@ describe.each(stores)('a canary on %s', (kind, start) => {
       .poll(told, { timeout: 60_000 })
       .toContain('late is running release 2 but rejected the current values: ');
     late.close();
-    // The newest release is broken itself.
+    // The latest release is itself invalid.
     await publish(P, 'pool=80', '-m', 'Too many');
     late = await start();
     expect(late.value.pool).toBe(20);
@@ -239,7 +239,7 @@ describe.each(stores)('a canary on %s', (kind, start) => {
     late.close();
   });
 
-  it('says when nobody would try it, and where there are releases', async () => {
+  it('reports when no instance matches, and lists the prefixes that have releases', async () => {
     expect(await publish(P, 'pool=20', '-m', 'x', '--canary', 'zone=c')).toMatchObject({
       code: 3,
       stderr: expect.stringContaining('no instance matches zone=c (8 subscribed)'),

@@ -30,7 +30,7 @@ const report = (name: string, fields: object, lease = 0n, instance = 'app') =>
   );
 
 describe.concurrent('--promote-after', () => {
-  /** The instance reports in advance that it runs release 2. */
+  /** Runs a canary whose instance reports up front that it is running release 2. */
   async function rollOut(name: string, flags: string[], fields = {}, lease = 0n) {
     await config('publish', name, 'pool=1', '-m', 'first');
     await report(name, { runs: 2, ...fields }, lease);
@@ -56,19 +56,19 @@ describe.concurrent('--promote-after', () => {
     expect(await rollOut('killed', [], {}, ID)).toEqual(aborted('app exited or became unreachable'));
   });
 
-  it('runs --check at the start and at the end', async () => {
+  it('runs --check at the start and end of the canary period', async () => {
     const once = `test ! -e ${site.folder}/ran && touch ${site.folder}/ran || { echo 5xx rate is high; false; }`;
     expect(await rollOut('checked', ['--check', once])).toEqual(aborted('exit status 1: 5xx rate is high'));
     expect(await rollOut('passed', ['--check', 'true'])).toMatchObject({ code: 0, release: 2 });
   });
 
-  it('needs the health of a service that the canary names, unless told otherwise', async () => {
+  it('requires known health for the service that the canary instance reports, unless --no-service is set', async () => {
     await client.put('/catalog/far/n2', JSON.stringify({ ip: '10.0.0.1', port: 80, node: 'n2' }));
     expect(await rollOut('far', [], { service: 'far' })).toEqual(aborted('its health is unknown'));
     expect(await rollOut('blind', ['--no-service'], { service: 'far' })).toMatchObject({ code: 0, release: 2 });
   });
 
-  it('aborts if a hotfix hides the value under test', async () => {
+  it('aborts if a hotfix overrides the value under test', async () => {
     const check = `touch ${site.folder}/began; until test -e ${site.folder}/fixed; do sleep 0.05; done`;
     const outcome = rollOut('hidden', ['--check', check]);
     await vi.waitFor(() => site.read('began'), { timeout: 30_000 });
@@ -77,7 +77,7 @@ describe.concurrent('--promote-after', () => {
     expect(await outcome).toEqual(aborted('/config/hidden/pool was changed during the canary'));
   });
 
-  it("follows the health of the service on the canary's node only", async () => {
+  it("tracks service health only on the canary's node", async () => {
     const put = (service: string, node: string, state: string) =>
       client.put(`/catalog/${service}/${node}`, JSON.stringify({ ip: '10.0.0.1', port: 80, node, state }));
     await Promise.all([put('good', 'n1', 'up'), put('good', 'n2', 'failing'), put('bad', 'n1', 'failing')]);
@@ -94,7 +94,7 @@ describe.concurrent('--promote-after', () => {
   });
 });
 
-it('promote, abort and rollback refuse to do anything else', async () => {
+it('promote, abort and rollback fail when they do not apply to the current state', async () => {
   const codes = async (...lines: string[]) => {
     const found: number[] = [];
     for (const [command, ...args] of lines.map((line) => line.split(' ')))
@@ -111,7 +111,7 @@ it('promote, abort and rollback refuse to do anything else', async () => {
   expect([code, JSON.parse(stdout)]).toMatchObject([1, { release: null, conflicts: [{ key: '/config/strict/pool' }] }]);
 });
 
-it('a rollback is a release also if somebody has restored its values by hand', async () => {
+it('a rollback creates a release even if its values were already restored manually', async () => {
   for (const pool of ['1', '2']) await config('publish', 'manual', `pool=${pool}`, '-m', 'x');
   await client.put('/config/manual/pool', '1');
   expect((await config('rollback', 'manual')).stdout).toContain(
@@ -136,7 +136,7 @@ it('an application rejects only the layer whose canary is invalid', async () => 
   ]);
 });
 
-it('an application whose report is taken over by a namesake keeps one of its own', async () => {
+it('an application writes a separate report if another instance with the same name takes over its report', async () => {
   const app = connect([store.endpoint]);
   onTestFinished(() => app.close());
   await config('publish', 'twins', 'pool=1', '-m', 'x');
@@ -147,7 +147,7 @@ it('an application whose report is taken over by a namesake keeps one of its own
   await expect.poll(count).toBe(2);
 });
 
-it('validates a profile together with its application, in any spelling', async () => {
+it('validates a profile together with its application, regardless of key naming style', async () => {
   const schema = {
     required: ['maxPool'],
     dependentSchemas: { tls: { required: ['cert'], properties: { maxPool: { maximum: 5 } } } },
@@ -162,7 +162,7 @@ it('validates a profile together with its application, in any spelling', async (
   );
 });
 
-it('validates a release as a whole, with its layers, and only warns in a rollback', async () => {
+it('validates a release as a whole, including its layers, but only warns on rollback', async () => {
   await config('publish', 'whole', 'pool=1', '-m', 'x');
   await config('publish', 'whole', 'url=a', '-m', 'x');
   const schema = {
@@ -187,7 +187,7 @@ it('validates a release as a whole, with its layers, and only warns in a rollbac
   });
 });
 
-it('names everyone who has written to a release record, also after a compaction', async () => {
+it('lists every user who has modified a release record, even after a compaction', async () => {
   await config('publish', 'forged', 'pool=1', '-m', 'x', '--author', 'ann');
   const key = '/_roster/releases//config/forged/1';
   const record = Buffer.from((await client.get(key))!.value).toString();
@@ -198,7 +198,7 @@ it('names everyone who has written to a release record, also after a compaction'
   expect(await read()).toMatchObject({ editors: ['ann', 'unknown users'] });
 });
 
-it('prints no control character from a record', async () => {
+it('never prints control characters from a record', async () => {
   const text = 'a\x1b[2J\nRelease 9: b\u202e';
   await config('publish', 'text', 'pool=1', '-m', 'x');
   await report('text', { rejection: { release: 2, why: text } }, 0n, text);
@@ -216,7 +216,7 @@ it('prints no control character from a record', async () => {
   }
 });
 
-it("keeps a team's values out of the reports on a prefix that it shares", async () => {
+it("keeps a team's values out of reports on a shared prefix", async () => {
   const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
   onTestFinished(() => emitWarning.mockRestore());
   await config('publish', 'common', 'mode=safe', '-m', 'x');
@@ -242,7 +242,7 @@ it("keeps a team's values out of the reports on a prefix that it shares", async 
   expect(emitWarning.mock.calls.map(([warning]) => String(warning)).join()).toContain('hunter2 needs the safe mode');
 });
 
-it('rejects an invalid --promote-after in a plan, too', async () => {
+it('rejects an invalid --promote-after even with --plan', async () => {
   const args = ['pool=2', '-m', 'x', '--canary', '1', '--promote-after', 'soon', '--plan'];
   expect(await config('publish', 'planned', ...args)).toMatchObject({
     code: 128,
@@ -250,7 +250,7 @@ it('rejects an invalid --promote-after in a plan, too', async () => {
   });
 });
 
-it('status reads the reports once, however many configurations there are', async () => {
+it('status reads the reports once, regardless of the number of configurations', async () => {
   for (const name of ['one', 'two']) await config('publish', name, 'pool=1', '-m', 'x');
   const range = vi.spyOn(Client.prototype, 'range');
   const { stdout } = await site.ctl('config status -w json');
@@ -261,7 +261,7 @@ it('status reads the reports once, however many configurations there are', async
   expect([JSON.parse(stdout).length > 1, reads.length]).toEqual([true, 3]);
 });
 
-it('--promote-after outlasts a restart of the member', async () => {
+it('--promote-after survives a member restart', async () => {
   await config('publish', 'restart', 'pool=1', '-m', 'first');
   await report('restart', { runs: 2 });
   const check = `touch ${site.folder}/running; until test -e ${site.folder}/down; do sleep 0.05; done`;

@@ -1,4 +1,4 @@
-/** Releases with more changes than --max-txn-ops, on Roster and etcd. */
+/** Tests releases with more changes than --max-txn-ops against Roster and etcd. */
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { Client } from '../../../../client/index.ts';
 import { ClientStore } from '../../../../client/kv/model-store.ts';
@@ -30,7 +30,7 @@ describe.each(stores)('large releases on %s', (_name, start) => {
     expect(await command).toMatchObject({ code: 0, stderr: '' });
     expect(await readKeys()).toEqual({ keys: 1_000, values: [value], revisions: 1 });
   };
-  /** Runs `action` before the commit with this number. */
+  /** Runs `action` just before the nth commit. */
   const interfere = (number: number, action: () => Promise<unknown>) => {
     const { commit } = ClientStore.prototype;
     let commits = 0;
@@ -53,7 +53,7 @@ describe.each(stores)('large releases on %s', (_name, start) => {
     await store?.stop();
   });
 
-  it('applies, promotes, publishes and rolls back 1,000 keys in one revision each, under a schema', async () => {
+  it('applies, promotes, publishes and rolls back 1,000 keys in one revision each, with a schema in place', async () => {
     const path = await folder({ schema: '{"required": ["k0"], "properties": {"k999": {"maxLength": 400}}}' });
     expect((await run('config', 'schema', PREFIX, `${path}/schema`)).code).toBe(0);
     const [a, b] = ['a'.repeat(400), 'b'.repeat(400)];

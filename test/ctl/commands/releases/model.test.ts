@@ -1,4 +1,7 @@
-/** Random commands, writes and restarts against a reference. Real applications and a renderer must run what it predicts. */
+/**
+ * Checks random commands, writes and restarts against a reference model. Real applications and a renderer must run the
+ * values that the model predicts.
+ */
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect, type RosterClient } from '../../../../client/index.ts';
@@ -14,10 +17,10 @@ const compact = (values: Values): Values =>
   Object.fromEntries(Object.entries(values).filter(([, value]) => value !== undefined));
 const differing = (a: Values, b: Values) => Object.keys({ ...a, ...b }).filter((key) => a[key] !== b[key]);
 
-/** Each method returns whether the command succeeds. */
+/** Reference model of releases. Each command method returns whether the real command should succeed. */
 class Reference {
   keys: Values = {};
-  /** Those that have been stable. */
+  /** Releases that have been stable at some point, by number. */
   readonly releases = new Map<number, Values>();
   stable = 0;
   previous = 0;
@@ -112,7 +115,7 @@ afterAll(async () => {
   await store.stop();
 });
 
-it('every instance runs what the reference predicts, and a command that exits with 0 did what it said', async () => {
+it('every instance runs the values that the model predicts, and commands succeed exactly when the model does', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { minLength: 25, maxLength: 25 }), async (steps) => {
       const prefix = `/config/run${++count}/`;

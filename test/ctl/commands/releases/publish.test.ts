@@ -4,7 +4,7 @@ import { temporaryFolders } from '../../folders.ts';
 import { type Outcome, rosterctl } from '../../run-ctl.ts';
 import { type Store, stores } from '../../stores.ts';
 
-/** Releases of a configuration, on Roster and etcd. */
+/** Tests configuration releases against Roster and etcd. */
 describe.each(stores)('config publish on %s', (_name, start) => {
   let store: Store;
   let client: Client;
@@ -28,7 +28,7 @@ describe.each(stores)('config publish on %s', (_name, start) => {
     await store?.stop();
   });
 
-  /** Three releases: port 8080 and host db1; port 9090 and pool 20; pool 50. */
+  /** Publishes three releases: (1) port 8080 and host db1, (2) port 9090 and pool 20, (3) pool 50. */
   async function three(): Promise<void> {
     await client.put('/config/web/port', '8080');
     await client.put('/config/web/db/host', 'db1');
@@ -37,7 +37,7 @@ describe.each(stores)('config publish on %s', (_name, start) => {
     await publish('/config/web/', 'db/pool=50', '-m', 'For the sale');
   }
 
-  it('publishes the keys as they are, then changes in one step', async () => {
+  it('publishes the current keys, then applies changes atomically', async () => {
     await client.put('/config/web/port', '8080');
     expect(await publish('/config/web', '-m', 'First')).toEqual(
       released('Published release 1 of /config/web/: 1 key, no changes.\n'),
@@ -58,14 +58,14 @@ describe.each(stores)('config publish on %s', (_name, start) => {
     expect(await revision()).toBe(before + 1);
     expect(await state()).toEqual({ port: '9090', 'db/pool': '20' });
 
-    // The same command again does nothing.
+    // Repeating the command is a no-op.
     expect(await publish('/config/web/', 'port=9090', 'db/pool=20', '-m', 'More')).toEqual(
       released('Nothing to publish: the stable release (2) already has these values.\n'),
     );
     expect(await revision()).toBe(before + 1);
   });
 
-  it('goes back to a release, and compares and shows releases', async () => {
+  it('rolls back to a release, and compares and shows releases', async () => {
     await three();
     expect(await publish('/config/web/@1', '-m', 'Port is blocked')).toEqual(
       released('Published release 4 of /config/web/ to all instances (rollback to release 1).\n'),
@@ -80,7 +80,7 @@ describe.each(stores)('config publish on %s', (_name, start) => {
     expect((await run('diff', '/config/web/@1')).code).toBe(0);
   });
 
-  it('history shows the releases, and --changes the changes of keys', async () => {
+  it('history lists releases, or key changes with --changes', async () => {
     await three();
     await publish('/config/web/@2');
     await client.put('/config/web/port', '1');
@@ -99,7 +99,7 @@ describe.each(stores)('config publish on %s', (_name, start) => {
     expect((await run('history', '/config/')).stdout).toMatch(/^REVISION/);
   });
 
-  it('overwrites what was changed without a release only with --force, or makes it part of the next one', async () => {
+  it('overwrites drift only with --force, and otherwise includes it in the next release', async () => {
     await three();
     await client.put('/config/web/port', '1');
     expect(await publish('/config/web/@1', '-m', 'Back')).toMatchObject({
@@ -116,7 +116,7 @@ describe.each(stores)('config publish on %s', (_name, start) => {
     expect(await state()).toEqual({ port: '1', 'db/host': 'db1', 'db/pool': '51' });
   });
 
-  it('two who publish at once both succeed, unless they change the same option', async () => {
+  it('allows concurrent publishes unless they change the same option', async () => {
     await three();
     const names = Array.from({ length: 6 }, (_, i) => `own-${i}`);
     const outcomes = await Promise.all(names.map((name) => publish('/config/web/', `${name}=1`, '-m', name)));
@@ -127,12 +127,12 @@ describe.each(stores)('config publish on %s', (_name, start) => {
 
     const same = await Promise.all(names.map((name) => publish('/config/web/', `one=${name}`, '-m', name)));
     const { one } = await state();
-    // Whoever read the store after another had published changes that value; nobody overwrites a value unseen.
+    // A publisher succeeds only if it read the store after the previous publish, so no value is overwritten blindly.
     for (const { code, stderr } of same) if (code !== 0) expect(stderr).toContain(' published release ');
     expect(names).toContain(one);
   });
 
-  it('keeps bytes, leases and 50 releases', async () => {
+  it('preserves binary values and leases, and retains 50 releases', async () => {
     const lease = (await client.leaseGrant(600)).ID;
     await client.put('/config/web/logo', new Uint8Array([0x89, 0xff, 0]), { lease });
     await client.put('/config/web/n', '0');
@@ -158,7 +158,7 @@ describe.each(stores)('config publish on %s', (_name, start) => {
     expect(await state('/config/test/')).toEqual({ port: '1', 'db/host': 'db1', 'db/pool': '20' });
   });
 
-  it('suggests what was probably meant', async () => {
+  it('suggests corrections for likely typos', async () => {
     await client.put('/config/web/port', '8080');
     await publish('/config/web/', '-m', 'First');
     const meant = { '/config/web@1': '/config/web/@1', 'config/web': '/config/web' };
@@ -179,18 +179,18 @@ describe.each(stores)('config publish on %s', (_name, start) => {
     );
   });
 
-  it('apply makes a release when it is given a reason', async () => {
+  it('apply creates a release when given a message', async () => {
     const path = await folder({ port: '8080', 'db/host': 'db1' });
     const apply = (...more: string[]) => run('apply', path, '--prefix', '/config/web/', ...more);
     expect(await apply('-m', 'From git')).toEqual(released('Published release 1 of /config/web/ to all instances.\n'));
     expect(await apply('-m', 'From git')).toEqual(released('Nothing to change.\n'));
     await publish('/config/web/', 'port=9090', '-m', 'By hand');
-    // A pipeline does not repeat what was taken back.
+    // A pipeline must not reapply a value that was manually overridden.
     expect(await apply('-m', 'From git')).toMatchObject({ code: 1, stdout: expect.stringContaining('1 conflict') });
     expect((await apply('-m', 'From git', '--force')).stdout).toContain('Published release 3 of /config/web/');
   });
 
-  it('says what is wrong, and changes nothing', async () => {
+  it('reports invalid input and changes nothing', async () => {
     await three();
     const before = await revision();
     const mistakes: [string[], number, string][] = [
@@ -213,7 +213,7 @@ describe.each(stores)('config publish on %s', (_name, start) => {
     expect(await revision()).toBe(before);
   });
 
-  it('refuses more changes or values than one transaction can have', async () => {
+  it('rejects a release with too many changes or too much data for one transaction', async () => {
     const options = Array.from({ length: 1_001 }, (_, i) => `n${i}=1`);
     for (const flags of [[], ['--plan']]) {
       expect(await publish('/config/web/', ...options, '-m', 'x', ...flags)).toMatchObject({
@@ -228,7 +228,7 @@ describe.each(stores)('config publish on %s', (_name, start) => {
     });
   });
 
-  it('history shows the changes of keys to a user who may not read releases', async () => {
+  it('history shows key changes to a user who cannot read releases', async () => {
     await three();
     for (const line of [
       'user add root:x',

@@ -1,4 +1,4 @@
-/** Two teams whose users have role presets. */
+/** Tests isolation between two teams whose users are created from role presets. */
 
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { connect, type RosterClient } from '../../../../client/index.ts';
@@ -8,7 +8,7 @@ import { type Store, stores } from '../../stores.ts';
 
 const ROOT = 'root:pw';
 const ROLES = ['application', 'renderer', 'publisher'] as const;
-/** One name begins with the other. */
+/** One team name is deliberately a prefix of the other. */
 const TEAMS = ['web', 'web-admin'] as const;
 const prefixesOf = (team: string) =>
   ROLES.flatMap((role) => listGrants(role, { prefix: [`/config/${team}/`], service: [], node: [`${team}-host`] }))
@@ -63,7 +63,7 @@ describe.each(stores)('two teams on %s', (kind, start) => {
     await store?.stop();
   });
 
-  it.each(TEAMS)('each role of %s does its whole job', async (team) => {
+  it.each(TEAMS)('each role in team %s can complete its workflow', async (team) => {
     const [prefix, host] = [`/config/${team}/`, `${team}-host`];
     const publisher = `${team}-publisher:pw`;
     const emitWarning = vi.spyOn(process, 'emitWarning');
@@ -103,7 +103,7 @@ describe.each(stores)('two teams on %s', (kind, start) => {
     emitWarning.mockRestore();
   });
 
-  it('denies every read and write across teams, through every interface', async () => {
+  it('denies all cross-team reads and writes through every interface', async () => {
     const { stdout } = await site.ctl('get --prefix / --keys-only', {}, ROOT);
     const keys = stdout.split('\n').filter(Boolean);
     // The presets cover every key that the teams have written.
@@ -150,12 +150,12 @@ describe.each(stores)('two teams on %s', (kind, start) => {
     }
   });
 
-  it('names the key that a user may not write', async () => {
+  it('names the key that a user is not allowed to write', async () => {
     const { stderr } = await site.ctl('config publish /config/web/ pool=9 -m x', {}, 'web-application:pw');
     expect(stderr).toContain('permission denied: cannot write the key "/config/web/pool"');
   });
 
-  it('works with the broad grants of 0.2.0', async () => {
+  it('works with the broad grants used in version 0.2.0', async () => {
     site.users = { operator: 'old:pw' };
     await succeed('config publish /config/old/ pool=1 -m first');
     const config = await login('old').config('/config/old/', { instance: 'app' });

@@ -6,7 +6,7 @@ import { startRoster } from '../../../support/roster.ts';
 import { fill } from '../../fill.ts';
 import { type RunOptions, rosterctl } from '../../run-ctl.ts';
 
-/** rosterctl restore on Roster and etcd. */
+/** Tests rosterctl restore against Roster and etcd. */
 
 interface Store {
   readonly endpoint: string;
@@ -97,7 +97,7 @@ describe.each(stores)('restore on %s', (_name, start) => {
     expect(await state()).toEqual(before);
   });
 
-  it('asks on a terminal, and skips keys that change meanwhile', async () => {
+  it('prompts on a terminal, and skips keys that change in the meantime', async () => {
     await client.put('/a/1', 'old');
     await client.put('/a/2', 'old');
     const good = await revision();
@@ -123,7 +123,7 @@ describe.each(stores)('restore on %s', (_name, start) => {
     expect(await state()).toEqual({ '/a/1': 'old', '/a/2': 'theirs' });
   });
 
-  it('attaches keys to live leases, and skips keys whose lease has ended', async () => {
+  it('reattaches keys to live leases, and skips keys whose lease has expired', async () => {
     const live = (await client.leaseGrant(600)).ID;
     const ended = (await client.leaseGrant(600)).ID;
     await client.put('/l/live', '1', { lease: live });
@@ -147,7 +147,7 @@ describe.each(stores)('restore on %s', (_name, start) => {
     await client.leaseRevoke(live);
   });
 
-  it('restores more keys than one page or one transaction holds', async () => {
+  it('restores more keys than fit in one page or one transaction', async () => {
     const values = Array.from({ length: 700 }, (_, i) => ({ key: `/many/${i}`, value: `${i}`.repeat(200) }));
     await fill(client, values);
     const before = await state();
@@ -159,7 +159,7 @@ describe.each(stores)('restore on %s', (_name, start) => {
     expect(await state()).toEqual(before);
   });
 
-  it('rejects compacted and future revisions, and names the available ones', async () => {
+  it('rejects compacted and future revisions, and reports the available range', async () => {
     await client.put('/c', '1');
     const old = await revision();
     await client.put('/c', '2');

@@ -20,7 +20,7 @@ describe.each(stores)('config schema on %s', (name, start) => {
   });
   afterAll(() => store?.stop());
 
-  it('sets a schema only when all values fit, shows it and deletes it', async () => {
+  it('sets a schema only if all existing values match, then shows and deletes it', async () => {
     await ctl('put /a/port http');
     expect(await set('/a')).toMatchObject({
       code: 1,
@@ -41,13 +41,13 @@ describe.each(stores)('config schema on %s', (name, start) => {
     expect((await ctl('put /a/port http')).code).toBe(0);
   });
 
-  it('leaves the values below a nearer schema to that one', async () => {
+  it('skips values that are covered by a more specific schema', async () => {
     await set('/b/inner/');
     await ctl('put /b/inner/port 80');
     expect((await set('/b/', '{"additionalProperties": false}')).code).toBe(0);
   });
 
-  it('reads the file as people save it', async () => {
+  it('accepts files with a BOM, UTF-16 encoding or YAML syntax', async () => {
     const files = {
       'bom.json': `\ufeff${PORT}\r\n`,
       'wide.json': Buffer.from(`\ufeff${PORT}`, 'utf16le'),
@@ -66,17 +66,17 @@ describe.each(stores)('config schema on %s', (name, start) => {
     ['{"port": 8080}', 'standard input: '],
     ['{"listen": 8080}', 'the schema defines no keys'],
     [`{"properties": {}, "title": "${'a'.repeat(70_000)}"}`, 'schemas are limited to 64 KiB'],
-  ])('names what is wrong with a file: %#', async (text, cause) => {
+  ])('explains why a schema file is invalid: %#', async (text, cause) => {
     expect(await set('/d/', text)).toMatchObject({ code: 3, stderr: expect.stringContaining(cause) });
   });
 
-  it('names the order of its arguments if there is no such file', async () => {
+  it('hints at the argument order if the file does not exist', async () => {
     expect((await ctl('config schema schema.json /no/web/')).stderr).toContain(
       'specify the prefix first, then the file',
     );
   });
 
-  it('needs --force where services register, and never applies to the records of Roster', async () => {
+  it("requires --force on service registration prefixes, and never applies to Roster's internal records", async () => {
     await ctl('put /own/web/1 10.0.0.1:80 --ttl 600');
     for (const prefix of ['/services/', '/catalog/web/', '/own/']) {
       expect(await set(prefix)).toMatchObject({ code: 1, stderr: expect.stringContaining('blocks all registrations') });
@@ -85,7 +85,7 @@ describe.each(stores)('config schema on %s', (name, start) => {
     for (const prefix of ['/', '/_roster/failures/']) expect((await set(prefix, PORT, ' --force')).code).toBe(128);
   });
 
-  it('gives up on a pattern that never ends', async () => {
+  it('times out on a pattern with catastrophic backtracking', async () => {
     await ctl(`put /e/name ${'a'.repeat(100)}!`);
     expect(await set('/e/', '{"properties": {"name": {"pattern": "^(a+)+$"}}}')).toMatchObject({
       code: 1,
@@ -93,7 +93,7 @@ describe.each(stores)('config schema on %s', (name, start) => {
     });
   });
 
-  it('stops publish and apply before they write, also in a plan and for a trial', async () => {
+  it('blocks publish and apply before they write, including plans and canaries', async () => {
     await ctl('config publish /f/ port=80 -m first');
     await set('/f/');
     const client = connect(store.endpoint);
@@ -114,7 +114,7 @@ describe.each(stores)('config schema on %s', (name, start) => {
     }
   });
 
-  it('names the schema that stands in the way back, and never stops the end of a trial', async () => {
+  it('names the schema that blocks a rollback, and never blocks aborting a canary', async () => {
     await ctl('config publish /g/ port=http -m first');
     await ctl('config publish /g/ port=80 -m second');
     const client = connect(store.endpoint);

@@ -1,4 +1,7 @@
-/** The service and node commands on Roster and etcd, where every user has only the permissions that docs/keys.md lists. */
+/**
+ * Tests the service and node commands against Roster and etcd. Each user has only the permissions listed in
+ * docs/keys.md.
+ */
 
 import { createServer } from 'node:net';
 import { describe, type ExpectStatic, it } from 'vitest';
@@ -30,7 +33,10 @@ async function addUser(site: Site, name: string, grants: readonly string[]): Pro
   return `${name}:pw`;
 }
 
-/** A site with authentication. The user `old` has the permissions of an agent of 0.2.0, and those for holds. */
+/**
+ * Runs a test with authentication enabled. The user `old` has the permissions of a 0.2.0 agent, plus those needed for
+ * holds.
+ */
 async function withSite(start: () => Promise<Store>, run: (site: Site) => Promise<void>): Promise<void> {
   const store = await start();
   const site = new Site(store.endpoint);
@@ -167,7 +173,7 @@ describe.concurrent.each(stores)('on %s', (kind, start) => {
       expect(warnings.filter((warning) => /permission|cannot (?:report|publish)/.test(warning))).toEqual([]);
     }));
 
-  it('reports a vanished node and its held instances, but not a restart or a clean stop', ({ expect }) =>
+  it('reports a lost node and its held instances, but not a restart or a clean shutdown', ({ expect }) =>
     withSite(start, async (site) => {
       const { ok, fails } = expectations(site, expect);
       const port = await freePort();
@@ -247,7 +253,7 @@ describe.concurrent.each(stores)('on %s', (kind, start) => {
     }));
 });
 
-it('drains a command that runs under exec, and lists each of its agents', async ({ expect }) => {
+it("drains a command running under exec, and lists each of the node's agents", async ({ expect }) => {
   const store = await stores[0]![1]();
   const site = new Site(store.endpoint);
   try {

@@ -4,7 +4,7 @@ import { instanceKeys, processKeys } from '../../../model/fleet/keys.ts';
 import { contents, startStore } from '../../../registrator/store.ts';
 import { rosterctl } from '../../run-ctl.ts';
 
-it('clears the overrides of a stopped node, and only those', async () => {
+it('clears only the overrides of the stopped node', async () => {
   const store = await startStore();
   const client = new Client({ endpoints: [store.endpoint] });
   onTestFinished(() => {

@@ -1,4 +1,4 @@
-/** Taking the last healthy instance out of use warns, and `--min-remaining` prevents it. */
+/** Removing the last healthy instance from rotation prints a warning, and `--min-remaining` prevents it. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../../../client/etcd/client.ts';
 import { Site } from '../../../e2e/fleet/site.ts';
@@ -76,7 +76,7 @@ describe.each(stores)('on %s', (_kind, start) => {
     expect(await site.ctl('node drain a')).toMatchObject({ code: 0, stderr: WARNING });
   });
 
-  it('lets only as many concurrent commands succeed as leave enough instances', async () => {
+  it('enforces --min-remaining across concurrent commands', async () => {
     const nodes = ['a', 'b', 'c', 'd', 'e'];
     await startAgents(...nodes);
     const outcomes = await Promise.all(
@@ -87,7 +87,7 @@ describe.each(stores)('on %s', (_kind, start) => {
     expect(await listOverrides()).toHaveLength(2);
   });
 
-  it('drains all or none of the services of a large node', async () => {
+  it('drains either all or none of the services on a large node', async () => {
     const services = Array.from({ length: 70 }, (_, index) => ({ name: `s${index}`, port: 100 + index }));
     await site.agent('a', services);
     for (const { name } of services.slice(0, -1)) await put(instanceKeys(name, 'b'));

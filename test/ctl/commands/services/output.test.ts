@@ -12,7 +12,7 @@ const COLUMNS: Column<string[]>[] = ['ID', 'NODE', 'ADDRESS', 'TAGS', 'DETAIL'].
   isOptional: at > 0,
 }));
 
-it('fits a table into 80 columns without cutting an ID or passing on a control character', () => {
+it('fits a table in 80 columns without truncating an ID or emitting a control character', () => {
   const unit = fc.constantFrom('a', 'b', ' ', '\u001b', '\n', '\u009b', '\u202e');
   const text = (maxLength: number) => fc.string({ unit, maxLength, size: 'max' });
   const row = fc.tuple(
@@ -32,7 +32,7 @@ it('fits a table into 80 columns without cutting an ID or passing on a control c
   );
 });
 
-it('says how long a node has been unreachable at least, and whether other processes remain', () => {
+it('reports the minimum time a node has been unreachable, and whether other processes remain', () => {
   const describe = (keys: Record<string, string>, seconds: number) => {
     const records = Object.entries(keys).flatMap(([key, value]) => readFleetKey({ key, value, lease: '1' }) ?? []);
     return describeUnreachable(buildFleet(records).nodes[0]!, seconds);

@@ -17,7 +17,7 @@ interface Server {
   stop(): Promise<void>;
 }
 
-/** The servers for rosterctl; etcdctl always runs on etcd. */
+/** The servers that rosterctl runs against. etcdctl always runs against etcd. */
 const servers: readonly [string, () => Promise<Server>][] = [
   ['etcd', () => startEtcd(etcd, ['--enable-v2'])],
   ['Roster', () => startRoster()],
@@ -41,13 +41,13 @@ const differences: readonly Difference[] = [
   },
 ];
 
-/** Roster gives no permissions to unauthenticated clients (docs/etcd-differences.md). */
+/** Roster grants no permissions to unauthenticated clients (docs/etcd-differences.md). */
 const noGuest: readonly Difference[] = [
   { command: /^\$ etcdctl set \/app\/x 1$/, why: 'Roster has no guest', equal: () => '' },
   { command: /role (?:revoke|get) guest/, why: 'Roster has no role guest', equal: () => '' },
 ];
 
-/** Masks what differs between two servers: times, and on request indexes. */
+/** Masks values that differ between servers: times and, optionally, indexes. */
 function masked(block: string, indexes: boolean): string {
   const text = told(block)
     .replace(/"expiration":"[^"]+"/g, '"expiration":"#"')
@@ -60,7 +60,7 @@ function masked(block: string, indexes: boolean): string {
     .replace(/\/\d{20}$/gm, '/#');
 }
 
-describe.skipIf(etcd === undefined || etcdctl === undefined)('the v2 commands print the same as etcdctl', () => {
+describe.skipIf(etcd === undefined || etcdctl === undefined)('v2 command output matches etcdctl', () => {
   const scripts: readonly [string, readonly Step[]][] = [
     ['for keys, directories, watches and members', keys],
     ['for users and roles', users],

@@ -146,7 +146,7 @@ export const users: Step[] = [
   w('-u root:wrong user list'),
   root('role revoke guest --path /* --readwrite'),
   root('role get guest'),
-  // Without a user, the same command has failed on Roster, which has no guest role.
+  // The earlier unauthenticated run of this command failed on Roster, which has no guest role.
   root('set /app/x 1'),
   w('set /app/x 2'),
   w('get /app/x'),

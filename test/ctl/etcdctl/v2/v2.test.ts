@@ -9,7 +9,7 @@ import { type RunningEtcd, startEtcd } from '../../../support/etcd.ts';
 import { findPeer } from '../../../support/peers.ts';
 import { type RunOptions, rosterctl } from '../../run-ctl.ts';
 
-/** v2 commands that run until interrupted or read files, and the parsing of their flags. */
+/** Tests v2 commands that run until interrupted or read files, and their flag parsing. */
 
 const etcd = findPeer('etcd');
 
@@ -35,7 +35,7 @@ describe.skipIf(etcd === undefined)('v2 commands on etcd --enable-v2', () => {
     };
   };
 
-  it('are chosen by --api, by the environment or by their name', async () => {
+  it('are selected by --api, by the environment or by command name', async () => {
     expect((await ctl('set /g/a 1')).stdout).toBe('1\n');
     expect((await ctl('--api 2 get /g/a')).stdout).toBe('1\n');
     expect((await ctl('get --api=2 /g/a')).stdout).toBe('1\n');
@@ -45,7 +45,7 @@ describe.skipIf(etcd === undefined)('v2 commands on etcd --enable-v2', () => {
     expect((await ctl('cluster-h')).stdout).toContain('cluster is healthy');
   });
 
-  it('watch one change or all, from an index on', async () => {
+  it('watch one change or all changes after a given index', async () => {
     const index = await indexOf('-o extended set /w/a 1');
     await ctl('set /w/a 2');
     await ctl('mkdir /w/dir');
@@ -73,7 +73,7 @@ describe.skipIf(etcd === undefined)('v2 commands on etcd --enable-v2', () => {
     expect((await ctl('exec-watch /x')).stderr).toBe('Error:  key and command to exec required\n');
   });
 
-  it('name the next index to watch when the requested one is outdated', async () => {
+  it('suggest the next index to watch when the requested index is outdated', async () => {
     const writes = Array.from({ length: 1_010 }, (_, i) => i);
     while (writes.length > 0) {
       const some = writes.splice(0, 50);
@@ -96,14 +96,14 @@ describe.skipIf(etcd === undefined)('v2 commands on etcd --enable-v2', () => {
     expect((await ctl('set /a 1 --ttl x')).code).toBe(1);
   });
 
-  it('try the next endpoint when one does not answer', async () => {
+  it('fail over to the next endpoint when one is unreachable', async () => {
     const list = `127.0.0.1:1,${store.endpoint}`;
     expect((await ctl(`--endpoints ${list} set /next 1`)).stdout).toBe('1\n');
     expect((await ctl(`-C ${list} ls /next`)).stdout).toBe('/next\n');
     expect((await ctl('ls /next', { env: { ETCDCTL_ENDPOINTS: '', ETCDCTL_PEERS: list } })).stdout).toBe('/next\n');
   });
 
-  it('import a snapshot of etcd 0.4', async () => {
+  it('import an etcd 0.4 snapshot', async () => {
     const folder = await mkdtemp(join(tmpdir(), 'rosterctl-'));
     try {
       const file = join(folder, 'snap.json');
@@ -141,7 +141,7 @@ describe.skipIf(etcd === undefined)('v2 commands on etcd --enable-v2', () => {
 });
 
 describe('a server without the v2 API', () => {
-  it('causes an error with a hint to --enable-v2', async () => {
+  it('causes an error that suggests --enable-v2', async () => {
     const server = createServer((_request, response) => response.writeHead(404).end('404 page not found'));
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
@@ -158,7 +158,7 @@ describe('a server without the v2 API', () => {
   });
 });
 
-it('rosterctl does not repeat a write at another endpoint when the first one may have applied it', async () => {
+it('rosterctl does not retry a write on another endpoint if the first may have applied it', async () => {
   const seen: string[] = [];
   const listen = async (answer: (response: ServerResponse) => void) => {
     const server = createServer((request, response) => {
@@ -216,8 +216,8 @@ const tree = {
   ),
 };
 
-describe('snapshots of etcd 0.4', () => {
-  it('are read as files and as plain trees', () => {
+describe('etcd 0.4 snapshots', () => {
+  it('are parsed from both snapshot files and bare JSON trees', () => {
     const inner = JSON.stringify(tree);
     const keys = (text: string) => entriesOf(text, [], Date.now())?.map(({ key }) => key);
     expect(keys(inner)).toEqual(['/old/a', '/old/leased', '/old/sub/b']);

@@ -7,7 +7,7 @@ import { freePort } from '../../../support/ports.ts';
 import { type RunningCluster, startCluster, startRoster } from '../../../support/roster.ts';
 import { type Outcome, type RunOptions, rosterctl } from '../../run-ctl.ts';
 
-/** A TCP proxy in front of a server. `cut` drops its connections, `mend` listens on the same port again. */
+/** A TCP proxy in front of a server. `disconnect` drops all connections, and `listen` reopens the same port. */
 class CuttableProxy {
   readonly #target: { host: string; port: number };
   readonly #sockets = new Set<Socket>();
@@ -58,13 +58,13 @@ class CuttableProxy {
   }
 }
 
-/** Runs commands against the endpoints that are current at the time of the call. */
+/** Creates a command runner that resolves the endpoints on each call. */
 const ctlAt =
   (endpoints: () => string) =>
   (line: string, options: RunOptions = {}): Promise<Outcome> =>
     rosterctl(line.split(' '), { ...options, env: { ETCDCTL_ENDPOINTS: endpoints(), ...options.env } });
 
-describe('rosterctl on three members', () => {
+describe('rosterctl on a three-member cluster', () => {
   let cluster: RunningCluster;
   const ctl = ctlAt(() => cluster.endpoints.join(','));
   beforeAll(async () => {
@@ -72,7 +72,7 @@ describe('rosterctl on three members', () => {
   });
   afterAll(() => cluster?.stop());
 
-  it('move-leader transfers leadership, and needs the endpoint of the leader', async () => {
+  it("move-leader transfers leadership and requires the leader's endpoint", async () => {
     const statuses = JSON.parse((await ctl('endpoint status -w json')).stdout.replace(/:(\d{16,})/g, ':"$1"'));
     const leader = statuses[0].Status.leader as string;
     const follower = statuses
@@ -99,7 +99,7 @@ describe('rosterctl on three members', () => {
     });
   });
 
-  it('endpoint status, health, hashkv and defrag ask every member with --cluster', async () => {
+  it('endpoint status, health, hashkv and defrag query every member with --cluster', async () => {
     const only = `--endpoints ${cluster.members[0]!.endpoint} --cluster`;
     expect((await ctl(`endpoint status ${only}`)).stdout.trim().split('\n')).toHaveLength(3);
     const health = await ctl(`endpoint health ${only} -w table`);
@@ -116,7 +116,7 @@ describe('rosterctl on three members', () => {
     ).toHaveLength(3);
   });
 
-  it('doctor --before-upgrade says that the members can be replaced, and names the last snapshot', async () => {
+  it('doctor --before-upgrade reports that the cluster is ready, and when the last snapshot was saved', async () => {
     const folder = await mkdtemp(join(tmpdir(), 'rosterctl-fin-'));
     try {
       const saved = await ctl(`snapshot save ${folder}/snap.db --endpoints ${cluster.members[0]!.endpoint}`);
@@ -130,7 +130,7 @@ describe('rosterctl on three members', () => {
     }
   });
 
-  it('member add, update and remove change the members, and promote refuses an unstarted learner', async () => {
+  it('member add, update and remove change the membership, and promote rejects an unstarted learner', async () => {
     const added = await ctl('member add four --learner --peer-urls http://127.0.0.1:1');
     const id =
       /^Member\s+([0-9a-f]+) added as learner to cluster\s+[0-9a-f]+\n\nETCD_NAME="four"\nETCD_INITIAL_CLUSTER=".*four=http:\/\/127\.0\.0\.1:1.*"\nETCD_INITIAL_ADVERTISE_PEER_URLS="http:\/\/127\.0\.0\.1:1"\nETCD_INITIAL_CLUSTER_STATE="existing"\n$/.exec(
@@ -156,7 +156,7 @@ describe('rosterctl on three members', () => {
     );
   });
 
-  it('doctor reports stopped members and a lost majority', async () => {
+  it('doctor reports stopped members and loss of quorum', async () => {
     const [a, b, c] = cluster.members;
     await b!.kill();
     const one = await ctl(`doctor --endpoints ${a!.endpoint} --dial-timeout 1s`);
@@ -203,7 +203,7 @@ it('doctor reports a member of the initial cluster that was never started', asyn
   }
 });
 
-describe('rosterctl without a connection', () => {
+describe('rosterctl on connection failures', () => {
   it('resumes a watch after a server restart has invalidated its token', {
     timeout: 120_000,
   }, async () => {
@@ -241,7 +241,7 @@ describe('rosterctl without a connection', () => {
       expect((await root('put /r/a after')).code).toBe(0);
       const outcome = await watching;
       expect(outcome.stdout).toContain('PUT\n/r/a\nafter\n');
-      // On a busy machine, the restart takes so long that the watch reports it.
+      // On a busy machine, the restart can take long enough for the watch to report the outage.
       expect({ code: outcome.code, stderr: outcome.stderr }).toEqual({
         code: 5,
         stderr: expect.stringMatching(/^(?:waiting for a connection: .*\nhint: .*\n)?$/),
@@ -260,7 +260,7 @@ describe('rosterctl without a connection', () => {
     ['nothing', '', false],
     ['nothing, with --rev', '--rev 1', false],
   ])(
-    'names the compacted revisions that a disconnected watch has missed (received before: %s)',
+    'reports the compacted revisions that a disconnected watch missed (previously received: %s)',
     async (_what, flags, before) => {
       const store = await startRoster();
       const proxy = await CuttableProxy.to(store.endpoint);
@@ -305,7 +305,7 @@ describe('rosterctl without a connection', () => {
     },
   );
 
-  it('names the endpoint and a remedy when no server answers', async () => {
+  it('reports the endpoint and a remedy when no server is reachable', async () => {
     const gone = await rosterctl('get a --endpoints 127.0.0.1:1 --dial-timeout 100ms'.split(' '));
     expect(gone.code).toBe(1);
     expect(gone.stderr).toMatch(

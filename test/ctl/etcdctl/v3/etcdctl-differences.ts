@@ -1,16 +1,16 @@
 /**
- * Known differences between the output of rosterctl, which follows etcdctl 3.7, and of etcdctl 3.4 in Debian, with
- * their reasons. The remaining output is still compared.
+ * Known output differences between rosterctl, which matches etcdctl 3.7, and Debian's etcdctl 3.4, each with a reason.
+ * The rest of the output is still compared.
  */
 export interface Difference {
-  /** Matches the first line of a block of the transcript. */
+  /** Matched against the first line of a transcript block. */
   command: RegExp;
   why: string;
-  /** The part of the block that must be equal. */
+  /** Extracts the part of the block that must match. */
   equal: (block: string) => string;
 }
 
-/** A block without the log lines of etcdctl's client, the hints of rosterctl, and its fields about authors. */
+/** Strips etcdctl's client log lines and rosterctl's hints and author fields from a block. */
 export function told(block: string): string {
   return block
     .split('\n')

@@ -21,13 +21,13 @@ it.each([
     { hash: 2 },
     'compare hashes only within each group: new (Roster 0.2.0); old (3.7.1)',
   ],
-])('says whether hashes can be compared that %s', async (_what, endpoint, answer, text) => {
+])('reports whether hashes are comparable when they %s', async (_what, endpoint, answer, text) => {
   const why = await incomparable([hashed('new', {}), hashed(endpoint, answer)], releaseOf);
   if (text === undefined) expect(why).toBeUndefined();
   else expect(why).toContain(text);
 });
 
-it('does not hide different data behind the differences between releases', async () => {
+it('does not attribute a data mismatch to version differences', async () => {
   const hashes = [hashed('new', {}), hashed('old', { hash: 3 }), hashed('newer', { hash: 2 })];
   expect(await incomparable(hashes, releaseOf)).toContain(
     'the data differs between new, newer, which run the same version',

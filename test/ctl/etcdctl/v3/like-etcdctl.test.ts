@@ -10,14 +10,14 @@ import { differences, told } from './etcdctl-differences.ts';
 import { mistakes } from './mistakes-script.ts';
 
 /**
- * Runs the same commands with rosterctl and Debian's etcdctl, each on its own store, and compares output and exit
+ * Runs the same commands with rosterctl and Debian's etcdctl, each against its own server, and compares output and exit
  * codes.
  */
 
 const found = { etcd: findPeer('etcd'), etcdctl: findPeer('etcdctl') };
 const peers = found.etcd && found.etcdctl ? { etcd: found.etcd, etcdctl: found.etcdctl } : undefined;
 
-describe.skipIf(peers === undefined)('rosterctl prints the same as etcdctl', () => {
+describe.skipIf(peers === undefined)('rosterctl output matches etcdctl', () => {
   const scripts: readonly [string, readonly Step[]][] = [
     ['for keys, leases, watches and members in every format', script],
     ['for users, roles and maintenance', adminScript],
@@ -44,7 +44,7 @@ describe.skipIf(peers === undefined)('rosterctl prints the same as etcdctl', () 
   });
 });
 
-describe.skipIf(peers === undefined)('rosterctl prints the same for Roster as for etcd', () => {
+describe.skipIf(peers === undefined)('rosterctl output is the same on Roster and etcd', () => {
   it.each([
     ['for keys, leases, watches and members in every format', script],
     ['for invalid commands', mistakes],
@@ -54,7 +54,7 @@ describe.skipIf(peers === undefined)('rosterctl prints the same for Roster as fo
     try {
       const expected = await runScript(rosterctlRun, theirs.endpoint, steps);
       const actual = await runScript(rosterctlRun, ours.endpoint, steps);
-      // The status differs between servers.
+      // Endpoint status is expected to differ between servers.
       const comparable = (blocks: string[]) =>
         blocks.map(told).filter((block) => !/^\$ etcdctl endpoint status/.test(block));
       expectSameCommands(comparable(actual), comparable(expected));

@@ -1,6 +1,6 @@
 import { type Step, w } from '../../../e2e/etcdctl-script.ts';
 
-/** Invalid command lines, and abbreviated commands. */
+/** Invalid command lines, followed by unusual and abbreviated commands. */
 export const mistakes: Step[] = [
   w('put'),
   w('put a b --lease=zz'),
@@ -86,7 +86,7 @@ export const mistakes: Step[] = [
   w('lease grant -- -5'),
   w('compaction -- -5'),
   w('get dash --rev=-5'),
-  // Abbreviations are valid while they are unambiguous.
+  // Abbreviations are valid as long as they are unambiguous.
   w('compac 1'),
   w('lease tim 1'),
   w('endp heal'),

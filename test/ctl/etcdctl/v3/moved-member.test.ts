@@ -3,7 +3,7 @@ import { freePort } from '../../../support/ports.ts';
 import { startCluster } from '../../../support/roster.ts';
 import { rosterctl } from '../../run-ctl.ts';
 
-it('doctor reports a member at an address that the cluster does not know, until it is updated', async () => {
+it('doctor reports a member whose peer URL has changed until the membership is updated', async () => {
   const cluster = await startCluster(3);
   const ctl = (...args: string[]) => rosterctl(['--endpoints', cluster.endpoints.join(','), ...args]);
   try {

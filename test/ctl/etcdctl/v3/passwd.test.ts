@@ -4,7 +4,7 @@ import { rosterctl } from '../../run-ctl.ts';
 import { stores } from '../../stores.ts';
 
 describe.each(stores)('user passwd on %s', (_name, start) => {
-  it('reports success only for a password that works', async () => {
+  it('reports success only if the new password works', async () => {
     const store = await start();
     onTestFinished(() => store.stop());
     const run = (line: string) =>
@@ -19,7 +19,7 @@ describe.each(stores)('user passwd on %s', (_name, start) => {
   });
 });
 
-it('the console rejects a password for a user without one, and the RPC ignores it like etcd', async () => {
+it('the console rejects a password change for a passwordless user, while the RPC ignores it as etcd does', async () => {
   const store = await startRoster();
   onTestFinished(() => store.stop());
   for (const user of [['ann', '--no-password'], ['bob:old']])

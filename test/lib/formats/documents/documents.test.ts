@@ -1,4 +1,4 @@
-/** Configuration files to keys, without a store. */
+/** Tests converting configuration files to keys, without a store. */
 import fc from 'fast-check';
 import { stringify as toToml } from 'smol-toml';
 import { describe, expect, it } from 'vitest';
@@ -19,7 +19,7 @@ const keysOf = (file: string, text: string | Buffer) =>
 const names = fc.string({ unit: fc.constantFrom(...'a0/.[]{}()"%\né', '[null]', '%2F', '("', '")') });
 
 describe('keys', () => {
-  it('hold any path and marker', () => {
+  it('round-trip any path and marker', () => {
     const path = fc.record({
       steps: fc.array(
         names.map((name) => toStep(name)),
@@ -34,7 +34,7 @@ describe('keys', () => {
     );
   });
 
-  it('hold any Spring property name', () => {
+  it('round-trip any Spring property name', () => {
     const stored = (name: string) => parseKey(formatKey({ steps: parsePropertyName(name) }), true).steps;
     fc.assert(
       fc.property(names, (name) => formatPropertyName(stored(name)) === name),
@@ -42,7 +42,7 @@ describe('keys', () => {
     );
   });
 
-  it('conflict with leftovers of a longer list or another type', () => {
+  it('conflict with keys left over from a longer list or a different type', () => {
     const pair = (key: string) => ({ key, value: '' });
     const conflicts = createConflictTest(['l[]', 'l/0', 'n[null]', 'm/a', 'v'].map(pair));
     const leftovers = ['l/1', 'l/0/x', 'n', 'm{}', 'm', 'v[]', 'v/x', 'm/b', 'other'];
@@ -51,7 +51,7 @@ describe('keys', () => {
 });
 
 describe('a lossless import', () => {
-  it('gives the same keys for JSON, YAML and TOML', () => {
+  it('produces the same keys for JSON, YAML and TOML', () => {
     const { map } = fc.letrec((tie) => ({
       node: fc.oneof(
         { maxDepth: 3 },
@@ -120,12 +120,12 @@ describe('a lossless import', () => {
     ['a.properties', 'a=1\nb=C:\\users'],
     ['a.env', 'A=1\nB'],
     ['a.env', 'A=1\nB="x'],
-  ])('rejects %s with its line: %j', (file, text) => {
+  ])('rejects %s and reports the line number: %j', (file, text) => {
     expect(() => keysOf(file, text)).toThrow(new RegExp(`^${file}.*line 2`));
   });
 });
 
-it("--flatten keeps confd's keys, stores no NaN, and warns about each loss", () => {
+it('--flatten produces the same keys as confd, never stores NaN, and warns about every lossy conversion', () => {
   const warnings: string[] = [];
   const text = 'a: [., e2, 12e4567, 1e3]\nb: []\nc:\nd/e: x\n---\nf: 1';
   const keys = flattenLikeConfd('a.yml', Buffer.from(text), (warning) => warnings.push(warning));
@@ -150,7 +150,7 @@ describe('a Spring repository', () => {
       ),
     );
 
-  it("keeps Spring's precedence and values", () => {
+  it("preserves Spring's precedence and values", () => {
     const files = {
       'application.yml': `port: 1\non: off${on('eu | us')}port: 2`,
       'my-shop.yml': 'port: 3\nl: [a, b]\nm: {"[/api/**]": 1.10}',
@@ -171,7 +171,7 @@ describe('a Spring repository', () => {
     });
   });
 
-  it('imports an ambiguous file name both ways, unless the profiles are named', () => {
+  it('imports both interpretations of an ambiguous file name unless profiles are specified', () => {
     const files = { 'api.yml': '', 'api-edge.yml': 'a: 1' };
     const keys = [undefined, ['edge'], ['prod']].map((profiles) => Object.keys(importFiles(files, profiles)));
     expect(keys).toEqual([['api-edge/a', 'api,edge/a'], ['api,edge/a'], ['api-edge/a']]);

@@ -14,7 +14,7 @@ const check = (schema: object, key: string, value: string) =>
   brokenRule(new Schema(schema, KEY_SYNTAX), utf8ToByteString(key), utf8ToByteString(value));
 const ofValue = (rules: unknown, value: string, name = 'v') => check({ properties: { [name]: rules } }, name, value);
 
-describe('a value', () => {
+describe('value validation', () => {
   it.each([
     [{ type: 'integer' }, '8080', undefined],
     [{ type: 'integer' }, '-1', undefined],
@@ -48,16 +48,16 @@ describe('a value', () => {
     [{ oneOf: [{ multipleOf: 2 }, { multipleOf: 3 }] }, '6', 'matches more than one "oneOf" schema'],
     [{ type: 'integer', not: { const: 22 } }, '22', 'must not match the "not" schema'],
     [false, '1', 'the schema does not allow a value here'],
-  ])('of %j: %j', (rules, value, rule) => expect(ofValue(rules, value)).toBe(rule));
+  ])('checks the rules %j against %j', (rules, value, rule) => expect(ofValue(rules, value)).toBe(rule));
 
-  it('may be any bytes unless the schema asks for a type', () => {
+  it('accepts arbitrary bytes unless the schema specifies a type', () => {
     const schema = new Schema({ properties: { logo: { title: 'Logo' }, name: { type: 'string' } } }, KEY_SYNTAX);
     expect(brokenRule(schema, 'logo', '\xff\x00')).toBeUndefined();
     expect(brokenRule(schema, 'name', '\xff\x00')).toBe('expected a UTF-8 string');
   });
 });
 
-describe('a key', () => {
+describe('key validation', () => {
   const schema = {
     properties: {
       db: { anyOf: [{ $ref: '#/$defs/db' }, { type: 'null' }] },
@@ -88,9 +88,9 @@ describe('a key', () => {
     ['hosts/first', 'db1', 'expected a list instead of nested keys'],
     ['', 'the prefix itself', undefined],
     ['db/'.repeat(101), '', 'the key has more than 100 levels of nesting'],
-  ])('%s = %j', (key, value, rule) => expect(check(schema, key, value)).toBe(rule));
+  ])('checks %s = %j', (key, value, rule) => expect(check(schema, key, value)).toBe(rule));
 
-  it('is not refused for a rule that depends on other keys', () => {
+  it('does not reject a key because of a rule that depends on other keys', () => {
     const rules = JSON.parse(`{
       "if": { "properties": { "tls": { "const": true } } },
       "then": { "properties": { "port": { "const": 443 } } },
@@ -104,7 +104,7 @@ describe('a key', () => {
     ]);
   });
 
-  it('belongs to the nearest prefix', () => {
+  it('uses the schema with the longest matching prefix', () => {
     const prefixes = new Set(['/a/', '/a/b/', 'c/']);
     const keys = ['/a/b/c', '/a/bc', '/a', '/', 'c/', '', `/a/${'/'.repeat(5_000)}`];
     const nearest = ['/a/b/', '/a/', undefined, undefined, 'c/', undefined, '/a/'];
@@ -112,7 +112,7 @@ describe('a key', () => {
   });
 });
 
-describe('a document', () => {
+describe('document validation', () => {
   const rules = {
     type: 'object',
     properties: {
@@ -129,14 +129,14 @@ describe('a document', () => {
     ['a.json', '[]', 'expected an object'],
     ['a.YML', 'servers:\n  - port: x\n', 'at servers.0.port: expected an integer'],
     ['a.yaml', 'servers:\n  - &a { port: 1 }\n  - { <<: *a, b: 1 }\n', undefined],
-    // Nothing of the value is in a message.
+    // Error messages never include any part of the value.
     ['a.json', '{\n"servers": hunter2}', 'expected an object in JSON (syntax error on line 2)'],
     ['a.yaml', 'servers: *hunter2', 'expected an object in YAML (syntax error on line 1)'],
     ['a.json', '{"hunter2": 1}', 'at *: unknown property'],
     ['a.json', '{"tokens": {"hunter2": "x"}}', 'at tokens.*: expected an integer'],
-  ])('%s = %j', (name, value, rule) => expect(ofValue(rules, value, name)).toBe(rule));
+  ])('checks %s = %j', (name, value, rule) => expect(ofValue(rules, value, name)).toBe(rule));
 
-  it('fits the schema that zod makes exactly when zod accepts it', () => {
+  it('agrees with zod on a zod-generated schema', () => {
     const member = z.strictObject({
       a: z.int().min(0).max(5),
       b: z.union([z.enum(['x', 'y']), z.array(z.number().positive()).min(1).max(2)]).optional(),
@@ -159,7 +159,7 @@ describe('a document', () => {
   });
 });
 
-describe('a sealed text', () => {
+describe('encrypted value validation', () => {
   const login = { type: 'object', properties: { pin: { type: 'integer' }, user: { maxLength: 3 } } };
   const url = { pattern: '^postgres://\\w+:\\w{12,}@', maxLength: 40 };
 
@@ -172,10 +172,10 @@ describe('a sealed text', () => {
     [url, `mysql://web:${SECRET}@db1`, `expected a value matching ${url.pattern}`],
     [{ anyOf: [login, { type: 'null' }] }, `{"pin": "${SECRET}"}`, undefined],
     [login, `{"pin": ${SECRET}, "user": "anna"}`, 'at user: expected at most 3 characters'],
-  ])('in %j: %s', (rules, value, rule) => expect(ofValue(rules, value)).toBe(rule));
+  ])('checks the rules %j against %s', (rules, value, rule) => expect(ofValue(rules, value)).toBe(rule));
 });
 
-describe('a schema', () => {
+describe('schema parsing', () => {
   it.each([
     ['{"properties": {}', /^invalid JSON: /],
     ['[]', /^a schema must be an object/],
@@ -192,15 +192,15 @@ describe('a schema', () => {
     ['{"$ref": "https://example.com/a.json"}', /must refer to a location in this schema/],
     ['{"$ref": "#/$defs/a"}', /#\/\$defs\/a is not defined in the schema$/],
     ['{"$ref": "#/$defs/a", "$defs": {"a": {"anyOf": [{"$ref": "#"}]}}}', /has a circular reference/],
-  ])('is refused: %s', (text, message) => expect(() => Schema.parse(text, KEY_SYNTAX)).toThrow(message));
+  ])('rejects %s', (text, message) => expect(() => Schema.parse(text, KEY_SYNTAX)).toThrow(message));
 
-  it('may have annotations, keywords of others, and folders of any depth', () => {
+  it('allows annotations, third-party keywords, and arbitrarily nested keys', () => {
     const tree = { title: 'A', markdownDescription: 'B', 'x-max': 1, additionalProperties: { $ref: '#' } };
     expect(check({ ...tree, properties: { n: { type: 'integer' } } }, 'a/b/n', 'x')).toBe('expected an integer');
   });
 });
 
-it('words a refusal as one short line that names the schema', () => {
+it('formats a rejection as one short line that names the schema', () => {
   const text = refusalText(`/a/\n${'k'.repeat(1_000)}`, 'expected an integer', '/a/');
   expect(text).toMatch(/^\/a\/\\u000ak{296}\.\.\.: expected an integer \(schema of \/a\/\)$/);
   expect(refusingPrefix(text)).toBe('/a/');

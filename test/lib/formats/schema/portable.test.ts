@@ -1,4 +1,6 @@
-/** The checker also runs in a browser, so it replaces some functions of Node.js. They must agree. */
+/**
+ * The validator also runs in the browser, so it reimplements some Node.js functions. Both implementations must agree.
+ */
 import { isIPv4, isIPv6 } from 'node:net';
 import { expect, it } from 'vitest';
 import { brokenRule } from '../../../../lib/formats/schema/check.ts';

@@ -18,18 +18,19 @@ import {
 } from './support.ts';
 
 /**
- * Tests of single clauses of RFC 9113 and RFC 7541: the bytes of a client, and the expected response. Every case runs
- * with its bytes in one piece, split in two at every offset, and one by one.
+ * Conformance tests for individual clauses of RFC 9113 and RFC 7541. Each case gives the client's bytes and the
+ * expected response. Every case runs with the bytes delivered whole, split in two at every offset, and one byte at a
+ * time.
  */
 
 interface Expected {
-  /** The error code with which the connection ends. */
+  /** The GOAWAY error code that closes the connection. */
   goaway?: string;
   /** Stream errors as `id CODE`. */
   resets?: string[];
-  /** Ids of the streams answered with 200. */
+  /** IDs of the streams that receive a 200 response. */
   ok?: number[];
-  /** Payloads of PING acknowledgements. */
+  /** Payloads of PING acknowledgments. */
   pongs?: string[];
   statuses?: Record<number, string>;
 }
@@ -39,7 +40,7 @@ interface Case {
   name: string;
   bytes: Buffer;
   expected: Expected;
-  /** `bytes` includes the connection preface. */
+  /** Whether `bytes` includes the connection preface. */
   raw?: boolean;
 }
 
@@ -102,7 +103,7 @@ rfc('5.1', 'idle: RST_STREAM', rst(1), PROTOCOL);
 rfc('5.1', 'idle: WINDOW_UPDATE', windowUpdate(1, 100), PROTOCOL);
 rfc('5.1', 'idle: CONTINUATION', continuation(1, block, 4), PROTOCOL);
 rfc('5.1', 'idle: PRIORITY is allowed', all(frame(2, 0, 3, hex('0000000000')), headers(1)), OK);
-// 5.1 half-closed (remote): the handler of path /hold does not answer
+// 5.1 half-closed (remote): the /hold handler never responds
 const held = headers(1, [...REQUEST.slice(0, 2), [':path', '/hold']]);
 rfc('5.1', 'half-closed (remote): DATA', all(held, data(1, 'x', true)), { resets: ['1 STREAM_CLOSED'] });
 rfc('5.1', 'half-closed (remote): HEADERS', all(held, headers(1)), { resets: ['1 STREAM_CLOSED'] });
@@ -137,7 +138,7 @@ rfc('5.1.1', 'stream 0', headers(0), PROTOCOL);
 rfc('5.1.1', 'an id lower than the last', all(headers(5), headers(3)), { ...PROTOCOL, ok: [5] });
 rfc('5.1.1', 'the highest id', headers(0x7fffffff), { ok: [0x7fffffff] });
 
-// 5.3.1 dependencies (deprecated, but a stream on itself is still refused)
+// 5.3.1 dependencies (deprecated, but a stream that depends on itself is still rejected)
 rfc(
   '5.3.1',
   'HEADERS that depend on themselves',
@@ -370,7 +371,7 @@ rfc('HPACK 6.3', 'a size update beyond the limit', frame(1, 5, 1, all(hex('3fe21
 
 async function run(one: Case, cuts: readonly number[] | 'bytes'): Promise<string> {
   const client = new Client({
-    // Disables the limits on the rate of pings.
+    // Disable the ping rate limits.
     keepaliveMinTimeMs: 0,
     keepaliveIdleMinTimeMs: 0,
     onStream: (stream) => {
@@ -421,7 +422,7 @@ function expectation(expected: Expected): string {
   });
 }
 
-/** Splitting a long body at further offsets would test nothing new. */
+/** Splitting a long body at additional offsets would add no coverage. */
 const OFFSETS_MAX = 160;
 
 describe('RFC 9113 and RFC 7541, clause by clause', () => {
@@ -447,7 +448,7 @@ describe('RFC 9113 and RFC 7541, clause by clause', () => {
     expect(client.ended).toEqual({ code: 1, text: 'WINDOW_UPDATE with an increment of 0' });
   });
 
-  it('names the last stream it has seen in GOAWAY', async () => {
+  it('reports the last stream ID in GOAWAY', async () => {
     const client = new Client();
     await client.greet();
     await client.send(headers(1), headers(7), word(FrameType.WINDOW_UPDATE, 0, 0));

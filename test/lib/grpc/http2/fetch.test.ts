@@ -26,7 +26,7 @@ async function rest(): Promise<void> {
 }
 
 describe('serveFetch', () => {
-  it('passes on method, URL, fields and body, and sends the response', async () => {
+  it('forwards the method, URL, headers and body, and sends the response', async () => {
     const { client } = await serving(async (request) => {
       expect(request.method).toBe('PUT');
       expect(request.url).toBe('https://test/a%20b?c=d');
@@ -65,7 +65,7 @@ describe('serveFetch', () => {
     expect(client.frames.at(-1)!.flags & Flag.END_STREAM).toBe(Flag.END_STREAM);
   });
 
-  it('sends no DATA frame for HEAD and for empty bodies', async () => {
+  it('sends no DATA frame for HEAD requests or empty bodies', async () => {
     const { client } = await serving((request) => new Response(request.method === 'HEAD' ? 'unsent' : null));
     await client.send(headers(1, [[':method', 'HEAD'], ...REQUEST.slice(1)]), headers(3));
     await rest();
@@ -73,7 +73,7 @@ describe('serveFetch', () => {
     expect(client.of(FrameType.HEADERS).map((one) => one.flags)).toEqual([5, 5]);
   });
 
-  it('accepts a body at the size limit, and answers 413 to a larger one', async () => {
+  it('accepts a body at the size limit, and returns 413 for a larger one', async () => {
     let sizes: number[] = [];
     const { client, errors } = await serving(async (request) => {
       sizes.push((await request.arrayBuffer()).byteLength);
@@ -93,7 +93,7 @@ describe('serveFetch', () => {
     expect(errors).toEqual([]);
   });
 
-  it('holds back the sender of a body that is not read', async () => {
+  it('applies backpressure while the request body is unread', async () => {
     let read: (() => Promise<string>) | undefined;
     const { client } = await serving(
       (request) =>
@@ -115,7 +115,7 @@ describe('serveFetch', () => {
     expect(client.body(1).toString()).toBe('900');
   });
 
-  it('reads the response body no faster than the client takes it', async () => {
+  it('reads the response body no faster than the client consumes it', async () => {
     let pulled = 0;
     const { client } = await serving(
       () =>
@@ -162,7 +162,7 @@ describe('serveFetch', () => {
     expect({ aborted, cancelled, errors }).toEqual({ aborted: true, cancelled: true, errors: [] });
   });
 
-  it('answers 500 when the handler fails, or resets a response that has begun', async () => {
+  it('returns 500 when the handler fails, or resets the stream if the response has started', async () => {
     const { client, errors } = await serving((request) => {
       if (request.url.endsWith('/early')) throw new Error('early');
       return new Response(
@@ -330,14 +330,14 @@ describe('node:http2 as the client', () => {
     });
   });
 
-  it('keeps the header tables in step while fields change', async () => {
+  it('keeps the header tables in sync as headers change', async () => {
     for (let i = 0; i < 300; i++) {
       const { status } = await exchange({ [`x-${i % 70}`]: `value ${i}`.repeat((i % 9) + 1) }, Buffer.from('x'));
       expect(status).toBe(200);
     }
   });
 
-  it('receives the answer to a ping', async () => {
+  it('receives a ping acknowledgment', async () => {
     await new Promise<void>((resolve, reject) => {
       session.ping((error) => (error ? reject(error) : resolve()));
     });

@@ -8,7 +8,7 @@ import { Client, data, destroyClients, headers, open, record, rst, settings, set
 
 const OK: [string, string][] = [[':status', '200']];
 
-/** A client whose streams are recorded but not answered. */
+/** Connects a client to a server that records streams but never responds. */
 async function quiet(
   options: ConstructorParameters<typeof Client>[0] = {},
   peerSettings: readonly (readonly [number, number])[] = [],
@@ -27,7 +27,7 @@ function updates(client: Client, streamId: number): number[] {
 afterEach(destroyClients);
 
 describe('sending', () => {
-  it('stops at the stream window, and continues with each update', async () => {
+  it('blocks on the stream window and resumes with each update', async () => {
     const client = await quiet({}, [[Setting.INITIAL_WINDOW_SIZE, 5]]);
     await client.send(headers(1));
     const stream = client.streams[0]!;
@@ -45,7 +45,7 @@ describe('sending', () => {
     client.destroy();
   });
 
-  it('stops at the connection window, which all streams share', async () => {
+  it('blocks on the connection window, which all streams share', async () => {
     const client = await quiet({}, [[Setting.INITIAL_WINDOW_SIZE, 1_000_000]]);
     await client.send(headers(1), headers(3));
     for (const stream of client.streams) {
@@ -62,7 +62,7 @@ describe('sending', () => {
     client.destroy();
   });
 
-  it('writes once at the end of a turn, and earlier when there is much', async () => {
+  it('writes once at the end of a turn, or earlier if enough output is buffered', async () => {
     const client = await quiet({}, [[Setting.INITIAL_WINDOW_SIZE, 1_000_000]]);
     await client.send(headers(1));
     const stream = client.streams[0]!;
@@ -83,7 +83,7 @@ describe('sending', () => {
     client.destroy();
   });
 
-  it('offers memory to write in place only while no data has to wait', async () => {
+  it('offers an in-place write buffer only while no data is queued', async () => {
     const client = await quiet({}, [[Setting.INITIAL_WINDOW_SIZE, 30_000]]);
     await client.send(headers(1));
     const stream = client.streams[0]!;
@@ -104,7 +104,7 @@ describe('sending', () => {
     client.destroy();
   });
 
-  it('alternates between the streams that wait for the connection window', async () => {
+  it('round-robins between streams blocked on the connection window', async () => {
     const client = await quiet({}, [[Setting.INITIAL_WINDOW_SIZE, 10_000_000]]);
     await client.send(headers(1), headers(3), headers(5));
     client.streams[0]!.sendHeaders(OK);
@@ -120,7 +120,7 @@ describe('sending', () => {
     client.destroy();
   });
 
-  it('waits until updates have made up for a smaller initial window', async () => {
+  it('waits until window updates offset a reduced initial window', async () => {
     const client = await quiet({}, [[Setting.INITIAL_WINDOW_SIZE, 100]]);
     await client.send(headers(1));
     const stream = client.streams[0]!;
@@ -137,7 +137,7 @@ describe('sending', () => {
     client.destroy();
   });
 
-  it('continues after a larger initial window, which also applies to new streams', async () => {
+  it('resumes when the initial window grows, and applies it to new streams', async () => {
     const client = await quiet({}, [[Setting.INITIAL_WINDOW_SIZE, 0]]);
     await client.send(headers(1));
     client.streams[0]!.respond(Buffer.from([0x88]), Buffer.from('body'), Buffer.from([0x89]));
@@ -198,7 +198,7 @@ describe('sending', () => {
     client.destroy();
   });
 
-  it('resets a stream whose sender ignores the mark, but not before the queue limit', async () => {
+  it('resets a stream whose sender ignores backpressure, but only at the queue limit', async () => {
     const client = await quiet({ streamQueueBytesMax: 2000 }, [[Setting.INITIAL_WINDOW_SIZE, 0]]);
     await client.send(headers(1), headers(3));
     const [stream, other] = client.streams as [Http2Stream, Http2Stream];
@@ -216,7 +216,7 @@ describe('sending', () => {
     client.destroy();
   });
 
-  it('counts all streams towards the queue limit of the connection', async () => {
+  it("counts all streams toward the connection's queue limit", async () => {
     const client = await quiet({ connectionQueueBytesMax: 3000 }, [[Setting.INITIAL_WINDOW_SIZE, 0]]);
     await client.send(headers(1), headers(3));
     for (const stream of client.streams) {
@@ -230,7 +230,7 @@ describe('sending', () => {
     client.destroy();
   });
 
-  it('counts all connections towards a common limit, which only those with much output exceed', async () => {
+  it('enforces a queue limit across connections, but resets only those with large queues', async () => {
     const totals = { streams: 0, streamsMax: 10, queuedBytes: 0, queuedBytesMax: 5 * 2 ** 20 };
     const open = () => quiet({ totals }, [[Setting.INITIAL_WINDOW_SIZE, 0]]);
     const [greedy, modest] = [await open(), await open()];
@@ -250,7 +250,7 @@ describe('sending', () => {
     expect(totals.queuedBytes).toBe(0);
   });
 
-  it('delivers any chunks in order through any windows', async () => {
+  it('delivers arbitrary chunks in order with arbitrary window sizes', async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.array(fc.tuple(fc.integer({ min: 0, max: 40_000 }), fc.boolean()), { minLength: 1, maxLength: 8 }),
@@ -308,7 +308,7 @@ describe('receiving', () => {
     client.destroy();
   });
 
-  it('ends a connection that exceeds its window', async () => {
+  it('closes a connection that exceeds its window', async () => {
     const client = await quiet({
       connectionWindowBytes: 65_535,
       streamWindowBytes: 1_000_000,
@@ -321,7 +321,7 @@ describe('receiving', () => {
     client.destroy();
   });
 
-  it('counts padding, and returns its credit without a call of consumed()', async () => {
+  it('counts padding, and returns its credit without a call to consumed()', async () => {
     const client = await quiet({
       connectionWindowBytes: 65_535,
       onStream: (stream) => void record(stream, { data: () => {} }),
@@ -334,7 +334,7 @@ describe('receiving', () => {
     client.destroy();
   });
 
-  it('updates a window when half of it is consumed', async () => {
+  it('sends a window update once half of the window is consumed', async () => {
     const client = await quiet({
       streamWindowBytes: 80_000,
       connectionWindowBytes: 100_000,
@@ -356,7 +356,7 @@ describe('receiving', () => {
     client.destroy();
   });
 
-  it('returns the credit of unconsumed data when a stream ends', async () => {
+  it('returns the credit for unconsumed data when a stream ends', async () => {
     const client = await quiet({
       connectionWindowBytes: 65_535,
       onStream: (stream) => void record(stream, { data: () => {} }),
@@ -369,7 +369,7 @@ describe('receiving', () => {
     client.destroy();
   });
 
-  it('returns the credit of data for a reset stream immediately', async () => {
+  it('immediately returns the credit for data sent to a reset stream', async () => {
     const client = await quiet({ connectionWindowBytes: 65_535 });
     await client.send(open(1));
     client.streams[0]!.reset(ErrorCode.CANCEL);
@@ -400,7 +400,7 @@ describe('receiving', () => {
     client.destroy();
   });
 
-  it('accepts uploads far beyond the windows without a stall', async () => {
+  it('accepts uploads much larger than the windows without stalling', async () => {
     const bodies: ReturnType<typeof record>[] = [];
     const client = await quiet({
       streamWindowBytes: 65_535,
@@ -426,7 +426,7 @@ describe('receiving', () => {
 });
 
 describe('output', () => {
-  it('collects the replies of one turn into one write', async () => {
+  it('batches the responses from one turn into a single write', async () => {
     const client = await quiet();
     await client.send(headers(1), headers(3), headers(5));
     client.writes = 0;
@@ -438,7 +438,7 @@ describe('output', () => {
     client.destroy();
   });
 
-  it('leaves immediately with flush()', async () => {
+  it('is written immediately by flush()', async () => {
     const client = await quiet();
     await client.send(headers(1));
     client.writes = 0;
@@ -450,7 +450,7 @@ describe('output', () => {
     client.destroy();
   });
 
-  it('waits in the stream, not in the socket, when a response is large', async () => {
+  it('is queued in the stream rather than the socket when a response is large', async () => {
     const client = await quiet({ outputHighWaterBytes: 100_000 }, [[Setting.INITIAL_WINDOW_SIZE, 2 ** 31 - 1]]);
     await client.send(windowUpdate(0, 2 ** 30), headers(1));
     client.reading = false;

@@ -29,7 +29,7 @@ const anyFrame = fc.record({
 });
 
 describe('FrameReader', () => {
-  it('finds the same frames however the bytes are split', () => {
+  it('parses the same frames regardless of how the bytes are split', () => {
     fc.assert(
       fc.property(
         fc.array(anyFrame, { maxLength: 12 }),
@@ -52,7 +52,7 @@ describe('FrameReader', () => {
     );
   });
 
-  it('knows whether a frame is incomplete', () => {
+  it('reports whether a frame is incomplete', () => {
     const { reader } = collect();
     const bytes = frame(0, 0, 1, Buffer.from('abc'));
     for (let at = 0; at < bytes.length; at++) {
@@ -79,7 +79,7 @@ describe('FrameReader', () => {
     expect(frames).toEqual(['6 0 0 01']);
   });
 
-  it('never overwrites memory that it has passed on', () => {
+  it('never overwrites a buffer that it has passed to the handler', () => {
     const seen: Buffer[] = [];
     const reader = new FrameReader(
       {

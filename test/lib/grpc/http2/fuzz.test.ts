@@ -8,8 +8,8 @@ import { Client, destroyClients, POST, REQUEST, type Recorded, record, settings,
 afterEach(destroyClients);
 
 /**
- * Valid and invalid frames in random order. Nothing may throw, limits must hold, and every stream must close exactly
- * once.
+ * Sends valid and invalid frames in random order. Nothing may throw, limits must be enforced, and every stream must
+ * close exactly once.
  */
 
 const streamId = fc.oneof(
@@ -65,7 +65,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 );
 
 describe('random HTTP/2 frames', () => {
-  it('cause no exception, exceed no limit and leave no stream open', async () => {
+  it('never throw, exceed a limit, or leave a stream open', async () => {
     let survived = 0;
     await fc.assert(
       fc.asyncProperty(

@@ -14,7 +14,7 @@ function pairs(list: HeaderList): HeaderField[] {
   return result;
 }
 
-/** Decodes the blocks with one decoder, and returns the size of the table after the last one. */
+/** Decodes the blocks with a single decoder. Returns the header lists and the final table size. */
 function decodeAll(blocks: string[], tableBytesMax?: number): { lists: HeaderField[][]; tableBytes: number } {
   const decoder = new HpackDecoder(LIST_BYTES_MAX, tableBytesMax);
   const lists = blocks.map((block) => pairs(decoder.decode(hex(block))));
@@ -160,7 +160,7 @@ describe('Huffman code', () => {
     expect(coded('0')).toBe('07');
   });
 
-  it('decodes what it has encoded, for any string', () => {
+  it('round-trips any string', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (octets) => {
         const text = Buffer.from(octets).toString('latin1');
@@ -182,7 +182,7 @@ const value = fc.oneof(
 const fieldLists = fc.array(fc.array(fc.tuple(name, value), { maxLength: 6 }), { minLength: 1, maxLength: 25 });
 
 describe('encoder and decoder', () => {
-  it('agree over a whole connection, for any table size and its changes', () => {
+  it('stay in sync over a connection for any table size and any resizes', () => {
     fc.assert(
       fc.property(
         fieldLists,
@@ -195,8 +195,8 @@ describe('encoder and decoder', () => {
           lists.forEach((fields, i) => {
             const resize = resizes[i / 5];
             if (resize !== undefined) encoder.resize(resize);
-            // The second encoding often has the same bytes as an earlier block, which tests the cache of decoded
-            // blocks.
+            // The second encoding often matches an earlier block byte for byte, which exercises the decoded-block
+            // cache.
             expect(pairs(decoder.decode(encoder.encode(fields)))).toEqual(fields);
             expect(pairs(decoder.decode(encoder.encode(fields)))).toEqual(fields);
           });
@@ -205,7 +205,7 @@ describe('encoder and decoder', () => {
     );
   });
 
-  it('decode a stateless block identically at any time', () => {
+  it('decode a stateless block the same way regardless of earlier blocks', () => {
     fc.assert(
       fc.property(fieldLists, (lists) => {
         const decoder = new HpackDecoder(LIST_BYTES_MAX);
@@ -217,7 +217,7 @@ describe('encoder and decoder', () => {
     );
   });
 
-  it('return a list or an HpackError for any bytes, and keep the table within its limit', () => {
+  it('return a list or throw an HpackError for any input, and keep the table within its limit', () => {
     fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 120 }), { maxLength: 8 }), (blocks) => {
         const decoder = new HpackDecoder(1024);
@@ -235,10 +235,10 @@ describe('encoder and decoder', () => {
   });
 });
 
-describe('equal blocks', () => {
+describe('identical header blocks', () => {
   const field: HeaderField = ['x-test', 'one'];
 
-  it('are decoded once while the table stays the same', () => {
+  it('are decoded only once while the table is unchanged', () => {
     const encoder = new HpackEncoder();
     const decoder = new HpackDecoder(LIST_BYTES_MAX);
     decoder.decode(encoder.encode([field]));
@@ -257,7 +257,7 @@ describe('equal blocks', () => {
     expect(pairs(decoder.decode(newest))).toEqual([['x', '2']]);
   });
 
-  it('are decoded again after the table was emptied', () => {
+  it('are decoded again after the table is cleared', () => {
     const decoder = new HpackDecoder(LIST_BYTES_MAX);
     decoder.decode(hex('40 0178 0131'));
     expect(pairs(decoder.decode(hex('be')))).toEqual([['x', '1']]);
@@ -268,7 +268,7 @@ describe('equal blocks', () => {
 });
 
 describe('HpackDecoder limits', () => {
-  it('accept a list at the size limit; a larger one is dropped, but still updates the table', () => {
+  it('accept a list at the size limit, and drop a larger one while still updating the table', () => {
     const fields: HeaderField[] = [['x-long', 'v'.repeat(100)]];
     const exact = 6 + 100 + 32;
     expect(new HpackDecoder(exact).decode(encodeHeaderBlock(fields)).tooLarge).toBe(false);
@@ -293,7 +293,7 @@ describe('HpackDecoder limits', () => {
     return new HpackEncoder().encode([['x', 'y'.repeat(3900)]]);
   }
 
-  it('let a field larger than the table empty it, without an error', () => {
+  it('clear the table without an error when a field is larger than the table', () => {
     const decoder = new HpackDecoder(LIST_BYTES_MAX, 64);
     decoder.decode(hex('40 0178 0131'));
     expect(decoder.tableBytes).toBe(34);
@@ -304,7 +304,7 @@ describe('HpackDecoder limits', () => {
 });
 
 describe('HpackDecoder validation', () => {
-  it('marks a list with a forbidden octet as malformed, also when the field comes from the table', () => {
+  it('marks a list with a forbidden octet as malformed, even if the field comes from the table', () => {
     const decoder = new HpackDecoder(LIST_BYTES_MAX);
     const encoder = new HpackEncoder();
     expect(decoder.decode(encoder.encode([['x', 'a\nb']])).malformed).toBe(true);
@@ -313,7 +313,7 @@ describe('HpackDecoder validation', () => {
     expect(decoder.decode(encoder.encode([['Upper', 'fine']])).malformed).toBe(true);
   });
 
-  it('treats names of object properties as ordinary names', () => {
+  it('treats Object.prototype property names as ordinary header names', () => {
     const list = new HpackDecoder(LIST_BYTES_MAX).decode(encodeHeaderBlock([['__proto__', 'p']]));
     expect(list.get('__proto__')).toBe('p');
     expect(list.get('constructor')).toBeUndefined();

@@ -17,7 +17,7 @@ const goaways = (client: Client) =>
 afterEach(destroyClients);
 
 describe('a stream', () => {
-  it('reports body, end and close to its handler, once and in order', async () => {
+  it('delivers data, end and close events to its handler once and in order', async () => {
     const events: string[] = [];
     const client = await greeted({
       onStream: (stream) => {
@@ -39,7 +39,7 @@ describe('a stream', () => {
     expect(events).toHaveLength(5);
   });
 
-  it('reports the code of a reset by the peer', async () => {
+  it('reports the error code when the peer resets it', async () => {
     const client = await greeted(hold);
     await client.send(open(1));
     const seen = record(client.streams[0]!);
@@ -69,7 +69,7 @@ describe('a stream', () => {
     expect(seen.map((one) => one.closes)).toEqual([1, 1]);
   });
 
-  it('asks the client to stop when the response ends before the request, and ignores the rest', async () => {
+  it('is reset if the response ends before the request, and ignores the remaining body', async () => {
     const client = await greeted(hold);
     await client.send(open(1), data(1, 'a'));
     client.streams[0]!.sendHeaders(OK, true);
@@ -81,7 +81,7 @@ describe('a stream', () => {
     client.destroy();
   });
 
-  it('reports only its close after the handler has answered inside data()', async () => {
+  it('emits only close after the handler responds inside data()', async () => {
     const events: string[] = [];
     const client = await greeted({
       onStream: (stream) =>
@@ -100,7 +100,7 @@ describe('a stream', () => {
     client.destroy();
   });
 
-  it('does not catch the exceptions of its handler', async () => {
+  it('does not catch exceptions thrown by its handler', async () => {
     const client = await greeted({
       onStream: () => {
         throw new Error('a bug');
@@ -110,7 +110,7 @@ describe('a stream', () => {
     client.destroy();
   });
 
-  it('asserts the order of calls', async () => {
+  it('asserts that its methods are called in a valid order', async () => {
     const client = await greeted(hold);
     await client.send(headers(1));
     const stream = client.streams[0]!;
@@ -133,7 +133,7 @@ describe('shutdown', () => {
     vi.useRealTimers();
   });
 
-  it('announces itself, serves open streams, ignores new ones, and closes after the last', async () => {
+  it('sends GOAWAY, serves open streams, ignores new ones, and closes after the last stream', async () => {
     const client = await greeted(hold);
     await client.send(headers(1));
     client.connection.shutdown();
@@ -141,7 +141,7 @@ describe('shutdown', () => {
     await settle();
     expect(goaways(client)).toEqual([[STREAM_ID_MAX, ErrorCode.NO_ERROR]]);
     const notice = client.of(FrameType.PING)[0]!;
-    // The peer has sent this before it received the GOAWAY.
+    // The peer sent this request before it received the GOAWAY.
     await client.send(headers(3));
     expect(client.streams.map((stream) => stream.id)).toEqual([1, 3]);
     await client.send(frame(FrameType.PING, Flag.ACK, 0, notice.payload));
@@ -162,7 +162,7 @@ describe('shutdown', () => {
     expect(client.ended).toEqual({ code: ErrorCode.NO_ERROR, text: 'shut down' });
   });
 
-  it('closes an idle connection as soon as the peer has acknowledged the notice', async () => {
+  it('closes an idle connection as soon as the peer acknowledges the shutdown notice', async () => {
     const client = await greeted();
     client.connection.shutdown();
     await settle();
@@ -171,7 +171,7 @@ describe('shutdown', () => {
     client.destroy();
   });
 
-  it('continues after a timeout when the peer does not acknowledge the notice', async () => {
+  it('proceeds after a timeout if the peer does not acknowledge the shutdown notice', async () => {
     const client = await greeted({ shutdownNoticeMs: 1_000 });
     client.connection.shutdown();
     await settle();
@@ -184,7 +184,7 @@ describe('shutdown', () => {
     client.destroy();
   });
 
-  it('ignores the acknowledgement of another PING', async () => {
+  it('ignores the acknowledgment of an unrelated PING', async () => {
     const client = await greeted(hold);
     client.connection.shutdown();
     await client.send(ping('another!', Flag.ACK));
@@ -213,7 +213,7 @@ describe('keepalive', () => {
 
   const TOO_MANY = 'too_many_pings';
 
-  it('with an open stream, allows a ping every 5 s, and closes at the third faster one', async () => {
+  it('allows a ping every 5 s with an open stream, and closes on the third violation', async () => {
     const client = await greeted(hold);
     await client.send(open(1));
     for (let i = 0; i < 10; i++) {
@@ -231,7 +231,7 @@ describe('keepalive', () => {
     client.destroy();
   });
 
-  it('without a stream, allows a ping every two hours', async () => {
+  it('allows a ping every two hours with no open streams', async () => {
     const client = await greeted();
     for (let i = 0; i < 3; i++) {
       await client.send(ping());
@@ -243,7 +243,7 @@ describe('keepalive', () => {
     client.destroy();
   });
 
-  it('forgets earlier pings when the server sends HEADERS or DATA', async () => {
+  it('resets the ping strikes when the server sends HEADERS or DATA', async () => {
     const client = await greeted(hold);
     await client.send(open(1));
     const stream = client.streams[0]!;
@@ -258,7 +258,7 @@ describe('keepalive', () => {
     client.destroy();
   });
 
-  it('pings the client after two hours of silence, and closes 20 s later', async () => {
+  it('pings the client after two idle hours, and closes 20 s later without a response', async () => {
     const client = await greeted(hold);
     await client.send(open(1));
     const seen = record(client.streams[0]!);
@@ -275,7 +275,7 @@ describe('keepalive', () => {
     expect(seen.reason?.by).toBe('connection');
   });
 
-  it('keeps a connection whose client answers', async () => {
+  it('keeps the connection open while the client acknowledges pings', async () => {
     const client = await greeted({ ...hold, keepaliveTimeMs: 10_000, keepaliveTimeoutMs: 5_000 });
     for (let i = 0; i < 5; i++) {
       vi.advanceTimersByTime(11_000);

@@ -28,9 +28,9 @@ async function greeted(options: ConstructorParameters<typeof Client>[0] = {}): P
   return client;
 }
 
-/** Records streams, and never answers their requests. */
+/** Records streams but never responds. */
 const hold = { onStream: (stream: Parameters<typeof record>[0]) => void record(stream) };
-/** Turns off the other limits, and the recovery of budgets with time. */
+/** Disables the ping limits and time-based budget refills. */
 const noRates = { resetsPerSecond: 0, controlFramesPerSecond: 0, keepaliveMinTimeMs: 0, keepaliveIdleMinTimeMs: 0 };
 
 async function expectCalm(client: Client, debug: string): Promise<void> {
@@ -44,7 +44,7 @@ async function expectCalm(client: Client, debug: string): Promise<void> {
 afterEach(destroyClients);
 
 describe('the reset budget', () => {
-  it('ends the connection after rapid resets (CVE-2023-44487)', async () => {
+  it('closes the connection after rapid resets (CVE-2023-44487)', async () => {
     const client = await greeted({ ...noRates, ...hold, resetBurst: 10 });
     for (let i = 0; i < 10; i++) await client.send(headers(id(i)), rst(id(i)));
     expect(client.goaway).toBeUndefined();
@@ -53,7 +53,7 @@ describe('the reset budget', () => {
     await expectCalm(client, 'too many stream resets');
   });
 
-  it('recovers with requests that are served, up to the burst', async () => {
+  it('refills as requests are served, up to the burst size', async () => {
     const client = await greeted({ ...noRates, resetBurst: 3 });
     for (let i = 0; i < 30; i++) await client.send(open(id(2 * i)), rst(id(2 * i)), headers(id(2 * i + 1)));
     expect(client.goaway).toBeUndefined();
@@ -61,7 +61,7 @@ describe('the reset budget', () => {
     await expectCalm(client, 'too many stream resets');
   });
 
-  it('recovers with time', async () => {
+  it('refills over time', async () => {
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval', 'performance'] });
     try {
       const client = await greeted({ ...noRates, ...hold, resetBurst: 2, resetsPerSecond: 10 });
@@ -76,7 +76,7 @@ describe('the reset budget', () => {
     }
   });
 
-  it('counts resets that errors of the peer provoke (MadeYouReset, CVE-2025-8671)', async () => {
+  it('counts resets provoked by peer errors (MadeYouReset, CVE-2025-8671)', async () => {
     const errors: [string, (streamId: number) => Buffer][] = [
       [
         'WINDOW_UPDATE with an increment of 0',
@@ -112,8 +112,8 @@ describe('the reset budget', () => {
   });
 });
 
-describe('the limit of concurrent streams', () => {
-  it('refuses one stream more until another one ends', async () => {
+describe('the concurrent stream limit', () => {
+  it('rejects additional streams until an open stream closes', async () => {
     const client = await greeted({ ...hold, maxConcurrentStreams: 3 });
     await client.send(open(1), open(3), open(5), open(7));
     expect(client.streams.map((stream) => stream.id)).toEqual([1, 3, 5]);
@@ -126,7 +126,7 @@ describe('the limit of concurrent streams', () => {
   });
 });
 
-it('connections can share a limit of streams, and return theirs when they end', async () => {
+it('connections can share a stream limit, and release their streams on close', async () => {
   const totals = { streams: 0, streamsMax: 3, queuedBytes: 0, queuedBytesMax: 0 };
   const [one, two] = [await greeted({ ...hold, totals }), await greeted({ ...hold, totals })];
   await one.send(open(1), open(3));
@@ -146,7 +146,7 @@ describe('header blocks', () => {
   const first = frame(FrameType.HEADERS, Flag.END_STREAM, 1, encodeHeaderBlock(REQUEST));
   const last = frame(FrameType.CONTINUATION, Flag.END_HEADERS, 1, hex(''));
 
-  it('end the connection after too many CONTINUATION frames (CVE-2024-27316)', async () => {
+  it('close the connection after too many CONTINUATION frames (CVE-2024-27316)', async () => {
     const client = await greeted({ continuationsMax: 4 });
     await client.send(first, ...half(3), last);
     expect(client.status(1)).toBe('200');
@@ -156,7 +156,7 @@ describe('header blocks', () => {
     await expectCalm(flood, 'header block too large');
   });
 
-  it('end the connection after too many bytes in CONTINUATION frames', async () => {
+  it('close the connection after too many bytes in CONTINUATION frames', async () => {
     const limits = { headerBlockBytesMax: 16_384, continuationsMax: 1000 };
     const used = first.length - 9;
     const fragment = (bytes: number): Buffer => frame(FrameType.CONTINUATION, 0, 1, Buffer.alloc(bytes, 0x82));
@@ -167,7 +167,7 @@ describe('header blocks', () => {
     await expectCalm(client, 'header block too large');
   });
 
-  it('get 431 when their list is too large, and the connection continues', async () => {
+  it('get a 431 response when the header list is too large, without closing the connection', async () => {
     const encoder = new HpackEncoder();
     const client = await greeted({ headerListBytesMax: 500 });
     const big = encoder.encode([...REQUEST, ['x-big', 'v'.repeat(400)]]);
@@ -180,7 +180,7 @@ describe('header blocks', () => {
     client.destroy();
   });
 
-  it('stop the request body when their list is too large', async () => {
+  it('reset the request stream when the header list is too large', async () => {
     const client = await greeted({ headerListBytesMax: 100 });
     await client.send(open(1), data(1, 'body'), data(1, 'body', true));
     expect(client.status(1)).toBe('431');
@@ -189,7 +189,7 @@ describe('header blocks', () => {
     client.destroy();
   });
 
-  it('get 431 when a small block expands to a huge list (HPACK bomb)', async () => {
+  it('get a 431 response when a small block expands to a huge list (HPACK bomb)', async () => {
     const encoder = new HpackEncoder();
     const client = await greeted();
     await client.send(frame(FrameType.HEADERS, 5, 1, encoder.encode([...REQUEST, ['x', 'y'.repeat(3000)]])));
@@ -215,8 +215,8 @@ describe('the control frame budget', () => {
     ['GOAWAY', frame(FrameType.GOAWAY, 0, 0, Buffer.alloc(8))],
   ];
 
-  it.each(floods)('ends the connection after too many frames: %s', async (_name, one) => {
-    // The requests restore what the greeting has used of the budget, so all of it is left.
+  it.each(floods)('closes the connection after too many frames: %s', async (_name, one) => {
+    // The requests refund the budget that the handshake used, so the full budget is available.
     const client = await greeted({ ...noRates, ...hold, controlFrameBurst: 20 });
     await client.send(open(1), headers(3));
     client.streams[1]!.sendHeaders(OK, true);
@@ -226,7 +226,7 @@ describe('the control frame budget', () => {
     await expectCalm(client, 'too many control frames');
   });
 
-  it('counts each setting of a SETTINGS frame', async () => {
+  it('counts each setting in a SETTINGS frame', async () => {
     const client = await greeted({ ...noRates, ...hold, controlFrameBurst: 20 });
     await client.send(open(1), settings(Array.from({ length: 19 }, () => [Setting.ENABLE_PUSH, 0] as const)));
     expect(client.goaway).toBeUndefined();
@@ -234,7 +234,7 @@ describe('the control frame budget', () => {
     await expectCalm(client, 'too many control frames');
   });
 
-  it('ends the connection after too many settings in one frame', async () => {
+  it('closes the connection after too many settings in one frame', async () => {
     const many = (count: number) => settings(Array.from({ length: count }, () => [Setting.ENABLE_PUSH, 0] as const));
     const client = await greeted({ settingsEntriesMax: 32 });
     await client.send(many(32));
@@ -243,7 +243,7 @@ describe('the control frame budget', () => {
     await expectCalm(client, 'too many settings in one frame');
   });
 
-  it('recovers with frames that carry a request', async () => {
+  it('refills on frames that carry a request', async () => {
     const client = await greeted({ ...noRates, controlFrameBurst: 10 });
     for (let i = 0; i < 100; i++) await client.send(headers(id(i)), windowUpdate(0, 1), windowUpdate(0, 1));
     expect(client.goaway).toBeUndefined();
@@ -269,8 +269,8 @@ describe('a peer that does not read', () => {
     await expectCalm(client, 'too many unread acknowledgements and resets');
   });
 
-  it('is read no further than a limit of output, until it reads again', async () => {
-    // More than the high-water mark of the socket: 16 KiB, or 64 KiB from Node 22 on.
+  it('is paused once queued output exceeds the limit, until it resumes reading', async () => {
+    // Exceeds the socket's high-water mark, which is 16 KiB, or 64 KiB since Node 22.
     const pauseBytes = 100_000;
     expect(getDefaultHighWaterMark(false)).toBeLessThan(pauseBytes);
     const limits = { outputPauseBytes: pauseBytes, maxConcurrentStreams: 1e6, resetBurst: 1e6 };
@@ -280,7 +280,7 @@ describe('a peer that does not read', () => {
     for (let i = 0; i < 20_000; i++) client.wire.push(headers(id(i)));
     await settle();
     expect(client.wire.isPaused()).toBe(true);
-    // The server stops after the frame that exceeds the limit, so one response more is queued.
+    // The server stops after the frame that exceeds the limit, so one extra response is queued.
     expect(client.connection.queuedBytes).toBeGreaterThan(pauseBytes);
     expect(client.connection.queuedBytes).toBeLessThan(pauseBytes + 100);
     expect(client.streams.length).toBeLessThan(20_000);
@@ -293,7 +293,7 @@ describe('a peer that does not read', () => {
   });
 });
 
-describe('time limits', () => {
+describe('timeouts', () => {
   beforeEach(() => {
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval', 'performance'] });
   });
@@ -317,7 +317,7 @@ describe('time limits', () => {
     }
   });
 
-  it('close a connection whose header block does not end', async () => {
+  it('close a connection that never completes a header block', async () => {
     const client = await greeted({ headerTimeoutMs: 10_000 });
     await client.send(frame(FrameType.HEADERS, 0, 1, hex('82')));
     for (let i = 0; i < 5; i++) {
@@ -329,7 +329,7 @@ describe('time limits', () => {
     await expectCalm(client, 'timeout waiting for the end of a header block');
   });
 
-  it('close a connection whose frame does not end', async () => {
+  it('close a connection that never completes a frame', async () => {
     const client = await greeted({ frameTimeoutMs: 30_000, ...hold });
     const one = data(1, Buffer.alloc(100), true);
     await client.send(open(1), one.subarray(0, 50));
@@ -342,7 +342,7 @@ describe('time limits', () => {
     await expectCalm(client, 'timeout waiting for the end of a frame');
   });
 
-  it('allow slow frames that end in time', async () => {
+  it('allow slow frames that complete in time', async () => {
     const client = await greeted({ frameTimeoutMs: 2_000, ...hold });
     await client.send(open(1));
     for (let i = 0; i < 10; i++) {
@@ -356,7 +356,7 @@ describe('time limits', () => {
     client.destroy();
   });
 
-  it('reset only the stream whose queued output does not move (zero window)', async () => {
+  it('reset only the stream whose output is stalled (zero window)', async () => {
     const client = await greeted({ streamStallTimeoutMs: 60_000 });
     await client.send(settings([[Setting.INITIAL_WINDOW_SIZE, 0]]), headers(1));
     await client.send(open(3));
@@ -371,7 +371,7 @@ describe('time limits', () => {
     client.destroy();
   });
 
-  it('reset a stream whose queued output hardly moves (slow drip)', async () => {
+  it('reset a stream whose output drains too slowly (slow drip)', async () => {
     const client = await greeted({ ...hold, streamStallTimeoutMs: 60_000, streamStallBytesMin: 16_384 });
     await client.send(settings([[Setting.INITIAL_WINDOW_SIZE, 0]]), headers(1), headers(3));
     for (const stream of client.streams) {
@@ -386,7 +386,7 @@ describe('time limits', () => {
     client.destroy();
   });
 
-  it('ignore a silent stream without queued output', async () => {
+  it('ignore an idle stream with no queued output', async () => {
     const client = await greeted({ ...hold });
     await client.send(headers(1));
     client.streams[0]!.sendHeaders(OK);
@@ -414,7 +414,7 @@ describe('time limits', () => {
     expect(seen[0]).toMatchObject({ closes: 1, reason: { by: 'connection' } });
   });
 
-  it('keep a socket that accepts output now and then', async () => {
+  it('keep a socket open if it occasionally accepts output', async () => {
     const client = await greeted({ ...hold, writeStallTimeoutMs: 30_000 });
     await client.send(headers(1));
     const stream = client.streams[0]!;
@@ -430,7 +430,7 @@ describe('time limits', () => {
     client.destroy();
   });
 
-  it('give the peer a moment to read a connection error, then close the socket', async () => {
+  it('give the peer time to read a connection error before closing the socket', async () => {
     const client = await greeted({ lingerMs: 1_000 });
     await client.send(windowUpdate(0, 0));
     expect(client.goaway).toBe('PROTOCOL_ERROR');

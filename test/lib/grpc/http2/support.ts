@@ -1,6 +1,6 @@
 /**
  * An HTTP/2 client on an in-memory socket. Tests control which bytes arrive, how they are split and whether the client
- * reads, and see every frame of the server.
+ * reads, and can inspect every frame that the server sends.
  */
 import { Duplex } from 'node:stream';
 import { type ConnectionEnd, Http2Connection, type Http2Options } from '../../../../lib/grpc/http2/connection.ts';
@@ -26,7 +26,7 @@ export interface ReceivedFrame {
   readonly payload: Buffer;
 }
 
-/** Waits for everything that needs no timer. */
+/** Waits for all pending work that does not depend on a timer. */
 export async function settle(): Promise<void> {
   for (let i = 0; i < 3; i++) await new Promise((resolve) => setImmediate(resolve));
 }
@@ -56,7 +56,7 @@ class Wire extends Duplex {
 
 const clients = new Set<Client>();
 
-/** For afterEach: an open connection would keep the shared ticker running with the clock of this test. */
+/** Call in afterEach. An open connection would keep the shared ticker running on this test's clock. */
 export function destroyClients(): void {
   for (const client of clients) client.destroy();
   clients.clear();
@@ -69,10 +69,10 @@ export class Client {
   readonly streams: Http2Stream[] = [];
   /** Number of times the server has written to the socket. */
   writes = 0;
-  /** The server has closed its side. */
+  /** Whether the server has closed its side. */
   finished = false;
   ended: ConnectionEnd | undefined;
-  /** If false, writes of the server stay unfinished. */
+  /** While false, the server's writes stay pending. */
   reading = true;
   #held: (() => void)[] = [];
   readonly #decoder = new HpackDecoder(1 << 20);
@@ -115,19 +115,19 @@ export class Client {
     };
   }
 
-  /** Finishes the delayed writes, and reads from now on. */
+  /** Completes the pending writes and resumes reading. */
   resumeReading(): void {
     this.reading = true;
     for (const done of this.#held.splice(0)) done();
   }
 
-  /** Delivers the bytes in one piece, and waits until the server has processed them. */
+  /** Delivers the bytes as a single chunk and waits until the server has processed them. */
   async send(...parts: Uint8Array[]): Promise<void> {
     this.wire.push(Buffer.concat(parts));
     await settle();
   }
 
-  /** Sends the connection preface and the settings, and acknowledges those of the server. */
+  /** Sends the connection preface and settings, and acknowledges the server's settings. */
   async greet(settings: readonly (readonly [number, number])[] = []): Promise<void> {
     await this.send(CLIENT_PREFACE, frame(FrameType.SETTINGS, 0, 0, settingsPayload(settings)));
     await this.send(frame(FrameType.SETTINGS, Flag.ACK, 0, new Uint8Array(0)));
@@ -138,7 +138,7 @@ export class Client {
     return this.frames.filter((one) => one.type === type);
   }
 
-  /** The code of the GOAWAY that ended the connection, by name. */
+  /** The error code name of the last GOAWAY frame. */
   get goaway(): string | undefined {
     const last = this.of(FrameType.GOAWAY).at(-1);
     return last && nameOf(readUint32(last.payload, 4));
@@ -153,12 +153,15 @@ export class Client {
     return this.of(FrameType.RST_STREAM).map((one) => `${one.streamId} ${nameOf(readUint32(one.payload, 0))}`);
   }
 
-  /** Response bodies by stream. */
+  /** Returns the response body received on a stream. */
   body(streamId: number): Buffer {
     return Buffer.concat(this.of(FrameType.DATA).flatMap((one) => (one.streamId === streamId ? [one.payload] : [])));
   }
 
-  /** The header sections sent on a stream. The decoder needs no table, because the server uses none. */
+  /**
+   * Returns the header sections sent on a stream. The decoder needs no state, because the server does not use the
+   * dynamic table.
+   */
   headers(streamId: number): HeaderList[] {
     const lists: HeaderList[] = [];
     let block: Buffer[] = [];
@@ -186,7 +189,7 @@ export function nameOf(code: number): string {
   return Object.keys(ErrorCode).find((name) => ErrorCode[name as keyof typeof ErrorCode] === code) ?? `${code}`;
 }
 
-/** Answers 200 `ok` when the request is complete. */
+/** Responds with 200 `ok` once the request is complete. */
 export function answerOk(stream: Http2Stream): void {
   record(stream, {
     end: () => {
@@ -251,7 +254,7 @@ export function headers(
   return frame(FrameType.HEADERS, flags, streamId, encodeHeaderBlock(fields));
 }
 
-/** A HEADERS frame that leaves the request open. */
+/** Builds a HEADERS frame that leaves the request stream open. */
 export const open = (streamId: number, fields: readonly HeaderField[] = POST): Buffer =>
   headers(streamId, fields, Flag.END_HEADERS);
 

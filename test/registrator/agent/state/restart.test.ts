@@ -60,7 +60,7 @@ describe('an agent with a state directory', () => {
     writeFile(join(directory, 'services/a.json'), JSON.stringify({ service: [service] }));
   const registered = async (): Promise<string[]> => Object.keys((await contents(client, '/services/')).pairs);
 
-  it('restarts invisibly at SIGUSR2, and keeps only maintenance after SIGTERM', async () => {
+  it('restarts seamlessly on SIGUSR2, and keeps only maintenance state after SIGTERM', async () => {
     await define({ name: 'file', id: 'a', port: 1, check: { ttl: '10m', rise: 3, interval: '100ms' } });
     await start();
     await ask('POST', '/services', { name: 'api', id: 'a', port: 2, keep: true, check: { ttl: '10m' } });

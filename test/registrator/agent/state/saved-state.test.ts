@@ -36,7 +36,7 @@ const web: Service = {
   origin: 'test',
 };
 
-/** A host on which agent processes start and end. */
+/** A simulated host whose saved state persists across agent processes. */
 class Host {
   writes = 0;
   #disk: LoadedState = { ...EMPTY_STATE, savedAtMs: Number.NEGATIVE_INFINITY };
@@ -84,7 +84,7 @@ describe('saved check state', () => {
   beforeEach(() => void vi.useFakeTimers());
   afterEach(() => void vi.useRealTimers());
 
-  /** Resolves with a host whose agent ran the check for a minute and then ended. */
+  /** Resolves with a host whose agent ran the check for a minute and then exited. */
   async function runOnce(probe: Probe, how: 'restart' | 'stop' | 'kill'): Promise<Host> {
     const host = new Host();
     const agent = host.start();
@@ -114,7 +114,7 @@ describe('saved check state', () => {
     ['up', 'kill', passing],
     ['failing', 'kill', failing],
     ['starting', 'stop', passing],
-  ] as const)('is %s with the first result after a %s', async (state, how, probe) => {
+  ] as const)('is %s on the first result after a %s', async (state, how, probe) => {
     const agent = (await runOnce(passing, how)).start();
     agent.monitor.set('group', [withCheck(probe, { rise: 3 })]);
     await advanceTime(0);
@@ -155,7 +155,7 @@ describe('saved check state', () => {
     await agent.end('stop');
   });
 
-  it('keeps the instances that --max-withdrawn holds', async () => {
+  it('preserves the instances held by --max-withdrawn', async () => {
     const host = new Host();
     let probe = passing;
     const services = ['a', 'b'].map((id) => ({ ...withCheck({ ...passing, run: () => probe.run(0) }), id }));
@@ -178,7 +178,7 @@ describe('saved check state', () => {
     const heartbeatTtlMs = 60_000;
     const step = fc.record({
       action: fc.constantFrom('pass', 'pass', 'fail', 'maintain', 'restart', 'kill', 'stop'),
-      // Whole steps of 7 s never end near a deadline.
+      // Multiples of 7 s never land near a deadline.
       ms: fc.integer({ min: 1, max: 6 }).map((count) => count * 7_000),
     });
     const property = fc.asyncProperty(fc.array(step, { maxLength: 15 }), async (steps) => {
@@ -212,7 +212,7 @@ describe('saved check state', () => {
     await fc.assert(property, { numRuns: runs(200) });
   });
 
-  it('limits the services in maintenance', () => {
+  it('limits the number of services in maintenance', () => {
     const state = new DesiredState(silentLogger, () => {});
     state.restoreMaintenance(Array.from({ length: MAINTAINED_MAX }, (_, i) => [`gone/${i}`, ''] as const));
     state.set('group', [web]);
@@ -244,7 +244,7 @@ describe('the state file', () => {
     expect(statSync(path).ino).toBe(ino);
   });
 
-  it('yields only the maintenance after a reboot', async () => {
+  it('restores only maintenance state after a reboot', async () => {
     await new StateFile(directory, silentLogger).save(state);
     writeFileSync(path, JSON.stringify({ ...JSON.parse(readFileSync(path, 'utf8')), boot: 'earlier' }));
     const { maintenance, checks } = new StateFile(directory, silentLogger).load();
@@ -252,7 +252,7 @@ describe('the state file', () => {
   });
 
   it.each(['', '{"format":1', 'null', '{"format":2}'])(
-    'causes one warning and is replaced if it contains %j',
+    'logs one warning and is replaced if it contains %j',
     async (text) => {
       writeFileSync(path, text);
       const log = recordingLog();
@@ -265,7 +265,7 @@ describe('the state file', () => {
     },
   );
 
-  it('causes one warning while it cannot be written', async () => {
+  it('logs one warning while it is unwritable', async () => {
     const log = recordingLog();
     const file = new StateFile(directory, log);
     mkdirSync(`${path}.part`);

@@ -61,11 +61,11 @@ describe('names', () => {
     expect(named(env, labels as Record<string, string>, { severalPorts })?.names).toEqual([name]);
   });
 
-  it('one port can have several names', () => {
+  it('allows several names for one port', () => {
     expect(named(['SERVICE_NAME=web, api'])?.names).toEqual(['web', 'api']);
   });
 
-  it('the suffix can be added always or never', () => {
+  it('can always or never add the port suffix', () => {
     expect(named([], {}, { suffix: 'always' })?.names).toEqual(['nginx-80']);
     expect(named([], {}, { suffix: 'never', severalPorts: true })?.names).toEqual(['nginx']);
   });
@@ -76,12 +76,12 @@ describe('names', () => {
     [['SERVICE_NAME={{.Config.Labels.missing}}'], /uses a field that the container does not have/],
     [['SERVICE_TAGS={{.Config'], /SERVICE_TAGS:1:/],
     [['SERVICE_TAGS={{getenv "HOME"}}'], /getenv/],
-  ])('%j is refused with an explanation', (env, message) => {
+  ])('rejects %j with an explanation', (env, message) => {
     expect(() => named(env)).toThrow(SettingError);
     expect(() => named(env)).toThrow(message);
   });
 
-  it('templates can use the data of the container', () => {
+  it('exposes container data to templates', () => {
     const found = named(
       ['SERVICE_NAME={{.Config.Hostname}}', 'SERVICE_TAGS=a,{{index .Config.Labels "tier"}}'],
       {},
@@ -90,7 +90,7 @@ describe('names', () => {
     expect(found).toMatchObject({ names: ['box'], tags: ['a', 'front', 'BOX'] });
   });
 
-  it('explicit registers only ports that have a name', () => {
+  it('registers only named ports in explicit mode', () => {
     expect(named([], {}, { explicit: true })).toBeUndefined();
     expect(named(['SERVICE_NAME=web'], {}, { explicit: true })?.names).toEqual(['web']);
     expect(named(['SERVICE_80_NAME=web'], {}, { explicit: true })?.names).toEqual(['web']);
@@ -98,7 +98,7 @@ describe('names', () => {
 });
 
 describe('protocols', () => {
-  it('settings can differ between tcp/53 and udp/53', () => {
+  it('allows different settings for tcp/53 and udp/53', () => {
     const env = ['SERVICE_53_NAME=dns', 'SERVICE_53_UDP_NAME=dns-udp', 'SERVICE_53_tcp_TAGS=t'];
     expect(named(env, {}, { port: 53, protocol: 'udp' })).toEqual({
       names: ['dns-udp'],
@@ -114,20 +114,20 @@ describe('protocols', () => {
   });
 });
 
-describe('ids, tags, attributes', () => {
-  it('SERVICE_ID is used as it is', () => {
+describe('IDs, tags and attributes', () => {
+  it('uses SERVICE_ID verbatim', () => {
     expect(named(['SERVICE_ID=x:y'])?.id).toBe('x:y');
     expect(named(['SERVICE_ID=x', 'SERVICE_80_ID=z'])?.id).toBe('z');
     expect(named(['SERVICE_ID='])?.id).toBe('h1:web-1:80');
   });
 
-  it('port tags replace general ones; the agent adds its own tags, and "udp" for UDP ports', () => {
+  it('replaces general tags with port tags, then adds the agent\'s tags and "udp" for UDP ports', () => {
     const env = ['SERVICE_TAGS=a,b', 'SERVICE_80_TAGS=c'];
     expect(named(env, {}, { extraTags: ['x'] })?.tags).toEqual(['c', 'x']);
     expect(named(env, {}, { port: 81, protocol: 'udp', extraTags: ['x'] })?.tags).toEqual(['a', 'b', 'x', 'udp']);
   });
 
-  it('every other setting becomes an attribute in lower case', () => {
+  it('turns every other setting into a lowercase attribute', () => {
     const env = [
       'SERVICE_REGION=eu',
       'SERVICE_80_Path=/up',
@@ -152,7 +152,7 @@ describe('ids, tags, attributes', () => {
     expect(splitList(text)).toEqual(tags);
   });
 
-  it('tags without backslashes survive escaping', () => {
+  it('round-trips tags without backslashes through escaping', () => {
     const tag = fc.string({ minLength: 1 }).filter((text) => !text.includes('\\') && text.trim() === text);
     fc.assert(
       fc.property(fc.array(tag), (tags) => {
@@ -163,7 +163,7 @@ describe('ids, tags, attributes', () => {
 });
 
 describe('SERVICE_IGNORE', () => {
-  it.each(['1', 'true', 'yes', 'TRUE', 'ignore me', '2'])('%j leaves the port out', (value) => {
+  it.each(['1', 'true', 'yes', 'TRUE', 'ignore me', '2'])('%j skips the port', (value) => {
     expect(named([`SERVICE_IGNORE=${value}`])).toBeUndefined();
     expect(named([`SERVICE_80_IGNORE=${value}`])).toBeUndefined();
     expect(named([`SERVICE_81_IGNORE=${value}`])).toBeDefined();
@@ -174,15 +174,15 @@ describe('SERVICE_IGNORE', () => {
     expect(named([`SERVICE_IGNORE=${value}`])).toBeDefined();
   });
 
-  it('a port can be kept although the container is ignored', () => {
+  it('allows keeping one port of an ignored container', () => {
     expect(named(['SERVICE_IGNORE=true', 'SERVICE_80_IGNORE=false'])).toBeDefined();
   });
 });
 
-describe('precedence of settings', () => {
+describe('setting precedence', () => {
   const levels = ['SERVICE_X', 'SERVICE_80_X', 'SERVICE_80_TCP_X'];
 
-  it('the most specific level wins, and on the same level a label overrides a variable', () => {
+  it('prefers the most specific level, and a label over an environment variable at the same level', () => {
     const offer = fc.record({
       level: fc.integer({ min: 0, max: 2 }),
       label: fc.boolean(),

@@ -8,7 +8,7 @@ const hcl = (meta: string): string => `service {\n name = "web"\n port = 80\n me
 it.each([
   ['a.toml', toml],
   ['a.hcl', hcl],
-])('warns about an unreadable hold attribute in %s', (file, define) => {
+])('warns about an invalid hold attribute in %s', (file, define) => {
   const warn = (attribute: string) => parseDefinitions(file, define(attribute)).warnings;
   expect(['hold = "1d"', 'hold = "1h30m"', 'hold = false', 'hold = true', 'a = 1'].flatMap(warn)).toEqual([]);
   expect(warn('Hold = "1 day"')).toEqual([expect.stringContaining('hold = "1 day" turns off outage protection')]);
@@ -19,13 +19,13 @@ it.each([
   ['a.toml', toml(NUMBERS)],
   ['a.hcl', hcl(NUMBERS)],
   ['a.json', `{"name":"web","port":80.0,"attrs":{${NUMBERS.replace(/(\w\w+) =/g, '"$1":')}}}`],
-])('keeps unquoted numbers in attributes as they are written in %s', (file, text) => {
+])('preserves unquoted numbers in attributes verbatim in %s', (file, text) => {
   const { services, consul } = parseDefinitions(file, text);
   const expected = { version: '1.10', major: '2.0', commit: '1234e56', count: '3', note: 'x = 1.10 y' };
   expect(consul?.services ?? services).toMatchObject([{ port: 80, [consul ? 'meta' : 'attrs']: expected }]);
 });
 
-it("publishes only the container attributes that Roster's readers act on by default", () => {
+it('by default, publishes only the container attributes that Roster itself uses', () => {
   const known = { weight: '2', priority: '7', zone: 'a', hold: 'false' };
   const place = { name: 'web', id: 'a', ip: '10.0.0.1', port: 80, protocol: 'tcp', state: 'up', tags: [] } as const;
   const pair = defaultLayouts()[1]!.pair({ ...place, origin: 'docker:web', attrs: { ...known, db_password: 'x' } });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { FILE_SERVICES_MAX, parseDefinitions as parse } from '../../../../registrator/sources/files/format.ts';
 
-/** Returns the services, or throws with all mistakes of the file. */
+/** Returns the services, or throws an error that lists every problem in the file. */
 function parseDefinitions(name: string, text: string) {
   const { services, faults } = parse(name, text);
   if (faults.length > 0) throw new Error(faults.join('\n'));
@@ -29,7 +29,7 @@ const expected = [
 ];
 
 describe('service definition files', () => {
-  it('mean the same in TOML, YAML and JSON', () => {
+  it('parse identically from TOML, YAML and JSON', () => {
     expect(parseDefinitions('a.toml', toml)).toEqual(expected);
     const yaml = `
 service:
@@ -46,7 +46,7 @@ service:
     expect(parseDefinitions('a.json', JSON.stringify(json))).toEqual(expected);
   });
 
-  it('recognise the checks of Consul, whose warnings pass', () => {
+  it('recognize Consul-style checks, which treat warnings as passing', () => {
     const check = [
       { args: ['a'] },
       { http: 'http://10.0.0.1/', disable_redirects: true },
@@ -91,11 +91,11 @@ service:
     ['an object without "service"', '{"a":1}', /^\(file\): expected "service", not "a"/],
     ['a file that is not an object', '3', /^\(file\): /],
     ['invalid JSON', '{', /^cannot parse the file: /],
-  ])('%s is refused with an explanation', (_what, text, message) => {
+  ])('reject %s with an explanation', (_what, text, message) => {
     expect(() => parseDefinitions('a.json', text)).toThrow(message);
   });
 
-  it('further addresses have the port of the service by default', () => {
+  it("default additional addresses to the service's port", () => {
     const lan = { Address: '10.0.0.8', Port: 81 };
     const [service] = parseDefinitions(
       'a.json',
@@ -104,7 +104,7 @@ service:
     expect(service!.addresses).toEqual({ lan: '10.0.0.8:81', wan: 'web.example:1', v6: '[::1]:1' });
   });
 
-  it("the names of Consul's fields can have capital letters", () => {
+  it("accept Consul's capitalized field names", () => {
     const check = { HTTP: '/', TLSSkipVerify: true, TLSServerName: 'web', Interval: '10s', accept_status: 204 };
     expect(parseDefinitions('a.json', one({ check }))[0]!.check).toEqual([
       { http: '/', tls_skip_verify: true, tls_server_name: 'web', interval: 10_000, accept_status: [[204, 204]] },
@@ -114,14 +114,14 @@ service:
     ]);
   });
 
-  it('all mistakes are reported at once, and broken TOML as such', () => {
+  it('report all errors together, and malformed TOML as a parse error', () => {
     expect(() => parseDefinitions('a.json', one({ port: 0, ip: 'x' }))).toThrow(
       /service\[0\]\.ip: .*\n.*service\[0\]\.port: |service\[0\]\.port: .*\n.*service\[0\]\.ip: /s,
     );
     expect(() => parseDefinitions('a.toml', '[[service]\nname=1')).toThrow(/cannot parse the file: .*TOML/s);
   });
 
-  it('the shortest interval and the largest number of services are accepted', () => {
+  it('accept the minimum interval and the maximum number of services', () => {
     expect(parseDefinitions('a.json', one({ check: { tcp: '[::1]:80', interval: 100 } }))[0]!.check![0]!.interval).toBe(
       100,
     );

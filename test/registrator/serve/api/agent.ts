@@ -1,4 +1,4 @@
-/** An agent whose API is open, for tests. */
+/** Test fixture: an agent with its HTTP API enabled. */
 
 import { Hono } from 'hono';
 import { Client } from '../../../../client/index.ts';
@@ -21,19 +21,19 @@ import { apiSources } from '../../../../registrator/sources/api/sources.ts';
 import { recordingLog } from '../../store.ts';
 
 export interface ApiAgentOptions extends Partial<Omit<AgentOptions, 'api'>> {
-  /** One or more, comma-separated. */
+  /** One or more endpoints, comma-separated. */
   endpoint: string;
-  /** `NAME:PASSWORD` of the agent's user. */
+  /** The agent's credentials, as `NAME:PASSWORD`. */
   user?: string;
   api?: ListenAddress;
   stateDir?: string;
   dnsAddress?: { host: string; port: number };
   allowCommands?: boolean;
-  /** Serve the services of all hosts, from the layout `json`. */
+  /** Serve services from all hosts, using the `json` layout. */
   discovery?: boolean;
-  /** Serve the keys below this prefix as Consul's KV store. */
+  /** Serve the keys under this prefix as Consul's KV store. */
   kv?: string;
-  /** Whether everybody can write there; default: true. */
+  /** Whether anonymous clients can write to the KV store. Defaults to true. */
   kvWrites?: boolean;
 }
 
@@ -94,7 +94,7 @@ export async function startApiAgent(options: ApiAgentOptions) {
     agent,
     log,
     url,
-    /** Sends a request; an object as body is sent as JSON. */
+    /** Sends a request. A non-string body is encoded as JSON. */
     async ask(method: string, path: string, body?: unknown, headers: Record<string, string> = {}) {
       const sent = body === undefined ? {} : { body: typeof body === 'string' ? body : JSON.stringify(body) };
       const answer = await fetch(`${url}${path}`, { method, headers, ...sent });

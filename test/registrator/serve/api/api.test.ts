@@ -11,7 +11,7 @@ import { contents, type RunningStore, startStore } from '../../store.ts';
 import { eventually } from '../../wait.ts';
 import { type ApiAgentOptions, startApiAgent } from './agent.ts';
 
-describe('the API for programs that register themselves', () => {
+describe('self-registration API', () => {
   let store: RunningStore;
   let client: Client;
   let folder: string;
@@ -47,7 +47,7 @@ describe('the API for programs that register themselves', () => {
   }
   const pairs = async () => (await contents(client, prefix)).pairs;
 
-  it('registers and deregisters a service, and answers when the store has the change', async () => {
+  it('registers and deregisters a service, responding once the change is stored', async () => {
     const { ask } = await start();
     const answer = await ask('POST', '/services', { name: 'shop', port: 8080, tags: ['blue'], attrs: { Zone: 'a' } });
     expect(answer.status).toBe(200);
@@ -66,7 +66,7 @@ describe('the API for programs that register themselves', () => {
     });
     expect(await pairs()).toEqual({ [`${prefix}/shop/h1:shop:8080`]: '10.0.0.7:8080' });
     expect(JSON.parse((await ask('GET', '/services')).text)).toMatchObject([{ id: 'h1:shop:8080' }]);
-    // The same name and id replace the registration.
+    // Registering the same name and ID again replaces the registration.
     await ask('POST', '/services', { name: 'shop', id: 'h1:shop:8080', port: 8081 });
     expect(await pairs()).toEqual({ [`${prefix}/shop/h1:shop:8080`]: '10.0.0.7:8081' });
     expect(await ask('DELETE', '/services/shop/h1:shop:8080')).toEqual({ status: 200, text: 'ok\n' });
@@ -81,14 +81,14 @@ describe('the API for programs that register themselves', () => {
     expect((await ask('GET', '/none')).text).toBe('unknown endpoint: GET /none; GET / lists the available endpoints\n');
   });
 
-  it('accepts the content of a service file with one service, and any content type', async () => {
+  it('accepts a single-service definition file as the body, with any content type', async () => {
     const { ask } = await start();
     const file = { service: { Name: 'red', ID: 'red0', Address: '10.1.2.3', Port: 6000, Meta: { v: 1 } } };
     const answer = await ask('POST', '/services', file, { 'content-type': 'application/x-www-form-urlencoded' });
     expect(JSON.parse(answer.text)).toMatchObject({ name: 'red', id: 'red0', ip: '10.1.2.3', attrs: { v: '1' } });
   });
 
-  it('refuses invalid requests and names the cause', async () => {
+  it('rejects invalid requests with the reason', async () => {
     const { ask } = await start();
     const cases: [unknown, number, string][] = [
       ['', 400, 'the request has no body; expected JSON'],
@@ -125,7 +125,7 @@ describe('the API for programs that register themselves', () => {
     expect(await pairs()).toEqual({});
   });
 
-  it('leaves the services of files alone', async () => {
+  it('does not modify services defined in files', async () => {
     await writeFile(join(folder, 'db.toml'), '[[service]]\nname = "db"\nport = 5432\n');
     const { ask, agent } = await start({ files: folder });
     await agent.ready;
@@ -142,7 +142,7 @@ describe('the API for programs that register themselves', () => {
     expect((await ask('GET', '/services/db/other')).status).toBe(404);
   });
 
-  it('follows the status that a service reports, and shows why it is not up', async () => {
+  it('tracks the status that a service reports, and shows why it is unhealthy', async () => {
     const { ask } = await start();
     await ask('POST', '/services', { name: 'job', id: 'a', port: 9, check: { ttl: '60s' } });
     const state = async () => JSON.parse((await ask('GET', '/services/job/a')).text);
@@ -159,7 +159,7 @@ describe('the API for programs that register themselves', () => {
     await eventually('back', async () => Object.keys(await pairs()).length === 1);
     await ask('PUT', '/services/job/a/maintenance');
     await eventually('in maintenance', async () => Object.keys(await pairs()).length === 0);
-    // A service that is registered again starts without maintenance.
+    // Re-registering a deregistered service clears its maintenance mode.
     await ask('DELETE', '/services/job/a');
     await ask('POST', '/services', { name: 'job', id: 'a', port: 9 });
     expect(await pairs()).toEqual({ [`${prefix}/job/a`]: '10.0.0.7:9' });
@@ -173,7 +173,7 @@ describe('the API for programs that register themselves', () => {
     expect(log.lines).toContain('warn service deregistered because its health check kept failing');
   });
 
-  it('restores registrations with keep after a restart, and no others', async () => {
+  it('restores only registrations with keep after a restart', async () => {
     const stateDir = join(folder, 'state');
     const before = await start({ stateDir });
     const watched = { name: 'b', id: 'b', port: 2, keep: true, check: { ttl: '60s' } };
@@ -197,7 +197,7 @@ describe('the API for programs that register themselves', () => {
     expect(after.log.reasons).toContain('the file is corrupt');
   });
 
-  it('refuses the requests of web pages of other sites', async () => {
+  it('rejects cross-origin browser requests', async () => {
     const { ask, url } = await start();
     const body = { name: 'a', port: 1 };
     expect(await ask('POST', '/services', body, { origin: 'https://evil.example' })).toEqual({
@@ -218,7 +218,7 @@ describe('the API for programs that register themselves', () => {
     for (const host of ['localhost:1', '[::1]:1', 'agent', 'agent.internal:80']) expect(await status(host)).toBe(200);
   });
 
-  it('serves a unix socket, whatever host the client names', async () => {
+  it('serves a Unix socket regardless of the Host header', async () => {
     const path = join(folder, 'api.sock');
     await start({ api: { path } });
     const status = await new Promise((resolve, reject) => {

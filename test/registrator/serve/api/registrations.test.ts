@@ -27,7 +27,7 @@ describe('registrations', () => {
   });
   afterEach(() => source.close());
 
-  it('are limited in number, but can be replaced at the limit', async () => {
+  it('are limited in number, but can still be replaced at the limit', async () => {
     for (let i = 0; i < REGISTRATIONS_MAX; i++) await source.register('api', { name: 'a', id: `${i}`, port: 1 });
     await expect(source.register('api', { name: 'a', id: 'more', port: 1 })).rejects.toThrow(
       'has reached the limit of 5000',
@@ -38,7 +38,7 @@ describe('registrations', () => {
     await source.register('api', { name: 'a', id: 'more', port: 1 });
   });
 
-  it('refuses a check id that another service has, and moves a Consul service to its new key', async () => {
+  it('reject a check ID used by another service, and move a Consul service to its new key', async () => {
     await source.register('consul', { Name: 'a', Port: 1, Check: { CheckID: 'c', TTL: '1m' } });
     await expect(source.register('consul', { Name: 'b', Port: 1, Check: { CheckID: 'c', TTL: '1m' } })).rejects.toThrow(
       'the check ID "c" is already used by another service',
@@ -51,7 +51,7 @@ describe('registrations', () => {
   });
 });
 
-describe('the checks of Consul', () => {
+describe('Consul checks', () => {
   const read = (Check: object, Address = '10.0.0.9') => {
     const { checks } = consulForm(
       { Name: 'a', Port: 80, Address, Check: { Interval: '10s', ...Check } },
@@ -61,7 +61,7 @@ describe('the checks of Consul', () => {
     return { ...checks[0]!.definition, place: checks[0]!.place, after: checks[0]!.deregisterAfterMs };
   };
 
-  it('become checks of the agent', () => {
+  it('are converted to agent checks', () => {
     expect(read({ HTTP: 'https://10.0.0.9:80/up', Method: 'HEAD', Header: { A: ['b', 'c'] } })).toMatchObject({
       http: 'https://10.0.0.9:80/up',
       method: 'HEAD',
@@ -89,7 +89,7 @@ describe('the checks of Consul', () => {
     });
   });
 
-  it('accept what registrator writes: IPv6 addresses without brackets, and a command line as one argument', () => {
+  it("accept registrator's output: unbracketed IPv6 addresses and a command line as a single argument", () => {
     expect(read({ HTTP: 'http://fd00::1:80/up' }, 'fd00::1')).toMatchObject({ http: 'http://[fd00::1]/up' });
     expect(read({ TCP: 'fd00::1:80' }, 'fd00::1')).toMatchObject({ tcp: true });
     expect(read({ ScriptArgs: ['curl -f 10.0.0.9:80'] })).toMatchObject({

@@ -1,4 +1,4 @@
-/** Requests that arrive while a restarted agent is still loading its services. */
+/** Tests requests that arrive while a restarted agent is still loading its services. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -46,7 +46,7 @@ it('applies requests to the saved registrations, however long the restore takes'
   expect(others.map(({ status }) => status)).toEqual([200, 200, 200, 200]);
 });
 
-it('waits for the other sources, but answers probes meanwhile', async () => {
+it('waits for the other sources, but responds to probes in the meantime', async () => {
   let sink: Sink | undefined;
   const { ask } = await start({ sources: [sourceOf((given) => (sink = given))], gatherMs: 60_000, ttlSeconds: 180 });
   const maintenance = ask('PUT', '/services/web/a/maintenance');
@@ -58,7 +58,7 @@ it('waits for the other sources, but answers probes meanwhile', async () => {
   expect((await maintenance).status).toBe(200);
 });
 
-it('accepts registrations although a source never reports', async () => {
+it('accepts registrations even if a source never reports', async () => {
   const { ask } = await start({ sources: [sourceOf(() => {})], gatherMs: 10 });
   expect((await ask('PUT', '/v1/agent/service/register', { Name: 'db', Port: 80 })).status).toBe(200);
 });

@@ -26,8 +26,8 @@ it.for([
   '/v1/agent/check/fail/service:db',
   '/services/db/h1:db:5432/maintenance',
   '/services/db/h1:db:5432/fail',
-])('PUT %s returns once the instance has left the store', async (path, { onTestFinished }) => {
-  // Batching delays the write, so a response that does not wait for it is certain to arrive first.
+])('PUT %s returns once the instance has been removed from the store', async (path, { onTestFinished }) => {
+  // Batching delays the write, so a response that did not wait for the write would always arrive first.
   const agent = await startApiAgent({ endpoint: store.endpoint, coalesceMs: 300 });
   onTestFinished(() => agent.stop());
   const listKeys = async () => Object.keys((await contents(client, '/services/db/')).pairs);
@@ -56,7 +56,7 @@ async function startNative(name: string, source: 'api' | 'file', onFinished: (en
 }
 
 it.for(['api', 'file'] as const)(
-  'the first fail returns once a native instance has left the store: %s',
+  'the first fail request returns once a native instance has been removed from the store: %s',
   async (source, context) => {
     const { ask, listKeys } = await startNative(source, source, context.onTestFinished);
     expect(await ask('PUT', `/services/${source}/a/fail`)).toMatchObject({ status: 200 });
@@ -64,7 +64,7 @@ it.for(['api', 'file'] as const)(
   },
 );
 
-it('returns 202 while the store is frozen, also for a repeated DELETE', async ({ onTestFinished }) => {
+it('returns 202 while the store is frozen, even for a repeated DELETE', async ({ onTestFinished }) => {
   const [own, filed, removed] = await Promise.all([
     startNative('own', 'api', onTestFinished),
     startNative('filed', 'file', onTestFinished),

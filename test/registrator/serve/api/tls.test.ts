@@ -20,7 +20,7 @@ beforeAll(async () => {
 });
 afterAll(() => rm(folder, { recursive: true }));
 
-/** Resolves with the status, or with the error of the connection. */
+/** Resolves with the HTTP status, or with the connection error. */
 function ask(port: number, options: object): Promise<number | string> {
   return new Promise((resolve) => {
     const sent = request({ host: '127.0.0.1', port, path: '/v1/status/leader', ...options }, (response) => {
@@ -32,7 +32,7 @@ function ask(port: number, options: object): Promise<number | string> {
   });
 }
 
-it.each([false, true])('serves the API over HTTPS; with certificates of clients: %s', async (withClients) => {
+it.each([false, true])('serves the API over HTTPS (client certificates required: %s)', async (withClients) => {
   const port = await freePort();
   const flags = ['--no-docker', '--api', String(port), '--api-cert-file', file('own.pem')];
   flags.push('--api-key-file', file('own-key.pem'), '--endpoints', `127.0.0.1:${await freePort()}`);
@@ -54,7 +54,7 @@ it.each([
   [['--api-cert-file', 'own.pem'], '--api-cert-file and --api-key-file must be set together'],
   [['--api-cert-file', 'own.pem', '--api-key-file', 'none.pem'], 'no such file'],
   [['--api-cert-file', 'other.pem', '--api-key-file', 'own-key.pem'], 'key values mismatch'],
-])('refuses %j', async (flags, text) => {
+])('rejects %j', async (flags, text) => {
   let written = '';
   const writeError = (line: string): void => {
     written += line;

@@ -60,7 +60,7 @@ afterAll(async () => {
   await rm(folder, { recursive: true });
 });
 
-it("names the prefixes that the agent's own user needs for keys and sessions", async () => {
+it("names the prefixes on which the agent's own user needs permission for keys and sessions", async () => {
   const layouts = [parseLayout('json')];
   const limited = await startApiAgent({ endpoint: store.endpoint, user: 'ann:pw', layouts, kv: '/config/web' });
   onTestFinished(() => limited.stop());
@@ -80,7 +80,7 @@ describe('the author of a write', () => {
       .slice(0, -1)
       .map((line) => JSON.parse(line));
 
-  it('is the user of the token, in the history and the audit log', async () => {
+  it("is recorded as the token's user in the history and the audit log", async () => {
     const { ID: id } = JSON.parse((await ask('bob:pw', ['PUT', '/v1/session/create'])).text);
     expect(await authorAt(`/_roster/consul/sessions/${id}`)).toMatchObject({ name: 'bob', kind: 'user' });
     const writes: Record<string, Request> = {
@@ -99,7 +99,7 @@ describe('the author of a write', () => {
     await expectAudited({ rpc: 'etcdserverpb.Lease/LeaseRevoke' });
   });
 
-  it('needs a valid token, which grants no permissions', async () => {
+  it('requires a valid token, which grants no additional permissions', async () => {
     const write = { success: [put('/forged', undefined)] };
     await expect(root.txn(write, { authorToken: 'bob' })).rejects.toThrow('not a valid token');
     const guest = new Client({ endpoints: [store.endpoint], user: 'guest', password: 'pw' });
@@ -112,7 +112,7 @@ describe('services', () => {
   const web = { ID: 'web1', Name: 'web', Port: 80, Check: { TTL: '1h' } };
   const external = { Node: 'ext', Address: '10.0.0.50', Service: { Service: 'web', Port: 80 } };
 
-  it('need permission on their own keys', async () => {
+  it('require permission on their own keys', async () => {
     const requests: Request[] = [
       ['PUT', '/v1/agent/service/register', web],
       ['PUT', '/v1/agent/service/register', web],
@@ -139,13 +139,13 @@ describe('services', () => {
       ['DELETE', '/services/web/w'],
     ];
     for (const request of requests) {
-      // Failed logins throttle their user, so no other test logs in as eve.
+      // Failed logins throttle the user, so no other test authenticates as eve.
       for (const token of ['guest:pw', 'eve:wrong']) expect(await status(token, request), request[1]).toBe(403);
       await expect.poll(async () => [request, await status('ann:pw', request)]).toEqual([request, 200]);
     }
   });
 
-  it('need permission on the whole layout for lists and for the host', async () => {
+  it('require permission on the whole layout for list and host endpoints', async () => {
     const lists = ['agent/services', 'agent/checks', 'catalog/services', 'catalog/nodes', 'catalog/node/h1'];
     const requests: Request[] = [
       ...[...lists, 'health/node/h1', 'health/state/any'].map((path): Request => ['GET', `/v1/${path}`]),
@@ -160,7 +160,7 @@ describe('services', () => {
     }
   });
 
-  it("cannot replace another team's service by reusing its id", async () => {
+  it("cannot replace another team's service by reusing its ID", async () => {
     const db = { Node: 'ext2', Address: '10.0.0.51', Service: { ID: 'db', Service: 'db', Port: 1 } };
     expect(await status('root:pw', ['PUT', '/v1/agent/service/register', { Name: 'db', Port: 1 }])).toBe(200);
     expect(await status('root:pw', ['PUT', '/v1/catalog/register', db])).toBe(200);
@@ -194,7 +194,7 @@ describe('services', () => {
     expect(await status('root:pw', ['PUT', '/v1/catalog/deregister', { Node: 'ext4' }])).toBe(200);
   });
 
-  it('cannot read a service through another spelling of its name', async () => {
+  it('cannot be read through a different spelling of their name', async () => {
     const secret = { Node: 'ext3', Address: '10.0.0.52', Service: { ID: 'secret', Service: 'WEB' } };
     expect(await status('root:pw', ['PUT', '/v1/catalog/register', secret])).toBe(200);
     expect((await ask('root:pw', ['GET', '/v1/health/service/web'])).text).toContain('secret');
@@ -202,7 +202,7 @@ describe('services', () => {
     expect([code, text.includes('secret')]).toEqual([200, false]);
   });
 
-  it('keep the last decision while the store is unreachable', async () => {
+  it('keep the last authorization decision while the store is unreachable', async () => {
     const relay = await startRelay(store.endpoint);
     const cutOff = await start(relay.endpoint, 'h2');
     await cutOff.agent.ready;
@@ -266,14 +266,14 @@ describe('sessions', () => {
     expect(await manage('bob:pw', id)).toEqual(DENIED);
   });
 
-  it('can be managed by users who may write all locked keys', async () => {
+  it('can be managed by users with write access to all of their locked keys', async () => {
     const id = await create('ann:pw');
     await lock(id);
     expect(await manage('guest:pw', id)).toEqual(DENIED);
     expect(await manage('bob:pw', id)).toEqual(ALLOWED);
   });
 
-  it('of 0.2.0, which have no owner, are protected by their locks', async () => {
+  it('created by version 0.2.0 have no owner and are protected by their locks', async () => {
     const id = await create('ann:pw');
     const { value, lease } = (await root.get(`/_roster/consul/sessions/${id}`))!;
     const { owner: _owner, ...old } = JSON.parse(Buffer.from(value).toString());
@@ -284,7 +284,7 @@ describe('sessions', () => {
     expect(await manage('ann:pw', id)).toEqual(ALLOWED);
   });
 
-  it('keep a lock whose state record is damaged', async () => {
+  it('keep a lock whose state record is corrupt', async () => {
     const [holder, other] = [await create('ann:pw'), await create('ann:pw')];
     await lock(holder);
     await root.put(`/_roster/consul/keys/config/web/${holder}`, 'junk');
@@ -309,13 +309,13 @@ it('rejects a token that cannot be sent to the store', async () => {
   expect((await agent.ask('GET', '/v1/kv/web/a?token=%0A')).status).toBe(403);
 });
 
-it('does not take an unknown form of Authorization for an anonymous request', async () => {
+it('does not treat an unknown Authorization scheme as an anonymous request', async () => {
   for (const authorization of ['guest:pw', 'Token guest:pw']) {
     expect((await agent.ask('GET', '/v1/kv/web/a', undefined, { authorization })).status).toBe(403);
   }
 });
 
-it("fails a request with a user's token until the agent has reached the store", async () => {
+it("fails a request with a user's token until the agent has connected to the store", async () => {
   const relay = await startRelay(store.endpoint, false);
   const cold = await start(relay.endpoint, 'h4');
   onTestFinished(async () => {

@@ -54,7 +54,7 @@ const AFFECTED = [
 ];
 const UNRELATED = ['health/service/other?', 'health/node/h9?', 'catalog/node/self?'];
 
-it('wakes every query whose answer has changed, and none for another service or node', async () => {
+it('wakes every query whose response changed, and no query for another service or node', async () => {
   const property = fc.asyncProperty(fc.array(write, { minLength: 12, maxLength: 20 }), async (writes) => {
     const fleet = await startFakeFleet();
     const gone = new AbortController();
@@ -90,7 +90,7 @@ it('wakes every query whose answer has changed, and none for another service or 
   await fc.assert(property, { numRuns: runs(20) });
 });
 
-it('builds one answer for identical queries, in several batches', async () => {
+it('builds a single response for identical queries, in multiple batches', async () => {
   const fleet = await startFakeFleet();
   onTestFinished(fleet.close);
   const path = 'health/service/web?cached&pretty';
@@ -107,7 +107,7 @@ it('builds one answer for identical queries, in several batches', async () => {
   expect(reads).toHaveBeenCalledTimes(1);
 });
 
-it('limits the number and size of cached answers', async () => {
+it('limits the number and size of cached responses', async () => {
   const cache = new AnswerCache();
   const add = (key: string, bytes: number) =>
     cache.get(
@@ -127,7 +127,7 @@ function mockClock(read: () => number): void {
   onTestFinished(() => clock.mockRestore());
 }
 
-it('lets the event loop run between slices of work', async () => {
+it('yields to the event loop between slices of work', async () => {
   let nowMs = 0;
   mockClock(() => nowMs);
   const pacer = new Pacer();
@@ -150,7 +150,7 @@ it('limits queued requests', async () => {
   }
 });
 
-it('gives all batches of a filter one time budget', () => {
+it('shares one time budget across all batches of a filter', () => {
   let readings = 0;
   mockClock(() => readings++ * FILTER_BUDGET_MS);
   const select = compileFilter('Node == a', { Node: 'text' });

@@ -13,7 +13,7 @@ import { CONFIRM_INTERVAL_MS, UNCONFIRMED_MS_MAX } from '../../../../registrator
 import { Waits } from '../../../../registrator/serve/consul/protocol/waits.ts';
 import { advanceTime } from '../../../support/advance-time.ts';
 
-it('returns at once for changes that are no longer remembered', async () => {
+it('returns immediately for an index older than the retained history', async () => {
   const revisions = 2 * CHANGES_MAX + 1;
   const client = {
     range: async () => ({ header: { revision: 1 }, kvs: [] }),
@@ -33,7 +33,7 @@ it('returns at once for changes that are no longer remembered', async () => {
   const { signal } = new AbortController();
   const after = (key: string, index: number, ms: number) => changes.after({ key, isPrefix: false }, index, ms, signal);
   expect(await after('/kv/new', revisions, 60_000)).toBe(revisions + 1);
-  // The key has changed before this index, but that is forgotten.
+  // The key last changed at or before this index, but that history has been evicted.
   expect(await after('/kv/old', 2, 60_000)).toBe(revisions + 1);
   expect(await after('/kv/old', revisions, 1)).toBeUndefined();
   await changes.close();
@@ -64,8 +64,8 @@ it('wakes exactly the queries that a revision affects', async () => {
   await fc.assert(property);
 });
 
-describe('a waiting query', () => {
-  /** A client whose watch delivers nothing, and whose heartbeat fails with `store.error`. */
+describe('a blocking query', () => {
+  /** Sets up a client whose watch delivers no events and whose heartbeat fails with `store.error`. */
   function setUp() {
     const store = { error: undefined as Error | undefined, heartbeats: 0 };
     const beat = async (heartbeat: WatchHeartbeat, signal: AbortSignal) => {
@@ -97,7 +97,7 @@ describe('a waiting query', () => {
     return { store, query, changes };
   }
 
-  it('outlasts a leader election, and then returns to the idle heartbeat', async () => {
+  it('survives a leader election and then returns to the idle heartbeat interval', async () => {
     const { store, query } = setUp();
     await advanceTime(10_900);
     store.error = rosterError('NoLeader');
@@ -114,7 +114,7 @@ describe('a waiting query', () => {
     ['the cluster has no leader', rosterError('NoLeader'), true],
     ['the watch lags while reads still work', new LagError('still receiving revision 3'), false],
     ['the store rejects the agent', rosterError('AuthFailed'), false],
-  ])('fails in time if %s', async (_, error, isCutOff) => {
+  ])('fails promptly if %s', async (_, error, isCutOff) => {
     const { store, query, changes } = setUp();
     await advanceTime(10_000);
     store.error = error;
@@ -123,7 +123,7 @@ describe('a waiting query', () => {
     expect(changes.isCutOff).toBe(isCutOff);
   });
 
-  it('leaves the agent cut off until the quorum is back', async () => {
+  it('marks the agent as disconnected until quorum is restored', async () => {
     const { store, changes } = setUp();
     await advanceTime(10_000);
     store.error = rosterError('NoLeader');
@@ -137,7 +137,7 @@ describe('a waiting query', () => {
   });
 });
 
-it('refuses one waiting query too many at once, and accepts it when another has ended', async () => {
+it('immediately rejects a blocking query over the limit, and accepts it once another finishes', async () => {
   const waits = new Waits();
   let end = (): void => {};
   const ended = new Promise<void>((resolve) => {

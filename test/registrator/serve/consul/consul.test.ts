@@ -7,8 +7,8 @@ import { eventually } from '../../wait.ts';
 import { startApiAgent } from '../api/agent.ts';
 
 /**
- * The requests that gliderlabs/registrator 7.4.0 sends for a container with an HTTP check and a UDP port, as recorded.
- * Only the ports differ.
+ * Requests recorded from gliderlabs/registrator 7.4.0 for a container with an HTTP check and a UDP port. Only the ports
+ * have been changed.
  */
 const recorded = (port: number) => ({
   web: `{"ID":"h1:web-1:80","Name":"shop-80","Tags":["blue","v1"],"Port":${port},"Address":"127.0.0.1","Meta":{"check_http":"/up","check_interval":"1s","zone":"a"},"Check":{"Interval":"1s","HTTP":"http://127.0.0.1:${port}/up"},"Checks":null}`,
@@ -41,7 +41,7 @@ describe("Consul's agent API", () => {
   const put = (path: string, body?: unknown) => agent.ask('PUT', `/v1/agent/${path}`, body);
   const get = async (path: string) => JSON.parse((await agent.ask('GET', `/v1/agent/${path}`)).text);
 
-  it('serves the requests of registrator, whose IDs are keys if they name this node', async () => {
+  it("serves registrator's requests, using IDs as keys if they name this node", async () => {
     expect(await agent.ask('GET', '/v1/status/leader')).toEqual({ status: 200, text: '"127.0.0.1:8300"\n' });
     let status = 500;
     const server = createServer((request, response) => response.writeHead(request.url === '/up' ? status : 404).end());
@@ -68,7 +68,7 @@ describe("Consul's agent API", () => {
     expect(await get('services')).toEqual({});
   });
 
-  it('gives a service a key that other agents do not have, and replaces it when its port changes', async () => {
+  it('gives a service a key that is unique across agents, and replaces the key when the port changes', async () => {
     await put('service/register', { Name: 'web', Port: 80 });
     await eventually('registered', async () => (await pairs())[`${prefix}/web/h1:web:80`] === '10.0.0.7:80');
     await put('service/register', { name: 'web', port: 81, weights: { passing: 5 }, enable_tag_override: true });
@@ -82,7 +82,7 @@ describe("Consul's agent API", () => {
     });
   });
 
-  it('follows TTL checks, also those that are registered later', async () => {
+  it('tracks TTL checks, including checks registered later', async () => {
     await put('service/register', { ID: 'job', Name: 'job', Port: 9, Check: { TTL: '1m' } });
     const health = () => agent.ask('GET', '/v1/agent/health/service/id/job?format=text');
     expect(await health()).toEqual({ status: 503, text: 'critical' });
@@ -111,11 +111,11 @@ describe("Consul's agent API", () => {
     expect((await health()).status).toBe(200);
   });
 
-  it('keeps checks that were added one by one when the service registers again', async () => {
+  it('keeps individually added checks when the service re-registers', async () => {
     const job = { ID: 'job', Name: 'job', Port: 9, Check: { TTL: '1m', Status: 'passing' } };
     const added = (name: string) => ({ Name: name, ServiceID: 'job', TTL: '1m', Status: 'passing' });
     await put('service/register', job);
-    // Requests at the same time must not lose each other's checks.
+    // Concurrent requests must not overwrite each other's checks.
     await Promise.all(['disk', 'load', 'net'].map((name) => put('check/register', added(name))));
     await put('check/warn/disk');
     await put('service/register', { ...job, Port: 10, Check: { TTL: '2m', Status: 'passing' } });
@@ -130,7 +130,7 @@ describe("Consul's agent API", () => {
     expect(await checks()).toEqual({ 'service:job': 'passing' });
   });
 
-  it('keeps a service in use while a check warns', async () => {
+  it('keeps a service registered while a check is in the warning state', async () => {
     const server = createServer((_request, response) => response.writeHead(429).end());
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     const { port } = server.address() as { port: number };
@@ -141,7 +141,7 @@ describe("Consul's agent API", () => {
     server.close();
   });
 
-  it('refuses invalid requests with the status codes of Consul', async () => {
+  it("rejects invalid requests with Consul's status codes", async () => {
     const cases: [string, unknown, number, string][] = [
       ['service/register', { Port: 1 }, 400, 'Missing service name'],
       ['service/register', { Name: 'a', Prot: 1 }, 400, 'Request decode failed: Unrecognized key: "prot"'],
@@ -175,7 +175,7 @@ describe("Consul's agent API", () => {
     }
   });
 
-  it('believes the first status of a TTL check until the TTL has passed', async () => {
+  it('honors the initial status of a TTL check until the TTL expires', async () => {
     const health = async (id: string) => (await agent.ask('GET', `/v1/agent/health/service/id/${id}?format=text`)).text;
     for (const status of ['passing', 'warning', 'critical']) {
       const check = { TTL: '1s', Status: status };
@@ -186,7 +186,7 @@ describe("Consul's agent API", () => {
     await eventually('the TTL has passed', async () => (await health('passing')) === 'critical');
   });
 
-  it('never says "not found" for what it does not serve', async () => {
+  it('never returns 404 for unsupported endpoints', async () => {
     const status = async (method: string, path: string) => (await agent.ask(method, `/v1/${path}`)).status;
     expect(await status('GET', 'kv/config/app?recurse')).toBe(501);
     expect(await status('PUT', 'kv/config/app')).toBe(501);
@@ -195,7 +195,7 @@ describe("Consul's agent API", () => {
     expect(await status('GET', 'acl/tokens')).toBe(401);
   });
 
-  it('registers a service without a port, with checks that name their place', async () => {
+  it('registers a service without a port if its checks specify their own target', async () => {
     await put('service/register', { Name: 'cron', Check: { TTL: '1m', Status: 'passing' } });
     expect(await get('service/cron')).toMatchObject({ ID: 'cron', Port: 0 });
     const check = { TCP: '127.0.0.1:9', Interval: '1s' };

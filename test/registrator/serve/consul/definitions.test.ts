@@ -1,4 +1,4 @@
-/** Consul's definitions, without a store: IDs, formats, host names and `validate`. */
+/** Tests Consul service definitions without a store: IDs, formats, hostnames and `validate`. */
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -24,7 +24,7 @@ describe('IDs', () => {
     fc.string({ unit: fc.constantFrom('h2', ':', '/', '-', '80', ' ', '"', '\n'), minLength: 1 }),
   );
 
-  it('survive the store with their metadata, under a key of their own node', () => {
+  it('round-trip through the store with their metadata, under a node-scoped key', () => {
     const meta = fc.dictionary(fc.constantFrom('gRPC_port', 'grpc_port', 'weight', 'Weight'), fc.string());
     fc.assert(
       fc.property(anyId, meta, (ID, Meta) => {
@@ -45,7 +45,7 @@ describe('IDs', () => {
     );
   });
 
-  it('keep the keys of version 0.2.0, unless those could belong to another node', () => {
+  it('keep their version 0.2.0 keys, unless those keys could belong to another node', () => {
     expect(['web1', 'a b%2F', 'h1:c:53:udp', 'h2:c:80'].map((id) => toStoreId('h1', id, 80))).toEqual([
       'h1:web1:80',
       'h1:a b%2F:80',
@@ -67,7 +67,7 @@ describe('the parser', () => {
       { TCP: 'a:1', Interval: '1ms', DeregisterCriticalServiceAfter: '0s' },
       [{ deregisterAfterMs: undefined, definition: { interval: 1_000 } }],
     ],
-  ])('accepts the check %j, and reads its own output alike', (Check, checks) => {
+  ])('accepts check %j and round-trips it', (Check, checks) => {
     expect(register({ Check }).checks).toMatchObject(checks);
     const saved = JSON.stringify(readConsulService({ Name: 'web', Port: 80, Check }));
     expect(consulForm(JSON.parse(saved), context, false)).toEqual(register({ Check }));
@@ -98,7 +98,7 @@ describe('the parser', () => {
     [{ meta: {}, ip: '10.0.0.1' }, [false, false]],
     [{ checks: [{ http: '/up' }] }, [false, false]],
     [{ checks: [{ tcp: 'a:1', interval: 500 }] }, [false, false]],
-  ])('chooses the format of a JSON file with %j', (fields, isConsul) => {
+  ])('detects the format of a JSON file with %j', (fields, isConsul) => {
     const text = JSON.stringify({ service: { name: 'web', port: 80, ...fields } });
     const found = (['native', 'consul'] as const).map((fallback) => parseDefinitions('a.json', text, fallback));
     expect(found.flatMap(({ faults }) => faults)).toEqual([]);
@@ -106,14 +106,14 @@ describe('the parser', () => {
   });
 });
 
-describe('host names', () => {
+describe('hostnames', () => {
   it('never resolve to an address that other hosts cannot use', () => {
     expect(chooseAddress(['127.0.1.1', '::1'], '10.0.0.7')).toBe('10.0.0.7');
     expect(chooseAddress(['fe80::1%eth0', '0.0.0.0'], '10.0.0.7')).toBeUndefined();
     expect(chooseAddress(['fd00::1', '10.0.0.9'], '10.0.0.7')).toBe('10.0.0.9');
   });
 
-  it('follow DNS, and keep their address during round robin and outages', async () => {
+  it('track DNS changes, but keep their address during round-robin rotation and outages', async () => {
     vi.useFakeTimers();
     onTestFinished(() => {
       vi.useRealTimers();
@@ -144,7 +144,7 @@ describe('host names', () => {
   });
 });
 
-it('validate lists what will not work, without secrets', async () => {
+it('validate lists errors and warnings without revealing secrets', async () => {
   const root = await mkdtemp(join(tmpdir(), 'roster-validate-'));
   onTestFinished(() => rm(root, { recursive: true }));
   const directory = join(root, 'consul.d');

@@ -6,7 +6,7 @@ import { catalogRoutes } from '../../../../registrator/serve/consul/catalog/rout
 import { Waits } from '../../../../registrator/serve/consul/protocol/waits.ts';
 import { changingCatalog, json } from '../dns/names.ts';
 
-describe("the discovery part of Consul's API", () => {
+describe('Consul discovery API', () => {
   let catalog: Catalog;
   let change: (pair: [string, string]) => void;
   let app: Hono;
@@ -28,7 +28,7 @@ describe("the discovery part of Consul's API", () => {
     return { index: response.headers.get('x-consul-index'), body: (await response.json()) as unknown };
   };
 
-  it('lists names with their tags, and the services of a name', async () => {
+  it('lists service names with their tags, and the instances of a service', async () => {
     expect((await get('catalog/services')).body).toEqual({ shop: ['v1', 'blue'], db: [] });
     expect((await get('catalog/service/shop?tag=blue')).body).toMatchObject([
       {
@@ -42,7 +42,7 @@ describe("the discovery part of Consul's API", () => {
     expect((await get('catalog/service/none')).body).toEqual([]);
   });
 
-  it('shows the health of services, and selects the passing ones', async () => {
+  it('shows instance health and filters for passing instances', async () => {
     const node = { CheckID: 'serfHealth', Status: 'passing' };
     expect((await get('health/service/shop')).body).toMatchObject([
       {
@@ -55,20 +55,20 @@ describe("the discovery part of Consul's API", () => {
     expect((await get('health/service/shop?passing=false')).body).toHaveLength(2);
   });
 
-  it('lets a query wait for the next change', async () => {
+  it('blocks a query until the next change', async () => {
     const { index } = await get('health/service/db');
     const waiting = get(`health/service/db?index=${index}&wait=1m`);
     change(json('db', 'b', { ip: '10.0.0.9' }));
     const { index: next, body } = await waiting;
     expect(Number(next)).toBe(Number(index) + 1);
     expect(body).toHaveLength(2);
-    // Neither an older index nor 0 waits, and a wait without a change ends.
+    // Index 0 and older indexes return immediately, and a blocking query times out if nothing changes.
     await get('health/service/db?index=0');
     expect((await get(`health/service/db?index=${index}`)).index).toBe(next);
     expect((await get(`health/service/db?index=${next}&wait=10ms`)).index).toBe(next);
   });
 
-  it('keeps a higher index that the client has from another agent', async () => {
+  it('preserves a higher index that the client got from another agent', async () => {
     const before = await get('health/service/db');
     const { index } = await get('health/service/shop');
     const changed = get(`health/service/shop?index=${index}&wait=1m`);
@@ -76,11 +76,11 @@ describe("the discovery part of Consul's API", () => {
     const later = (await changed).index;
     expect(Number(later)).toBeGreaterThan(Number(before.index));
     expect((await get(`health/service/db?index=${later}&wait=10ms`)).index).toBe(later);
-    // One that the store does not have yet comes from another store.
+    // An index that the store has not reached must have come from a different store.
     expect((await get(`health/service/db?index=${Number(later) + 100}&wait=10ms`)).index).toBe(before.index);
   });
 
-  it('wakes only the readers of what has changed', async () => {
+  it('wakes only the queries affected by a change', async () => {
     const paths = ['health/service/db', 'health/service/shop', 'health/service/new', 'catalog/services'];
     const answered: string[] = [];
     const index = async (path: string) => Number((await get(path)).index);
@@ -102,12 +102,12 @@ describe("the discovery part of Consul's API", () => {
     await Promise.all(waiting);
   });
 
-  it('never shows a lower index after the last instance has left', async () => {
+  it('never returns a lower index after the last instance is removed', async () => {
     const waiting = get(`health/service/db?index=${(await get('health/service/db')).index}`);
     change(json('db', 'a', { state: 'failing' }));
     const { index: before } = await waiting;
     const removal = get(`health/service/db?index=${before}`);
-    // A value that is not a service takes the place of the only one.
+    // Overwrite the only instance with an invalid value.
     change([json('db', 'a')[0], '']);
     const { index: after, body } = await removal;
     expect(body).toEqual([]);
@@ -115,7 +115,7 @@ describe("the discovery part of Consul's API", () => {
     expect((await get('health/service/unknown')).index).toBe(after);
   });
 
-  it('keeps the index of a service that has not changed since the start when another one leaves', async () => {
+  it('keeps the index of a service unchanged since startup when another service is removed', async () => {
     const { index } = await get('health/service/shop');
     const removal = get(`health/service/db?index=${(await get('health/service/db')).index}`);
     change([json('db', 'a')[0], '']);
@@ -159,7 +159,7 @@ describe("the discovery part of Consul's API", () => {
     expect(body).toMatchObject({ Services: {} });
   });
 
-  it("refuses invalid parameters with Consul's messages", async () => {
+  it("rejects invalid parameters with Consul's error messages", async () => {
     const cases: [string, number, string][] = [
       ['health/service/db?index=abc', 400, 'Invalid index'],
       ['health/service/db?index=-1', 400, 'Invalid index'],

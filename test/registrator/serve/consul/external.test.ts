@@ -30,7 +30,7 @@ const find = (path: string) => get(`health/service/${path}`);
 const addresses = async () => (await contents(client, '/services/')).pairs;
 const DONE = { status: 200, text: 'true\n' };
 
-it('does not claim to have removed the node of a failed agent', async () => {
+it("does not report success when asked to remove a failed agent's node", async () => {
   await client.put(
     '/_roster/nodes/lost/agent-1',
     JSON.stringify({ role: 'agent', version: '0.3.0', details: { address: '10.0.0.9' } }),
@@ -42,17 +42,17 @@ it('does not claim to have removed the node of a failed agent', async () => {
   await client.delete('/_roster/nodes/lost/agent-1');
 });
 
-it('keeps external services without an agent until they are deregistered', async () => {
+it('keeps agentless external services until they are deregistered', async () => {
   const mail = { Node: 'ext1', Address: '10.0.0.50', Service: { Service: 'mail', Port: 25, Tags: ['smtp'] } };
   expect(await put('catalog/register', mail)).toEqual(DONE);
   expect(await find('mail?passing')).toMatchObject([
     { Node: { Node: 'ext1' }, Service: { Address: '10.0.0.50', Port: 25, Tags: ['smtp'] } },
   ]);
   expect(await addresses()).toEqual({ '/services/mail/ext1:mail:25': '10.0.0.50:25' });
-  // Another port replaces the registration.
+  // Registering with a different port replaces the registration.
   expect(await put('catalog/register', { ...mail, Service: { Service: 'mail', Port: 26 } })).toEqual(DONE);
   expect(await addresses()).toEqual({ '/services/mail/ext1:mail:26': '10.0.0.50:26' });
-  // A program that watches the service reports its status.
+  // An external monitor reports the service's status.
   const report = (Status: string) =>
     put('catalog/register', { Node: 'ext1', Address: '10.0.0.50', Check: { Name: 'up', ServiceID: 'mail', Status } });
   expect(await report('critical')).toEqual(DONE);
@@ -99,7 +99,7 @@ it('returns an external node, its service and its checks as they were registered
   expect(await get('catalog/node/Ext2')).toBeNull();
 });
 
-it('updates and removes an external service of 0.2.0, and loses no concurrent check', async () => {
+it('updates and removes an external service written by version 0.2.0 without losing concurrent checks', async () => {
   const record = { ip: '10.0.0.61', port: 25, state: 'failing', origin: 'catalog:old' };
   await client.put('/catalog/smtp/old:smtp1:25', JSON.stringify(record));
   const report = (Name: string) =>
@@ -120,12 +120,12 @@ it.each([
   [{ Checks: Array.from({ length: EXTERNAL_CHECKS_MAX + 1 }, (_, i) => ({ Name: `c${i}` })) }, 400],
   [{ Check: { Name: 'a', ServiceID: 'none' } }, 500],
   [{ Node: 'H1' }, 409],
-])('stores nothing of invalid registration %#', async (fields, status) => {
+])('stores nothing for invalid registration %#', async (fields, status) => {
   expect(await put('catalog/register', { Node: 'bad', Address: '10.0.0.62', ...fields })).toMatchObject({ status });
   expect(await get('catalog/nodes')).toMatchObject([{ Node: 'h1', Address: '10.0.0.7' }]);
 });
 
-it('leaves services to the agents that watch them', async () => {
+it('does not modify services that an agent manages', async () => {
   expect((await put('agent/service/register', { ID: 'db', Name: 'db', Port: 5432 })).status).toBe(200);
   await expect.poll(() => find('db?passing')).toHaveLength(1);
   const taken = { Node: 'h1', Address: '10.0.0.9', Service: { Service: 'db', Port: 5432 } };
@@ -134,7 +134,7 @@ it('leaves services to the agents that watch them', async () => {
   expect(await find('db')).toMatchObject([{ Service: { Address: '10.0.0.7' } }]);
 });
 
-it('takes the whole node out of use, and shows its members', async () => {
+it('puts the whole node into maintenance, and lists the members', async () => {
   await put('agent/service/register', { ID: 'web', Name: 'web', Port: 80 });
   await expect.poll(() => find('web?passing')).toHaveLength(1);
   const maintain = (query: string) => agent.ask('PUT', `/v1/agent/maintenance${query}`);
@@ -152,7 +152,7 @@ it('takes the whole node out of use, and shows its members', async () => {
   expect(members).toMatchObject([{ Name: 'h1', Addr: '10.0.0.7', Status: 1 }]);
 });
 
-it('lets a query wait until the content of a service has another hash', async () => {
+it("blocks a query until the service's content hash changes", async () => {
   const read = async (query = '') => JSON.parse((await agent.ask('GET', `/v1/agent/service/web${query}`)).text);
   await put('agent/service/register', { ID: 'web', Name: 'web', Port: 80 });
   const { ContentHash: hash } = await read();

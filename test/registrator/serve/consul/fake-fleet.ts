@@ -1,4 +1,4 @@
-/** The catalog routes on an in-memory store that delivers each write before it returns. */
+/** Serves the catalog routes from an in-memory store that delivers each write to its watchers before returning. */
 import { setImmediate } from 'node:timers/promises';
 import type { CatalogStorage } from '../../../../client/catalog/catalog-storage.ts';
 import type { WatchItem } from '../../../../client/kv/api.ts';
@@ -16,7 +16,7 @@ import { catalogRoutes } from '../../../../registrator/serve/consul/catalog/rout
 import { Waits } from '../../../../registrator/serve/consul/protocol/waits.ts';
 
 export const LEASE = 7n;
-/** Without a value, the key is deleted. */
+/** Omitting the value deletes the key. */
 export type Write = readonly [key: string, value?: unknown];
 
 export const agentRecord = (node: string, details: object): Write => [

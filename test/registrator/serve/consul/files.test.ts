@@ -1,4 +1,4 @@
-/** Consul's definition files and API registrations in running agents. */
+/** Tests Consul definition files and API registrations against running agents. */
 import { once } from 'node:events';
 import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { createServer, type ServerResponse } from 'node:http';
@@ -65,7 +65,7 @@ async function statuses(agent: Agent) {
   return Object.fromEntries(Object.entries(checks).map(([id, { Status }]) => [id, Status]));
 }
 
-it('registers a copied file once per host, and applies the override of its former ID', async () => {
+it('registers a copied file once per host, and applies an override set under its former ID', async () => {
   await define('web.json', '{"service": {"id": "web1", "name": "web", "port": 80}}');
   const [first] = await Promise.all([start(), start('h2')]);
   expect(Object.keys(await upstreams())).toEqual(['/services/web/h1:web1:80', '/services/web/h2:web1:80']);
@@ -73,7 +73,7 @@ it('registers a copied file once per host, and applies the override of its forme
   await expect.poll(async () => Object.keys(await upstreams())).toEqual(['/services/web/h2:web1:80']);
 });
 
-it("never overwrites another node's instance, through either API", async () => {
+it("never overwrites another node's instance through either API", async () => {
   const [first, second] = await Promise.all([start(), start('h2')]);
   await second.ask('POST', '/services', { name: 'pay', port: 80, ip: '10.0.0.2' });
   await put(first, 'service/register', { Name: 'pay', ID: 'h2:pay:80', Port: 80 });
@@ -143,7 +143,7 @@ it('restores a deregistered definition on reload, and reports an invalid one wit
   await expect.poll(upstreams).toEqual({ '/services/web/h1:web:81': '10.0.0.7:81' });
 });
 
-it('keeps a drain when the port changes', async () => {
+it('keeps an instance draining when its port changes', async () => {
   const agent = await start();
   agent.agent.override(new Map([['web/h1:web:80', { state: 'draining' }]]));
   for (const Port of [80, 81]) await put(agent, 'service/register', { Name: 'web', Port });
@@ -151,7 +151,7 @@ it('keeps a drain when the port changes', async () => {
   expect(await statuses(agent)).toEqual({ '_service_draining:web': 'critical' });
 });
 
-it('never makes a service healthy because the file with its check is broken', async () => {
+it('never marks a service healthy because its check file is invalid', async () => {
   const checks = 'check { name = "node"\n ttl = "1h" }\ncheck { name = "own"\n service_id = "web"\n ttl = "1h" }';
   await define('web.hcl', 'service { name = "web"\n port = 80 }');
   await define('checks.hcl', checks);
@@ -162,7 +162,7 @@ it('never makes a service healthy because the file with its check is broken', as
   expect(fresh.agent.services().size).toBe(0);
 });
 
-it('does not count the heartbeat of a deregistered service for its successor', async () => {
+it("does not carry a deregistered service's heartbeat over to its replacement", async () => {
   const agent = await start();
   const service = { Name: 'job', Port: 80, Check: { TTL: '1h' } };
   await put(agent, 'service/register', service);
@@ -172,7 +172,7 @@ it('does not count the heartbeat of a deregistered service for its successor', a
   expect(await statuses(agent)).toEqual({ 'service:job': 'critical' });
 });
 
-it('sends the body of an HTTP check, and warns before it turns critical', async () => {
+it('sends the HTTP check body, and reports warning before critical', async () => {
   const probes: { body: string; response: ServerResponse }[] = [];
   const server = createServer(
     (request, response) => void text(request).then((body) => probes.push({ body, response })),
@@ -200,7 +200,7 @@ it('sends the body of an HTTP check, and warns before it turns critical', async 
   expect(seen).toEqual(['critical', 'passing', 'passing', 'warning', 'critical']);
 });
 
-it('removes a registration that version 0.2.0 saved under another ID', async () => {
+it('removes a registration that version 0.2.0 saved under a different ID', async () => {
   const state = new StateFolder(join(root, 'h1'));
   await state.load();
   await state.save('web/box:c:80', { form: 'consul', body: { ID: 'box:c:80', Name: 'web', Port: 80 }, passing: [] });

@@ -4,17 +4,17 @@ import { HEALTH_FIELDS } from '../../../../registrator/serve/consul/filter/field
 import { compileFilter } from '../../../../registrator/serve/consul/filter/filter.ts';
 import { COMPARISONS_MAX, DEPTH_MAX, FILTER_CHARS_MAX } from '../../../../registrator/serve/consul/filter/syntax.ts';
 
-/** What Consul 1.7.3 answered for the two services below: their ids, or its error. */
+/** Responses recorded from Consul 1.7.3 for the two services below: the matching IDs, or an error. */
 const recorded = JSON.parse(readFileSync(new URL('filters.json', import.meta.url), 'utf8'));
 
-/** Filters for which the answer differs from the recorded one, with the reason. */
+/** Filters whose results differ from the recording, each with the reason. */
 const differences = {
-  // Newer releases agree: a missing key matches nothing.
+  // Matches newer Consul versions, where a missing key matches nothing.
   'Service.Meta.nope matches x': [],
-  // The details are those of another engine.
+  // The error details come from a different regex engine.
   'Service.ID matches "("':
     'Failed to compile regular expression "(": error parsing regexp: the pattern is not a valid regular expression',
-  // Only the first of two errors.
+  // Only the first of Consul's two errors is reported.
   'Service.Tags["a': '1:16 (15): rule "string": Unterminated string literal',
 };
 
@@ -57,8 +57,8 @@ function answer(filter: string, among: { Service: { ID: string } }[] = entries):
   }
 }
 
-describe("filters of Consul's API", () => {
-  it("select what Consul selects, with Consul's errors", () => {
+describe('Consul API filters', () => {
+  it("match Consul's results and error messages", () => {
     const filters = Object.keys(recorded);
     expect(Object.fromEntries(filters.map((filter) => [filter, answer(filter)]))).toEqual({
       ...recorded,
@@ -66,7 +66,7 @@ describe("filters of Consul's API", () => {
     });
   });
 
-  it('have limits', () => {
+  it('are limited in comparisons, depth and length', () => {
     const chained = (count: number) => Array.from({ length: count }, () => 'Node.Node == h1').join(' and ');
     const nested = (depth: number) => `${'('.repeat(depth)}Node.Node == h1${')'.repeat(depth)}`;
     expect(answer(chained(COMPARISONS_MAX))).toHaveLength(2);
@@ -77,7 +77,7 @@ describe("filters of Consul's API", () => {
     expect(answer(' '.repeat(FILTER_CHARS_MAX + 1))).toContain(`limited to ${FILTER_CHARS_MAX} characters`);
   });
 
-  it('give all patterns of an expression one time limit', () => {
+  it('share one timeout across all patterns in an expression', () => {
     const slow = [{ Service: { ID: `${'a'.repeat(50)}!` } }];
     const patterns = Array.from({ length: 50 }, () => 'Service.ID matches "^(a+)+$"').join(' or ');
     expect(answer(patterns, slow)).toContain('timed out after');

@@ -1,4 +1,4 @@
-/** Checks that belong to no service: they count for all services of their host. */
+/** Tests node-level checks, which apply to every service on their host. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -46,12 +46,12 @@ afterAll(async () => {
 });
 
 const put = (path: string, body?: unknown) => agent.ask('PUT', `/v1/agent/${path}`, body);
-/** Reads over the other agent, which knows the checks only from the store. */
+/** Queries through the other agent, which sees the checks only through the store. */
 const find = async (path: string) => JSON.parse((await other.ask('GET', `/v1/health/${path}`)).text) as object[];
 const nodes = async (path: string) => (await find(path)).map((one) => (one as { Node: { Node: string } }).Node.Node);
 const addresses = async () => Object.keys((await contents(client, '/services/web')).pairs);
 
-it('a critical check takes the services of its host out of use, for all readers', async () => {
+it('a critical check marks all services on its host unhealthy for every reader', async () => {
   const check = { Name: 'disk', Notes: 'space on /', TTL: '1h', Status: 'passing' };
   expect(await put('check/register', check)).toEqual({ status: 200, text: '' });
   await expect
@@ -70,7 +70,7 @@ it('a critical check takes the services of its host out of use, for all readers'
   await expect.poll(addresses).toEqual(['/services/web/h2:web:80']);
   expect((await agent.ask('GET', '/v1/agent/health/service/name/web?format=text')).text).toBe('critical');
 
-  // A warning excludes them only where a client asks for `passing`.
+  // A warning excludes the services only from `passing` queries.
   await put('check/warn/disk?note=nearly+full');
   await expect.poll(addresses).toHaveLength(2);
   expect(await nodes('service/web?passing')).toEqual(['h2']);
@@ -83,7 +83,7 @@ it('a critical check takes the services of its host out of use, for all readers'
   await expect.poll(() => find('node/h1')).toHaveLength(2);
 });
 
-it('checks and maintenance of the host survive a restart of the agent', async () => {
+it('host checks and maintenance mode survive an agent restart', async () => {
   await put('check/register', { Name: 'disk', TTL: '1h', Status: 'passing' });
   await put('check/register', { ID: 'a/b c', Name: 'port', TCP: '127.0.0.1:1', Interval: '1h' });
   await put('maintenance?enable=true&reason=upgrade');
@@ -106,7 +106,7 @@ it('checks and maintenance of the host survive a restart of the agent', async ()
   await expect.poll(() => nodes('service/web?passing')).toEqual(['h1', 'h2']);
 });
 
-it('refuses more checks than the limit, and ids of other checks', async () => {
+it('rejects checks over the limit and check IDs that are already in use', async () => {
   for (let at = 1; at < HOST_CHECKS_MAX; at++) await put('check/register', { Name: `c${at}`, TTL: '1h' });
   expect(await put('check/register', { Name: 'more', TTL: '1h' })).toMatchObject({ status: 503 });
   expect(await put('check/register', { Name: 'c1', TTL: '25h' })).toMatchObject({ status: 200 });
@@ -115,12 +115,12 @@ it('refuses more checks than the limit, and ids of other checks', async () => {
   expect(await put('check/register', { Name: 'own', TTL: '1h' })).toMatchObject({ status: 409 });
 });
 
-it('accepts documents of other programs in which `host` means something else', () => {
+it('accepts third-party documents that use `host` for something else', () => {
   const { instance } = readInstance('db/1', '{"ip":"10.0.0.1","port":1,"host":"db1"}') as InstanceRecord;
   expect([instance.ip, instance.host]).toEqual(['10.0.0.1', undefined]);
 });
 
-it('tells Nomad its DNS address, and that it has no service mesh', async () => {
+it('reports its DNS address and lack of a service mesh to Nomad', async () => {
   const readConfig = async (one: typeof agent) => JSON.parse((await one.ask('GET', '/v1/agent/self')).text).DebugConfig;
   expect(await readConfig(agent)).toMatchObject({ DNSPort: -1, DNSAddrs: [], ConnectEnabled: false, GRPCPort: -1 });
   expect(await readConfig(other)).toMatchObject({ DNSPort: 8600, DNSAddrs: ['tcp://[::1]:8600', 'udp://[::1]:8600'] });

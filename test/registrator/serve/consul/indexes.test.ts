@@ -3,7 +3,7 @@ import { DRIFT_MAX, Indexes } from '../../../../registrator/serve/consul/catalog
 
 const WEB = 'service/web';
 
-it('wakes readers after the store was restored from a backup with lower revisions', async () => {
+it('wakes readers after the store is restored from a backup with lower revisions', async () => {
   const indexes = new Indexes(5, () => true);
   indexes.advance([WEB], 3);
   expect(indexes.of(WEB)).toBe(6);
@@ -14,7 +14,7 @@ it('wakes readers after the store was restored from a backup with lower revision
   expect(indexes.of(WEB)).toBe(901);
 });
 
-it("exceeds another agent's index with the next change, unless that index is implausible", () => {
+it("advances past another agent's index on the next change, unless that index is implausible", () => {
   const indexes = new Indexes(5, () => true);
   indexes.witness(9, 5);
   indexes.witness(6 + DRIFT_MAX, 5);
@@ -23,4 +23,4 @@ it("exceeds another agent's index with the next change, unless that index is imp
   expect(indexes.of(WEB)).toBe(10);
 });
 
-it('ends a canceled wait', () => new Indexes(5, () => true).wait(WEB, 5, 600_000, setImmediate));
+it('resolves a canceled wait', () => new Indexes(5, () => true).wait(WEB, 5, 600_000, setImmediate));

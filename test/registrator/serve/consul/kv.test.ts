@@ -54,7 +54,7 @@ async function read({ url }: Agent, path: string) {
 const next = (agent: Agent, path: string, before: { index: number }) =>
   read(agent, `${path}${path.includes('?') ? '&' : '?'}index=${before.index}&wait=2m`);
 
-/** The first blocking query starts the watch, and returns at once if it asks for older changes. */
+/** The first blocking query starts the watch. It returns immediately because its index is old. */
 const watching = (agent: Agent) => next(agent, 'kv/?recurse', { index: 1 });
 
 it('lists a directory without reading the keys of its subdirectories', async () => {
@@ -76,10 +76,10 @@ it('lists a directory without reading the keys of its subdirectories', async () 
   expect(keys).toBeLessThan(nested.length / 4);
 });
 
-describe("blocking queries of Consul's KV store", () => {
+describe('Consul KV blocking queries', () => {
   beforeEach(() => client.delete('/config/', { prefix: true }));
 
-  it('wake when an etcd client writes or deletes what they read, and only then', async () => {
+  it('wake only when an etcd client writes or deletes a key that they read', async () => {
     const agent = await start();
     await client.put('/config/app/a', '1');
     await watching(agent);
@@ -102,7 +102,7 @@ describe("blocking queries of Consul's KV store", () => {
     await waits[4];
   });
 
-  it('wait for a key that has not changed for longer than the agent remembers', async () => {
+  it("block on a key whose last change predates the agent's history", async () => {
     await client.put('/config/old', '1');
     await client.put('/config/other', '1');
     const agent = await start();
@@ -116,7 +116,7 @@ describe("blocking queries of Consul's KV store", () => {
     expect(after.index).toBeGreaterThan(before.index);
   });
 
-  it('return at once if a key was deleted since the index, also on an agent that started later', async () => {
+  it('return immediately if a key was deleted after the index, even on an agent that started later', async () => {
     await client.put('/config/a', '1');
     const before = await read(await start(), 'kv/?recurse');
     await client.delete('/config/a');
@@ -127,7 +127,7 @@ describe("blocking queries of Consul's KV store", () => {
     }
   });
 
-  it('keep their index when the time is over, although other keys have changed', async () => {
+  it('keep their index on timeout, even if other keys have changed', async () => {
     const agent = await start();
     await client.put('/config/a', '');
     await watching(agent);
@@ -138,21 +138,21 @@ describe("blocking queries of Consul's KV store", () => {
     }
   });
 
-  it('share one watch of the store', async () => {
+  it('share a single store watch', async () => {
     const agent = await start();
     const watchers = async (): Promise<number> => {
       const text = await (await fetch(`http://${store.endpoint}/metrics`)).text();
       return Number(/^etcd_debugging_mvcc_watcher_total (\d+)/m.exec(text)![1]);
     };
     await client.put('/config/a', '0');
-    // The agent itself follows the locks.
+    // The agent has its own watch on the locks.
     await expect.poll(watchers).toBeGreaterThan(0);
     const { index } = await read(agent, 'kv/a');
     const count = await watchers();
     const readers: ReturnType<typeof next>[] = [];
     while (readers.length < 1_000) {
       for (let i = 0; i < 100; i++) readers.push(next(agent, 'kv/a', { index }));
-      // Answered after those before it.
+      // This request completes only after the earlier requests have reached the agent.
       await read(agent, 'kv/none');
     }
     await expect.poll(watchers).toBe(count + 1);
@@ -161,13 +161,13 @@ describe("blocking queries of Consul's KV store", () => {
   });
 });
 
-describe("the locks of Consul's KV store", () => {
+describe('Consul KV locks', () => {
   const put = async (agent: Agent, path: string, body?: unknown) =>
     JSON.parse((await agent.ask('PUT', path, body)).text);
   const session = async (agent: Agent, fields: object): Promise<string> =>
     (await put(agent, '/v1/session/create', fields)).ID;
 
-  it('end with the session, also when its agent is gone, and stay free for the lock-delay on every agent', async () => {
+  it('are released with their session even if its agent is gone, and every agent enforces the lock delay', async () => {
     const [first, second] = [await start(), await start({ hostname: 'h2' })];
     const [holder, other] = [
       await session(first, { TTL: '10s', LockDelay: '3s' }),
@@ -180,7 +180,7 @@ describe("the locks of Consul's KV store", () => {
     agents.splice(agents.indexOf(first), 1);
     await first.stop();
     const released = next(second, 'kv/lock', held);
-    // As if its TTL was over.
+    // Simulate TTL expiry.
     const { kvs } = await client.getPrefix(`/_roster/consul/sessions/${holder}`);
     await client.leaseRevoke(kvs[0]!.lease);
     const { found, index } = await released;
@@ -192,7 +192,7 @@ describe("the locks of Consul's KV store", () => {
     await expect.poll(() => put(third, `/v1/kv/lock?acquire=${other}`)).toBe(true);
   });
 
-  it('have one owner, whoever asks at the same time', async () => {
+  it('have exactly one owner under concurrent acquisition', async () => {
     const two = [await start(), await start({ hostname: 'h2' })];
     const sessions = await Promise.all(
       Array.from({ length: 10 }, (_, at) => session(two[at % 2]!, { LockDelay: '0s' })),
@@ -208,7 +208,7 @@ describe("the locks of Consul's KV store", () => {
     }
   });
 
-  it('leave values as etcd clients write them, and do not outlive a key that such a client deletes', async () => {
+  it('leave values readable by etcd clients, and are cleared when an etcd client deletes the key', async () => {
     const agent = await start();
     const id = await session(agent, {});
     await put(agent, `/v1/kv/plain?acquire=${id}&flags=7`, 'value');
@@ -221,8 +221,8 @@ describe("the locks of Consul's KV store", () => {
   });
 });
 
-describe("the transactions of Consul's KV store", () => {
-  it('have as many operations as Consul accepts, and not one more', async () => {
+describe('Consul KV transactions', () => {
+  it("enforce Consul's limit on the number of operations", async () => {
     const agent = await start();
     const txn = (count: number, fields: object) => {
       const operations = Array.from({ length: count }, (_, at) => ({ KV: { Key: `many/${at}`, ...fields } }));
@@ -243,8 +243,8 @@ describe("the transactions of Consul's KV store", () => {
   });
 });
 
-describe("the rights of callers of Consul's KV store", () => {
-  it('are to read only, unless the agent lets everybody write', async () => {
+describe('Consul KV permissions', () => {
+  it('are read-only unless the agent allows anonymous writes', async () => {
     const agent = await start({ kvWrites: false });
     const token = { 'x-consul-token': 'anything' };
     for (const headers of [{}, token]) {
@@ -259,7 +259,7 @@ describe("the rights of callers of Consul's KV store", () => {
     expect((await agent.ask('GET', '/v1/kv/none')).status).toBe(404);
   });
 
-  it('are those of the login that they send, if the store has authentication', async () => {
+  it("come from the caller's credentials if authentication is enabled", async () => {
     const secured = await startStore();
     try {
       const commands = ['user add root:pw', 'user grant-role root root', 'user add ann:pw', 'role add app'];

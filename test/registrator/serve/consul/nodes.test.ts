@@ -16,19 +16,19 @@ async function start(options?: FleetOptions) {
   return { ...fleet, read: async (path: string) => (await fleet.get(path)).body };
 }
 
-it('lists a node without services, and fails its serfHealth when its agent vanishes', async () => {
+it('lists a node without services, and fails its serfHealth check when its agent disappears', async () => {
   const { read, write } = await start();
   await write(...H2);
   expect(await read('catalog/nodes?node-meta=rack:b')).toMatchObject([{ Node: 'h2', Address: '10.0.0.2' }]);
   expect(await read('health/node/H2')).toMatchObject([serf('passing')]);
   await write(liveness('h2', false));
   expect(await read('health/state/critical')).toMatchObject([serf('critical')]);
-  // An agent that writes no record has replaced it.
+  // The agent has been replaced by an agent that writes no node record.
   await write(WEB);
   expect(await read('health/service/WEB?passing')).toMatchObject([{ Node: { Address: '10.0.0.2' } }]);
 });
 
-it('keeps a vanished node passing for as long as its instances are held', async () => {
+it('keeps a lost node passing while its instances are held', async () => {
   const { read, write } = await start();
   const marker = `${MARKERS_PREFIX}web/h2:web:80`;
   await write(...H2, WEB);
@@ -41,7 +41,7 @@ it('keeps a vanished node passing for as long as its instances are held', async 
   expect(await read('health/node/h2')).toMatchObject([serf('critical')]);
 });
 
-it('knows its own node and those of instances without permission on the node records', async () => {
+it("lists its own node and its instances' nodes without permission to read node records", async () => {
   const { read, write, catalog } = await start({ mayReadNodes: false });
   await write(...H2, WEB);
   expect(await read('catalog/nodes')).toMatchObject([{ Address: '172.17.0.2' }, { Meta: { rack: 'a' } }]);
@@ -49,7 +49,7 @@ it('knows its own node and those of instances without permission on the node rec
   expect(catalog.freshness?.state).toBe('current');
 });
 
-it('answers from the saved catalog while the store is unreachable', async () => {
+it('serves the saved catalog while the store is unreachable', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'roster-nodes-'));
   onTestFinished(() => rm(directory, { recursive: true }));
   const storage = catalogFile(join(directory, 'catalog.json'));
@@ -60,7 +60,7 @@ it('answers from the saved catalog while the store is unreachable', async () => 
   expect(await read('health/service/web?passing')).toMatchObject([{ Node: { Node: 'h2' } }]);
 });
 
-it('applies node checks to the service consul, and omits warnings from ?passing', async () => {
+it('applies node checks to the consul service, and excludes warnings from ?passing', async () => {
   const { read, local } = await start();
   expect(await read('health/service/consul?passing')).toHaveLength(1);
   local.setChecks([{ id: 'disk', name: '', status: 'warning', notes: '', output: '', type: 'ttl' }]);

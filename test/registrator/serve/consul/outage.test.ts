@@ -4,7 +4,10 @@ import { startCluster, startRoster } from '../../../support/roster.ts';
 import { slowLine } from '../../../support/slow-line.ts';
 import { startApiAgent } from '../api/agent.ts';
 
-/** Takes a lock, blocks on it and on its session, and expects every query to fail after `interrupt`. */
+/**
+ * Acquires a lock, starts blocking queries on the lock and its session, and expects every query to fail after
+ * `interrupt`.
+ */
 async function expectFailure({ expect, onTestFinished }: TestContext, endpoint: string, interrupt: () => unknown) {
   const agent = await startApiAgent({ endpoint, layouts: [parseLayout('json')], kv: '/config' });
   onTestFinished(() => agent.stop({ kind: 'keep' }));
@@ -14,14 +17,15 @@ async function expectFailure({ expect, onTestFinished }: TestContext, endpoint: 
   expect((await agent.ask('PUT', `/v1/kv/job/lock?acquire=${id}`)).text).toBe('true\n');
   // Starts both watches.
   for (const path of ['kv/?recurse&', 'session/list?']) await agent.ask('GET', `/v1/${path}index=1`);
-  // No change can end a query with this index.
+  // This index is so high that no change can wake the queries.
   const paths = ['kv/job/lock?', 'kv/job/?recurse&', 'kv/job/?keys&', `session/info/${id}?`, 'session/list?'];
   const queries = paths.map((path) => agent.ask('GET', `/v1/${path}index=1000000&wait=10m`));
   await agent.ask('GET', '/v1/kv/job/lock');
   await interrupt();
   for (const answer of await Promise.all(queries)) expect(answer).toEqual({ status: 500, text: 'No cluster leader' });
   expect(await leader()).toBe('');
-  // A retry fails before it reaches its route, which would reject the missing key name, so it cannot wait for the store.
+  // A retry must fail without waiting for the store. It never reaches its route, which would have rejected the missing
+  // key name.
   await expect.poll(() => agent.ask('GET', '/v1/kv/')).toEqual({ status: 500, text: 'No cluster leader' });
   return { agent, leader };
 }
@@ -39,7 +43,7 @@ it.concurrent('fails blocking queries when connections are refused, and recovers
   await expect.poll(async () => (await agent.ask('GET', '/v1/kv/job/lock?index=1000000&wait=10ms')).status).toBe(200);
 });
 
-it.concurrent('fails blocking queries when the connection is silent', async (context) => {
+it.concurrent('fails blocking queries when the connection hangs', async (context) => {
   const store = await startRoster();
   const line = await slowLine(store.endpoint);
   context.onTestFinished(async () => {
@@ -51,7 +55,7 @@ it.concurrent('fails blocking queries when the connection is silent', async (con
   });
 });
 
-it.concurrent('fails blocking queries when the member has lost its quorum', async (context) => {
+it.concurrent('fails blocking queries when the cluster has lost quorum', async (context) => {
   const cluster = await startCluster(2);
   context.onTestFinished(() => cluster.stop());
   await expectFailure(context, cluster.endpoints[0]!, () => cluster.members[1]!.pause());

@@ -1,4 +1,4 @@
-/** How the agent treats tokens while the store answers "too many requests". */
+/** Tests how the agent handles tokens while the store responds with "too many requests". */
 import { Hono } from 'hono';
 import { expect, it, onTestFinished } from 'vitest';
 import { isAuthEnabled } from '../../../../client/etcd/auth-status.ts';
@@ -7,7 +7,7 @@ import { type ErrorCode, rosterError } from '../../../../core/errors.ts';
 import { Callers } from '../../../../registrator/serve/consul/access/callers.ts';
 import { answerError } from '../../../../registrator/serve/consul/kv/parts.ts';
 
-/** Returns a function that sends a request with a token, to which the store responds with `code`. */
+/** Returns a function that sends a request with a token while the store responds with `code`. */
 function serve(): (code?: ErrorCode) => Promise<number> {
   let failure: ErrorCode | undefined;
   const store = {
@@ -38,7 +38,7 @@ it.each<[string, (ErrorCode | undefined)[], number]>([
   expect(await send('RequestTooManyRequests')).toBe(status);
 });
 
-it('does not conclude that authentication is enabled', async () => {
+it('does not infer from the error that authentication is enabled', async () => {
   const store = { call: () => Promise.reject(rosterError('RequestTooManyRequests')) } as unknown as Client;
   await expect(isAuthEnabled(store)).rejects.toThrow('too many requests');
 });

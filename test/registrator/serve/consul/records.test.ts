@@ -44,7 +44,7 @@ async function start() {
   return { ...agent, json };
 }
 
-/** Leaves a lock whose session has ended while no agent was running. */
+/** Leaves behind a lock whose session expired while no agent was running. */
 async function abandon(key: string, held: object = HELD): Promise<void> {
   await client.put(key, '');
   await client.put(stateKey(key), JSON.stringify({ ...STATE, held }));
@@ -67,7 +67,7 @@ const stateValues = stored(
   ),
 );
 
-it('reads only values that the store and the clients accept', () => {
+it('parses records only into values that the store and clients accept', () => {
   const pairOf = (value: string | Uint8Array) => ({
     ...defaults(KeyValue),
     key: sessionKey(ID),
@@ -86,7 +86,7 @@ it('reads only values that the store and the clients accept', () => {
   fc.assert(property, { numRuns: runs(500) });
 });
 
-it('serves all other keys and sessions, whatever a record contains', async () => {
+it('serves all other keys and sessions regardless of what a corrupt record contains', async () => {
   const damage = fc.record({
     session: sessionValues,
     state: stateValues,
@@ -126,7 +126,7 @@ it('serves all other keys and sessions, whatever a record contains', async () =>
   await fc.assert(property, { numRuns: runs(12) });
 });
 
-it('logs a damaged record once', async () => {
+it('logs a corrupt record once', async () => {
   await abandon('/config/bad', { ...HELD, lease: 'x' });
   await client.put(sessionKey(ID), '{');
   const { json, log, stop } = await start();
@@ -135,14 +135,14 @@ it('logs a damaged record once', async () => {
   expect(log.reasons.toSorted()).toEqual(['invalid held.lease', 'the value is not valid JSON']);
 });
 
-it('limits the reports of damaged records', () => {
+it('limits the number of corrupt-record reports', () => {
   const log = recordingLog();
   const report = damageReporter(log);
   for (let at = 0; at <= REPORTS_MAX; at++) report({ key: String(at) }, 'damaged');
   expect(log.lines).toHaveLength(REPORTS_MAX);
 });
 
-it('releases the other locks if the store rejects one', async () => {
+it('releases the remaining locks if the store rejects one release', async () => {
   for (const key of ['/config/a', '/config/b']) await abandon(key);
   const log = recordingLog();
   const onDamaged = damageReporter(log);
@@ -180,7 +180,7 @@ it('caps the lock delay of new sessions, stored sessions and stored locks at 60 
 it.each([
   [30, true],
   [61, false],
-])('a delay of a year that began %i s ago still blocks the lock: %s', async (seconds, isBlocked) => {
+])('a one-year lock delay that began %i s ago still blocks the lock: %s', async (seconds, isBlocked) => {
   const { ID: lease } = await client.leaseGrant(YEAR_SECONDS);
   const session = randomUUID();
   await client.put(sessionKey(session), JSON.stringify({ ...SESSION, id: session }), { lease });

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { SendBudget, UNSENT_BYTES_MAX } from '../../../../registrator/serve/consul/catalog/send-budget.ts';
 
-it('rejects new large responses until the last reader of the earlier ones is done', () => {
+it('rejects new large responses until all readers of earlier responses have finished', () => {
   const budget = new SendBudget();
   const releases: (() => void)[] = [];
   const send = (body: { length: number }) => () => budget.reserve(body, (release) => releases.push(release));

@@ -87,7 +87,7 @@ it('invalidates a session whose check was critical during an outage', async () =
   await expect.poll(() => find(session.id)).toBeUndefined();
 });
 
-it('judges sessions after a restart, once the checks are loaded', async () => {
+it('revalidates sessions after a restart, once the checks are loaded', async () => {
   const before = open(new Checks().set('kept', 'passing').set('lost', 'passing'), { node: 'restarted' });
   const [kept, lost] = [await before.create({ Checks: ['kept'] }), await before.create({ Checks: ['lost'] })];
   await before.sessions.close();
@@ -106,7 +106,7 @@ it('judges sessions after a restart, once the checks are loaded', async () => {
   await expect.poll(() => find(kept)).toBeUndefined();
 });
 
-it('treats a zero TTL as none', async () => {
+it('treats a zero TTL as no TTL', async () => {
   const { create, find } = open(new Checks());
   const session = (await find(await create({ TTL: '0s' })))!;
   expect(session.ttl).toBe('');
@@ -120,7 +120,7 @@ it.for([{ Checks: 'db' }, { ServiceChecks: ['db'] }, { NodeChecks: Array(65).fil
   },
 );
 
-it('limits the sessions of a node', async () => {
+it('limits the number of sessions per node', async () => {
   const local = new LocalSessions({
     client: {} as Client,
     checks: undefined,

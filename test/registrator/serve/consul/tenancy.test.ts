@@ -59,7 +59,7 @@ it.each([
   expect(await readKey()).toBe('prod');
 });
 
-it('accepts the default namespace and partition, and reads of all namespaces', async () => {
+it('accepts the default namespace and partition, and reads across all namespaces', async () => {
   for (const query of ['&ns=default&partition=default', '&ns=&peer=', '&ns=*'])
     expect(await readKey(query)).toBe('prod');
   expect(await agent.ask('DELETE', '/v1/kv/app/db?ns=*')).toEqual(REJECTED);

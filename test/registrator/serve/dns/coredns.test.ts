@@ -4,7 +4,7 @@ import { parseLayout } from '../../../../registrator/layouts/layouts.ts';
 import { type RunningStore, startStore } from '../../store.ts';
 import { startApiAgent } from '../api/agent.ts';
 
-/** CoreDNS' default for records without a priority. */
+/** The CoreDNS default for records without a priority. */
 const PRIORITY = 10;
 
 interface Found {
@@ -15,8 +15,8 @@ interface Found {
 }
 
 /**
- * Looks a name up in the order of CoreDNS' etcd plugin: first everything below the name, then the name itself. Its TTL
- * is the smaller one of the record's and the lower 32 bits of the lease id.
+ * Looks up a name in the same order as the CoreDNS etcd plugin: first every key under the name, then the name itself.
+ * The TTL is the minimum of the record's TTL and the low 32 bits of the lease ID.
  */
 async function lookUp(client: Client, name: string): Promise<Found[]> {
   const path = `/skydns/${name.split('.').reverse().join('/')}`;
@@ -30,7 +30,7 @@ async function lookUp(client: Client, name: string): Promise<Found[]> {
   });
 }
 
-describe('lookups of CoreDNS in the skydns layout', () => {
+describe('CoreDNS lookups in the skydns layout', () => {
   let store: RunningStore;
   let client: Client;
   let agent: Awaited<ReturnType<typeof startApiAgent>>;
@@ -46,14 +46,14 @@ describe('lookups of CoreDNS in the skydns layout', () => {
     await store?.stop();
   });
 
-  it('find the healthy services of a name and of the domain, with a short TTL', async () => {
+  it('return the healthy instances for a service or the whole domain, with a short TTL', async () => {
     for (const port of [8080, 8081]) await agent.ask('POST', '/services', { name: 'shop', port });
     await agent.ask('POST', '/services', { name: 'db', port: 5432 });
     await agent.ask('POST', '/services', { name: 'shop', port: 1, check: { ttl: '1m' } });
     const all = await lookUp(client, 'shop.example.org');
     expect(all.map(({ host, port }) => `${host}:${port}`).sort()).toEqual(['10.0.0.7:8080', '10.0.0.7:8081']);
     for (const { priority, ttl } of all) expect([priority, ttl <= 5]).toEqual([PRIORITY, true]);
-    // The target of an SRV record is a name below the service.
+    // An SRV record's target is a subdomain of the service name.
     expect(await lookUp(client, 'h1-shop-8081.shop.example.org')).toMatchObject([{ port: 8081 }]);
     expect(await lookUp(client, 'example.org')).toHaveLength(3);
     expect(await lookUp(client, 'nothing.example.org')).toEqual([]);

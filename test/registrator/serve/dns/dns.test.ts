@@ -22,7 +22,7 @@ import {
 import { Zone } from '../../../../registrator/serve/dns/zone.ts';
 import { fixedCatalog, json, ROOT } from './names.ts';
 
-/** More than fit into one UDP response. */
+/** More instances than fit in one UDP response. */
 const MANY = 200;
 
 describe('the DNS server', () => {
@@ -56,7 +56,7 @@ describe('the DNS server', () => {
     await catalog.close();
   });
 
-  it('answers with the addresses of the healthy services, IPv4 and IPv6', async () => {
+  it('answers with the IPv4 and IPv6 addresses of healthy instances', async () => {
     expect((await resolver.resolve4('shop.service.roster')).sort()).toEqual(['10.0.0.7', '10.0.0.8']);
     expect(await resolver.resolve6('shop.service.roster')).toEqual(['fd00::1']);
     expect(await resolver.resolve4('shop.service.roster', { ttl: true })).toContainEqual({
@@ -66,19 +66,19 @@ describe('the DNS server', () => {
     expect(await resolver.resolve6('plain.service.roster')).toEqual(['fd00::2']);
   });
 
-  it('selects services by tag, whatever the case of the query', async () => {
+  it('selects instances by tag, case-insensitively', async () => {
     expect(await resolver.resolve4('blue.shop.service.roster')).toEqual(['10.0.0.7']);
     expect(await resolver.resolve4('V1.2.Shop.SERVICE.Roster')).toEqual(['10.0.0.7']);
-    // A name that is no DNS label is found by the label that the skydns layout gives it.
+    // A name that is not a valid DNS label can also be resolved by the label that the skydns layout assigns to it.
     for (const name of ['cache_1', 'cache-1']) {
       expect(await resolver.resolve4(`${name}.service.roster`)).toEqual(['10.0.1.1']);
     }
     await expect(resolver.resolve4('red.shop.service.roster')).rejects.toThrow('ENOTFOUND');
   });
 
-  it('answers SRV with port, weight and a target that has an address', async () => {
+  it('answers SRV queries with the port, weight and a resolvable target', async () => {
     const found = await resolver.resolveSrv('_shop._tcp.service.roster');
-    // Node.js adds the type from version 26 on.
+    // Node.js 26 and later also include the record type.
     expect(found.sort((a, b) => a.port - b.port)).toMatchObject([
       { name: '0a000007.addr.roster', port: 8080, priority: 2, weight: 5 },
       { name: '0a000008.addr.roster', port: 8081, priority: 1, weight: 1 },
@@ -91,7 +91,7 @@ describe('the DNS server', () => {
     await expect(resolver.resolveSrv('_cache-1._tcp.service.roster')).rejects.toThrow('ENOTFOUND');
   });
 
-  it('answers TXT with id, tags and attributes, and PTR with the services at an address', async () => {
+  it('answers TXT queries with the ID, tags and attributes, and PTR queries with the services at an address', async () => {
     expect(await resolver.resolveTxt('blue.shop.service.roster')).toEqual([
       ['id=a', 'tag=blue', 'tag=v1.2', 'zone=eu', 'priority=2'],
     ]);
@@ -99,7 +99,7 @@ describe('the DNS server', () => {
     expect(await resolver.reverse('fd00::1')).toEqual(['shop.service.roster']);
   });
 
-  it('names itself as the name server of the domain', async () => {
+  it("advertises itself as the domain's name server", async () => {
     expect(await resolver.resolveNs('roster')).toEqual(['ns.roster']);
     expect(await resolver.resolve4('ns.roster')).toEqual(['10.0.0.7']);
     expect(await resolver.resolveSoa('roster')).toMatchObject({ nsname: 'ns.roster', serial: 7, minttl: 1 });
@@ -157,12 +157,12 @@ describe('the DNS server', () => {
     }
   });
 
-  it('tells a missing name from a missing type, both with the SOA record', async () => {
+  it('distinguishes NXDOMAIN from NODATA, and includes the SOA record in both', async () => {
     for (const [name, code] of [
       ['nothing.service.roster', 3],
       ['down.service.roster', 3],
       ['service.roster', 0],
-      // Names below these exist: the tags "blue" and "v1.2" of "shop".
+      // These names have subdomains: the "blue" and "v1.2" tags of "shop".
       ['_tcp.service.roster', 0],
       ['_blue.service.roster', 0],
       ['2.shop.service.roster', 0],
@@ -177,7 +177,7 @@ describe('the DNS server', () => {
     }
   });
 
-  it('refuses names of others, and amplifies nothing', async () => {
+  it('returns REFUSED for names outside its zone, without amplification', async () => {
     for (const name of ['example.org', 'notroster', '1.1.1.1.in-addr.arpa', '']) {
       const question = query(name, {}, 'TXT');
       const response = await datagram(question);
@@ -188,13 +188,13 @@ describe('the DNS server', () => {
     expect(decode(await datagram(query('many.service.roster', {}, 'ANY'))).answers).toHaveLength(1);
   });
 
-  it('repeats the name as the client wrote it, and refers to it in the records', async () => {
+  it('preserves the case of the query name in the question and the answers', async () => {
     const name = 'SHoP.service.rOSTER';
     const { questions, answers } = decode(await datagram(query(name)));
     expect([questions![0]!.name, ...answers!.map((answer) => answer.name)]).toEqual([name, name, name]);
   });
 
-  it('answers every query, whatever bytes it has', () => {
+  it('handles arbitrary query bytes', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), fc.boolean(), (tail, isQuery) => {
         const bytes = Buffer.concat([Buffer.from([0, 1, isQuery ? 1 : 0x81, 0, 0, 1, 0, 0, 0, 0, 0, 0]), tail]);
@@ -216,7 +216,7 @@ describe('the DNS server', () => {
     expect(rcode(await datagram(notify))).toBe(4);
     const later = decode(await datagram(query('shop.service.roster', opt(1_232, 1))));
     expect(later.additionals![0]).toMatchObject({ type: 'OPT', extendedRcode: 1 });
-    // Responses and short packets get no answer: the next query gets the first one.
+    // Responses and short packets are ignored, so the first reply belongs to the query that follows them.
     const socket = createSocket('udp4');
     const first = new Promise<Buffer>((resolve) => socket.once('message', resolve));
     for (const bytes of [encode({ type: 'response', id: 1 }), Buffer.alloc(5), query('shop.service.roster')]) {
@@ -226,7 +226,7 @@ describe('the DNS server', () => {
     socket.close();
   });
 
-  it('answers several queries on one TCP connection, and closes it after one that is too long', async () => {
+  it('answers multiple queries on one TCP connection, and closes it after an oversized query', async () => {
     const socket = connect(server.port, '127.0.0.1');
     const framed = (bytes: Buffer): Buffer =>
       Buffer.concat([Buffer.from([bytes.length >> 8, bytes.length & 255]), bytes]);
@@ -247,7 +247,7 @@ describe('the DNS server', () => {
     await closed;
   });
 
-  it('limits the TCP connections', async () => {
+  it('limits the number of TCP connections', async () => {
     const sockets = Array.from({ length: TCP_CONNECTIONS_MAX + 1 }, () => connect(server.port, '127.0.0.1'));
     let closed = 0;
     for (const socket of sockets) socket.on('error', () => {}).once('close', () => closed++);
@@ -255,7 +255,7 @@ describe('the DNS server', () => {
     for (const socket of sockets) socket.destroy();
   });
 
-  it('refuses an address that is in use', async () => {
+  it('fails to start if the address is in use', async () => {
     const zone = new Zone({ domain: 'roster', catalog, ownAddress: () => undefined });
     await expect(serveDns(zone, { host: '127.0.0.1', port: server.port })).rejects.toThrow('EADDRINUSE');
   });
@@ -269,7 +269,7 @@ it.each([
   ['192.0.2.1', PUBLIC_BYTES_MAX],
   ['2001:db8::1', PUBLIC_BYTES_MAX],
   ['fe80::1%eth0', PUBLIC_BYTES_MAX],
-])('limits UDP responses to %s to %i bytes', (client, bytesMax) => {
+])('limits UDP responses for client %s to %i bytes', (client, bytesMax) => {
   expect([udpBytesFor(client, 512), udpBytesFor(client, 65_535)]).toEqual([512, bytesMax]);
 });
 
@@ -281,7 +281,7 @@ describe('the rate limit', () => {
     expect(sent).toBe(CLIENT_RATE / 4);
   });
 
-  it('limits each client, but none on this host', () => {
+  it('applies per client and exempts loopback clients', () => {
     let nowMs = 0;
     const limit = new RateLimit(() => nowMs);
     const allowed = (address: string) =>

@@ -1,4 +1,4 @@
-/** A catalog of services without a store, for tests. */
+/** Test fixture: a service catalog that needs no store. */
 import type { WatchItem } from '../../../../client/kv/api.ts';
 import { utf8ToByteString } from '../../../../core/util/bytes.ts';
 import { defaults } from '../../../../core/wire/binary.ts';
@@ -15,7 +15,7 @@ export function json(name: string, id: string, fields: object = {}): Pair {
   return [`${ROOT}${name}/${id}`, JSON.stringify({ name, id, ip: '10.0.0.7', port: 80, state: 'up', ...fields })];
 }
 
-/** Starts a catalog with these pairs. Each call of `change` puts a further one, and each call of `remove` deletes one. */
+/** Starts a catalog with the given key-value pairs. `change` puts a key, and `remove` deletes a key. */
 export async function changingCatalog(pairs: readonly Pair[]) {
   const changes: { type: number; pair: Pair }[] = [];
   let wake = (): void => {};

@@ -13,7 +13,7 @@ import { freePort } from '../../../support/ports.ts';
 import { type RunningStore, recordingLog, startStore } from '../../store.ts';
 import { eventually } from '../../wait.ts';
 
-/** More than fit into one UDP response. */
+/** More instances than fit in one UDP response. */
 const MANY = 100;
 
 describe('an agent that serves the API and DNS', () => {
@@ -72,11 +72,11 @@ describe('an agent that serves the API and DNS', () => {
 
   async function register(service: object): Promise<void> {
     const answer = await fetch(`${api}/services`, { method: 'POST', body: JSON.stringify(service) });
-    // 202 on a slow machine: the store gets it later.
+    // A slow machine may return 202, in which case the write reaches the store later.
     expect(answer.ok).toBe(true);
   }
 
-  it('counts the queries in its metrics', async () => {
+  it('counts queries in its metrics', async () => {
     const resolver = new Resolver();
     resolver.setServers([`127.0.0.1:${dnsPort}`]);
     await eventually('an address', () => resolver.resolve4('web.service.example.org').catch(() => undefined));
@@ -87,7 +87,7 @@ describe('an agent that serves the API and DNS', () => {
     expect(metrics).toMatch(new RegExp(`^${name}{transport="udp",type="TXT",outcome="NXDOMAIN"} [1-9]`, 'm'));
   });
 
-  it('answers dig for every type of record, over UDP and TCP', async (context) => {
+  it('answers dig queries for every record type over UDP and TCP', async (context) => {
     const { dig } = requirePeers(context, 'dig');
     const ask = async (...words: string[]): Promise<string> => {
       const { stdout } = await promisify(execFile)(dig, ['@127.0.0.1', '-p', String(dnsPort), '+nocookie', ...words]);
@@ -112,7 +112,7 @@ describe('an agent that serves the API and DNS', () => {
     expect(await ask('example.org', 'SOA')).toMatch(
       /status: NOERROR.*flags: qr aa.*ns\.example\.org\. hostmaster\.example\.org\./s,
     );
-    // dig repeats a truncated query over TCP, unless +ignore is set.
+    // dig retries a truncated query over TCP unless +ignore is set.
     const cut = await ask('+ignore', 'many.service.example.org');
     expect(cut).toMatch(/flags: qr aa tc.*udp: 1232/s);
     expect(cut).not.toContain('malformed');
@@ -123,7 +123,7 @@ describe('an agent that serves the API and DNS', () => {
     expect(await ask('example.com')).toMatch(/status: REFUSED/);
   });
 
-  it("fills HAProxy's server-template with all instances, and keeps them in use", async (context) => {
+  it("fills HAProxy's server-template with all instances, and keeps them active", async (context) => {
     const { haproxy } = requirePeers(context, 'haproxy');
     const folder = await mkdtemp(join(tmpdir(), 'roster-haproxy-'));
     const [config, statsPort] = [join(folder, 'haproxy.cfg'), await freePort()];
@@ -156,7 +156,7 @@ describe('an agent that serves the API and DNS', () => {
     }
   });
 
-  it('gives Prometheus its targets', async (context) => {
+  it('provides scrape targets to Prometheus', async (context) => {
     const { prometheus: program } = requirePeers(context, 'prometheus');
     const relabel_configs = [
       { source_labels: ['__meta_roster_service'], target_label: 'service' },

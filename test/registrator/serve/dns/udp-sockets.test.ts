@@ -4,7 +4,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { listenUdp } from '../../../../registrator/serve/dns/udp-sockets.ts';
 import { freePort } from '../../../support/ports.ts';
 
-it('replies from the address that was asked, also after the host gains it', async () => {
+it('replies from the queried address, including an address that the host acquires later', async () => {
   const port = await freePort();
   const addresses = ['127.0.0.1', '127.0.0.2', '192.0.2.1'];
   const server = await listenUdp(

@@ -58,7 +58,7 @@ describe('names', () => {
       expect(ask(`web.service.${other}.consul`), other).toBe('NXDOMAIN');
   });
 
-  it('keep similar services and tags apart, even if one is failing', async () => {
+  it('distinguish similar services and tags, even if one is failing', async () => {
     const { ask } = await openZone(
       json('order_db', 'a', { ip: '10.0.0.1', tags: ['a_b', 'c_d', 'e_f'] }),
       json('order_db', 'b', { ip: '10.0.0.2', tags: ['a-b'] }),
@@ -76,7 +76,7 @@ describe('names', () => {
     expect(ask('1.0.0.10.in-addr.arpa', 'PTR')).toEqual(['order_db.service.consul']);
   });
 
-  it('exist for nodes, and for servers while they are healthy', async () => {
+  it('resolve for nodes, and for servers while they are healthy', async () => {
     const { ask, local } = await openZone();
     expect(ask('consul.service.consul', 'SRV')).toEqual(['1 0a000901.addr.consul:8300']);
     expect(ask('0a000901.addr.consul')).toEqual(['10.0.9.1']);
@@ -114,12 +114,12 @@ it('compares weights within an IP family', async () => {
   expect(ask('web.service.consul')).toEqual(['10.0.0.7']);
 });
 
-it('takes no SRV priority from Consul metadata', async () => {
+it('ignores the SRV priority in Consul metadata', async () => {
   const { respond } = await openZone(json('web', 'a', { attrs: { priority: '5' }, consul: { id: 'a' } }));
   expect(respond('web.service.consul', 'SRV').answers).toMatchObject([{ data: { priority: 1 } }]);
 });
 
-describe('a host name as the address', () => {
+describe('a hostname used as an address', () => {
   const resolved = json('db', 'a', { node: 'ext', consul: { id: 'a', hostname: 'db.test' } });
   const unresolved = (name: string, hostname: string, status = 'passing') =>
     json(name, 'u', {
@@ -128,7 +128,7 @@ describe('a host name as the address', () => {
       consul: { id: 'u', hostname, isUnresolved: true, checks: [check(status)] },
     });
 
-  it('is a CNAME, followed by the resolved address', async () => {
+  it('is returned as a CNAME followed by the resolved address', async () => {
     const { ask, respond } = await openZone(resolved, unresolved('db', 'other.test'));
     const glue = { name: 'db.test', type: 'A', data: '10.0.0.7' };
     expect(respond('db.service.consul', 'A').answers).toMatchObject([{ type: 'CNAME', data: 'db.test' }, glue]);
@@ -137,12 +137,12 @@ describe('a host name as the address', () => {
     expect(ask('ext.node.consul')).toEqual(['db.test']);
   });
 
-  it('yields to IP addresses', async () => {
+  it('is omitted if any instance has an IP address', async () => {
     const { ask } = await openZone(resolved, json('db', 'b', { ip: '10.0.0.8' }));
     expect(ask('db.service.consul')).toEqual(['10.0.0.8']);
   });
 
-  it('has no address while it is unresolved, and still needs passing checks', async () => {
+  it('has no address record while unresolved, and still requires passing checks', async () => {
     const { ask } = await openZone(unresolved('db', 'db.test.'), unresolved('down', 'db.test', 'critical'));
     expect(ask('db.service.consul')).toEqual(['db.test']);
     expect(ask('down.service.consul')).toBe('NXDOMAIN');
@@ -164,7 +164,7 @@ describe.each(['A', 'SRV'] as const)('a truncated %s answer', (type) => {
   }
   const clients = Array.from({ length: 100 }, (_, i) => `10.1.0.${i}`);
 
-  it('changes by at most one record when an instance leaves, and spreads clients over all instances', async () => {
+  it('changes by at most one record when an instance is removed, and spreads clients across all instances', async () => {
     const [before, after] = [await subsetsOf(many), await subsetsOf(many.slice(1).reverse())];
     for (const client of clients) {
       expect(after(client)).toEqual(
@@ -174,7 +174,7 @@ describe.each(['A', 'SRV'] as const)('a truncated %s answer', (type) => {
     expect(new Set(clients.flatMap(before)).size).toBe(many.length);
   });
 
-  it('keeps the preferred priority', async () => {
+  it('keeps the records with the preferred priority', async () => {
     const subset = await subsetsOf([...many, json('web', 'first', { ip: '10.9.9.9', attrs: { priority: '0' } })]);
     for (const client of clients) expect(subset(client).join()).toMatch(/10\.9\.9\.9|0a090909/);
   });

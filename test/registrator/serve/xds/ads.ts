@@ -1,4 +1,4 @@
-/** Speaks the protocol of xDS with a server, message by message, for tests. */
+/** A test client that speaks xDS to a server one message at a time. */
 import { type ChannelCredentials, Client, type ClientDuplexStream, credentials } from '@grpc/grpc-js';
 import { decode, encode } from '../../../../core/wire/binary.ts';
 import type { MessageType } from '../../../../core/wire/schema.ts';
@@ -15,7 +15,7 @@ export const ENDPOINTS = typeUrl(ClusterLoadAssignment);
 
 export class AdsClient {
   readonly answers: DiscoveryResponse[] = [];
-  /** Why the server has ended the stream. */
+  /** The status with which the server closed the stream. */
   end: { code: number; details: string } | undefined;
   readonly #client: Client;
   readonly #call: ClientDuplexStream<Partial<DiscoveryRequest>, DiscoveryResponse>;
@@ -38,13 +38,13 @@ export class AdsClient {
     this.#call.write(request);
   }
 
-  /** Acknowledges the last answer, and asks for `names`. */
+  /** Acknowledges the last response and subscribes to `names`. */
   acknowledge(...names: string[]): void {
     const { type_url, nonce, version_info } = this.answers.at(-1)!;
     this.send({ type_url, resource_names: names, response_nonce: nonce, version_info });
   }
 
-  /** Resolves with the answer that has this place, from 1 on. */
+  /** Resolves with the response at the given 1-based position. */
   answer(place: number): Promise<DiscoveryResponse> {
     return eventually(`answer ${place}`, () => this.answers[place - 1]);
   }
@@ -59,7 +59,7 @@ export function resourcesOf<T extends object>(type: MessageType<T>, { resources 
   return resources.map(({ value }) => decode(type, value));
 }
 
-/** The endpoints of the services in an answer: by service, `PRIORITY ZONE WEIGHT: ADDRESS ...`. */
+/** Formats the endpoints in a response, keyed by service, as `PRIORITY ZONE WEIGHT: ADDRESS ...`. */
 export function endpointsIn(answer: DiscoveryResponse): Record<string, string[]> {
   const services = resourcesOf(ClusterLoadAssignment, answer);
   return Object.fromEntries(services.map((one) => [one.cluster_name, one.endpoints.map(describeLocality)]));

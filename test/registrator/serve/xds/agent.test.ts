@@ -45,7 +45,7 @@ describe('an agent with --xds-listen', () => {
     };
   }
 
-  it('keeps its clients going while store and agent are away', async () => {
+  it('keeps its clients working while the store and the agent are down', async () => {
     const greeters: Greeter[] = [];
     const add = async (name: string): Promise<void> => {
       const greeter = await startGreeter(name);
@@ -63,7 +63,7 @@ describe('an agent with --xds-listen', () => {
       await callsEach();
       await stopAgent();
       await callsEach();
-      // It has no services to offer until the store is back.
+      // The restarted agent has no services to offer until the store is back.
       await startAgent();
       await callsEach();
       await store.start();
@@ -75,7 +75,7 @@ describe('an agent with --xds-listen', () => {
     }
   });
 
-  it('serves over TLS, to clients with a certificate', async () => {
+  it('serves over TLS only to clients with a certificate', async () => {
     const folder = await mkdtemp(join(tmpdir(), 'roster-xds-tls-'));
     const file = (name: string): string => join(folder, name);
     try {
@@ -109,7 +109,7 @@ it.each([
   [['--endpoints', 'redis://127.0.0.1:1'], '--xds-listen requires an etcd v3 store, not Redis'],
   [['--layout', 'grpc'], '--xds-listen requires the json or address layout'],
   [['--xds-cert-file', 'none.pem'], '--xds-cert-file and --xds-key-file must be set together'],
-])('refuses --xds-listen with %j', async (flags, text) => {
+])('rejects --xds-listen with %j', async (flags, text) => {
   let written = '';
   const writeError = (line: string): void => {
     written += line;

@@ -1,4 +1,4 @@
-/** gRPC services and clients that find them over xDS, for tests. */
+/** Test gRPC services, and clients that discover them through xDS. */
 import {
   credentials,
   makeGenericClientConstructor,
@@ -11,7 +11,7 @@ import { register } from '@grpc/grpc-js-xds';
 const asBytes = (text: string): Buffer => Buffer.from(text);
 const asText = (bytes: Buffer): string => bytes.toString();
 
-/** Texts instead of messages, so that no schema is needed. */
+/** Uses plain strings instead of protobuf messages, so no schema is needed. */
 const GREETER = {
   greet: {
     path: '/test.Greeter/Greet',
@@ -26,12 +26,12 @@ const GREETER = {
 
 export interface Greeter {
   readonly port: number;
-  /** Leaves all later calls unanswered, and adds a function that answers each to the returned list. */
+  /** Holds all subsequent calls. For each call, the returned list receives a function that completes it. */
   pause(): (() => void)[];
   close(): void;
 }
 
-/** A service on a free port of 127.0.0.1 that answers each call with its name. */
+/** Starts a service on a free port on 127.0.0.1 that responds to every call with its name. */
 export async function startGreeter(name: string): Promise<Greeter> {
   const server = new Server();
   let paused: (() => void)[] | undefined;
@@ -54,9 +54,9 @@ export async function startGreeter(name: string): Promise<Greeter> {
 }
 
 export interface Caller {
-  /** Resolves with the name of the instance that has answered. */
+  /** Resolves with the name of the instance that responded. */
   greet(): Promise<string>;
-  /** Makes `calls` calls, and counts them by instance. */
+  /** Makes `calls` calls and counts them by instance. */
   spread(calls: number): Promise<Record<string, number>>;
   close(): void;
 }
@@ -68,7 +68,7 @@ export interface CallerOptions {
   readonly deadlineMs?: number;
 }
 
-/** The content of a bootstrap file. */
+/** Builds the contents of an xDS bootstrap file. */
 export function bootstrap({ server, zone }: CallerOptions): object {
   return {
     xds_servers: [{ server_uri: server, channel_creds: [{ type: 'insecure' }], server_features: ['xds_v3'] }],
@@ -76,12 +76,12 @@ export function bootstrap({ server, zone }: CallerOptions): object {
   };
 }
 
-/** A client of `@grpc/grpc-js-xds` with the target `xds:///NAME`. */
+/** Starts an `@grpc/grpc-js-xds` client with the target `xds:///NAME`. */
 export function startCaller(name: string, options: CallerOptions): Caller {
   register();
   const GreeterClient = makeGenericClientConstructor(GREETER, 'Greeter');
   const client = new GreeterClient(`xds:///${name}`, credentials.createInsecure(), {
-    // A variable would be read once, for all tests of this process.
+    // An environment variable would be read only once and shared by all tests in this process.
     'grpc.TEST_ONLY_DO_NOT_USE_IN_PROD.xds_bootstrap_config': JSON.stringify(bootstrap(options)),
   });
   const greet = (): Promise<string> =>

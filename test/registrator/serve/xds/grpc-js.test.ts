@@ -5,7 +5,7 @@ import { eventually } from '../../wait.ts';
 import { changingCatalog, json } from '../dns/names.ts';
 import { type Caller, type Greeter, startCaller, startGreeter } from './greeters.ts';
 
-describe('a client of @grpc/grpc-js-xds', () => {
+describe('an @grpc/grpc-js-xds client', () => {
   const reasons: string[] = [];
   const log = { ...silentLogger, warn: ({ reason }: { reason: string }) => void reasons.push(reason) };
   let greeters: Record<string, Greeter>;
@@ -30,17 +30,17 @@ describe('a client of @grpc/grpc-js-xds', () => {
     await store.catalog.close();
   });
 
-  it('spreads its calls by weight within its zone', async () => {
-    // Until it is connected to both.
+  it('distributes calls by weight within its zone', async () => {
+    // Wait until the client has connected to both instances.
     await eventually('a call to each', async () => Object.keys(await caller.spread(20)).length === 2);
     const { a = 0, b = 0, far = 0 } = await caller.spread(400);
     expect(far).toBe(0);
-    // Chosen at random: 300 of 400, with a standard deviation of 9.
+    // Selection is random: expect 300 of 400, with a standard deviation of 9.
     expect(a).toBeGreaterThan(240);
     expect(b).toBeGreaterThan(40);
   });
 
-  it('uses a new instance, leaves a draining one, and then the zone', async () => {
+  it('picks up a new instance, avoids draining instances, and finally fails over to another zone', async () => {
     await caller.greet();
     store.change(entry('c', 'eu'));
     await eventually('a call to the new one', async () => (await caller.greet()) === 'c');
@@ -51,7 +51,7 @@ describe('a client of @grpc/grpc-js-xds', () => {
     expect(reasons).toEqual([]);
   });
 
-  it('goes on while the agent is away', async () => {
+  it('keeps working while the agent is down', async () => {
     await eventually('a call to each', async () => Object.keys(await caller.spread(20)).length === 2);
     await server.close();
     expect((await caller.spread(100)).far).toBeUndefined();
@@ -60,12 +60,12 @@ describe('a client of @grpc/grpc-js-xds', () => {
     await eventually('a call to the new one', async () => (await caller.greet()) === 'c');
   });
 
-  it('can have more than 1,024 concurrent calls', async () => {
+  it('supports more than 1,024 concurrent calls', async () => {
     await caller.greet();
     const paused = Object.values(greeters).map((greeter) => greeter.pause());
     const calls: Promise<unknown>[] = [];
     const errors: Error[] = [];
-    // In batches, because the client counts a call only once it has started.
+    // Send in batches, because the client counts a call only after it has started.
     while (calls.length < 1200) {
       for (let i = 0; i < 150; i++) calls.push(caller.greet().catch((error: Error) => errors.push(error)));
       await eventually('the calls to arrive', () => paused.flat().length + errors.length === calls.length);
@@ -75,7 +75,7 @@ describe('a client of @grpc/grpc-js-xds', () => {
     expect(errors).toEqual([]);
   });
 
-  it('says that a service has no instance', async () => {
+  it('returns UNAVAILABLE for a service with no instances', async () => {
     const lost = startCaller('gretter', { server: `127.0.0.1:${server.port}` });
     await expect(lost.greet()).rejects.toThrow(/UNAVAILABLE/);
     lost.close();

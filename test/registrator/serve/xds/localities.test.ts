@@ -14,8 +14,8 @@ function instance(
 }
 const arranged = (instances: readonly Instance[], zone = '') => localities(instances, zone).map(describeLocality);
 
-describe('the instances of a service for gRPC', () => {
-  it('prefer the zone of the client, and use the others when it has none', () => {
+describe('xDS endpoints', () => {
+  it("prefer the client's zone, and use the other zones if it has no instances", () => {
     const instances = [instance('1', { zone: 'a' }), instance('2', { zone: 'b' }), instance('3')];
     expect(arranged(instances, 'b')).toEqual(['0 b 1: 10.0.0.2:80', '1 a 1: 10.0.0.1:80', '1 - 1: 10.0.0.3:80']);
     const equal = ['0 a 1: 10.0.0.1:80', '0 b 1: 10.0.0.2:80', '0 - 1: 10.0.0.3:80'];
@@ -23,21 +23,21 @@ describe('the instances of a service for gRPC', () => {
     expect(arranged(instances)).toEqual(equal);
   });
 
-  it('share a locality if their zones are sent as the same bytes', () => {
+  it('share a locality if their zones encode to the same bytes', () => {
     expect(arranged([instance('1', { zone: '\ud801' }), instance('2', { zone: '\ud802' })])).toHaveLength(1);
   });
 
-  it('have weights: equal ones share a locality', () => {
+  it('share a locality if their weights are equal', () => {
     const instances = [instance('1', { weight: 3 }), instance('2'), instance('3', { weight: 3 })];
     expect(arranged(instances)).toEqual(['0 - 6: 10.0.0.1:80 10.0.0.3:80', '0 - 1: 10.0.0.2:80']);
   });
 
-  it('have priorities, as in SRV records', () => {
+  it('honor priorities, as in SRV records', () => {
     const instances = [instance('1', { zone: 'a', priority: '5' }), instance('2', { zone: 'b', priority: '2' })];
     expect(arranged(instances, 'a')).toEqual(['0 b 1: 10.0.0.2:80', '1 a 1: 10.0.0.1:80']);
   });
 
-  it('are named once for each address', () => {
+  it('are deduplicated by address', () => {
     expect(arranged([instance('1'), instance('2', { ip: '10.0.0.1' })])).toEqual(['0 - 1: 10.0.0.1:80']);
   });
 
@@ -49,7 +49,7 @@ describe('the instances of a service for gRPC', () => {
     expect(arranged([instance('1', { ip }), instance('2', { ip: other })])).toEqual([`0 - 1: ${ip}:80`]);
   });
 
-  it('keep to what clients accept, whatever their weights, zones and priorities', () => {
+  it('stay within client limits for any weights, zones and priorities', () => {
     const fields = fc.record({
       weight: fc.oneof(fc.integer({ min: 1, max: 5 }), fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER })),
       zone: fc.option(fc.constantFrom('', 'a', 'b'), { nil: undefined }),

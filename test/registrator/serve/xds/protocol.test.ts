@@ -47,7 +47,7 @@ describe('the xDS server', () => {
       resource_names,
       node: { id: 'n', locality: { region: '', zone: 'us', sub_zone: '' }, user_agent_name: 'gRPC Java' },
     });
-  /** Resolves when the server has handled everything that was sent before. */
+  /** Resolves once the server has processed every earlier request. */
   const handled = async (): Promise<void> => {
     const before = client.answers.length;
     client.send({ type_url: typeUrl(Cluster), resource_names: [`probe-${before}`], response_nonce: lastCluster() });
@@ -55,7 +55,7 @@ describe('the xDS server', () => {
   };
   const lastCluster = () => client.answers.findLast(({ type_url }) => type_url === typeUrl(Cluster))?.nonce ?? '';
 
-  it('has a listener, a cluster and the usable endpoints for each name', async () => {
+  it('serves a listener, a cluster and the usable endpoints for each name', async () => {
     client.send({ type_url: typeUrl(Listener), resource_names: ['web'] });
     const [listener] = resourcesOf(Listener, await client.answer(1));
     expect(listener!.name).toBe('web');
@@ -68,11 +68,11 @@ describe('the xDS server', () => {
     expect(endpointsIn(answer)).toEqual({ web: ['0 us 1: 10.0.0.2:80', '1 eu 1: 10.0.0.1:80'], none: [] });
   });
 
-  it('answers again only when names or endpoints have changed', async () => {
+  it('responds again only when the names or endpoints change', async () => {
     subscribe('web');
     await client.answer(1);
     client.acknowledge('web');
-    // Tags are no matter of gRPC's.
+    // Tags are irrelevant to gRPC.
     store.change(json('web', 'a', { ip: '10.0.0.1', attrs: { zone: 'eu' }, tags: ['new'] }));
     store.change(json('api', 'b', { ip: '10.0.1.2' }));
     await eventually('both changes', () => store.catalog.revision === 9);
@@ -80,13 +80,13 @@ describe('the xDS server', () => {
     expect(client.answers).toHaveLength(2);
     subscribe('web', 'api');
     await handled();
-    // An old nonce: the client has not seen the last answer yet.
+    // The nonce is stale, which means that the client has not seen the last response yet.
     expect(client.answers).toHaveLength(3);
     client.send({ type_url: ENDPOINTS, resource_names: ['web', 'api'], response_nonce: client.answers[0]!.nonce });
     expect(endpointsIn(await client.answer(4))).toEqual({ api: ['0 - 2: 10.0.1.1:80 10.0.1.2:80'] });
   });
 
-  it('sends a change at once, and later ones together when the client has acknowledged it', async () => {
+  it('sends a change immediately, and batches later changes until the client acknowledges it', async () => {
     subscribe('web', 'api');
     await client.answer(1);
     client.acknowledge('web', 'api');
@@ -106,7 +106,7 @@ describe('the xDS server', () => {
     });
   });
 
-  it('logs why a client refuses an answer, once for each reason', async () => {
+  it('logs each distinct reason for which a client rejects a response once', async () => {
     subscribe('web');
     const { nonce } = await client.answer(1);
     const refusal = { type_url: ENDPOINTS, response_nonce: nonce, error_detail: { code: 3, message: 'bad endpoint' } };
@@ -119,7 +119,7 @@ describe('the xDS server', () => {
     expect(endpointsIn(await client.answer(2)).web).toContain('0 us 1: 10.0.0.9:80');
   });
 
-  it('keeps instances for a while if all disappear together, as when their agents have lost the store', async () => {
+  it('temporarily keeps instances that all disappear at once, as when their agents lose their store connection', async () => {
     store.change(json('api', 'b', { ip: '10.0.1.2' }));
     await eventually('a second instance', () => store.catalog.revision === 8);
     subscribe('api');
@@ -131,7 +131,7 @@ describe('the xDS server', () => {
     expect(client.answers).toHaveLength(2);
   });
 
-  it('keeps the stream of a gRPC client whose first request of a type has no names', async () => {
+  it("keeps the stream open if a gRPC client's first request for a type has no names", async () => {
     client.send({ type_url: typeUrl(Listener) });
     subscribe('api');
     expect(endpointsIn(await client.answer(1))).toEqual({ api: ['0 - 1: 10.0.1.1:80'] });
@@ -139,7 +139,7 @@ describe('the xDS server', () => {
     expect(resourcesOf(Listener, await client.answer(2))).toMatchObject([{ name: 'web' }]);
   });
 
-  it('accepts more than 1,000 connections, because grpc-go opens one for each service', async () => {
+  it('accepts more than 1,000 connections, because grpc-go opens one per service', async () => {
     const sockets: Socket[] = [];
     try {
       while (sockets.length < 1001) {
@@ -156,7 +156,7 @@ describe('the xDS server', () => {
     }
   });
 
-  it('refuses too many names, and requests for everything', async () => {
+  it('rejects too many names and wildcard subscriptions', async () => {
     subscribe(...Array.from({ length: NAMES_MAX }, (_, i) => `s${i}`));
     await client.answer(1);
     client.acknowledge(...Array.from({ length: NAMES_MAX + 1 }, (_, i) => `s${i}`));

@@ -1,7 +1,4 @@
-/**
- * A fake Docker engine on a unix socket. It answers the calls that the registrator makes and produces faults on
- * request.
- */
+/** A fake Docker engine on a Unix socket. It serves the calls that the agent makes and injects faults on demand. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { createServer, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
@@ -12,15 +9,15 @@ import type { ContainerInspect, EngineEvent } from '../../../../lib/host/docker/
 export class FakeEngine {
   readonly containers = new Map<string, ContainerInspect>();
   readonly requests: string[] = [];
-  /** The answers of a Swarm manager by path; undefined: the node is not one. */
+  /** Swarm manager responses by path. Undefined if the node is not a manager. */
   swarm: Record<'/services' | '/tasks' | '/networks', object[]> | undefined;
-  /** Whether it answers like Podman, whose list shows neither the health of containers nor those that are stopping. */
+  /** Whether to behave like Podman, whose container list omits health status and stopping containers. */
   isPodman = false;
-  /** Whether events are lost. */
+  /** Whether to drop events. */
   deaf = false;
-  /** If not 0, the status of every response except pings. */
+  /** If nonzero, the HTTP status of every response except pings. */
   failStatus = 0;
-  /** Delay of inspections in milliseconds, asked for each one. */
+  /** Returns the delay for an inspection, in milliseconds. Called once per inspection. */
   inspectDelayMs: (id: string) => number = () => 0;
   /** Whether a delayed inspection returns the state from before the delay, like a slow daemon. */
   staleInspections = false;
@@ -80,7 +77,7 @@ export class FakeEngine {
     this.#streams.clear();
   }
 
-  /** Starts a container, or restarts it, with one published port that is new each time. Returns the host port. */
+  /** Starts or restarts a container with a single, newly allocated published port. Returns the host port. */
   start(id: string, over: Partial<ContainerInspect> = {}): number {
     const port = this.#ports++;
     const [seconds, nanos] = [this.#tick() / 1_000_000_000n, this.#clockNano % 1_000_000_000n];
@@ -98,7 +95,7 @@ export class FakeEngine {
     return port;
   }
 
-  /** Ends a container. It remains in the list, as without `--rm`. */
+  /** Stops a container. It is not removed, as if it had been run without `--rm`. */
   die(id: string, exitCode = 0): void {
     const container = this.containers.get(id)!;
     container.State = { ...container.State, Running: false, ExitCode: exitCode };
@@ -106,7 +103,7 @@ export class FakeEngine {
     this.emit(id, 'die', { exitCode: String(exitCode) });
   }
 
-  /** Begins to stop a container like Podman, which sends no event until it has ended. */
+  /** Starts stopping a container the way Podman does, with no event until the container has exited. */
   beginStop(id: string): void {
     Object.assign(this.containers.get(id)!.State, { Running: false, Status: 'stopping' });
   }
@@ -127,7 +124,7 @@ export class FakeEngine {
 
   send(event: EngineEvent): void {
     if (this.deaf) return;
-    // Sent in two parts, because a line may arrive in several chunks.
+    // Send the line in two parts, because real lines may arrive in several chunks.
     const line = `${JSON.stringify(event)}\n`;
     for (const stream of this.#streams) {
       stream.write(line.slice(0, 20));
@@ -135,7 +132,7 @@ export class FakeEngine {
     }
   }
 
-  /** Advances by a millisecond each time, because JSON numbers cannot distinguish times less than 256 ns apart. */
+  /** Advances the clock by 1 ms per call, because JSON numbers cannot distinguish timestamps less than 256 ns apart. */
   #tick(): bigint {
     this.#clockNano += 1_000_000n;
     return this.#clockNano;

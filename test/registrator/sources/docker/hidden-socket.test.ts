@@ -2,9 +2,9 @@ import { expect, it } from 'vitest';
 import { Contained, requireNamespaces } from '../../../support/namespaces.ts';
 import { rosterMain } from '../../../support/roster.ts';
 
-it('names a socket that the agent may not use, and the remedy', async (context) => {
+it('reports a socket that the agent cannot access, and how to fix it', async (context) => {
   requireNamespaces(context, 'mount', 'net');
-  // Podman's folder is open to its user only. Without capabilities, root may not enter the folder of another user.
+  // Only its owner can access Podman's directory. Without capabilities, root cannot enter another user's directory.
   const prepare = 'mount -t tmpfs tmpfs /run && mkdir -m 0700 /run/podman && chown 1 /run/podman';
   const script = `${prepare} && exec setpriv --bounding-set -all --inh-caps -all "$0" "$@"`;
   const agent = ['registrator', '--endpoints', '127.0.0.1:1', '--hostname', 'h1', '--ip', '10.0.0.7'];

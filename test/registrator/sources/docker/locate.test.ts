@@ -26,7 +26,7 @@ async function writeContext(name: string, host: string, tls = false): Promise<vo
   for (const part of ['ca', 'cert', 'key']) await writeFile(join(certificates, `${part}.pem`), part);
 }
 
-it('finds the socket of the system before that of an engine without root', () => {
+it("prefers the system socket over a rootless engine's socket", () => {
   const env = { XDG_RUNTIME_DIR: '/run/user/1000' };
   const podman = '/run/user/1000/podman/podman.sock';
   expect(found(env, podman)).toEqual({ docker: podman });
@@ -36,7 +36,7 @@ it('finds the socket of the system before that of an engine without root', () =>
   expect(found(env)).toEqual({ docker: '/var/run/docker.sock' });
 });
 
-it('prefers a flag to DOCKER_HOST, and that to a context', async () => {
+it('prefers the flag over DOCKER_HOST, and DOCKER_HOST over a context', async () => {
   await writeContext('far', 'tcp://10.0.0.9:2376', true);
   const env = { DOCKER_CONFIG: folder, DOCKER_HOST: 'tcp://10.0.0.8:2375', DOCKER_CONTEXT: 'far' };
   expect(locateEngine(env, 'tcp://10.0.0.7:2375')).toEqual({ docker: 'tcp://10.0.0.7:2375' });
@@ -50,7 +50,7 @@ it('prefers a flag to DOCKER_HOST, and that to a context', async () => {
   expect(locateEngine({ ...env, DOCKER_HOST: '' })).toEqual({ docker: 'tcp://10.0.0.9:2376', tls });
 });
 
-it('uses the current context of Docker if there is no socket', async () => {
+it('uses the current Docker context if there is no socket', async () => {
   await writeContext('rootless', 'unix:///run/user/7/docker.sock');
   expect(found({})).toEqual({ docker: 'unix:///run/user/7/docker.sock' });
   expect(found({}, '/var/run/docker.sock')).toEqual({ docker: '/var/run/docker.sock' });

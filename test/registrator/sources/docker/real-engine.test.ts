@@ -15,7 +15,7 @@ const dockerd = findPeer('dockerd');
 const busybox = findPeer('busybox');
 const impossible = dockerd === undefined || busybox === undefined || dockerObstacle() !== undefined;
 
-/** A relay in front of the engine's socket whose connections can be closed. */
+/** Starts a relay in front of the engine's socket, so that tests can drop its connections. */
 async function startSocketRelay(target: string) {
   const path = join(tmpdir(), `roster-relay-${process.pid}.sock`);
   await rm(path, { force: true });
@@ -88,7 +88,7 @@ describe.skipIf(impossible)('the agent with a real Docker engine', () => {
       return JSON.stringify(found) === JSON.stringify(Object.fromEntries(Object.entries(expected).sort()));
     });
 
-  it('registers a published port with its labels, follows stop and start, and removes it with the container', async () => {
+  it('registers a published port with its labels, tracks stops and starts, and deregisters it when the container is removed', async () => {
     await docker.start('web-1', {
       command: httpCommand(8080, 'one'),
       publish: ['8080/tcp'],
@@ -118,7 +118,7 @@ describe.skipIf(impossible)('the agent with a real Docker engine', () => {
     await sees({});
   });
 
-  it('deregisters a container while it still handles its stop signal', async () => {
+  it('deregisters a container while it is still handling its stop signal', async () => {
     const script = `trap 'stopping=1' TERM; while [ ! -e /done ]; do /bin/busybox sleep 0.05; done`;
     await docker.start('slow', { command: ['/bin/sh', '-c', script], publish: ['80/tcp'] });
     await eventually('registered', async () => Object.keys(await keys()).length === 1);
@@ -130,7 +130,7 @@ describe.skipIf(impossible)('the agent with a real Docker engine', () => {
     await stopped;
   });
 
-  it('follows HEALTHCHECK, pause and rename', async () => {
+  it('tracks HEALTHCHECK status, pauses and renames', async () => {
     await docker.start('sick', {
       command: ['/bin/sh', '-c', '/bin/busybox mkdir -p /tmp; while true; do /bin/busybox sleep 1; done'],
       publish: ['80/tcp'],
@@ -186,7 +186,7 @@ describe.skipIf(impossible)('the agent with a real Docker engine', () => {
     await sees({ '/services/busybox/h1:fast:80': `127.0.0.1:${await docker.hostPort('fast', '80/tcp')}` });
   });
 
-  it('misses no container when the connection to the engine breaks ten times', async () => {
+  it('misses no containers when the engine connection drops ten times', async () => {
     const expected: Record<string, string> = {};
     for (let i = 0; i < 10; i++) {
       relay.cut();
@@ -204,7 +204,7 @@ describe.skipIf(impossible)('the agent with a real Docker engine', () => {
     await sees({ '/services/busybox/h1:crash:80': first });
     await docker.api('POST', '/containers/crash/kill?signal=USR1');
     await docker.api('POST', '/containers/crash/wait');
-    // Takes the old port, so that the engine has to choose another one.
+    // Occupy the old port, so that the engine has to choose a different one.
     await docker.start('thief', { command: ['/bin/busybox', 'sleep', '1000'], publish: ['80/tcp'] });
     await docker.api('POST', '/containers/crash/start');
     await sees({

@@ -11,7 +11,7 @@ const binary = findPeer('podman');
 const busybox = findPeer('busybox');
 const impossible = binary === undefined || busybox === undefined || dockerObstacle() !== undefined;
 
-describe.skipIf(impossible)('the agent with a real Podman', () => {
+describe.skipIf(impossible)('the agent with a real Podman engine', () => {
   let podman: RunningPodman;
   let store: RunningStore;
   let client: Client;
@@ -48,14 +48,14 @@ describe.skipIf(impossible)('the agent with a real Podman', () => {
       return JSON.stringify(pairs) === JSON.stringify(expected);
     });
 
-  it('registers a published port, and removes it with the container', async () => {
+  it('registers a published port and deregisters it when the container is removed', async () => {
     await podman.start('web', { command: ['/bin/busybox', 'sleep', '1000'], publish: ['80/tcp'] });
     await sees({ '/services/busybox/h1:web:80': `127.0.0.1:${await podman.hostPort('web', '80/tcp')}` });
     await podman.api('DELETE', '/containers/web?force=1');
     await sees({});
   });
 
-  it('deregisters a container while it still handles its stop signal', async () => {
+  it('deregisters a container while it is still handling its stop signal', async () => {
     const script = `trap 'stopping=1' TERM; while [ ! -e /done ]; do /bin/busybox sleep 0.05; done`;
     await podman.start('slow', { command: ['/bin/sh', '-c', script], publish: ['80/tcp'] });
     await sees({ '/services/busybox/h1:slow:80': `127.0.0.1:${await podman.hostPort('slow', '80/tcp')}` });
@@ -66,7 +66,7 @@ describe.skipIf(impossible)('the agent with a real Podman', () => {
     await stopped;
   });
 
-  it('registers the containers of a pod at the ports of the pod, but not the one that holds its network', async () => {
+  it("registers a pod's containers at the pod's ports, excluding the infra container", async () => {
     const command = ['/bin/busybox', 'sleep', '1000'];
     const image = 'docker.io/library/shop';
     await podman.start('base', { command });

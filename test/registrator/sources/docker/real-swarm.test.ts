@@ -9,14 +9,14 @@ import { eventually } from '../../wait.ts';
 
 const ADDRESS = '10.77.0.1';
 
-it('registers a service of a real swarm, and removes it', async (context) => {
+it('registers and deregisters a service in a real swarm', async (context) => {
   const { dockerd, busybox } = requirePeers(context, 'dockerd', 'busybox');
   const obstacle = dockerObstacle();
   if (obstacle !== undefined) context.skip(obstacle);
   requireNamespaces(context, 'net');
   const cleanups: (() => unknown)[] = [];
   try {
-    // A swarm needs an address that is not a loopback one, so the engine runs in a network of its own.
+    // A swarm needs a non-loopback address, so the engine runs in its own network namespace.
     const docker = await startDocker(dockerd, busybox, { isolated: true, address: ADDRESS });
     cleanups.push(() => docker.stop());
     await docker.api('POST', '/swarm/init', { ListenAddr: `${ADDRESS}:2377`, AdvertiseAddr: ADDRESS });

@@ -21,7 +21,7 @@ describe.each([
   beforeAll(async () => {
     engine = await start(binary, busybox);
     id = await engine.start('box', { command: ['/bin/busybox', 'sleep', '100000'] });
-    // Less time for a call than the scripts need.
+    // The API call timeout is shorter than the scripts' run time.
     client = new DockerEngine({ socketPath: engine.socketPath }, 2_000);
     await client.ping(signal);
   });
@@ -30,7 +30,7 @@ describe.each([
     await engine?.stop();
   });
 
-  /** The processes that the script has started in the container. */
+  /** Counts the processes that the script has started in the container. */
   const sleepers = async (): Promise<number> => {
     const output: Buffer[] = [];
     const list = await client.createExec(id, ['/bin/busybox', 'ps'], [], signal);
@@ -38,7 +38,7 @@ describe.each([
     return Buffer.concat(output).toString('latin1').split('sleep 5000').length - 1;
   };
 
-  it('gives the result of a script that takes longer than a call to the engine', async () => {
+  it('returns the result of a script that outlasts the engine call timeout', async () => {
     const script = containerScript(client, id);
     const ending = (status: string) => script(`/bin/busybox sleep 3; exit ${status}`, {}).run(50_000);
     const results = await Promise.allSettled([
@@ -53,13 +53,13 @@ describe.each([
     ]);
   });
 
-  it('ends a script that exceeds its time limit, with its children', async () => {
+  it('kills a script and its children when it times out', async () => {
     const probe = containerScript(client, id)('/bin/busybox sleep 5000 & /bin/busybox sleep 5000; true', {});
     await expect(probe.run(1_500)).rejects.toThrow('the script timed out after 1500 ms');
     await eventually('the script is gone', async () => (await sleepers()) === 0);
   });
 
-  it('goes on after a script that could not be started', async () => {
+  it('recovers after a script fails to start', async () => {
     let isBroken = true;
     const commands = {
       createExec: client.createExec.bind(client),
@@ -73,7 +73,7 @@ describe.each([
     await probe.run(30_000);
   });
 
-  it('starts no second script while the first one runs', async () => {
+  it('does not start a second script while the first is still running', async () => {
     const commands = {
       createExec: (...args: Parameters<DockerEngine['createExec']>) => {
         const isScript = args[1].some((word) => word.includes('sleep'));

@@ -42,7 +42,7 @@ function accountOf(found: ContainerInspect, over: Partial<ContainerOptions> = {}
 }
 const containerServices = (found: ContainerInspect, over = {}, peer?: ContainerInspect): Service[] =>
   accountOf(found, over, peer).ports.flatMap(({ services }) => services);
-/** The reason why a port is left out, by port. */
+/** Returns the reason why each skipped port was not registered, keyed by port. */
 const reasons = (found: ContainerInspect, over = {}): Record<string, string> =>
   Object.fromEntries(
     accountOf(found, over).ports.flatMap(({ port, reason }) => (reason === undefined ? [] : [[port, reason]])),
@@ -85,13 +85,13 @@ describe("an agent's container", () => {
     expect(containerServices(container({ Path, Args }), internal)).toHaveLength(isRegistered ? 2 : 0);
   });
 
-  it('is registered on the ports that it names', () => {
+  it('is registered on ports that it names explicitly', () => {
     const agent = container({ Path: 'roster', Args: ['registrator'], Config: { Env: ['SERVICE_9000_NAME=metrics'] } });
     expect(containerServices(agent, internal)).toMatchObject([{ name: 'metrics', port: 9000 }]);
   });
 });
 
-describe('an address rule that applies to no address', () => {
+describe('an address rule that matches no address', () => {
   const Networks = { shop_db: { IPAddress: '172.20.0.5' }, shop_proxy: { IPAddress: '172.21.0.5' } };
   const exposed = (labels: Record<string, string> = {}, ports: string[] = []) =>
     container({
@@ -100,7 +100,7 @@ describe('an address rule that applies to no address', () => {
       NetworkSettings: { Networks, Ports: { '80/tcp': ports.map((HostPort) => ({ HostIp: '0.0.0.0', HostPort })) } },
     });
 
-  it('knows the networks of a Compose project and of a stack by their own names', () => {
+  it('matches Compose and stack networks by their short names', () => {
     for (const label of ['com.docker.compose.project', 'com.docker.stack.namespace']) {
       expect(places(exposed({ [label]: 'shop' }), address('network:proxy'))).toEqual(['web h1:web-1:80 172.21.0.5:80']);
       expect(places(exposed({ [label]: 'other' }), address('network:proxy'))).toEqual([]);
@@ -118,7 +118,7 @@ describe('an address rule that applies to no address', () => {
     ['interface:eth0', [], 'the port is not published on the host (docker run -p)'],
     ['cidr:192.0.2.0/24', [], 'shop_db (172.20.0.5)'],
     ['label:site.ip', ['81'], 'a container label whose value is an IP address'],
-  ])('%s, published on %j, is explained', (rules, ports, reason) => {
+  ])('explains the mismatch for %s with published ports %j', (rules, ports, reason) => {
     const [port] = accountOf(exposed({}, ports), address(rules)).ports;
     expect(port?.reason).toContain(reason);
     expect({ mistake: port?.mistake, unplaced: port?.unplaced }).toEqual({
@@ -153,7 +153,7 @@ describe('published ports', () => {
     expect(places(container(), address('fd00::7'))).toEqual(['web h1:web-1:8080 [fd00::7]:32768']);
   });
 
-  it('a port bound to loopback is left out, unless that is allowed', () => {
+  it('a port bound to loopback is skipped unless loopback is allowed', () => {
     const bound = container({ NetworkSettings: { Ports: { '80/tcp': [{ HostIp: '127.0.0.1', HostPort: '81' }] } } });
     expect(reasons(bound)).toMatchObject({ '80/tcp': expect.stringMatching(/only on 127\.0\.0\.1.*--allow-loopback/) });
     expect(places(bound, address('1.2.3.4'))).toEqual([]);
@@ -169,7 +169,7 @@ describe('published ports', () => {
     expect(places(container(), { hostAddresses: () => [] })).toEqual([]);
   });
 
-  it('has the IPv6 address of the host first if others reach the host over IPv6', () => {
+  it("prefer the host's IPv6 address if the host is reached over IPv6", () => {
     const hostAddresses = () => [
       { ip: '2001:db8::9', interface: 'eth0' },
       { ip: '172.17.0.1', interface: 'docker0' },
@@ -177,7 +177,7 @@ describe('published ports', () => {
     expect(places(container(), { hostAddresses })).toEqual(['web h1:web-1:8080 [2001:db8::9]:32768']);
   });
 
-  it('a port that is left out does not cause a suffix on the names of the others', () => {
+  it("a skipped port does not add a suffix to the other ports' names", () => {
     const two = container({
       Config: { Image: 'web', Env: ['SERVICE_443_IGNORE=true'] },
       NetworkSettings: { Ports: { '80/tcp': [{ HostPort: '81' }], '443/tcp': [{ HostPort: '444' }] } },
@@ -186,7 +186,7 @@ describe('published ports', () => {
     expect(reasons(two)).toEqual({ '443/tcp': 'environment variable SERVICE_443_IGNORE is set' });
   });
 
-  it('a container started by image id is named after itself', () => {
+  it('a container started by image ID uses its own name as the service name', () => {
     const Image = `sha256:${'0123456789ab'.repeat(5)}0123`;
     for (const given of [Image, '0123456789ab']) {
       expect(containerServices(container({ Image, Config: { Image: given } })).map(({ name }) => name)).toEqual([
@@ -195,7 +195,7 @@ describe('published ports', () => {
     }
   });
 
-  it('a bad setting leaves out only its own port', () => {
+  it('an invalid setting skips only the affected port', () => {
     const two = container({
       Config: { Image: 'web', Env: ['SERVICE_443_ID=a/b'] },
       NetworkSettings: { Ports: { '80/tcp': [{ HostPort: '81' }], '443/tcp': [{ HostPort: '444' }] } },
@@ -224,7 +224,7 @@ describe('published ports', () => {
     expect(reasons(status)['8080/tcp']).toMatch(/SERVICE_CHECK_ACCEPT_STATUS: expected HTTP status codes/);
   });
 
-  it('names get a suffix if several ports are published, even if they are tcp and udp of the same number', () => {
+  it('names get a suffix if several ports are published, even TCP and UDP on the same port number', () => {
     const dns = container({
       NetworkSettings: {
         Ports: { '53/udp': [{ HostIp: '', HostPort: '53' }], '53/tcp': [{ HostIp: '', HostPort: '53' }] },
@@ -245,7 +245,7 @@ describe('published ports', () => {
     expect(places(none, internal)).toEqual([]);
   });
 
-  it('a container that shares the network of another is reached at the ports published there', () => {
+  it("a container that shares another container's network uses that container's published ports", () => {
     const sidecar = container({ HostConfig: { NetworkMode: 'container:c2' }, NetworkSettings: { Ports: {} } });
     expect(places(sidecar, {}, container())).toEqual(['web h1:web-1:8080 10.0.0.7:32768']);
     expect(places(sidecar, internal, container())).toEqual([
@@ -256,7 +256,7 @@ describe('published ports', () => {
   });
 });
 
-it('ports that only the settings name are registered with host networking', () => {
+it('registers ports that are named only in settings when using host networking', () => {
   const Config = {
     Image: 'web',
     Env: ['PATH=/bin', 'SERVICE_443_NAME=torrent', 'SERVICE_53_UDP_TAGS=x', 'SERVICE_1-9_TAGS=y'],
@@ -266,7 +266,7 @@ it('ports that only the settings name are registered with host networking', () =
   expect(places(container({ Config, NetworkSettings: { Ports: {} } }))).toEqual([]);
 });
 
-describe('the choice among port bindings', () => {
+describe('port binding selection', () => {
   const bindings = [
     { HostIp: '::', HostPort: '80' },
     { HostIp: '127.0.0.1', HostPort: '80' },
@@ -277,7 +277,7 @@ describe('the choice among port bindings', () => {
   const bound = (order: typeof bindings): ContainerInspect =>
     container({ Config: { Image: 'web' }, NetworkSettings: { Ports: { '8080/tcp': order } } });
 
-  it('does not depend on the order in which the engine lists them', () => {
+  it('does not depend on the order in which the engine lists the bindings', () => {
     fc.assert(
       fc.property(fc.shuffledSubarray(bindings, { minLength: bindings.length }), (order) => {
         expect(places(bound(order))).toEqual(['web h1:web-1:8080 10.0.0.8:82']);
@@ -286,7 +286,7 @@ describe('the choice among port bindings', () => {
     expect(places(bound([]))).toEqual([]);
   });
 
-  it('with allAddresses, every binding is registered under an id of its own', () => {
+  it('registers every binding under its own ID with allAddresses', () => {
     expect(places(bound(bindings), { allAddresses: true })).toEqual([
       'web h1:web-1:8080 10.0.0.8:82',
       'web h1:web-1:8080@10.0.0.9:82 10.0.0.9:82',
@@ -341,7 +341,7 @@ describe('tagged addresses', () => {
   const found = (setting: string) => container({ Config: { Image: 'web', Env: [`SERVICE_ADDRESSES=${setting}`] } });
   const taggedAddresses = Object.fromEntries(['lan=host', 'own=container'].map(parseTaggedRules));
 
-  it('come from the agent and from the container, which has priority', () => {
+  it('come from the agent and the container, with the container taking precedence', () => {
     const of = (setting: string) => containerServices(found(setting), { taggedAddresses })[0]!.addresses;
     expect(of('')).toEqual({ lan: '10.0.0.7:32768', own: '172.17.0.5:8080' });
     expect(of('lan=interface:eth1,host; WAN=203.0.113.7; none=network:none')).toEqual({
@@ -352,7 +352,7 @@ describe('tagged addresses', () => {
     expect(containerServices(found(''))[0]).not.toHaveProperty('addresses');
   });
 
-  it('with a mistake leave out the port, and name the setting', () => {
+  it('skip the port and name the setting if they are invalid', () => {
     expect(reasons(found('lan'))['8080/tcp']).toMatch(
       /^environment variable SERVICE_ADDRESSES: "lan" is not a valid tagged address/,
     );
@@ -378,24 +378,24 @@ describe('filters', () => {
   });
 });
 
-describe('the containers that hold the network of a pod', () => {
+describe('pod infra containers', () => {
   const ofKubernetes = { Image: 'registry.k8s.io/pause:3.9', Labels: { 'io.kubernetes.docker.type': 'podsandbox' } };
   it.each([
     ['Podman', { Name: '/0a1b2c3d4e5f-infra' }],
     ['Podman, with a name', { Config: { Image: 'localhost/podman-pause:4.3.1-0' } }],
     ['Kubernetes', { Config: ofKubernetes }],
-  ])('of %s are no services', (_, over) => {
+  ])('are not registered for %s', (_, over) => {
     expect(accountOf(container(over))).toEqual({ reason: expect.stringContaining("pod's infra container"), ports: [] });
   });
 
-  it('are not mistaken for other containers', () => {
+  it('are not confused with ordinary containers', () => {
     const others = [{ Name: '/shop-infra' }, { Config: { Image: 'acme/pause:1' } }];
     for (const other of others) expect(accountOf(container(other)).reason).toBeUndefined();
   });
 });
 
 describe('internal addresses', () => {
-  it('of a Swarm task are not those of the network `ingress`', () => {
+  it('exclude the `ingress` network for a Swarm task', () => {
     const networks = { ingress: { IPAddress: '10.0.0.12' }, shop_default: { IPAddress: '10.0.1.5' } };
     const settings = { HostConfig: { NetworkMode: 'bridge' }, NetworkSettings: { Networks: networks } };
     const Config = { Image: 'web', ExposedPorts: { '80/tcp': {} } };
@@ -403,7 +403,7 @@ describe('internal addresses', () => {
     expect(places(container({ ...settings, Config: { ...Config, Labels } }), internal)).toEqual([
       'web h1:web-1:80 10.0.1.5:80',
     ]);
-    // Outside of Swarm it is a network like any other.
+    // Outside Swarm, `ingress` is an ordinary network.
     expect(places(container({ ...settings, Config }), internal)).toEqual(['web h1:web-1:80 10.0.0.12:80']);
   });
 
@@ -441,7 +441,7 @@ describe('internal addresses', () => {
   });
 });
 
-it('a setting names the keys that a service reads, and stays an attribute', () => {
+it('SERVICE_READS lists the keys that a service reads, and is kept as an attribute', () => {
   const Env = ['SERVICE_READS=/config/shop/, /config/tax', 'SERVICE_9000_IGNORE=1'];
   const [service] = containerServices(container({ Config: { Env } }));
   expect(service).toMatchObject({
@@ -451,7 +451,7 @@ it('a setting names the keys that a service reads, and stays an attribute', () =
   expect(containerServices(container())[0]).not.toHaveProperty('reads');
 });
 
-it('a failing HEALTHCHECK says why', () => {
+it('a failing HEALTHCHECK reports its output', () => {
   const results = [{ Output: 'first' }, { End: '2026-01-02T03:04:05.123456789+01:00', Output: 'disk full' }];
   const found = container({ State: { Running: true, Health: { Status: 'unhealthy', Log: results } } });
   const checks = { resolve: anyAddress, heartbeats: new Heartbeats() };
@@ -472,13 +472,13 @@ describe('containerState()', () => {
     [{ Running: true, Health: { Status: 'healthy' } }, 'up'],
     [{ Running: true, Health: { Status: 'none' } }, 'up'],
     [{ Running: true, Health: null }, 'up'],
-  ])('%j gives %s', (State, state) => {
+  ])('maps %j to %s', (State, state) => {
     expect(containerState(container({ State }))).toBe(state);
   });
 });
 
 describe('values from the engine', () => {
-  it('engineAddress() accepts unix sockets and TCP addresses', () => {
+  it('engineAddress() accepts Unix sockets and TCP addresses', () => {
     expect(engineAddress('unix:///run/d.sock')).toEqual({ socketPath: '/run/d.sock' });
     expect(engineAddress('/run/d.sock')).toEqual({ socketPath: '/run/d.sock' });
     expect(engineAddress('tcp://10.0.0.1:2375')).toEqual({ host: '10.0.0.1', port: 2375 });
@@ -489,7 +489,7 @@ describe('values from the engine', () => {
     expect(() => engineAddress('ssh://user@host')).toThrow(/forward the Docker socket with ssh -L/);
   });
 
-  it('negotiate() picks an API version that both sides know', () => {
+  it('negotiate() picks an API version that both sides support', () => {
     expect(negotiate('1.41')).toBe('1.41');
     expect(negotiate('1.9')).toBe('1.9');
     expect(negotiate('9.99')).toBe('1.51');

@@ -17,7 +17,7 @@ import { FakeEngine } from './fake-engine.ts';
 let engine: FakeEngine;
 let source: DockerSource | undefined;
 let groups: Map<string, readonly Service[]>;
-/** How often the source has reported something. */
+/** Number of reports from the source. */
 let reports: number;
 let ready: boolean;
 let log: ReturnType<typeof recordingLog>;
@@ -71,7 +71,7 @@ async function follow(over: Partial<DockerSourceOptions> = {}): Promise<void> {
   });
 }
 
-/** The host ports of services that are up, by container. */
+/** Returns the host ports of healthy services, keyed by container. */
 function published(): Record<string, number[]> {
   const entries = [...groups].map(([group, services]) => [
     group.slice('docker:'.length),
@@ -86,7 +86,7 @@ const sees = (expected: Record<string, number[]>) =>
 const isReady = () => eventually('ready', () => ready);
 
 describe('DockerSource', () => {
-  it('subscribes to events before it lists containers, and is ready once it knows them all', async () => {
+  it('subscribes to events before listing containers, and is ready once all are inspected', async () => {
     const a = engine.start('a');
     const b = engine.start('b');
     await follow();
@@ -109,7 +109,7 @@ describe('DockerSource', () => {
     await expect.poll(() => groups.get('docker:a'), { timeout: 30_000 }).toMatchObject([{ ip, port }]);
   });
 
-  it('follows start, die, restart on another port, and destroy', async () => {
+  it('tracks start, die, restart on a different port, and destroy events', async () => {
     await follow();
     await isReady();
     await sees({ a: [engine.start('a')] });
@@ -120,7 +120,7 @@ describe('DockerSource', () => {
     await sees({});
   });
 
-  it('follows pause, health, rename and network changes', async () => {
+  it('tracks pause, health, rename and network changes', async () => {
     await follow();
     await isReady();
     const a = engine.start('a', { State: { Health: { Status: 'starting' } } });
@@ -159,7 +159,7 @@ describe('DockerSource', () => {
     await sees({ a: [99] });
   });
 
-  it('inspects a container again when the one whose network it shares changes', async () => {
+  it('re-inspects a container when the container whose network it shares changes', async () => {
     const publishing = (HostPort: string) => ({ NetworkSettings: { Ports: { '9000/tcp': [{ HostPort }] } } });
     engine.start('main', publishing('2'));
     engine.start('side', {
@@ -185,7 +185,7 @@ describe('stop signals', () => {
     await sees({ a: [engine.start('a')] });
   });
 
-  it('are found in the list of Podman every second, and soon after a slow list', () => {
+  it('are detected by polling Podman every second, or less often if listing is slow', () => {
     expect([1, 40, 2_000].map(podmanPauseMs)).toEqual([1_000, 2_000, 10_000]);
   });
 
@@ -209,7 +209,7 @@ describe('stop signals', () => {
     expect(published()).toEqual({ a: [port] });
   });
 
-  it('a container that ignores its stop signal is registered again after a while', async () => {
+  it('stop applying after a timeout if the container ignores them', async () => {
     await follow({ stopHoldsMs: 200 });
     await isReady();
     const a = engine.start('a');
@@ -219,7 +219,7 @@ describe('stop signals', () => {
     await sees({ a: [a] });
   });
 
-  it('count only if they are the stop signal configured for the container', async () => {
+  it("count only if they match the container's configured stop signal", async () => {
     await follow();
     await isReady();
     const a = engine.start('a');
@@ -237,20 +237,20 @@ describe('Podman', () => {
     engine.isPodman = true;
   });
 
-  it('sends no event at a stop signal, but the container is soon draining', async () => {
+  it('marks a stopping container as draining although Podman sends no event', async () => {
     const [a, b] = [engine.start('a'), engine.start('b')];
     await follow({ crashHoldsMs: 60_000 });
     await sees({ a: [a], b: [b] });
     engine.beginStop('a');
     await sees({ b: [b] });
     expect(groups.get('docker:a')?.[0]?.state).toBe('draining');
-    // Ended by its stop signal, so it has not crashed.
+    // The container exited on its stop signal, so this is not a crash.
     engine.die('a', 1);
     await eventually('gone', () => groups.get('docker:a')?.length === 0);
     await sees({ a: [engine.start('a')], b: [b] });
   });
 
-  it('can stop a container before any list has shown it', async () => {
+  it('handles a container that stops before it was ever listed', async () => {
     await follow();
     await isReady();
     await sees({ a: [engine.start('a')] });
@@ -258,7 +258,7 @@ describe('Podman', () => {
     await sees({});
   });
 
-  it('can turn off its health events, so health is read at intervals', async () => {
+  it('polls health status, because health events can be disabled', async () => {
     engine.deaf = true;
     const a = engine.start('a', { State: { Health: { Status: 'starting' } } });
     const b = engine.start('b');
@@ -270,13 +270,13 @@ describe('Podman', () => {
     await sees({ b: [b] });
   });
 
-  it('can have containers whose image is gone, or that never had one', async () => {
+  it('handles containers whose image is missing or was never set', async () => {
     const [a, b] = [engine.start('a', { Image: 'sha256:gone' }), engine.start('b', { Image: '' })];
     await follow();
     await sees({ a: [a], b: [b] });
   });
 
-  it('says `remove` when a container is removed', async () => {
+  it('handles the `remove` event', async () => {
     engine.start('a');
     await follow();
     await isReady();
@@ -287,7 +287,7 @@ describe('Podman', () => {
 });
 
 describe('a crash with --deregister on-success', () => {
-  it('keeps the services for a while, unlike a clean exit or a signal', async () => {
+  it('keeps the services registered temporarily, unlike a clean exit or a signal', async () => {
     await follow({ crashHoldsMs: 300 });
     await isReady();
     const a = engine.start('a');
@@ -301,7 +301,7 @@ describe('a crash with --deregister on-success', () => {
     await sees({});
   });
 
-  it('the new port is registered after a restart', async () => {
+  it('registers the new port after a restart', async () => {
     await follow({ crashHoldsMs: 60_000 });
     await isReady();
     await sees({ a: [engine.start('a')] });
@@ -313,7 +313,7 @@ describe('a crash with --deregister on-success', () => {
 });
 
 describe('faults', () => {
-  it('changes missed while the event stream was broken are found afterwards', async () => {
+  it('changes missed while the event stream was broken are picked up after reconnecting', async () => {
     await follow();
     await isReady();
     let port = engine.start('a');
@@ -332,7 +332,7 @@ describe('faults', () => {
     }
   });
 
-  it('services are kept while the engine is away, and updated when it returns', async () => {
+  it('services are kept while the engine is unreachable, and updated when it returns', async () => {
     const a = engine.start('a');
     engine.start('b');
     await follow();
@@ -346,7 +346,7 @@ describe('faults', () => {
     await sees({ a: [a], c: [c] });
   });
 
-  it('an engine that answers 500 is retried until it works, and ready waits for that', async () => {
+  it('an engine that returns 500 is retried, and readiness waits until it recovers', async () => {
     engine.failStatus = 500;
     const a = engine.start('a');
     await follow();
@@ -357,7 +357,7 @@ describe('faults', () => {
     expect(published()).toEqual({ a: [a] });
   });
 
-  it('the periodic comparison corrects lost events, and inspects only containers that changed', async () => {
+  it('the periodic resync recovers from lost events and inspects only changed containers', async () => {
     const a = engine.start('a');
     engine.start('b');
     await follow({ resyncMs: 20 });
@@ -385,7 +385,7 @@ describe('faults', () => {
     await sees({ quick: [quick], slow: [slow] });
   });
 
-  it('a late response with an outdated state does not replace the current one', async () => {
+  it('a late, stale response does not overwrite the current state', async () => {
     await follow();
     await isReady();
     engine.staleInspections = true;
@@ -398,7 +398,7 @@ describe('faults', () => {
     await sees({ a: [port] });
   });
 
-  it('random starts and stops with late, duplicate, lost and reordered events end in the right state', async () => {
+  it('the state converges after random starts and stops with late, duplicate, lost and reordered events', async () => {
     await follow({ resyncMs: 50 });
     await isReady();
     const step = fc.record({
@@ -422,7 +422,7 @@ describe('faults', () => {
         engine.die(id, 137);
       } else if (known !== undefined && act === 'destroy') {
         engine.destroy(id);
-        // Events out of order: the start is reported after the end.
+        // Reorder the events: report the start after the destroy.
         engine.emit(id, 'start');
       }
     }
@@ -443,7 +443,7 @@ describe('limits', () => {
     expect(engine.inspectionsAtOnceMax).toBe(INSPECTIONS_MAX);
   });
 
-  it('the source reconnects after an event that is too long', async () => {
+  it('the source reconnects after an oversized event', async () => {
     await follow();
     await isReady();
     engine.emit('a', 'rename', { name: 'x'.repeat(EVENT_CHARS_MAX) });
@@ -454,7 +454,7 @@ describe('limits', () => {
     await sees({ a: [engine.start('a')] });
   });
 
-  it('a response that is too long is refused', async () => {
+  it('an oversized response is rejected', async () => {
     await follow({ callTimeoutMs: 600_000 });
     await isReady();
     engine.start('a', { Config: { Image: 'x'.repeat(BODY_BYTES_MAX) } });
@@ -464,7 +464,7 @@ describe('limits', () => {
 });
 
 describe('fingerprint()', () => {
-  it('changes with ports, names, health and networks, but not with the age', () => {
+  it('changes with ports, names, health and networks, but not with uptime', () => {
     const base = {
       Id: 'a',
       Names: ['/a'],

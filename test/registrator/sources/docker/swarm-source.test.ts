@@ -75,7 +75,7 @@ describe('SwarmSource', () => {
   const found = (): string[] =>
     [...groups.values()].flat().map((one) => `${one.name} ${one.id} ${formatEndpoint(one)} ${one.state} ${one.tags}`);
 
-  it('registers the port that every node answers, while a task runs', async () => {
+  it('registers the ingress port, and marks it healthy while a task is running', async () => {
     engine.swarm = { '/services': [shop()], '/tasks': [], '/networks': networks };
     await follow();
     expect(found()).toEqual(['shop h1:shop:80 10.0.0.7:8080 starting blue']);
@@ -93,7 +93,7 @@ describe('SwarmSource', () => {
     expect(found()).toEqual(['shop h1:shop:80 10.0.9.5:80 up blue']);
   });
 
-  it('never registers the virtual IP on the network that connects the published ports', async () => {
+  it('never registers the virtual IP on the ingress network', async () => {
     const Endpoint = { ...shop().Endpoint, VirtualIPs: [{ NetworkID: 'n0', Addr: '10.0.0.3/24' }] };
     Endpoint.VirtualIPs.push({ NetworkID: 'n1', Addr: '10.0.9.5/24' });
     const own = [{ Id: 'n0', Name: 'a-mesh', Ingress: true }, ...networks];
@@ -102,7 +102,7 @@ describe('SwarmSource', () => {
     expect(found()).toEqual(['shop h1:shop:80 10.0.9.5:80 up blue']);
   });
 
-  it('keeps the services while the engine fails, and waits for nothing on a node that is not a manager', async () => {
+  it('keeps its services during engine errors, and is ready immediately on a non-manager node', async () => {
     await follow();
     expect(found()).toEqual([]);
     engine.swarm = { '/services': [shop()], '/tasks': running, '/networks': networks };

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { decodeText } from '../../../../core/util/decode-text.ts';
 import { isDefinitionFile, parseDefinitions } from '../../../../registrator/sources/files/format.ts';
 
-/** Forms in which people write service files, with the expected services or error. */
+/** Tests the many ways in which users write service files, each with the expected services or error. */
 
 const utf16 = (text: string): Buffer => Buffer.from(`\ufeff${text}`, 'utf16le');
 const toml = '[[service]]\nname = "web"\nport = 8080\n';
@@ -10,7 +10,7 @@ const yaml = 'service:\n  - name: web\n    port: 8080\n';
 const json = '{"service":[{"name":"web","port":8080}]}';
 const withField = (field: string): string => `${yaml}    ${field}\n`;
 
-/** Returns `name:port` of every service, followed by the mistakes. */
+/** Returns `name:port` for every service, followed by any errors. */
 function read(file: string, content: string | Buffer): string {
   if (!isDefinitionFile(file)) return 'left alone';
   try {
@@ -21,7 +21,7 @@ function read(file: string, content: string | Buffer): string {
   }
 }
 
-describe('forms of service files', () => {
+describe('service file formats', () => {
   it.each<[string, string, string | Buffer, string | RegExp]>([
     ['plain TOML', 'a.toml', toml, 'web:8080'],
     ['TOML with a byte-order mark', 'a.toml', `\ufeff${toml}`, 'web:8080'],
@@ -148,7 +148,7 @@ describe('forms of service files', () => {
     else expect(found).toMatch(expected);
   });
 
-  it('YAML keeps the text of values like no, 1.10 and 0x10', () => {
+  it('preserves YAML values such as no, 1.10 and 0x10 as strings', () => {
     const { services } = parseDefinitions('a.yaml', withField('tags: [no, 1.10, 0x10]'));
     expect(services[0]!.tags).toEqual(['no', '1.10', '0x10']);
   });

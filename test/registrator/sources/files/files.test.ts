@@ -14,7 +14,7 @@ import { eventually, pause } from '../../wait.ts';
 let folder: string;
 let source: FileSource;
 let ready: boolean;
-/** Every report of the source, in order. */
+/** Every report from the source, in order. */
 let reports: { file: string; services: readonly Service[]; complete: boolean }[];
 let errors: { file?: string; reason?: string }[];
 
@@ -61,7 +61,7 @@ const see = (file: string, ...ports: number[]) =>
   eventually(`${file} publishes ${ports}`, () => JSON.stringify(now(file)) === JSON.stringify(ports));
 
 describe('FileSource', () => {
-  it('reads all files at the start, then reports that it is ready', async () => {
+  it('reads all files on startup, then reports ready', async () => {
     await writeFile(join(folder, 'a.toml'), service(1, 'attrs = { Zone = "a" }\ntags = ["x"]'));
     await writeFile(
       join(folder, 'b.json'),
@@ -103,7 +103,7 @@ describe('FileSource', () => {
     ]);
   });
 
-  it('follows writes, atomic replacement and removal', async () => {
+  it('tracks writes, atomic replacement and removal', async () => {
     start();
     await eventually('ready', () => ready);
     const path = join(folder, 'a.toml');
@@ -119,7 +119,7 @@ describe('FileSource', () => {
     await see('a.toml');
   });
 
-  it('keeps a service registered if its file is removed and written again at once', async () => {
+  it('keeps a service registered if its file is removed and immediately rewritten', async () => {
     const path = join(folder, 'a.toml');
     await writeFile(path, service(1));
     start();
@@ -130,21 +130,21 @@ describe('FileSource', () => {
     expect(reports.every(({ services }) => services.length === 1)).toBe(true);
   });
 
-  it('reads a file that is written in steps once, when it is complete', async () => {
+  it('reports an incrementally written file only once it is complete', async () => {
     start();
     await eventually('ready', () => ready);
     const path = join(folder, 'a.json');
     const text = JSON.stringify({ service: [{ name: 'a', port: 1 }] });
     for (let end = 1; end <= text.length; end += 9) {
       await writeFile(path, text.slice(0, end));
-      await pause(end === 1 ? 200 : 5); // After the first part the file is read, but not reported yet.
+      await pause(end === 1 ? 200 : 5); // The source reads the file after the first part, but does not report it yet.
     }
     await writeFile(path, text);
     await see('a.json', 1);
     expect(errors).toEqual([]);
   });
 
-  it('gives a half-written file time to be completed, even one from the current millisecond', async () => {
+  it('waits for a half-written file to be completed, even if it was modified in the current millisecond', async () => {
     const path = join(folder, 'a.json');
     await writeFile(path, '{"service": [{"na');
     const { mtimeMs } = await stat(path);
@@ -159,7 +159,7 @@ describe('FileSource', () => {
     await eventually('an error, because the file stays incomplete', () => errors.length > 0);
   });
 
-  it('keeps the last good version of a bad file, and reports where the mistake is', async () => {
+  it('keeps the last valid version of an invalid file, and reports the error location', async () => {
     const path = join(folder, 'a.toml');
     await writeFile(path, service(1));
     start();
@@ -173,13 +173,13 @@ describe('FileSource', () => {
     await see('a.toml', 2);
   });
 
-  it('refuses a duplicate id, and a file that is too large', async () => {
+  it('rejects a duplicate ID and an oversized file', async () => {
     await writeFile(join(folder, 'a.toml'), service(1) + service(1));
     await writeFile(join(folder, 'b.toml'), `${service(1)}#`.padEnd(FILE_BYTES_MAX, '.'));
     await writeFile(join(folder, 'c.toml'), `${service(1)}#`.padEnd(FILE_BYTES_MAX + 1, '.'));
     start();
     await eventually('ready', () => ready);
-    // The files are read at the same time.
+    // The files are read concurrently, so the errors can arrive in any order.
     expect(errors.map(({ reason }) => reason).sort()).toEqual([
       'service[1].id: duplicate ID "h1:db:1" for service "db"; give each instance a unique ID',
       `the file exceeds the limit of ${FILE_BYTES_MAX} bytes; split the file`,
@@ -226,7 +226,7 @@ describe('FileSource', () => {
     expect(errors).toEqual([]);
   });
 
-  it('registers the good services of a file with a mistake, and reports the file as incomplete', async () => {
+  it('registers the valid services in a partly invalid file, and reports the file as incomplete', async () => {
     const path = join(folder, 'shop.yaml');
     const shop = (port: string): string =>
       `service:\n  - { name: pay, port: 8080 }\n  - { name: cart, port: ${port} }\n`;

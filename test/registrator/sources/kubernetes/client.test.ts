@@ -44,7 +44,7 @@ describe.skipIf(!hasOpenssl)('the Kubernetes client', () => {
     folder.remove();
   });
 
-  /** As a Windows editor saves it. */
+  /** Writes a kubeconfig with a BOM and CRLF line endings, as a Windows editor would. */
   function writeConfig(user: object, cluster: object = {}): string {
     const text = stringify({
       'current-context': 'c',
@@ -81,7 +81,7 @@ describe.skipIf(!hasOpenssl)('the Kubernetes client', () => {
     }
   });
 
-  it('reads inline credentials again after a rejection', async () => {
+  it('reloads inline credentials after they are rejected', async () => {
     const client = connect({ token: 'expired' });
     const { cert, key } = authority.issue('inline');
     const cluster = { 'certificate-authority': '', 'certificate-authority-data': base64(authority.cert) };
@@ -90,7 +90,7 @@ describe.skipIf(!hasOpenssl)('the Kubernetes client', () => {
     expect(await client.get()).toBe('inline');
   });
 
-  it('runs an exec plugin again only when its token has expired, and reports its errors', async () => {
+  it('reruns an exec plugin only when its token has expired, and reports plugin errors', async () => {
     const script = `#!/bin/sh\n[ "$1" ] || { echo log in first >&2; exit 3; }\nprintf '{"status":{"token":"%s","expirationTimestamp":"%s"}}' "$WHO$$" "$1"`;
     chmodSync(folder.write('plugin', script), 0o700);
     const plugin = (args: string[] | null) =>
@@ -104,7 +104,7 @@ describe.skipIf(!hasOpenssl)('the Kubernetes client', () => {
     await expect(plugin(null).get()).rejects.toThrow('failed (3): log in first');
   });
 
-  it('verifies the server, and keeps its path', async () => {
+  it('verifies the server certificate, and preserves the path in the server URL', async () => {
     await expect(connect({}, { 'certificate-authority': null }).get()).rejects.toThrow('certificate');
     await expect(connect({}, { 'tls-server-name': 'other' }).get()).rejects.toThrow('does not match');
     respond = ({ url }, response) => void response.end(JSON.stringify(url));
@@ -116,7 +116,7 @@ describe.skipIf(!hasOpenssl)('the Kubernetes client', () => {
     expect(await connect({}, cluster).get()).toBe('/k8s/c-1/api');
   });
 
-  it('merges the files of KUBECONFIG, and rejects what it cannot honor', () => {
+  it('merges the KUBECONFIG files, and rejects unsupported or invalid settings', () => {
     const first = folder.write(
       'first',
       'current-context: d\ncontexts: [{name: d, context: {cluster: k}}]\nusers: null',
@@ -130,7 +130,7 @@ describe.skipIf(!hasOpenssl)('the Kubernetes client', () => {
     expect(() => connect({}, { server: 'host' })).toThrow('must be a URL');
   });
 
-  it('fails on oversized, truncated and silent responses', async () => {
+  it('fails on oversized, truncated and stalled responses', async () => {
     const event = { type: 'ADDED', object: 'é'.repeat(50_000) };
     respond = (_request, response) => void response.end(`${JSON.stringify(event)}\n`.repeat(2));
     expect(await connect({}, {}, { eventChars: 51_000 }).watch()).toEqual([event, event]);

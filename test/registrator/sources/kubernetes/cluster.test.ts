@@ -1,4 +1,7 @@
-/** All tests that need a real API server, which is too expensive to start more often. `consul-k8s#N` names a bug report. */
+/**
+ * Every test that needs a real API server lives here, because the server is expensive to start. `consul-k8s#N` refers
+ * to an upstream bug report.
+ */
 import { Resolver } from 'node:dns/promises';
 import { copyFileSync, mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -68,14 +71,14 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
       `--user=${user}:secret`,
     );
 
-  it('runs the commands of the guide', async () => {
+  it('runs the commands in the guide', async () => {
     await site.addService('web', { 'roster.register': undefined });
     await site.addPod('web', 1);
     await followPage('docs/kubernetes.md', {
       env: { KUBECONFIG: site.plane.adminConfig, KUBECACHEDIR: join(site.directory, 'cache') },
       replace: {
         'packaging/kubernetes/': KUBERNETES,
-        // The namespace exists already. This label makes kubectl warn about an insecure pod.
+        // The namespace already exists. This label makes kubectl warn about insecure pods.
         'create namespace roster': 'label namespace roster pod-security.kubernetes.io/warn=restricted',
         'kubectl apply': 'kubectl apply --warnings-as-errors',
       },
@@ -92,7 +95,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     });
   });
 
-  it('follows readiness, termination, annotations and drains', async () => {
+  it('tracks readiness, termination, annotations and drains', async () => {
     await site.addService('shop', { 'roster.tags': 'blue', 'roster.weight': '3' });
     await site.addPod('shop', 1);
     await site.addPod('shop', 2, 'n2');
@@ -131,7 +134,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     expect(agent.actor.errors).not.toMatch(/permission denied|forbidden/);
   });
 
-  it('stays ready if a Service is outside the scope of its user', async () => {
+  it('stays ready if its user lacks permission for a Service', async () => {
     await site.ctl(...'user add scoped:secret --preset agent --node east --service ours'.split(' '));
     await deploy('ours', 1);
     await deploy('theirs', 2);
@@ -148,7 +151,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     expect(await (await site.startAgent('--user=scoped:secret')).get('/ready')).toMatch(warning);
   });
 
-  it('selects instances by cluster and node, also after they expire, and warns of renames', async () => {
+  it('selects instances by cluster and node, even after they expire, and warns about renames', async () => {
     await deploy('blog', 1);
     await site.addPod('blog', 2, 'n2');
     const east = await site.startAgent('--ttl=3');
@@ -198,7 +201,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     expect(await explain('edge', site.plane.writeKubeconfig({ token: 'wrong' }))).toMatch(/^2 .*401 Unauthorized/);
   });
 
-  it("runs the Deployment's command with a service account whose token is replaced", async (context) => {
+  it("runs the Deployment's command with a service account whose token is rotated", async (context) => {
     requireNamespaces(context, 'mount');
     const run = mkdtempSync(join(site.directory, 'run-'));
     const account = join(run, 'secrets/kubernetes.io/serviceaccount');
@@ -224,7 +227,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     await agent.ready();
   });
 
-  it('keeps instances across a restart, and neither keeps nor holds vanished pods (consul-k8s#280, #319, #4714)', async () => {
+  it('keeps instances across a restart, and neither keeps nor holds deleted pods (consul-k8s#280, #319, #4714)', async () => {
     await deploy('cart', 1, 2, 3);
     const agent = await site.startAgent('--ttl=600');
     await site.lists('cart', up(1, 2, 3));
@@ -236,7 +239,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     const { revision } = await site.client.getPrefix('/catalog/');
     await site.startAgent('--ttl=600');
     expect(await site.revisions()).toEqual(kept);
-    // A reader holds an instance that disappears before its marker.
+    // The marker must be deleted first, because a reader holds any instance that disappears before its marker.
     for await (const item of site.client.watch('/catalog/', { prefix: true, start_revision: revision + 1 })) {
       if (item.kind !== 'events') continue;
       const key = `${MARKERS_PREFIX}cart/east:default.cart.cart-2:80`;
@@ -245,7 +248,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     }
   });
 
-  it('applies changes without polling, and lets the instances of a dead agent expire (consul-k8s#102, #404)', async () => {
+  it("applies changes without polling, and lets a dead agent's instances expire (consul-k8s#102, #404)", async () => {
     await deploy('mail', 1);
     const proxy = await startExpiringProxy(site);
     const agent = await site.startAgent('--ttl=3', `--kubeconfig=${proxy.kubeconfig}`);
@@ -256,7 +259,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     await site.lists('mail', []);
   });
 
-  it('replaces a frozen leader, which changes nothing when it wakes up (consul-k8s#1815)', async () => {
+  it('replaces a frozen leader, which changes nothing when it resumes (consul-k8s#1815)', async () => {
     await deploy('auth', 1, 2);
     const first = await site.startAgent();
     const second = await site.startAgent();
@@ -275,7 +278,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     expect(await site.revisions()).toEqual(expect.arrayContaining(revisions));
   });
 
-  it('reports a silent connection as stale, and yields to a replica that is current', {
+  it('reports a hung connection as stale, and yields to an up-to-date replica', {
     timeout: LONG_MS,
   }, async () => {
     await deploy('pay', 1);
@@ -291,7 +294,8 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     await expect.poll(() => first.get('/health'), { interval: 250 }).toContain('kubernetes is stale');
     expect(await first.get('/metrics')).toContain('roster_reader_stale{reader="kubernetes"} 1');
     await expect.poll(() => site.instances('pay')).toMatchObject([{ weight: 0 }]);
-    // A change that affects no hold marker must also show in the writer record, by which replicas judge their copy.
+    // A change that affects no hold marker must still update the writer record, which replicas use to check that their
+    // copy is current.
     const readWriter = async () => (await site.client.getPrefix(WRITERS_PREFIX)).kvs.map((kv) => kv.mod_revision);
     await site.kubectl('annotate', 'service', 'pay', 'roster.tags=blue');
     await expect.poll(() => site.instances('pay')).toMatchObject([{ tags: ['blue'] }]);
@@ -332,7 +336,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     expect(await agent.get('/health')).toContain('kubernetes is stale');
   });
 
-  it('fails over and corrects a restore during an API server outage', { timeout: LONG_MS }, async () => {
+  it('fails over and repairs a restored store during an API server outage', { timeout: LONG_MS }, async () => {
     await deploy('chat', 1, 2);
     const api = await slowLine(`127.0.0.1:${site.plane.port}`);
     onTestFinished(() => api.close());
@@ -351,7 +355,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
     expect(await second.get('/health')).toContain('kubernetes is stale');
   });
 
-  it('keeps clusters and hosts apart, even with the same name (consul-k8s#579, #860, #3291)', {
+  it('keeps clusters and hosts separate, even if they share a name (consul-k8s#579, #860, #3291)', {
     timeout: LONG_MS,
   }, async () => {
     const other = await ControlPlane.create(mkdtempSync(join(site.directory, 'west-')), site.backend.endpoint);
@@ -403,7 +407,7 @@ describe.skipIf(!findPeer('kube-apiserver') || !findPeer('kubectl'))('with a rea
       .toEqual(['10.0.0.7', '10.244.0.1']);
   });
 
-  it('fails no request through nginx in a rollout, failover, restart or expired watch (consul-k8s#1214)', {
+  it('drops no requests through nginx during a rollout, failover, restart or watch expiry (consul-k8s#1214)', {
     timeout: LONG_MS,
   }, async (context) => {
     const { nginx } = requirePeers(context, 'nginx');

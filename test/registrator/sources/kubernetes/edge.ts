@@ -1,4 +1,4 @@
-/** The guide's nginx and renderer, and a stand-in for the kubelet whose pods are HTTP servers. */
+/** Runs nginx and the renderer as configured in the guide, plus a fake kubelet whose pods are HTTP servers. */
 import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs';
@@ -44,7 +44,7 @@ export class Edge {
   async start(nginx: string, service: string): Promise<void> {
     const { directory } = this.#site;
     this.port = await freePort();
-    // Retries would hide dead pods. /upstreams shows what the running workers use.
+    // Disable retries, which would hide dead pods. /upstreams lists the upstreams that the running workers use.
     const template = readGuideBlock('go')
       .replace('http {', 'http { access_log off; proxy_next_upstream off;')
       .replace(
@@ -83,7 +83,7 @@ export class Edge {
     return this.#workers().join();
   }
 
-  /** Undefined during a reload. */
+  /** Lists the active upstreams. Resolves with undefined during a reload. */
   async upstreams(): Promise<string[] | undefined> {
     const request = fetch(`http://127.0.0.1:${this.port}/upstreams`, { headers: { connection: 'close' } });
     const text = await request.then(
@@ -94,8 +94,8 @@ export class Edge {
   }
 
   /**
-   * Starts new pods, and stops terminating ones that nginx has dropped, which a preStop hook allows time for.
-   * Resolves with the images of all pods.
+   * Starts new pods, and stops terminating pods once nginx has dropped them, as a preStop hook would allow. Resolves
+   * with the images of all pods.
    */
   async syncPods(app: string): Promise<string[]> {
     const { items }: PodList = JSON.parse(

@@ -1,4 +1,4 @@
-/** Relays to the real API server, like `kubectl proxy`, and can make that server expire a watch. */
+/** Proxies to the real API server, like `kubectl proxy`, and can force the server to expire a watch. */
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';

@@ -44,7 +44,7 @@ it.each([
   expect(summarize(annotations, spec)).toContain(expected);
 });
 
-it('matches target ports by name, and names ports as for containers', () => {
+it('matches target ports by name, and names services the same way as for containers', () => {
   const ports = [
     { name: 'a', port: 80 },
     { name: 'b', port: 53, protocol: 'UDP' },
@@ -63,14 +63,14 @@ it('matches target ports by name, and names ports as for containers', () => {
   ]);
 });
 
-it('limits what every endpoint repeats, also if a template produces it', () => {
+it('limits the size of metadata that every endpoint repeats, including template output', () => {
   expect(summarize({ 'roster.note': 'x'.repeat(4_000) })).toContain('10.1.0.1');
   expect(summarize({ 'roster.note': 'é'.repeat(2_100) })).toContain('exceed 4096 bytes');
   expect(summarize({ 'roster.tags': '{{printf "%05000d" 1}}' })).toContain('exceed 4096 bytes');
   expect(summarize({ 'roster.name': 'abcdefghijklmnopq'.split('').join() })).toContain('more than 16 names');
 });
 
-it('keeps the endpoints of a renamed port until its slices follow', () => {
+it("keeps a renamed port's endpoints until its slices are updated", () => {
   const ports = [
     { name: 'http', port: 80, targetPort: 8080 },
     { name: 'metrics', port: 9100 },
@@ -81,7 +81,7 @@ it('keeps the endpoints of a renamed port until its slices follow', () => {
 it.each([
   ['web', 'web'],
   ['web', 'http'],
-])('follows the rename of a port with the targetPort %s, then %s, whichever object changes first', (before, after) => {
+])('tracks a port rename as targetPort goes from %s to %s, whichever object changes first', (before, after) => {
   const version = (name: string, ...others: object[]) => ({
     service: SERVICES.reduce({
       metadata: {},
@@ -109,7 +109,7 @@ it('registers a dual-stack pod once', () => {
   expect(summarize({}, { ipFamilies: ['IPv6', 'IPv4'] }, slices)).toBe('web/east:shop.web.p:80 fd00::1 8080');
 });
 
-it('skips host names and slices without ports or endpoints', () => {
+it('skips hostnames and slices without ports or endpoints', () => {
   for (const each of [slice('FQDN', 'example.org'), slice('IPv4', '10.1.0.1', null), { endpoints: null }]) {
     expect(summarize({}, {}, [each])).toContain('it has no endpoints');
   }

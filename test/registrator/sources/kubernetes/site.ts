@@ -1,4 +1,7 @@
-/** A real control plane with its controllers, a store with authentication, and agents with the shipped permissions. */
+/**
+ * Test fixture: a real control plane with its controllers, a store with authentication enabled, and agents that use the
+ * shipped permissions.
+ */
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -94,7 +97,7 @@ export class Site {
     this.client = new Client({ endpoints: [this.store.endpoint], user: 'root', password: 'secret' });
   }
 
-  /** Stops all programs of a test, and empties the store. */
+  /** Stops all processes that a test started, and clears the store. */
   async reset(): Promise<void> {
     await Promise.all(this.actors.splice(0).map((actor) => actor.end('SIGKILL')));
     await this.plane.request('DELETE', `${CORE}/services?labelSelector=app`);
@@ -164,19 +167,19 @@ export class Site {
     return (await this.client.getPrefix(`/catalog/${service}/`)).kvs.map(({ value }) => JSON.parse(textOf(value)));
   }
 
-  /** Waits until the service has exactly these instances, as `ip:port state`. */
+  /** Waits until the service has exactly the expected instances, each formatted as `ip:port state`. */
   async lists(service: string, expected: readonly string[]): Promise<void> {
     const read = async () => (await this.instances(service)).map(({ ip, port, state }) => `${ip}:${port} ${state}`);
     await expect.poll(read).toEqual(expected);
   }
 
-  /** Changes with every write or deletion of an instance. */
+  /** Lists every instance key with its revision. The result changes whenever an instance is written or deleted. */
   async revisions(): Promise<string[]> {
     const lists = await Promise.all(['/catalog/', '/services/'].map((prefix) => this.client.getPrefix(prefix)));
     return lists.flatMap(({ kvs }) => kvs.map((kv) => `${kv.key}@${kv.mod_revision}`));
   }
 
-  /** Resolves with a function that restores the store to this moment. */
+  /** Takes a snapshot and resolves with a function that restores it. */
   async backUp(): Promise<() => Promise<void>> {
     const file = join(this.directory, 'snapshot');
     expect(await this.ctl('snapshot', 'save', file)).toMatchObject({ code: 0 });
@@ -188,7 +191,7 @@ export class Site {
     };
   }
 
-  /** Resolves when any lease that is no longer renewed has expired. */
+  /** Waits long enough for any lease that is no longer being renewed to expire. */
   async outlastTtl(): Promise<void> {
     const { ID } = await this.client.leaseGrant(TTL_SECONDS + 1);
     await expect.poll(async () => (await this.client.leaseTimeToLive(ID)).TTL, { interval: 250 }).toBe(-1);

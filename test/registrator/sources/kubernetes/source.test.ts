@@ -1,4 +1,4 @@
-/** Compares the list, watch and join logic with a naive model, under random changes and faults in virtual time. */
+/** Compares the list, watch and join logic against a naive model, under random changes and faults in virtual time. */
 import fc from 'fast-check';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { silentLogger } from '../../../../lib/host/log.ts';
@@ -182,7 +182,7 @@ class World {
     } else if (!this.api.failing.delete(step)) this.api.failing.add(step);
   }
 
-  /** Applies the steps, ends all faults, and lets the source catch up. */
+  /** Applies the steps, clears all faults, and lets the source catch up. */
   async play(steps: readonly (readonly [Change | string, number])[]): Promise<void> {
     for (const [step, pauseMs] of steps) {
       this.apply(step);
@@ -196,7 +196,7 @@ class World {
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
-it('starts complete, converges after any changes and faults, and reports nothing for faults alone', async () => {
+it('is complete when ready, converges after any changes and faults, and reports nothing for faults alone', async () => {
   const timed = <T>(step: fc.Arbitrary<T>) => fc.array(fc.tuple(step, fc.nat(700)), { maxLength: 25, size: 'max' });
   const property = fc.asyncProperty(
     fc.array(change, { minLength: 10 }),
@@ -236,7 +236,7 @@ it('has the same digest as a replica that started later', async () => {
   await fc.assert(property, { numRuns: runs(50) });
 });
 
-it('tells a slow resync from a stalled one', async () => {
+it('distinguishes a slow resync from a stalled resync', async () => {
   const world = new World(
     Array.from({ length: 9 }, (_, node) => ({ kind: 'node', node, ip: '10.0.0.1', isDeleted: false })),
   );
@@ -250,7 +250,7 @@ it('tells a slow resync from a stalled one', async () => {
   await world.source.close();
 });
 
-it('rejects a response that is not a list, and too many objects', async () => {
+it('rejects a response that is not a list or has too many objects', async () => {
   const list = (page: object) =>
     listAll(Object.assign(new ModelApi(), { get: async () => page }), NODES, new AbortController().signal);
   await expect(list({})).rejects.toThrow('did not return a list');
@@ -258,7 +258,7 @@ it('rejects a response that is not a list, and too many objects', async () => {
   await expect(list({ metadata: { resourceVersion: '1' }, items })).rejects.toThrow('more than 200000 objects');
 });
 
-it('reports a misconfigured Service while it leads, until the Service is fixed or deleted', async () => {
+it('reports a misconfigured Service while it is the leader, until the Service is fixed or deleted', async () => {
   const world = new World([]);
   const write = async (register: string, isDeleted = false): Promise<void> => {
     const metadata = { namespace: 'a', name: 'x', annotations: { 'roster.register': register } };

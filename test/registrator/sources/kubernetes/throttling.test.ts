@@ -20,7 +20,7 @@ const page = (name: string, next?: string) =>
   send({ metadata: { resourceVersion: '1', continue: next }, items: [node(name)] });
 const throttle: Answer = (response) => response.writeHead(429, { 'retry-after': '1' }).end('Too many requests');
 
-/** Gives the answers in order, and leaves later requests open. */
+/** Starts an API server that uses the responders in order and leaves later requests pending. */
 async function startApi(answers: Answer[], limits = API_LIMITS) {
   const requests: { what: string; atMs: number }[] = [];
   const server = createServer(({ url }, response) => {
@@ -48,7 +48,7 @@ async function startApi(answers: Answer[], limits = API_LIMITS) {
   return { api, requests };
 }
 
-it('repeats a throttled page and resumes a throttled watch, after Retry-After', async () => {
+it('retries a throttled page and resumes a throttled watch after Retry-After', async () => {
   const events = send(
     { type: 'ADDED', object: node('c', '2') },
     { type: 'ERROR', object: { code: 429, message: 'busy' } },

@@ -19,8 +19,8 @@ registryConformance('a simulated Redis', async () => {
   };
 });
 
-describe('the address of a Redis server', () => {
-  it('has a login, a port and the number of a database', () => {
+describe('Redis URL', () => {
+  it('includes credentials, port and database number', () => {
     expect(redisOptions('redis://web:p%40ss@[fd00::1]:7000/2', {})).toMatchObject({
       host: 'fd00::1',
       port: 7000,
@@ -38,14 +38,14 @@ describe('the address of a Redis server', () => {
     });
   });
 
-  it('is no server name for TLS if it is an IP address', () => {
+  it('does not use an IP address as the TLS server name', () => {
     const tls = (text: string) => redisOptions(text, {}).tls;
     expect(tls('rediss://[::1]')).toEqual({ rejectUnauthorized: true });
     expect(tls('rediss://10.0.0.7')).toEqual({ rejectUnauthorized: true });
     expect(tls('rediss://cache.example')).toEqual({ rejectUnauthorized: true, servername: 'cache.example' });
   });
 
-  it.each(['redis://', 'redis://host/services', 'redis://host:x'])('%s is refused', (text) => {
+  it.each(['redis://', 'redis://host/services', 'redis://host:x'])('rejects %s', (text) => {
     expect(() => redisOptions(text, {})).toThrow(UsageError);
   });
 });

@@ -17,7 +17,7 @@ import { startSecuredEtcd } from '../../secured-etcd.ts';
 import { startStore } from '../../store.ts';
 import { eventually } from '../../wait.ts';
 
-/** The places of the registries that speak etcd's protocol. */
+/** Creates a conformance fixture for a registry that speaks the etcd protocol. */
 function etcdPlace(connect: () => Client, stop: () => Promise<void>): RegistryPlace {
   const own = connect();
   return {
@@ -77,7 +77,7 @@ describe.skipIf(redisServer === undefined)('with redis-server', () => {
     });
     afterAll(() => server?.stop());
 
-    it('reports a lease as lost after a restart without data, and works again', async () => {
+    it('reports a lost lease after a restart without persistence, then recovers', async () => {
       const redis = connect(server.port);
       try {
         const registry = new RedisRegistry(redis);
@@ -92,7 +92,7 @@ describe.skipIf(redisServer === undefined)('with redis-server', () => {
       }
     });
 
-    it('the agent registers there when its address is a URI, as plain strings with a TTL', async () => {
+    it('the agent registers services as plain strings with a TTL when given a Redis URI', async () => {
       const folder = await mkdtemp(join(tmpdir(), 'roster-redis-agent-'));
       const redis = connect(server.port);
       const signals = new EventEmitter();
@@ -113,7 +113,7 @@ describe.skipIf(redisServer === undefined)('with redis-server', () => {
       }
     });
 
-    it('the agent follows its address to the new primary after a failover', async () => {
+    it('the agent reconnects to the new primary after a failover', async () => {
       const folder = await mkdtemp(join(tmpdir(), 'roster-redis-failover-'));
       const [old, next] = await Promise.all([startRedis(redisServer!), startRedis(redisServer!)]);
       let primary = old;
@@ -145,7 +145,7 @@ describe.skipIf(redisServer === undefined)('with redis-server', () => {
       }
     });
 
-    it('explains a refused login', async () => {
+    it('reports an authentication failure clearly', async () => {
       const redis = connect(server.port, 'wrong');
       try {
         const refused = new RedisRegistry(redis).read(['/a'], {});

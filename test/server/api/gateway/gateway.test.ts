@@ -6,7 +6,7 @@ import { METHODS, TestMember } from '../security/member.ts';
 
 /** The JSON gateway: its paths, invalid requests and streams. */
 
-/** The paths of etcd 3.7 (`rpc.proto`, google.api.http), written out independently of the server's table. */
+/** The etcd 3.7 paths (google.api.http in `rpc.proto`), listed independently of the server's table. */
 const PATHS = `
   kv/range kv/put kv/deleterange kv/txn kv/compaction watch
   lease/grant lease/revoke kv/lease/revoke lease/keepalive lease/timetolive kv/lease/timetolive lease/leases kv/lease/leases
@@ -40,8 +40,8 @@ async function post(path: string, body: string | Uint8Array, headers: Record<str
   return { status: response.status, type: response.headers.get('content-type'), text: await response.text() };
 }
 
-describe('the table of RPCs', () => {
-  it("contains exactly the paths of etcd, and Roster's own", () => {
+describe('RPC table', () => {
+  it("contains exactly the etcd paths plus Roster's extensions", () => {
     const own = ['authors', 'changes', 'revisionat'].map((name) => `history/${name}`);
     const paths = [...PATHS, ...own].map((path) => `/v3/${path}`);
     expect([...METHODS.values()].flatMap(({ http }) => http).sort()).toEqual(paths.sort());
@@ -62,30 +62,33 @@ describe('the table of RPCs', () => {
   });
 });
 
-describe.each(['/v3/', '/v3beta/', '/v3alpha/'])('paths below %s', (prefix) => {
-  it.each(PATHS)('%s rejects a message of the wrong type as etcd does, and methods other than POST', async (name) => {
-    const path = `${prefix}${name}`;
-    const old = prefix !== '/v3/';
-    const wrong = await post(path, '[]');
-    const message = 'proto: syntax error (line 1:1): unexpected token [';
-    const rpc = [...METHODS.values()].find(({ http }) => http.includes(currentPath(path)))!;
-    const duplex = rpc.streaming === 'both';
-    expect({ status: wrong.status, type: wrong.type }).toEqual({ status: 400, type: 'application/json' });
-    if (duplex) {
-      const http = { http_code: 400, http_status: 'Bad Request' };
-      const text = `Failed to decode request: ${message}`;
-      expect(JSON.parse(wrong.text)).toEqual({ error: { code: 3, message: text, grpc_code: 3, ...http } });
-    } else {
-      expect(JSON.parse(wrong.text)).toEqual(old ? { error: message, message, code: 3 } : { code: 3, message });
-    }
-    const get = await fetch(`${member.url}${path}`);
-    expect({ status: get.status, code: ((await get.json()) as { code: number }).code }).toEqual({
-      status: 501,
-      code: 12,
-    });
-  });
+describe.each(['/v3/', '/v3beta/', '/v3alpha/'])('paths under %s', (prefix) => {
+  it.each(PATHS)(
+    '%s rejects a message of the wrong type like etcd, and rejects methods other than POST',
+    async (name) => {
+      const path = `${prefix}${name}`;
+      const old = prefix !== '/v3/';
+      const wrong = await post(path, '[]');
+      const message = 'proto: syntax error (line 1:1): unexpected token [';
+      const rpc = [...METHODS.values()].find(({ http }) => http.includes(currentPath(path)))!;
+      const duplex = rpc.streaming === 'both';
+      expect({ status: wrong.status, type: wrong.type }).toEqual({ status: 400, type: 'application/json' });
+      if (duplex) {
+        const http = { http_code: 400, http_status: 'Bad Request' };
+        const text = `Failed to decode request: ${message}`;
+        expect(JSON.parse(wrong.text)).toEqual({ error: { code: 3, message: text, grpc_code: 3, ...http } });
+      } else {
+        expect(JSON.parse(wrong.text)).toEqual(old ? { error: message, message, code: 3 } : { code: 3, message });
+      }
+      const get = await fetch(`${member.url}${path}`);
+      expect({ status: get.status, code: ((await get.json()) as { code: number }).code }).toEqual({
+        status: 501,
+        code: 12,
+      });
+    },
+  );
 
-  it('return results, and errors with the status codes of etcd', async () => {
+  it("return results, and errors with etcd's status codes", async () => {
     const put = await post(`${prefix}kv/put`, JSON.stringify({ key: base64('a'), value: base64('1') }));
     expect(put.status).toBe(200);
     const refused = await post(`${prefix}lease/revoke`, '{"ID":"77"}');
@@ -97,7 +100,7 @@ describe.each(['/v3/', '/v3beta/', '/v3alpha/'])('paths below %s', (prefix) => {
     expect([(await post(`${prefix}kv/no`, '{}')).status, (await post(`${prefix}kv/put/`, '{}')).status]).toEqual([
       404, 404,
     ]);
-    // Up to etcd 3.5, FAILED_PRECONDITION is 412.
+    // Through etcd 3.5, FAILED_PRECONDITION maps to 412.
     const disable = await post(`${prefix}auth/authenticate`, '{"name":"a","password":"b"}');
     expect(disable.status).toBe(prefix === '/v3/' ? 400 : 412);
   });
@@ -133,7 +136,7 @@ describe('a request', () => {
     });
   });
 
-  it('ends after the first value of the body, and must be UTF-8', async () => {
+  it('is parsed only up to the first JSON value and must be valid UTF-8', async () => {
     expect((await post('/v3/kv/put', '{"key":"YQ=="} {"key":5} x')).status).toBe(200);
     const bytes = Buffer.concat([Buffer.from('{"name":"'), Buffer.of(0xff), Buffer.from('"}')]);
     expect(await post('/v3/auth/user/add', bytes)).toMatchObject({
@@ -142,7 +145,7 @@ describe('a request', () => {
     });
   });
 
-  it('carries the metadata of its Grpc-Metadata headers', async () => {
+  it('passes Grpc-Metadata headers as metadata', async () => {
     const range = JSON.stringify({ key: base64('a') });
     const bad = await post('/v3/kv/range', range, { 'Grpc-Metadata-Client-Api-Version': '\xff' });
     expect(JSON.parse(bad.text)).toEqual({ code: 3, message: 'etcdserver: invalid client api version' });
@@ -153,7 +156,7 @@ describe('a request', () => {
     expect(metrics).toContain('etcd_server_client_requests_total{type="unary",client_api_version="3.7-gw"} 1');
   });
 
-  it('has the deadline of its Grpc-Timeout header', async () => {
+  it('takes its deadline from the Grpc-Timeout header', async () => {
     const lease = JSON.parse((await post('/v3/lease/grant', '{"TTL":600}')).text) as { ID: string };
     const held = await post('/v3/lock/lock', JSON.stringify({ name: base64('l'), lease: lease.ID }));
     expect(held.status).toBe(200);
@@ -177,9 +180,9 @@ describe('a request', () => {
   });
 });
 
-/** An HTTP/1.1 request on a plain socket, whose body continues while the response arrives. */
+/** An HTTP/1.1 request over a raw socket that can keep sending its body while the response arrives. */
 class RawPost {
-  /** The content of each chunk of the response. */
+  /** The payload of each response chunk. */
   readonly chunks: string[] = [];
   head = '';
   over = false;
@@ -215,7 +218,7 @@ class RawPost {
   }
 
   get lines(): { result?: Record<string, unknown>; error?: object }[] {
-    // Newer versions of Node join the writes of one turn into one chunk.
+    // Newer Node.js versions coalesce the writes from one event loop iteration into a single chunk.
     const lines = this.chunks.join('').split('\n').slice(0, -1);
     return lines.map((line) => JSON.parse(line) as object);
   }
@@ -246,7 +249,7 @@ const watchers = async () => {
 };
 
 describe('a stream', () => {
-  it('accepts requests while it sends responses, one per line', async () => {
+  it('accepts requests while sending responses, one per line', async () => {
     const watch = new RawPost('/v3/watch');
     const create = (key: string, id: number) =>
       JSON.stringify({ createRequest: { key: base64(key), watchId: String(id), progress_notify: true } });
@@ -273,7 +276,7 @@ describe('a stream', () => {
       { result: { watch_id: '1', canceled: true } },
     ]);
     for (const chunk of watch.chunks) expect(chunk.endsWith('\n'), 'a chunk ends with a line').toBe(true);
-    // A client that has ended its request still receives events.
+    // A client that has finished sending its request still receives events.
     watch.finish();
     await post('/v3/kv/put', JSON.stringify({ key: base64('w2'), value: base64('z') }));
     await expect.poll(() => watch.lines.length).toBe(7);
@@ -281,7 +284,7 @@ describe('a stream', () => {
     await expect.poll(watchers).toBe(0);
   });
 
-  it('of keep-alives answers each request, and ends after the last one', async () => {
+  it('responds to each keep-alive request and ends after the last one', async () => {
     const keep = new RawPost('/v3/lease/keepalive');
     keep.write('{"ID":"5"}');
     await expect.poll(() => keep.lines.length).toBe(1);
@@ -298,7 +301,7 @@ describe('a stream', () => {
     expect(await post('/v3/lease/keepalive', '')).toMatchObject({ status: 200, text: '' });
   });
 
-  it('waits for a slow reader, and loses nothing', async () => {
+  it('applies backpressure for a slow reader without losing events', async () => {
     const watch = new RawPost('/v3/watch');
     watch.write(JSON.stringify({ create_request: { key: base64('slow') } }));
     await expect.poll(() => watch.lines.length).toBe(1);
@@ -318,7 +321,7 @@ describe('a stream', () => {
     await expect.poll(watchers).toBe(0);
   });
 
-  it('returns a snapshot, or the leaders of an election', async () => {
+  it('delivers snapshots and election leaders', async () => {
     const snapshot = await post('/v3/maintenance/snapshot', '');
     const blobs = snapshot.text
       .trim()

@@ -6,7 +6,7 @@ import { JsonSequence } from '../../../../server/api/gateway/json-sequence.ts';
 const bytes = (text: string) => Buffer.from(text, 'utf8');
 
 describe('JsonSequence', () => {
-  it('finds the same objects however the bytes are split', () => {
+  it('yields the same objects regardless of how the input is split', () => {
     const object = fc.dictionary(fc.string(), fc.jsonValue());
     fc.assert(
       fc.property(
@@ -34,7 +34,7 @@ describe('JsonSequence', () => {
     expect(() => [...growing.push(bytes('xxx'))]).toThrow('request body larger than max (9 vs. 8)');
   });
 
-  it('rejects values that are no objects, and incomplete input', () => {
+  it('rejects non-object values and incomplete input', () => {
     const broken = new JsonSequence(99).push(bytes('{} [1]'));
     expect(broken.next().value, 'what came before is there').toBe('{}');
     expect(() => broken.next()).toThrow('proto: syntax error (line 1:1): unexpected token [');

@@ -17,7 +17,7 @@ function answer(): { answer: LineAnswer; response: () => Response } {
 }
 
 describe('LineAnswer', () => {
-  it('signals to pause at its limit of lines, and to continue when they are read', async () => {
+  it('applies backpressure at the line limit and drains once lines are read', async () => {
     const { answer: lines, response } = answer();
     let drained = 0;
     lines.onDrain = () => drained++;
@@ -28,7 +28,7 @@ describe('LineAnswer', () => {
     const { value } = await reader.read();
     expect(Buffer.from(value!).toString()).toBe('{"result":{"remaining_bytes":"1"}}\n');
     await expect.poll(() => drained).toBe(1);
-    // The line for which send() returned false is delivered too.
+    // The line for which send() returned false is still delivered.
     lines.end();
     let read = 1;
     for (let next = await reader.read(); !next.done; next = await reader.read()) read++;
@@ -61,7 +61,7 @@ describe('LineAnswer', () => {
     ]);
   });
 
-  it('cancels the call once when the reader leaves', async () => {
+  it('cancels the call once when the reader disconnects', async () => {
     const { answer: lines, response } = answer();
     let cancels = 0;
     lines.onCancel = () => cancels++;

@@ -5,7 +5,7 @@ import * as m from '../../../../core/wire/messages.ts';
 import { open, send } from '../kv/http-requests.ts';
 import { TestMember } from '../security/member.ts';
 
-/** Responses over HTTP that are sent while they are read. */
+/** Large HTTP responses, which are streamed as the client reads them. */
 
 const KEYS = 1500;
 const ALL = { key: '\0', range_end: '\0' };
@@ -31,7 +31,7 @@ it.each([
   ['of keys only', { keys_only: true }],
   ['that is empty', { min_mod_revision: 1_000_000 }],
   ['that only counts, at an earlier revision', { count_only: true, revision: 3 }],
-])('gives the JSON of the whole message for a range %s', async (_, more) => {
+])('returns the same JSON as the unstreamed message for a range %s', async (_, more) => {
   const request = { ...defaults(m.RangeRequest), ...ALL, ...more };
   const whole = await member.ok<m.RangeResponse>(RANGE, request);
   const { text } = await send(member.url, '/v3/kv/range', { method: 'POST', body: toJson(m.RangeRequest, request) });
@@ -45,7 +45,7 @@ it('lists sorted keys as plain JSON', async () => {
   expect(json).toMatchObject({ count: KEYS, more: false });
 });
 
-it('sends the whole result of a large transaction, in pieces', async () => {
+it('streams the complete result of a large transaction in chunks', async () => {
   const request_range = { ...defaults(m.RangeRequest), ...ALL };
   const body = toJson(m.TxnRequest, { success: [{ request_range }] });
   const { text } = await send(member.url, '/v3/kv/txn', { method: 'POST', body });
@@ -53,7 +53,7 @@ it('sends the whole result of a large transaction, in pieces', async () => {
   expect(text === toJson(m.TxnResponse, whole), text.slice(0, 200)).toBe(true);
 });
 
-it('goes on with other requests when a client leaves in the middle', async () => {
+it('keeps serving requests after a client disconnects mid-response', async () => {
   const body = toJson(m.RangeRequest, { ...ALL, sort_target: MOD });
   await new Promise<void>((resolve) => {
     const request = open(member.url, '/v3/kv/range', { method: 'POST', body }, (response) => {

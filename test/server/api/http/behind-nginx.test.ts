@@ -10,7 +10,7 @@ import { type RunningRoster, startRoster } from '../../../support/roster.ts';
 const nginx = findPeer('nginx');
 const base64 = (text: string) => Buffer.from(text).toString('base64');
 
-/** nginx buffers responses by default. Streams must tell it not to. */
+/** nginx buffers responses by default, so streaming responses must disable buffering. */
 describe.skipIf(nginx === undefined)('behind nginx with proxy_pass and no other settings', () => {
   let folder: string;
   let server: RunningRoster;
@@ -48,7 +48,7 @@ http {
     return () => end.abort();
   });
 
-  /** Starts a request, and collects the response while it arrives. */
+  /** Sends a request and accumulates the response as it arrives. */
   async function follow(path: string, init: RequestInit = {}): Promise<{ text: string }> {
     const answer = await fetch(url + path, { ...init, signal: end.signal });
     const seen = { text: '' };
@@ -73,14 +73,14 @@ http {
     }
   });
 
-  it('/v3/lease/keepalive answers immediately', async () => {
+  it('/v3/lease/keepalive responds immediately', async () => {
     const granted = await fetch(`${url}/v3/lease/grant`, { method: 'POST', body: '{"TTL":"600"}' });
     const { ID } = (await granted.json()) as { ID: string };
     const renewal = await post('/v3/lease/keepalive', { ID });
     await expect.poll(() => renewal.text).toContain(`"ID":"${ID}"`);
   });
 
-  it('a wait of the v2 API delivers each event immediately', async () => {
+  it('a v2 watch delivers each event immediately', async () => {
     const stream = await follow('/v2/keys/b?wait=true&stream=true&recursive=true');
     for (const value of ['one', 'two']) {
       await fetch(`http://${server.endpoint}/v2/keys/b/c`, { method: 'PUT', body: new URLSearchParams({ value }) });
@@ -88,7 +88,7 @@ http {
     }
   });
 
-  it('a watch of /kv delivers each event immediately', async () => {
+  it('a /kv watch delivers each event immediately', async () => {
     const watch = await follow('/kv/c?watch');
     await expect.poll(() => watch.text).toContain('watching');
     await put('c', 'one');

@@ -144,13 +144,13 @@ describe('--cors and --host-whitelist', () => {
 });
 
 describe('/debug', () => {
-  it('/debug/vars returns the variables of etcd as JSON', async () => {
+  it("/debug/vars returns etcd's variables as JSON", async () => {
     const vars = (await (await fetch(`${url}/debug/vars`)).json()) as Record<string, unknown>;
     expect(Object.keys(vars)).toEqual(['cmdline', 'file_descriptor_limit', 'memstats', 'raft.status']);
     expect(vars['raft.status']).toMatchObject({ raftState: 'StateLeader', term: expect.any(Number) });
   });
 
-  it('/debug/pprof names what to use instead', async () => {
+  it('/debug/pprof suggests an alternative', async () => {
     const answer = await fetch(`${url}/debug/pprof/heap`);
     expect({ status: answer.status, answer: await answer.text() }).toEqual({
       status: 404,
@@ -170,7 +170,7 @@ describe('/metrics', () => {
     );
   };
 
-  it('counts requests, changes and the durations of their stages', async () => {
+  it('records requests, writes and per-stage durations', async () => {
     const client = new Client({ endpoints: [server.endpoint] });
     try {
       const before = await values();
@@ -244,7 +244,7 @@ describe('/metrics', () => {
     expect(Math.abs(after.get('etcd_debugging_mvcc_db_compaction_last')! - Date.now() / 1000)).toBeLessThan(600);
   });
 
-  it('shows counters as 0 before their first event', async () => {
+  it('initializes counters to 0', async () => {
     for (const name of [
       'etcd_debugging_store_expires_total',
       'etcd_debugging_server_lease_expired_total',
@@ -267,7 +267,7 @@ describe('/metrics', () => {
     expect(all.get(`${name}_bucket{le="+Inf"}`)).toBe(all.get(`${name}_count`));
   });
 
-  it('counts the results of health checks', async () => {
+  it('counts health check results', async () => {
     await fetch(`${url}/readyz`);
     const all = await values();
     expect(all.get('etcd_server_healthcheck{type="readyz",name="non_learner"}')).toBe(1);

@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { heldBody, STALL_MS_MAX } from '../../../../server/api/http/held-body.ts';
 
-it('frees its memory when everything has been read, or the reader leaves', async () => {
+it('releases its memory when the body is fully read or the reader cancels', async () => {
   const bytes = Buffer.alloc(200_000, 'abc');
   let free = 0;
   const read = await new Response(heldBody(bytes, () => free++)).arrayBuffer();

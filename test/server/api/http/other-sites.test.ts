@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { send } from '../kv/http-requests.ts';
 import { TestMember } from '../security/member.ts';
 
-/** What web pages of other sites can do with a store that only their visitor's machine reaches. */
+/** Cross-origin browser access to a store that is reachable only from the user's machine. */
 
 let member: TestMember;
 beforeAll(async () => {
@@ -17,7 +17,7 @@ const put = async (headers: Record<string, string>, on = member) =>
 const foreign = { origin: 'https://other.example' };
 
 describe('a local store without users', () => {
-  it('refuses pages of other sites over every API, and says how to allow them', async () => {
+  it('rejects cross-origin requests on every API and explains how to allow them', async () => {
     expect(await put(foreign)).toBe(403);
     expect(await put({ origin: 'null' })).toBe(403);
     for (const path of ['/kv/k', '/v2/keys/k', '/metrics', '/config/web/default', '/config/web-default.json']) {
@@ -30,7 +30,7 @@ describe('a local store without users', () => {
     expect(member.lines.join()).toContain('"origin":"https://other.example"');
   });
 
-  it('serves its own pages, pages of this machine, pages behind a proxy, links, and programs', async () => {
+  it('allows same-origin, localhost and proxied pages, navigation, and non-browser clients', async () => {
     expect(await put({})).toBe(200);
     expect(await put({ origin: member.url })).toBe(200);
     for (const origin of ['http://localhost:5173', 'http://127.0.0.1:8080', 'http://app.localhost']) {
@@ -42,7 +42,7 @@ describe('a local store without users', () => {
   });
 });
 
-it('--cors decides alone once it is given, and so do the permissions of users', async () => {
+it('skips the default origin check when --cors is set or authentication is enabled', async () => {
   const open = await TestMember.start('--cors', '*');
   expect(await put(foreign, open)).toBe(200);
   await open.stop();
@@ -58,7 +58,7 @@ it('--cors decides alone once it is given, and so do the permissions of users', 
   expect(await put({ ...foreign, authorization })).toBe(200);
 });
 
-it('takes tokens of 40 KB', async () => {
+it('accepts a 40 KB token', async () => {
   const token = 'x'.repeat(40_000);
   const open = await TestMember.start();
   expect(await put({ authorization: token }, open)).toBe(200);

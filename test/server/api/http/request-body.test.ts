@@ -6,7 +6,7 @@ import { jsonBytesMax } from '../../../../server/api/gateway/gateway.ts';
 import { DISCARDED_BYTES_MAX } from '../../../../server/api/http/request-body.ts';
 import { TestMember } from '../security/member.ts';
 
-/** A body over the limit, from clients that send all of it before they read the response. */
+/** Oversized bodies from clients that send the entire request before reading the response. */
 
 let member: TestMember;
 beforeAll(async () => {
@@ -18,8 +18,8 @@ const FORM = 'Content-Type: application/x-www-form-urlencoded';
 const PIECE = Buffer.alloc(64 * 1024, 'x');
 
 /**
- * Writes the body slowly and then reads the response. The writes take longer than a server normally keeps the
- * connection after its response.
+ * Writes the body slowly, then reads the response. The upload takes longer than a server would normally keep the
+ * connection open after responding.
  */
 async function slowly(head: string[], chunked: boolean, bytes: number): Promise<string> {
   const { hostname, port } = new URL(member.url);
@@ -50,9 +50,9 @@ async function slowly(head: string[], chunked: boolean, bytes: number): Promise<
 describe.each([
   ['with Content-Length', false],
   ['in chunks', true],
-])('a body over the limit, %s', (_, chunked) => {
+])('an oversized body sent %s', (_, chunked) => {
   const bytes = 2 * 1024 * 1024;
-  it('is rejected with an explanation once all of it has arrived', async () => {
+  it('is rejected with an explanation after the upload completes', async () => {
     expect(await slowly(['PUT /v2/keys/a HTTP/1.1', FORM], chunked, bytes)).toContain('http: POST too large');
     expect(await slowly(['POST /v3/kv/put HTTP/1.1'], chunked, bytes)).toMatch(
       /request body larger than max \(2097152 vs/,
@@ -60,8 +60,8 @@ describe.each([
   });
 });
 
-describe('an endless body', () => {
-  it('is rejected at a limit', async () => {
+describe('an unbounded body', () => {
+  it('is rejected once it exceeds the discard limit', async () => {
     const most = DISCARDED_BYTES_MAX + jsonBytesMax(10_000);
     const [status, connection] = await new Promise<unknown[]>((resolve, reject) => {
       const sent = request(`${member.url}/v3/kv/put`, { method: 'POST', agent: false }, (response) => {

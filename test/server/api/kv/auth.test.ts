@@ -49,7 +49,7 @@ const authenticated = async () => {
 
 describe('/kv with authentication enabled', () => {
   it.each(['', '?prefix', '?children', '?watch', '?watch&prefix', '?prefix&count', '?prefix&sort=mod'])(
-    'requires permission to read the whole range of r/%s',
+    'requires read permission on the entire range for r/%s',
     async (query) => {
       const path = `/kv/r/${query === '' ? 'a' : ''}${query}`;
       expect(await outcome(path, {})).toEqual([401, 'UserEmpty']);
@@ -60,7 +60,7 @@ describe('/kv with authentication enabled', () => {
       await lines.response;
       expect(lines.status).toBe(200);
       lines.leave();
-      // A larger range than the user may read.
+      // This range exceeds the user's read permission.
       if (query !== '')
         expect(await outcome(`/kv/${query}${query === '?watch' ? '&prefix' : ''}`, basic('reader'))).toEqual([
           403,
@@ -69,7 +69,7 @@ describe('/kv with authentication enabled', () => {
     },
   );
 
-  it('requires write permission for changes, and read permission too for ?prev and conditions', async () => {
+  it('requires write permission for writes, plus read permission for ?prev and conditions', async () => {
     const put = { method: 'PUT', body: '2' };
     const remove = { method: 'DELETE' };
     for (const asked of [put, remove]) {
@@ -88,7 +88,7 @@ describe('/kv with authentication enabled', () => {
       undefined,
     ]);
     expect(await outcome('/kv/w/?prefix', basic('writer'), remove)).toEqual([200, undefined]);
-    // A refused put leaves no lease behind.
+    // A rejected put does not leak a lease.
     expect(await outcome('/kv/r/a?ttl=500', basic('writer'), put)).toEqual([403, 'PermissionDenied']);
     const leases = await member.ok(
       '/etcdserverpb.Lease/LeaseLeases',
@@ -98,14 +98,14 @@ describe('/kv with authentication enabled', () => {
     expect(leases).toMatchObject({ leases: [] });
   });
 
-  it('accepts a token, bare or as Bearer', async () => {
+  it('accepts a token with or without the Bearer scheme', async () => {
     const token = await member.login('reader', 'reader:pass');
     for (const value of [token, `Bearer ${token}`, `bearer ${token}`]) {
       expect(await outcome('/kv/r/a', { Authorization: value })).toEqual([200, undefined]);
     }
   });
 
-  it('checks a password once, and again after it has changed', async () => {
+  it('verifies a password only once until it changes', async () => {
     const before = await authenticated();
     expect(before).toBeGreaterThan(0);
     for (let i = 0; i < 5; i++) expect((await outcome('/kv/r/a', basic('both')))[0]).toBe(200);
@@ -114,18 +114,18 @@ describe('/kv with authentication enabled', () => {
     await member.ok(`${AUTH}UserChangePassword`, { name: 'both', password: 'new' }, root);
     expect(await outcome('/kv/r/a', basic('both'))).toEqual([401, 'AuthFailed']);
     expect((await outcome('/kv/r/a', basic('both', 'new')))[0]).toBe(200);
-    // Setting a password revokes the user's tokens, even when the password stays the same. The next request logs in
-    // again.
+    // Setting a password revokes the user's tokens, even if the password is unchanged. The next request
+    // reauthenticates.
     await member.ok(`${AUTH}UserChangePassword`, { name: 'both', password: 'new' }, root);
     expect((await outcome('/kv/r/a', basic('both', 'new')))[0]).toBe(200);
   });
 
-  it('sends WWW-Authenticate, so that a browser asks for a password', async () => {
+  it('sends WWW-Authenticate so that browsers prompt for a password', async () => {
     const { headers } = await send(member.url, '/kv/r/a');
     expect(headers['www-authenticate']).toContain('Basic realm=');
   });
 
-  it('ends a watch when its user loses the permission to read', async () => {
+  it('cancels a watch when the user loses read permission', async () => {
     const root = { token: await member.login('root', 'root') };
     await member.ok(`${AUTH}UserAdd`, { name: 'brief', password: 'p' }, root);
     await member.ok(`${AUTH}UserGrantRole`, { user: 'brief', role: 'reader' }, root);
@@ -136,7 +136,7 @@ describe('/kv with authentication enabled', () => {
     expect(lines.messages[1]).toMatchObject({ type: 'failed', code: 'PermissionDenied' });
   });
 
-  it('ignores the password that a browser sends with a WebSocket of another origin', async () => {
+  it('ignores Basic credentials on a cross-origin WebSocket', async () => {
     const first = (headers: Record<string, string>, protocols: string[] = []) =>
       new Promise((resolve) => {
         const socket = new WebSocket(`${member.url.replace('http', 'ws')}/kv/r/a?watch`, protocols, { headers });

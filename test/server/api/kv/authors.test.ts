@@ -23,8 +23,8 @@ const put = (path: string, body: string, name: string, reason = '') =>
     body,
   });
 
-describe('who, when and why over plain HTTP', () => {
-  it('lists the changes of a key, and of a prefix in pages', async () => {
+describe('change authorship over plain HTTP', () => {
+  it('lists the changes to a key and paginates the changes under a prefix', async () => {
     await put('/kv/a/1', 'x', 'ann@pc', 'first');
     await put('/kv/a/2', 'x', 'bob@pc', encodeURIComponent('größer'));
     await send(member.url, '/kv/a/1', { method: 'DELETE' });
@@ -43,7 +43,7 @@ describe('who, when and why over plain HTTP', () => {
     expect(await get('/kv/none?history')).toEqual({ changes: [], revision: 4 });
   });
 
-  it('adds authors to a key, a list and a watch on request', async () => {
+  it('includes authors in get, list and watch responses on request', async () => {
     await put('/kv/b/1', 'x', 'ann@pc');
     const author = { name: 'ann@pc', kind: 'claimed' };
     expect(await get('/kv/b/1?authors')).toMatchObject({ key: 'b/1', value: 'x', author });
@@ -58,7 +58,7 @@ describe('who, when and why over plain HTTP', () => {
     expect(JSON.parse(text.split('\n')[1]!)).toMatchObject({ type: 'events', author, events: [{ key: 'b/1' }] });
   });
 
-  it('reads the state at a time', async () => {
+  it('reads the state as of a given time', async () => {
     await put('/kv/c', 'old', 'ann');
     const { author } = (await get('/kv/c?authors')) as unknown as Change;
     const written = Date.parse(author!.time);
@@ -74,14 +74,14 @@ describe('who, when and why over plain HTTP', () => {
     expect((await send(member.url, `/kv/c?at=${written}&rev=2`)).json).toMatchObject({ code: 'BadParameter' });
   });
 
-  it('lists writes of the v2 API, too', async () => {
+  it('includes writes made through the v2 API', async () => {
     const headers = { 'X-Roster-Author': 'old@pc' };
     const body = new URLSearchParams({ value: 'x' });
     expect((await fetch(`${member.url}/v2/keys/old/1`, { method: 'PUT', headers, body })).status).toBe(201);
     expect(await get('/kv//old/1?history')).toMatchObject({ changes: [{ author: { name: 'old@pc' } }] });
   });
 
-  it('refuses a name that is too long', async () => {
+  it('rejects an author name that is too long', async () => {
     const { status, json } = await put('/kv/d', 'x', 'n'.repeat(129));
     expect(status).toBe(400);
     expect(json.error).toBe('the x-roster-author header is too long: 129 bytes (limit 128)');

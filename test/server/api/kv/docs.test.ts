@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { TestMember } from '../security/member.ts';
 
-/** Runs every example of docs/http.md as it is written, in order, on a new store. */
+/** Runs every example in docs/http.md verbatim and in order against a fresh store. */
 
 interface Example {
   command: string;
@@ -27,17 +27,20 @@ beforeAll(async () => {
 });
 afterAll(() => member.stop());
 
-/** Interrupts a watch after the expected output has arrived, because it never ends by itself. */
+/**
+ * Runs an example and returns its output. Watches never exit on their own, so they are interrupted once the expected
+ * output arrives.
+ */
 function run({ command, output }: Example): Promise<string> {
   const real = command.replaceAll('localhost:2379', member.endpoint);
   return new Promise((resolve) => {
-    // A process group of its own, so that SIGINT reaches curl as it does in a terminal.
+    // Use a separate process group so that SIGINT reaches curl as it would in a terminal.
     const child = spawn('bash', ['-c', real], { detached: true, stdio: ['ignore', 'pipe', 'ignore'] });
     let printed = '';
     let timer: NodeJS.Timeout | undefined;
     child.stdout.setEncoding('utf8').on('data', (text: string) => {
       printed += text;
-      // The delay leaves time for output that the page does not show.
+      // Wait briefly to catch any extra output that the page does not show.
       if (command.includes('watch') && printed.length >= output.length)
         timer ??= setTimeout(() => process.kill(-child.pid!, 'SIGINT'), 200);
     });

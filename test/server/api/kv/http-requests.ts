@@ -1,5 +1,6 @@
 /**
- * HTTP requests to `/kv/...` of a member. Node's own client sends the path exactly as given; fetch would normalise it.
+ * Helpers for HTTP requests to a member's `/kv/...` routes. They use Node's HTTP client because it sends the path
+ * verbatim, whereas fetch normalizes it.
  */
 import { type ClientRequest, type IncomingHttpHeaders, type IncomingMessage, request } from 'node:http';
 
@@ -34,7 +35,7 @@ export function send(url: string, path: string, asked: Asked = {}): Promise<Answ
   });
 }
 
-/** Sends a request and passes its response to `take`. */
+/** Sends a request and passes the response to `onResponse`. */
 export function open(
   url: string,
   path: string,
@@ -48,7 +49,7 @@ export function open(
   return sent;
 }
 
-/** The lines of a response body as they arrive. */
+/** Collects the lines of a response body as they arrive. */
 export class Lines {
   readonly lines: string[] = [];
   status: number | undefined;

@@ -37,7 +37,7 @@ describe('/kv/KEY', () => {
     ['/kv/a//b', 'a//b'],
     ['/kv/%C3%A4', '\xc3\xa4'],
     ['/kv/v3/kv/range', 'v3/kv/range'],
-  ])('path %s names the key %j', async (path, key) => {
+  ])('maps the path %s to the key %j', async (path, key) => {
     expect((await put(path, 'v')).status).toBe(200);
     expect((await range(key)).kvs).toMatchObject([{ key, value: new Uint8Array([118]) }]);
     expect((await ask(path)).text).toBe('v');
@@ -46,13 +46,13 @@ describe('/kv/KEY', () => {
     expect((await range(key)).kvs).toEqual([]);
   });
 
-  it('accepts a PUT by fetch', async () => {
+  it('accepts a PUT sent with fetch', async () => {
     const answer = await fetch(`${member.url}/kv/by/fetch%20%C3%A4`, { method: 'PUT', body: 'x' });
     expect(answer.status).toBe(200);
     expect((await range('by/fetch \xc3\xa4')).kvs).toHaveLength(1);
   });
 
-  it('returns every byte of the value, with its metadata in headers', async () => {
+  it('returns the value byte for byte, with metadata in headers', async () => {
     const bytes = Uint8Array.from({ length: 256 }, (_, i) => i);
     const { revision } = (await put('/kv/bytes', bytes)).json;
     const answer = await ask('/kv/bytes');
@@ -96,7 +96,8 @@ describe('/kv/KEY', () => {
     const whole = await put('/kv/large', 'x'.repeat(VALUE_BYTES_MAX));
     expect({ status: whole.status, code: whole.json.code }).toEqual({ status: 413, code: 'RequestTooLarge' });
     expect((await put('/kv/large', 'x'.repeat(VALUE_BYTES_MAX - 200))).status).toBe(200);
-    // Without a Content-Length, the server answers at a limit and does not wait for the end.
+    // Without a Content-Length, the server responds once a size limit is reached instead of waiting for the end of the
+    // body.
     const unfinished = request(`${member.url}/kv/endless`, { method: 'PUT' }).on('error', () => {});
     unfinished.write(Buffer.alloc(VALUE_BYTES_MAX + DISCARDED_BYTES_MAX + 1));
     const [answer] = await once(unfinished, 'response');
@@ -144,7 +145,7 @@ describe('conditional requests', () => {
 });
 
 describe('?ttl', () => {
-  it('grants a lease, and revokes it when the key is written again or deleted', async () => {
+  it('grants a lease and revokes it when the key is overwritten or deleted', async () => {
     const before = await leases();
     const added = async () => (await leases()).filter((id) => !before.includes(id));
     const first = (await put('/kv/ttl/a?ttl=500', '1')).json;
@@ -160,7 +161,7 @@ describe('?ttl', () => {
     expect(await added()).toEqual([]);
   });
 
-  it('keeps a lease that holds another key, and a lease that it did not grant', async () => {
+  it('does not revoke a lease that has another key attached or that it did not grant', async () => {
     const { lease } = (await put('/kv/ttl/b?ttl=500', '1')).json;
     expect((await put(`/kv/ttl/other?lease=${String(lease)}`, '1')).status).toBe(200);
     await put('/kv/ttl/b?ttl=500', '2');
@@ -171,7 +172,7 @@ describe('?ttl', () => {
     expect(await leases()).toContain(own.ID);
   });
 
-  it('leaves no lease behind when the put is refused', async () => {
+  it('does not leak a lease when the put is rejected', async () => {
     await put('/kv/ttl/d', '1');
     const before = (await leases()).sort();
     expect((await put('/kv/ttl/d?ttl=500', '2', { 'If-None-Match': '*' })).status).toBe(412);
@@ -179,7 +180,7 @@ describe('?ttl', () => {
     expect((await leases()).sort()).toEqual(before);
   });
 
-  it('deletes the key when its time has passed', async () => {
+  it('deletes the key when the TTL expires', async () => {
     const { ttl } = (await put('/kv/ttl/short?ttl=1', 'x')).json;
     expect(ttl).toBeGreaterThanOrEqual(1);
     await expect.poll(async () => (await ask('/kv/ttl/short')).status).toBe(404);
@@ -216,7 +217,7 @@ describe('an invalid request', () => {
     ['HEAD', '/kv/a?prefix', 400, undefined],
     ['POST', '/kv/a', 405, 'BadMethod'],
     ['PATCH', '/kv/a', 405, 'BadMethod'],
-  ])('%s %s is refused with %d %s', async (method, path, status, code) => {
+  ])('%s %s is rejected with %d %s', async (method, path, status, code) => {
     await put('/kv/a', 'here');
     const answer = await ask(path, { method });
     expect({ status: answer.status, code: answer.json.code }).toEqual({ status, code });
@@ -224,7 +225,7 @@ describe('an invalid request', () => {
     expect((await ask('/kv/a')).text).toBe('here');
   });
 
-  it('returns 404 for a path that only begins with /kv, and resolves dot segments in front of /kv/', async () => {
+  it('returns 404 for a path that merely starts with /kv, and resolves dot segments before /kv/', async () => {
     expect((await ask('/kvx/a')).status).toBe(404);
     expect((await ask('/v3/../kv/a?count')).status).toBe(200);
   });

@@ -32,7 +32,7 @@ async function putAll(keys: Iterable<string>, value = ''): Promise<void> {
 }
 
 describe('GET ?prefix', () => {
-  it('returns all pages at one revision, also when keys change meanwhile', async () => {
+  it('returns all pages at the same revision, even if keys change between pages', async () => {
     const keys = Array.from({ length: 25 }, (_, i) => `page/${String(i).padStart(2, '0')}`);
     await putAll(keys, 'v');
     const seen: string[] = [];
@@ -52,7 +52,7 @@ describe('GET ?prefix', () => {
     expect({ kvsCount: whole.kvs.length, more: whole.more }).toEqual({ kvsCount: 25, more: false });
   });
 
-  it('refuses a cursor of another query, and reports that the revision of a cursor was compacted', async () => {
+  it('rejects a cursor from another query and reports a cursor whose revision was compacted', async () => {
     const { next, revision } = await get('/kv/page/?prefix&limit=1');
     for (const wrong of [`other/?prefix&cursor=${next}`, 'page/?prefix&cursor=x', 'page/?prefix&cursor=0.YQ']) {
       expect((await get(`/kv/${wrong}`)).code, wrong).toBe('BadParameter');
@@ -64,7 +64,7 @@ describe('GET ?prefix', () => {
     expect((await get(`/kv/page/?prefix&cursor=${next}`)).code).toBe('Compacted');
   });
 
-  it('can sort, count, omit values and write NDJSON', async () => {
+  it('supports sorting, counting, keys-only and NDJSON output', async () => {
     await putAll(['s/a'], '3');
     await putAll(['s/b'], '1');
     await putAll(['s/c'], '2');
@@ -90,7 +90,7 @@ describe('GET ?prefix', () => {
     expect(await get('/kv/none/?prefix')).toMatchObject({ kvs: [], count: 0, more: false });
   });
 
-  it('stops reading a large list while the client does not read, and continues afterwards', async () => {
+  it('pauses a large list while the client is not reading, then resumes', async () => {
     const keys = Array.from({ length: 2000 }, (_, i) => `large/${i}`);
     await putAll(keys, 'x'.repeat(10_000));
     const count = (name: string) => readMetric(member.endpoint, name, 'grpc_method="RangeStream"');
@@ -98,12 +98,12 @@ describe('GET ?prefix', () => {
     const reader = new Lines(member.url, '/kv/large/?prefix', { Accept: 'application/x-ndjson' });
     const response = await reader.response;
     response.pause();
-    // Other requests are served meanwhile.
+    // Other requests are still served.
     expect((await get('/kv/large/1?prefix&count')).count).toBe(1111);
     const sent: number[] = [];
     const hasStalled = async () => sent.unshift(await count('grpc_server_msg_sent_total')) > 3 && sent[0] === sent[3];
     await expect.poll(hasStalled).toBe(true);
-    // The server has not read the rest from the store yet, so no buffer holds it.
+    // The server has not yet read the remaining keys from the store, so they are not buffered.
     expect(await count('grpc_server_handled_total')).toBe(completed);
     response.resume();
     await expect.poll(() => reader.over).toBe(true);
@@ -114,7 +114,7 @@ describe('GET ?prefix', () => {
 });
 
 describe('?children', () => {
-  it('returns one level, with all pages at one revision', async () => {
+  it('returns one level, with all pages at the same revision', async () => {
     await putAll(['c/1/a', 'c/1/b', 'c/2', 'c/3/x/y', 'c/4', 'c/%', 'cx']);
     const all = await get('/kv/c?children');
     expect(all.children.map(({ name, keys }) => [name, keys])).toEqual([
@@ -143,7 +143,7 @@ describe('?children', () => {
     expect((await get('/kv/c?children&limit=100')).children.length).toBe(8);
   });
 
-  it('accepts any delimiter, and lists the whole key space', async () => {
+  it('accepts any delimiter and lists the entire keyspace', async () => {
     await putAll(['d.a.b', 'd.c', 'd.a.d']);
     expect((await get('/kv/d?children&delimiter=.')).children).toMatchObject([
       { name: 'a.', prefix: 'd.a.', keys: 2 },
@@ -154,7 +154,7 @@ describe('?children', () => {
     expect((await get('/kv/d?children&prefix')).code).toBe('BadParameter');
   });
 
-  it('returns more children than the server reads at a time', async () => {
+  it('returns more children than fit in one internal batch', async () => {
     const keys = Array.from({ length: 2 * CHILDREN_PIECE_MAX + 1 }, (_, i) => `many/${String(i).padStart(5, '0')}`);
     await putAll(keys);
     const lines = await send(member.url, '/kv/many?children', { headers: { Accept: 'application/x-ndjson' } });

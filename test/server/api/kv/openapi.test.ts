@@ -84,7 +84,7 @@ describe('/openapi.json', () => {
     }
   });
 
-  it('lists only routes that the server has', async () => {
+  it('lists only routes that the server implements', async () => {
     for (const path of ['/health', '/livez', '/readyz', '/kv/']) expect(document.paths).toHaveProperty([path, 'get']);
     for (const path of Object.values(rpcs).flatMap(({ http }) => http))
       expect(document.paths).toHaveProperty([path, 'post']);

@@ -6,14 +6,14 @@ import { byTier, runs, setting } from '../../../support/tier.ts';
 import { send } from './http-requests.ts';
 
 /**
- * Watches as NDJSON, Server-Sent Events and WebSocket while the server is stopped once and killed once. Each resumes
- * where it was, and in the end has every change exactly once, complete and in order. ROSTER_KV_WATCHES=1000 is the full
- * size.
+ * Runs NDJSON, Server-Sent Events and WebSocket watches while the server is stopped once and killed once. Each watch
+ * must resume where it left off and receive every change exactly once, complete and in order. Set
+ * ROSTER_KV_WATCHES=1000 for a full-size run.
  */
 
 const WATCHES = setting('ROSTER_KV_WATCHES', runs(30));
 const RETRY_MS = 50;
-/** Writes before the first restart, between the two, and after the second. */
+/** Number of writes in each phase: before, between and after the two restarts. */
 const WRITES_PER_PHASE = 15;
 const TIMEOUT_MS = byTier({ ci: 120_000, soak: 900_000 });
 
@@ -32,13 +32,13 @@ interface Message {
 
 /** A client that reconnects until it is closed. */
 abstract class Watcher {
-  /** Revisions with their events as JSON. */
+  /** Received revisions, each with its events as JSON. */
   readonly seen: [number, string][] = [];
   /** The first revision that the server promised to send. */
   from: number | undefined;
   connections = 0;
   closed = false;
-  /** Everything up to this revision has arrived. */
+  /** All events up to this revision have been received. */
   protected last: number | undefined;
 
   abstract connect(): void;
@@ -49,8 +49,8 @@ abstract class Watcher {
       this.last ??= message.from! - 1;
       this.connections++;
     } else if (message.events !== undefined) this.seen.push([message.revision, JSON.stringify(message.events)]);
-    // If the server sent an older revision last, the next connection would request it again and the final comparison
-    // would fail.
+    // If the server sent revisions out of order, the next connection would request events again and the final
+    // comparison would fail.
     if (message.type === 'events' || message.type === 'progress' || message.events !== undefined)
       this.last = message.revision;
   }
@@ -68,7 +68,7 @@ abstract class Watcher {
   }
 }
 
-/** Shared by the two formats over plain HTTP. */
+/** Base class for the two plain HTTP formats. */
 abstract class Reader extends Watcher {
   #request: ClientRequest | undefined;
 
@@ -108,8 +108,8 @@ class NdjsonWatcher extends Reader {
 }
 
 /**
- * Works like EventSource in a browser: the URL never changes, a header carries the last id, and an empty line completes
- * an event.
+ * Mimics a browser's EventSource: the URL never changes, a header carries the last event ID, and an empty line
+ * terminates an event.
  */
 class SseWatcher extends Reader {
   #lastEventId = '';
@@ -154,7 +154,8 @@ class SocketWatcher extends Watcher {
 const url = () => `http://${server.endpoint}`;
 
 /**
- * Writes until `until` returns true, whether the server runs or not. Every fifth change deletes several keys at once.
+ * Writes until `shouldStop` returns true, whether or not the server is running. Every fifth write deletes several keys
+ * in one revision.
  */
 async function write(until: () => boolean, onWritten: () => void): Promise<void> {
   for (let i = 0; !until(); i++) {

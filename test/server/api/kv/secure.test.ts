@@ -7,7 +7,7 @@ import { certificateFiles } from '../security/certificate-files.ts';
 import { TestMember } from '../security/member.ts';
 import { send } from './http-requests.ts';
 
-/** The same keys over TLS with HTTP/1.1, HTTP/2 and WebSocket, for the user that a client certificate names. */
+/** Client certificate authentication for `/kv` over TLS with HTTP/1.1, HTTP/2 and WebSocket. */
 
 const AUTH = '/etcdserverpb.Auth/';
 
@@ -30,7 +30,7 @@ function overHttp1(url: string, path: string, tls: object): Promise<Answer> {
   });
 }
 
-/** With `until`, closes the stream as soon as more lines than that have arrived. */
+/** If `linesMax` is given, closes the stream as soon as more than that many lines have arrived. */
 function overHttp2(
   url: string,
   path: string,
@@ -59,7 +59,7 @@ function overHttp2(
   });
 }
 
-it('a client certificate names the user over every protocol, but not for pages of other origins; credentials take precedence', async () => {
+it('authenticates by client certificate over every protocol except for cross-origin pages, and prefers explicit credentials', async () => {
   const files = await certificateFiles();
   const plain = await TestMember.start();
   let member = plain;
@@ -83,7 +83,7 @@ it('a client certificate names the user over every protocol, but not for pages o
       expect(await over(url, '/kv/secret', guest)).toEqual({ status: 200, text: 'secret' });
       expect((await over(url, '/kv/secret', stranger)).status).toBe(403);
       expect(await over(url, '/kv/?count', guest)).toMatchObject({ text: '{"count":2,"revision":3}\n' });
-      // The server takes the path as sent and does not resolve `..`.
+      // The server uses the path as sent and does not resolve `..`.
       expect((await over(url, '/kv/a/../b', guest)).text).toBe('a/../b');
     }
     expect((await overHttp2(url, '/kv/put', guest, undefined, 'x'.repeat(100_000))).status).toBe(200);

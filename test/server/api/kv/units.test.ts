@@ -18,7 +18,7 @@ describe('BasicLogins', () => {
       'token 1',
     ]);
     expect(await logins.token('u', 'other', login)).toBe('token 2');
-    // User `up` without a password is not user `u` with password `p`.
+    // User `up` with no password must not collide with user `u` with password `p`.
     expect(await logins.token('up', '', login)).toBe('token 3');
     logins.forget('u', 'p');
     expect(await logins.token('u', 'p', login)).toBe('token 4');
@@ -45,7 +45,7 @@ describe('BasicLogins', () => {
 });
 
 describe('request targets', () => {
-  it('are taken as sent, and from the parsed URL where that is not possible', () => {
+  it('are used as sent, falling back to the parsed URL', () => {
     const request = new Request('http://host/kv/a/../b?x');
     expect(keyTarget(request, { incoming: { url: '/kv/a/../b?x' } })).toBe('/kv/a/../b?x');
     expect(keyTarget(request, { target: '/kv/c' })).toBe('/kv/c');
@@ -88,7 +88,7 @@ describe('TtlLeases', () => {
   const call = {} as KvCall;
   const failing = (code: ErrorCode) => async () => Promise.reject(rosterError(code));
 
-  it('revokes the lease of a refused put, and rejects with the reason of the refusal', async () => {
+  it('revokes the lease of a rejected put and rethrows the error', async () => {
     const { told, ttl } = leases();
     await expect(ttl.granted(call, 5, failing('PermissionDenied'))).rejects.toMatchObject({ code: 'PermissionDenied' });
     expect(told).toEqual(['grant', 'revoke']);
@@ -103,13 +103,13 @@ describe('TtlLeases', () => {
     },
   );
 
-  it('tries another ID when one is taken, a limited number of times', async () => {
+  it('retries with another ID on a collision, up to a limit', async () => {
     expect(await leases(7).ttl.granted(call, 5, async (id, seconds) => [isTtlLease(id), seconds])).toEqual([true, 5]);
     await expect(leases(8).ttl.granted(call, 5, async () => 0)).rejects.toMatchObject({ code: 'LeaseExist' });
   });
 });
 
-it('isTtlLease recognises the leases granted for ?ttl', () => {
+it('isTtlLease recognizes leases granted for ?ttl', () => {
   expect([0x4b56_0000_0000_0000n, 0x4b56_ffff_ffff_ffffn].every(isTtlLease)).toBe(true);
   expect([0n, 7n, 0x4b55_ffff_ffff_ffffn, 0x4b57_0000_0000_0000n, -1n].some(isTtlLease)).toBe(false);
 });

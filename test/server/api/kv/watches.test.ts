@@ -55,7 +55,7 @@ const openWatches = async () =>
   /^etcd_debugging_mvcc_watcher_total (\d+)$/m.exec((await send(member.url, '/metrics')).text)?.[1];
 
 describe('GET ?watch', () => {
-  it('sends each revision as one line of NDJSON, from now on or from a given revision', async () => {
+  it('sends each revision as one NDJSON line, starting now or at a given revision', async () => {
     const live = watch('/kv/n/?watch&prefix&prev');
     await expect.poll(() => live.messages).toHaveLength(1);
     const first = await put('n/a', '1');
@@ -89,7 +89,7 @@ describe('GET ?watch', () => {
     await expect.poll(openWatches).toBe('0');
   });
 
-  it('uses revisions as ids of Server-Sent Events, and resumes after Last-Event-ID', async () => {
+  it('uses revisions as Server-Sent Event IDs and resumes after Last-Event-ID', async () => {
     const first = await put('s/a', '1');
     await put('s/a', '2');
     const headers = { Accept: 'text/event-stream', 'Last-Event-ID': String(first) };
@@ -111,7 +111,7 @@ describe('GET ?watch', () => {
     expect((await send(member.url, '/kv/s/a?watch', { headers: { 'Last-Event-ID': 'x' } })).status).toBe(400);
   });
 
-  it('sends each revision as one WebSocket message, and refuses a WebSocket without ?watch', async () => {
+  it('sends each revision as one WebSocket message and rejects a WebSocket without ?watch', async () => {
     const first = await put('w/a', '1');
     const socket = new SocketLines(`/kv/w/?watch&prefix&rev=${first}`);
     await expect.poll(() => socket.messages).toHaveLength(2);
@@ -140,14 +140,14 @@ describe('GET ?watch', () => {
         { type: 'compacted', compactRevision },
       ]);
     }
-    // A browser reconnects with this id and receives the events that are left.
+    // A browser reconnects with this ID and receives the remaining events.
     expect(sse.lines).toContain(`id: ${compactRevision - 1}`);
     const next = watch('/kv/z/a?watch', { 'Last-Event-ID': String(compactRevision - 1) });
     await expect.poll(() => next.messages).toHaveLength(2);
     expect(next.messages[1]).toMatchObject({ events: [{ value: '3' }] });
   });
 
-  it('sends everything to a client that stops reading for a while, without delaying others', async () => {
+  it('delivers every event to a temporarily stalled client without delaying other clients', async () => {
     const slow = watch('/kv/slow/?watch&prefix');
     const fast = watch('/kv/slow/?watch&prefix');
     await expect.poll(() => [slow, fast].map(({ messages }) => messages.length)).toEqual([1, 1]);
@@ -164,7 +164,7 @@ describe('GET ?watch', () => {
     expect(seen(slow)).toEqual(revisions);
   });
 
-  it('tells clients that the member is stopping', async () => {
+  it('notifies clients that the member is stopping', async () => {
     const own = await TestMember.start();
     const lines = new Lines(own.url, '/kv/a?watch');
     await expect.poll(() => lines.messages).toHaveLength(1);
@@ -174,7 +174,7 @@ describe('GET ?watch', () => {
   });
 });
 
-/** A WatchAnswer with a fake call and a fake Watch RPC, which record what it does. */
+/** Wraps the watch response under test with a fake call and a fake Watch RPC that record its behavior. */
 class Rig {
   readonly asked: m.WatchRequest[] = [];
   cancelled = 0;
@@ -245,7 +245,7 @@ describe('WatchAnswer', () => {
     expect({ cancelled: rig.cancelled, over: rig.over }).toEqual({ cancelled: 1, over: 1 });
   });
 
-  it('rejects with the error that the cancel reason names', () => {
+  it('rejects with the error named in the cancel reason', () => {
     const rig = new Rig({});
     const cancel_reason = 'rpc error: code = PermissionDenied desc = etcdserver: permission denied';
     rig.send({ created: true, canceled: true, cancel_reason });
@@ -261,7 +261,7 @@ describe('WatchAnswer', () => {
     rig.send({}, 8);
     rig.answer.end();
     const text = await rig.response!.text();
-    // A watch that begins in the future has seen everything before its start revision.
+    // A watch that starts at a future revision counts as caught up to the revision before its start.
     expect(text).toContain('event: watching\nid: 8\n');
     expect(text).toContain(': keep-alive\n\n');
     expect(text).toContain('event: progress\nid: 8\n');
@@ -270,7 +270,7 @@ describe('WatchAnswer', () => {
     expect(rig.cancelled).toBe(0);
   });
 
-  it('buffers a limited amount, and disconnects a client that reads nothing, after sending the reason', async () => {
+  it('bounds its buffer and disconnects a stalled client after sending the reason', async () => {
     const rig = new Rig({ stallMs: 30, cutMs: 30 });
     expect(rig.send({ created: true })).toBe(true);
     let taken = 0;
@@ -287,7 +287,7 @@ describe('WatchAnswer', () => {
     expect(lines.length).toBe(taken + 3);
   });
 
-  it('keeps the connection when the client reads the reason in time', async () => {
+  it('keeps the connection open if the client reads the reason in time', async () => {
     useFakeTimeouts();
     const rig = new Rig({ stallMs: 30, cutMs: 300 });
     rig.send({ created: true });

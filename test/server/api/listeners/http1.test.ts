@@ -24,21 +24,21 @@ async function post(path: string, body: unknown): Promise<{ status: number; type
 }
 
 describe('probes', () => {
-  it('/health and /version answer as etcd does', async () => {
+  it('/health and /version respond like etcd', async () => {
     const health = await fetch(`${url}/health`);
     expect(await health.text()).toBe('{"health":"true","reason":""}');
     expect((await fetch(`${url}/health?serializable=true`)).status).toBe(200);
     const wrong = await fetch(`${url}/health`, { method: 'POST' });
     expect({ status: wrong.status, allow: wrong.headers.get('allow') }).toEqual({ status: 405, allow: 'GET' });
     const version = (await (await fetch(`${url}/version`)).json()) as Record<string, string>;
-    // Clients split these at the dots and parse the numbers.
+    // Clients split these version strings on dots and parse each part as a number.
     const { commit, ...numbers } = version;
     for (const value of Object.values(numbers)) expect(value).toMatch(/^\d+\.\d+\.\d+$/);
     expect(Object.keys(numbers)).toEqual(['etcdserver', 'etcdcluster', 'storage', 'release', 'clusterRelease']);
     expect(commit).toMatch(/^[0-9a-f]*$/);
   });
 
-  it('/metrics has the names of etcd and counts calls', async () => {
+  it("/metrics uses etcd's metric names and counts calls", async () => {
     await post('/v3/kv/put', { key: base64('metric'), value: base64('1') });
     const text = await (await fetch(`${url}/metrics`)).text();
     expect(text).toMatch(/^etcd_server_has_leader 1$/m);
@@ -49,13 +49,13 @@ describe('probes', () => {
     expect(text).toMatch(/^etcd_mvcc_db_total_size_in_bytes \d+$/m);
   });
 
-  it('other origins are allowed, as with etcd by default', async () => {
+  it('other origins are allowed by default, as in etcd', async () => {
     const answer = await fetch(`${url}/v3/kv/range`, { method: 'OPTIONS' });
     expect(answer.status).toBe(200);
     expect(answer.headers.get('access-control-allow-origin')).toBe('*');
   });
 
-  it('the Keep-Alive header says for how long an idle connection can be reused', async () => {
+  it('the Keep-Alive header advertises the idle timeout', async () => {
     const { hostname, port } = new URL(url);
     const agent = new Agent({ keepAlive: true });
     const hint = await new Promise((resolve, reject) => {
@@ -67,13 +67,13 @@ describe('probes', () => {
     expect(hint).toBe('timeout=600');
   });
 
-  it('an unknown path answers 404', async () => {
+  it('an unknown path returns 404', async () => {
     expect((await fetch(`${url}/nothing`)).status).toBe(404);
   });
 });
 
 describe('the JSON gateway', () => {
-  it('puts, reads, deletes and runs transactions in the format of grpc-gateway', async () => {
+  it('handles put, range, delete and txn in the grpc-gateway format', async () => {
     const put = await post('/v3/kv/put', { key: base64('/j/a'), value: base64('1') });
     expect(put.status).toBe(200);
     expect(put.type).toContain('application/json');
@@ -91,7 +91,7 @@ describe('the JSON gateway', () => {
     expect(Object.keys(none.body as object), 'zero values are left out').toEqual(['header']);
   });
 
-  it('accepts a nested transaction, as Patroni sends it, and an empty body', async () => {
+  it('accepts an empty body and a nested transaction like the one Patroni sends', async () => {
     const nested = await post('/v3/kv/txn', {
       compare: [{ target: 'CREATE', key: base64('/p'), create_revision: 1 }],
       failure: [{ request_txn: { success: [{ request_put: { key: base64('/p'), value: base64('x') } }] } }],
@@ -111,12 +111,12 @@ describe('the JSON gateway', () => {
     ],
     ['/v3/lease/revoke', { ID: '12345' }, 404, { code: 5, message: 'etcdserver: requested lease not found' }],
     ['/v3/nothing', {}, 404, { code: 5, message: 'Not Found' }],
-  ])('%s %j is refused with status %i', async (path, body, status, expected) => {
+  ])('rejects %s %j with status %i', async (path, body, status, expected) => {
     const answer = await post(path, body);
     expect({ status: answer.status, answer: answer.body }).toEqual({ status, answer: expected });
   });
 
-  it('refuses a malformed body with status 400, and GET with 501', async () => {
+  it('rejects a malformed body with 400 and GET with 501', async () => {
     expect(await post('/v3/kv/put', '{"key": 5}')).toMatchObject({ status: 400, body: { code: 3 } });
     expect(await post('/v3/kv/put', '{"key"')).toMatchObject({ status: 400, body: { code: 3 } });
     const get = await fetch(`${url}/v3/kv/range`);
@@ -126,12 +126,12 @@ describe('the JSON gateway', () => {
     });
   });
 
-  it('refuses a body over its limit with status 429', async () => {
+  it('rejects an oversized body with 429', async () => {
     const { status, body } = await post('/v3/kv/put', { key: base64('big'), value: 'A'.repeat(4 * 1024 * 1024) });
     expect({ status, code: (body as { code: number }).code }).toEqual({ status: 429, code: 8 });
   });
 
-  it('closes the connection when it refuses a request before reading the body', async () => {
+  it('closes the connection when it rejects a request before reading the body', async () => {
     const body = 'A'.repeat(8 * 1024 * 1024);
     const options = { method: 'PUT', headers: { 'Content-Length': body.length } };
     const connection = await new Promise((resolve, reject) => {
@@ -145,7 +145,7 @@ describe('the JSON gateway', () => {
     expect(connection).toBe('close');
   });
 
-  it('refuses a message over the size limit of gRPC with the same error as gRPC', async () => {
+  it('rejects a message over the gRPC size limit with the same error as gRPC', async () => {
     const value = Buffer.alloc(2_097_152 - 6, 'x');
     const message = 'grpc: received message larger than max (2097153 vs. 2097152)';
     const refusal = await post('/v3/kv/put', { key: base64('k'), value: value.subarray(0, -1).toString('base64') });
@@ -213,7 +213,7 @@ describe('a stream with an invalid request', () => {
     expect((await lines.next()).done).toBe(true);
   });
 
-  it('gets an HTTP error status if nothing has been sent before', async () => {
+  it('returns an HTTP error status if nothing has been sent yet', async () => {
     const answer = await post('/v3/watch', '[]');
     expect([answer.status, answer.body]).toMatchObject([400, { error: { code: 3 } }]);
   });
@@ -228,14 +228,14 @@ describe('misbehaving clients', () => {
     });
   const closed = (socket: Socket) => new Promise<void>((resolve) => socket.once('close', () => resolve()));
 
-  it('a connection whose header never ends is closed', async () => {
+  it('a connection that never finishes its headers is closed', async () => {
     const socket = await open();
     socket.resume();
     socket.write('GET /health HTTP/1.1\r\nHost: a\r\nX-Slow: ');
     await closed(socket);
   });
 
-  it('a body that breaks off does not harm the server', async () => {
+  it('a truncated body does not affect the server', async () => {
     const body = '{"create_request":{"key":"AA==","range_end":"AA=="}} {';
     for (let i = 0; i < 20; i++) {
       const socket = await open();
@@ -250,7 +250,7 @@ describe('misbehaving clients', () => {
     expect((await fetch(`${url}/health`)).status).toBe(200);
   });
 
-  it('garbage and half an HTTP/2 preface do not harm the server', async () => {
+  it('garbage and a partial HTTP/2 preface do not affect the server', async () => {
     for (const bytes of ['\x00\xff\x16\x03garbage\r\n\r\n', 'PRI * HTTP/2.0\r\n\r\nXX', 'GET / HTTP/9.9\r\n\r\n']) {
       const socket = await open();
       socket.resume();

@@ -67,14 +67,14 @@ describe('--config-file and --listen-client-http-urls', () => {
     expect(await range.json()).toMatchObject({ count: '1' });
   });
 
-  it('apply the file, and log the variables that it replaces', async () => {
+  it('apply the file and log the environment variables that it overrides', async () => {
     expect(await log()).toContain('overrides all flags and environment variables; ignoring ETCD_NAME');
     const members = await fetch(`${http}/v3/cluster/member/list`, { method: 'POST', body: '{}' });
     expect(await members.json()).toMatchObject({ members: [{ name: 'filed' }] });
   });
 
   it('log slow requests with client, method and key', async () => {
-    // The limit is one nanosecond, so every request exceeds it.
+    // The threshold is one nanosecond, so every request exceeds it.
     await expect.poll(log, { timeout: 20_000 }).toContain('request took too long');
     const line = (await log()).split('\n').find((one) => one.includes('KV/Put') && one.includes('took too long'));
     expect(JSON.parse(line ?? '{}')).toMatchObject({

@@ -40,7 +40,7 @@ class Client {
   }
 }
 
-describe('a WebSocket of a member', () => {
+describe('a WebSocket connection to a member', () => {
   let member: TestMember;
   const clients: Client[] = [];
   beforeAll(async () => {
@@ -62,7 +62,7 @@ describe('a WebSocket of a member', () => {
       body: JSON.stringify({ key: base64(key), value: base64(value) }),
     });
 
-  it('carries a watch, one message per request and response', async () => {
+  it('carries a watch, with one message per request or response', async () => {
     const client = open('/v3/watch');
     await client.send({ create_request: { key: base64('a'), watch_id: 1 } });
     await expect.poll(() => client.messages.length).toBe(1);
@@ -104,7 +104,7 @@ describe('a WebSocket of a member', () => {
     await expect.poll(() => large.closed?.code).toBe(1009);
   });
 
-  it('opens only at paths of the gateway; other upgrade requests get an ordinary response', async () => {
+  it('upgrades only on gateway paths and responds normally to other upgrade requests', async () => {
     for (const path of ['/health', '/v3x/watch', '/nothing']) {
       const client = open(path);
       await client.opened;
@@ -117,7 +117,7 @@ describe('a WebSocket of a member', () => {
     expect(status).toBe(200);
   });
 
-  it('accepts a token in its list of protocols, but not in a cookie', async () => {
+  it('accepts a token in the subprotocol list but not in a cookie', async () => {
     const root = { name: 'root', password: 'secret' };
     const auth = '/etcdserverpb.Auth/';
     const own = await TestMember.start();
@@ -182,11 +182,11 @@ describe('WebSockets', () => {
       return client;
     };
   }
-  /** Answers only when the caller leaves. */
+  /** Responds only when the caller disconnects. */
   const silent: Fetch = ({ signal }) =>
     new Promise((resolve) => signal.addEventListener('abort', () => resolve(new Response(null))));
 
-  it('rejects a socket over the maximum until another one closes', async () => {
+  it('rejects sockets over the limit until one closes', async () => {
     const open = await serve(silent, { socketsMax: 2 });
     const [first, second] = [open(), open()];
     await Promise.all([first.opened, second.opened]);
@@ -215,7 +215,7 @@ describe('WebSockets', () => {
     await expect.poll(() => more.closed?.code).toBe(1009);
   });
 
-  it('holds requests back while the gateway is busy, and keeps their order', async () => {
+  it('applies backpressure while the gateway is busy and preserves request order', async () => {
     let release!: () => void;
     const released = new Promise<void>((resolve) => {
       release = resolve;
@@ -238,7 +238,7 @@ describe('WebSockets', () => {
     expect(seen.map((text) => Number.parseInt(text, 10))).toEqual(Array.from({ length: 2000 }, (_, i) => i));
   });
 
-  it('stops reading the response while the client does not read', async () => {
+  it('stops reading the response while the client is not reading', async () => {
     let made = 0;
     const line = Buffer.from(`${JSON.stringify({ result: { text: 'x'.repeat(10_000) } })}\n`);
     const TOTAL = 5000;
@@ -257,7 +257,7 @@ describe('WebSockets', () => {
     const client = open();
     await client.opened;
     client.socket.pause();
-    // Writing goes on until the buffers of the system are full, and then stops.
+    // Writes continue until the OS socket buffers fill up, then stall.
     let before = -1;
     await expect
       .poll(
@@ -274,7 +274,7 @@ describe('WebSockets', () => {
     await expect.poll(() => client.messages.length, { timeout: 30_000 }).toBe(TOTAL);
   });
 
-  it('closes a socket that does not answer pings', async () => {
+  it('closes a socket that does not respond to pings', async () => {
     const open = await serve(silent, { pingIntervalMs: 50 });
     const lives = open();
     const dead = open();
@@ -284,7 +284,7 @@ describe('WebSockets', () => {
     expect(lives.closed).toBeUndefined();
   });
 
-  it('tells clients why it closes, and cuts off those that do not answer', async () => {
+  it('sends a close reason on shutdown and terminates unresponsive clients', async () => {
     const open = await serve(silent, { closeGraceMs: 100 });
     const polite = open();
     const rude = open();

@@ -1,7 +1,6 @@
 /**
- * The metrics of etcd 3.8 without those for debugging and of its proxy: name, type and labels, and for histograms the
- * first and last bound and the number of buckets. Taken from the responses of etcd (github.com/etcd-io/etcd,
- * Apache-2.0).
+ * The etcd 3.8 metrics, excluding debugging and proxy metrics: name, type and labels, plus the first bound, last bound
+ * and bucket count for histograms. Taken from etcd's responses (github.com/etcd-io/etcd, Apache-2.0).
  */
 export const ETCD_METRICS: readonly EtcdMetric[] = [
   { name: 'etcd_cluster_version', type: 'gauge', labels: ['cluster_version'] },

@@ -3,7 +3,7 @@ import { freePort } from '../../../support/ports.ts';
 import { type RunningCluster, type RunningMember, startCluster } from '../../../support/roster.ts';
 import { ETCD_METRICS } from './etcd-metrics.ts';
 
-/** Compares metrics, probes and alarms of the same member in the states that operators are called for. */
+/** Checks that a member's metrics, probes and alarms agree in the states that page an operator. */
 
 const WAIT = { timeout: 60_000, interval: 200 };
 
@@ -79,7 +79,7 @@ describe('metrics', () => {
     expect(wrong).toEqual([]);
   });
 
-  it('count the snapshot that was sent to a new member, on both sides', async () => {
+  it('count a snapshot sent to a new member on both sender and receiver', async () => {
     const [sent, received] = await Promise.all([first, second].map(({ endpoint }) => scrape(endpoint)));
     expect(sent!.value('etcd_network_snapshot_send_success')).toBeGreaterThan(0);
     expect(sent!.value('etcd_network_snapshot_send_inflights_total')).toBe(0);
@@ -90,7 +90,7 @@ describe('metrics', () => {
 });
 
 describe('metrics and probes agree', () => {
-  it('about a learner', async () => {
+  it('for a learner', async () => {
     expect(await probe(second.endpoint, '/health')).toMatchObject({ status: 200 });
     expect((await probe(second.endpoint, '/readyz')).text).toContain('[-]non_learner failed');
     const metrics = await scrape(second.endpoint);
@@ -101,11 +101,11 @@ describe('metrics and probes agree', () => {
     }).toEqual({ learner: 1, hasLeader: 1, ready: 0 });
   });
 
-  it('about a full store, and about one that is only large on disk', async () => {
+  it('for a full store and for a store that is only large on disk', async () => {
     const value = Buffer.alloc(10_000).toString('base64');
     const used = (metrics: Scrape) =>
       metrics.value('etcd_mvcc_db_total_size_in_bytes')! / metrics.value('etcd_server_quota_backend_bytes')!;
-    // The quota is checked periodically, so the number of puts until the refusal varies.
+    // The quota is checked periodically, so the number of puts before the first rejection varies.
     while (!('code' in (await call('kv/put', { key: 'aw==', value }))));
     await expect
       .poll(async () => (await probe(first.endpoint, '/health')).text, WAIT)
@@ -121,11 +121,11 @@ describe('metrics and probes agree', () => {
     expect(compacted.value('etcd_debugging_server_alarms')).toBeUndefined();
     const status = await call('maintenance/status', {});
     expect(Number(status.dbSize)).toBe(compacted.value('etcd_mvcc_db_total_size_in_bytes'));
-    // The file keeps the pages for later use.
+    // The file retains the freed pages for reuse.
     expect(compacted.value('roster_db_file_bytes')).toBeGreaterThan(compacted.value('roster_store_used_bytes')!);
   });
 
-  it('about a member that lost its peers, or waits for them at its start', async () => {
+  it('for a member that has lost its peers or is waiting for them at startup', async () => {
     const { members } = (await call('cluster/member/list', {})) as { members: { ID: string; isLearner?: boolean }[] };
     const ID = members.find(({ isLearner }) => isLearner === true)!.ID;
     await expect.poll(async () => 'code' in (await call('cluster/member/promote', { ID })), WAIT).toBe(false);

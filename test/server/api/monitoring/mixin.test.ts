@@ -10,7 +10,7 @@ import { type RunningCluster, type RunningMember, startCluster } from '../../../
 import { ALERTS, type Alert, PANELS, type Panel, SLOWNESS } from './mixin.ts';
 import { Prometheus } from './prometheus.ts';
 
-/** etcd's official dashboard and alerts for a cluster of Roster, evaluated by a real Prometheus. */
+/** Evaluates etcd's official dashboard and alerts against a Roster cluster, using a real Prometheus. */
 
 const program = findPeer('prometheus');
 const WAIT = { timeout: 60_000, interval: 500 };
@@ -54,7 +54,7 @@ describe.skipIf(program === undefined)("etcd's dashboard and alerts", () => {
     for (let i = 0; i < 100; i++) await client.put(`k${i % 10}`, 'v'.repeat(100));
   }
 
-  it('have a value in every panel from the start, and raise no alert', async () => {
+  it('populate every panel from startup and fire no alerts', async () => {
     await expect.poll(() => emptyPanels(), WAIT).toEqual([]);
     await expect.poll(() => panel('up'), WAIT).toEqual([3]);
     expect(await panel('watchStreams')).toEqual([0]);
@@ -87,7 +87,7 @@ describe.skipIf(program === undefined)("etcd's dashboard and alerts", () => {
     expect(await alarms()).toEqual([]);
   });
 
-  it('raise no alert after a compaction, and show the smaller store', async () => {
+  it('fire no alerts after a compaction and show the reduced store size', async () => {
     const before = Math.max(...(await panel('dbSize')));
     const { header } = await client.put('last', 'v');
     await client.compact(header!.revision);
@@ -101,7 +101,7 @@ describe.skipIf(program === undefined)("etcd's dashboard and alerts", () => {
     const followers = cluster.members.filter((_member, i) => !leads[i]);
     await followers[0]!.kill();
     await expect.poll(alarms, WAIT).toEqual(['etcdMembersDown']);
-    // The part of the rule that uses the metrics of the other members and does not scrape the member itself.
+    // This part of the rule relies on the other members' metrics instead of scraping the member that is down.
     const unreachable = 'sum without (instance) (rate(etcd_network_peer_sent_failures_total[120s])) > 0.01';
     await expect.poll(async () => (await prometheus.query(unreachable)).length, WAIT).toBe(1);
     expect(await emptyPanels()).toEqual([]);
@@ -115,12 +115,12 @@ describe.skipIf(program === undefined)("etcd's dashboard and alerts", () => {
 });
 
 describe.skipIf(program === undefined)('a slow disk', () => {
-  it('raises the alerts about slow fsyncs and commits', async () => {
+  it('fires the slow fsync and slow commit alerts', async () => {
     const measurements = new Measurements({ slowApplyMs: 0, onSlowApply: () => {} });
     const registry = new Registry();
     workMetrics(registry, measurements);
     const server = createServer((_request, response) => {
-      // Every scrape finds further slow writes.
+      // Each scrape observes additional slow writes.
       for (let i = 0; i < 10; i++) {
         measurements.walWritten(700, 100);
         measurements.backendCommit.observe(700);

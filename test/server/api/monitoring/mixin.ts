@@ -1,7 +1,7 @@
 /**
- * The expressions of etcd's official Grafana dashboard and alert rules: etcd's monitoring mixin
- * (github.com/etcd-io/etcd, contrib/mixin), Apache-2.0. The mixin's variables have their usual values: the job is
- * `etcd`, the label `instance` identifies a member, and members are scraped every 30 seconds.
+ * Expressions from etcd's official Grafana dashboard and alert rules, the monitoring mixin (github.com/etcd-io/etcd,
+ * contrib/mixin, Apache-2.0). The mixin's variables have their usual values: the job is `etcd`, the `instance` label
+ * identifies a member, and members are scraped every 30 seconds.
  */
 
 const ETCD = 'job=~".*etcd.*"';
@@ -18,7 +18,7 @@ const p99 = (histogram: string) =>
   `histogram_quantile(0.99, sum(rate(${histogram}{${CLUSTER}}${RATE})) by (instance, le))`;
 const perInstance = (counter: string) => `sum(rate(${counter}{${CLUSTER}}${RATE})) by (instance)`;
 
-/** By the name of the panel, or of a line in it. */
+/** Dashboard queries, keyed by panel or series name. */
 export const PANELS = {
   up: `sum(etcd_server_has_leader{${CLUSTER}})`,
   rpcRate: `sum(rate(grpc_server_started_total{${CLUSTER},grpc_type="unary"}${RATE}))`,
@@ -46,7 +46,7 @@ const failedCalls = (percent: number) =>
   `100 * sum(rate(grpc_server_handled_total{${ETCD}, ${FAILED}}[5m])) without (grpc_type, grpc_code) / ` +
   `sum(rate(grpc_server_handled_total{${ETCD}}[5m])) without (grpc_type, grpc_code) > ${percent}`;
 
-/** Alerts about the state of the cluster and its stores. */
+/** Alerts on cluster and store state. */
 export const ALERTS = {
   etcdMembersDown:
     `max without (endpoint) (sum without (instance) (up{${ETCD}} == bool 0) or ` +
@@ -70,7 +70,7 @@ export const ALERTS = {
 } as const;
 export type Alert = keyof typeof ALERTS;
 
-/** Alerts about speed. On a busy machine they may be justified, so tests only check that they have a value. */
+/** Latency alerts. These can legitimately fire on a busy machine, so tests only check that they have a value. */
 export const SLOWNESS = {
   etcdGRPCRequestsSlow: {
     value:

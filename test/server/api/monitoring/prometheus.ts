@@ -1,4 +1,4 @@
-/** A Prometheus on loopback that scrapes the targets of a test once a second. */
+/** Runs Prometheus on loopback and scrapes the test's targets once per second. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -22,7 +22,7 @@ export class Prometheus {
     this.#child = child;
   }
 
-  /** `jobs` has the targets (`host:port`) of each job, or its settings. */
+  /** `jobs` maps each job name to its targets (`host:port`) or its scrape config. */
   static async start(program: string, jobs: Readonly<Record<string, readonly string[] | object>>): Promise<Prometheus> {
     const folder = await mkdtemp(join(tmpdir(), 'roster-prometheus-'));
     // JSON is valid YAML.

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { SLOW_REPORTS_PER_SECOND_MAX, SlowReports } from '../../../../server/api/monitoring/slow-reports.ts';
 
 describe('SlowReports', () => {
-  it('limits the reports of a second, and counts the omitted ones in the next report', () => {
+  it('limits reports per second and includes the dropped count in the next report', () => {
     let nowMs = 0;
     const reports: object[] = [];
     const slow = new SlowReports<{ i: number }>(

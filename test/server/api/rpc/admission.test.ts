@@ -8,11 +8,11 @@ import type { Tokens } from '../../../../server/api/security/tokens.ts';
 import { bytes, codeOf, putRequest, rangeRequest } from '../../../core/apply/harness.ts';
 import { Rig } from './rig.ts';
 
-/** Tests calls that are in progress while auth changes. The token `u` identifies user u. */
+/** Tests calls that are in flight during an auth change. The token `u` identifies user u. */
 const KV = '/etcdserverpb.KV/';
 const ITSELF = { user: '', auth_revision: 0, internal: true };
 
-/** Every token is the name of its user. With `revision`, tokens are only valid at that auth revision. */
+/** Each token is its user's name. If `revision` is given, tokens are valid only at that auth revision. */
 function tokens(revision?: number): Tokens {
   return {
     identify: (token, done) => done({ user: token, revision }),
@@ -55,7 +55,7 @@ function rig(revision?: number) {
   return { r, change, enable, begin };
 }
 
-/** Runs `run` on a member that lags behind: it applies pending changes only before its next linearizable read. */
+/** Calls `run` on a lagging member, which applies pending changes only just before its next linearizable read. */
 function behind<T>(r: Rig, run: () => T): T {
   const reads = vi.spyOn(r.node, 'linearizableRead').mockImplementationOnce((done) => {
     reads.mockRestore();
@@ -68,7 +68,7 @@ function behind<T>(r: Rig, run: () => T): T {
 const put = (key = 'a') => putRequest(key);
 
 describe('a write', () => {
-  it('succeeds if auth changes during the call do not concern its user', () => {
+  it('succeeds if concurrent auth changes do not affect its user', () => {
     const { r, change, enable, begin } = rig();
     enable();
     r.settle();
@@ -78,7 +78,7 @@ describe('a write', () => {
     expect(r.context.machine.store.revision, 'applied once').toBe(2);
   });
 
-  it('is authorized with the permissions at its place in the log', () => {
+  it('is authorized against the permissions at its log position', () => {
     const { r, change, enable, begin } = rig();
     enable();
     r.settle();
@@ -102,14 +102,14 @@ describe('a write', () => {
     expect(begin('/etcdserverpb.Auth/UserList', {}, 'root')(), 'rejected for root too').toBe('AuthOldRevision');
   });
 
-  it('that starts while auth is off is rejected if auth is on when it is applied', () => {
+  it('started with auth disabled is rejected if auth is enabled at apply time', () => {
     const { enable, begin, r } = rig();
     enable();
     expect(begin(`${KV}Put`, put())()).toBe('UserEmpty');
     expect(r.context.machine.store.revision).toBe(1);
   });
 
-  it('that starts while auth is on succeeds if auth is off when it is applied', () => {
+  it('started with auth enabled succeeds if auth is disabled at apply time', () => {
     const { r, change, enable, begin } = rig();
     enable();
     r.settle();
@@ -119,7 +119,7 @@ describe('a write', () => {
 });
 
 describe('a read', () => {
-  it('is authorized when it is executed', () => {
+  it('is authorized at execution time', () => {
     const { r, change, enable, begin } = rig();
     const before = begin(`${KV}Range`, rangeRequest('z'));
     expect(before(), 'auth is off').toBe('ok');
@@ -132,7 +132,7 @@ describe('a read', () => {
 });
 
 describe('the guard', () => {
-  it('throws if a handler answers without an authorization check', () => {
+  it('throws if a handler responds without an authorization check', () => {
     const { r, enable } = rig();
     enable();
     r.settle();

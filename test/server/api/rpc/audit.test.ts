@@ -7,7 +7,7 @@ import { Browser } from '../../../console/browser.ts';
 import { rosterctl } from '../../../ctl/run-ctl.ts';
 import { type RunningRoster, startRoster } from '../../../support/roster.ts';
 
-/** --audit-log, for calls over every API. No line may contain SECRET, which is part of all values and passwords. */
+/** Tests --audit-log across every API. All values and passwords contain SECRET, which must never appear in the log. */
 const SECRET = 'hush';
 
 describe('the audit log', () => {
@@ -23,7 +23,10 @@ describe('the audit log', () => {
       .split('\n')
       .slice(0, -1)
       .map((line) => JSON.parse(line));
-  /** The lines since the last call, up to the one about `last`, without time and address. */
+  /**
+   * Waits for a line that contains `last`, then returns the lines added since the previous call, without timestamp and
+   * address.
+   */
   const newLines = async (last: string) => {
     await expect.poll(() => JSON.stringify(lines().slice(seen))).toContain(last);
     const all = lines().slice(seen);
@@ -62,7 +65,7 @@ describe('the audit log', () => {
     rmSync(folder, { recursive: true, force: true });
   });
 
-  it('has changes of users and roles, without passwords', async () => {
+  it('records user and role changes without passwords', async () => {
     const setUp = (await newLines('AuthEnable')).map((line): typeof line => ({ ...line, revision: undefined }));
     const auth = (method: string, request?: object) => ({
       rpc: `etcdserverpb.Auth/${method}`,
@@ -77,7 +80,7 @@ describe('the audit log', () => {
     ]);
   });
 
-  it('has the changes of every API with their user, keys and revision', async () => {
+  it('records writes from every API with the user, keys and revision', async () => {
     const value = `${SECRET}-value`;
     const { header } = await client.put('/web/grpc', value);
     const revision = header!.revision;
@@ -108,7 +111,7 @@ describe('the audit log', () => {
     );
   });
 
-  it('has only what was changed', async () => {
+  it('records only actual changes', async () => {
     await client.delete('/web/none');
     await client.get('/web/grpc');
     await ctl('get /web/ --prefix');
@@ -126,7 +129,7 @@ describe('the audit log', () => {
     ]);
   });
 
-  it('has refused calls and failed logins', async () => {
+  it('records denied calls and failed logins', async () => {
     await ctl('put /other 1', 'web');
     await ctl('get /other', 'web');
     await ctl('user list', 'web');
@@ -142,12 +145,12 @@ describe('the audit log', () => {
     ]);
   });
 
-  it('continues in a new file after SIGHUP, and never has values or passwords', async () => {
+  it('reopens the file on SIGHUP and never records values or passwords', async () => {
     renameSync(path, `${path}.1`);
     process.kill(store.pid, 'SIGHUP');
     await expect.poll(() => existsSync(path)).toBe(true);
     await client.put('/web/later', SECRET);
-    // The last lines are written before the member ends.
+    // The member flushes the remaining lines before it exits.
     expect(await store.terminate()).toBe(0);
     expect(lines()).toMatchObject([{ keys: ['/web/later'] }]);
     expect(readFileSync(path, 'utf8') + readFileSync(`${path}.1`, 'utf8')).not.toContain(SECRET);

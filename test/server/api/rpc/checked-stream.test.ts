@@ -18,7 +18,7 @@ function open(requests?: RequestGate) {
 }
 
 describe('a checked stream', () => {
-  it('delivers messages in order, however long a check takes', () => {
+  it('delivers messages in order regardless of how long a check takes', () => {
     const { seen, checks, stream } = open();
     for (const i of [1, 2]) stream.message({ i });
     stream.halfClose();
@@ -29,7 +29,7 @@ describe('a checked stream', () => {
     expect(seen).toEqual([{ i: 1 }, { i: 2 }, 'half closed']);
   });
 
-  it('ends for both sides when a message is rejected', () => {
+  it('closes in both directions when a message is rejected', () => {
     const { seen, checks, responder, stream } = open();
     for (const i of [1, 2]) stream.message({ i });
     checks[0]!(rosterError('PermissionDenied'));
@@ -42,7 +42,7 @@ describe('a checked stream', () => {
     });
   });
 
-  it('ignores the result of a check after it has ended', () => {
+  it('ignores a check that completes after the stream has ended', () => {
     const { seen, checks, responder, stream } = open();
     stream.message({ i: 1 });
     stream.end();
@@ -55,12 +55,12 @@ describe('a checked stream', () => {
     expect({ seen: other.seen, ended: other.responder.ended }).toEqual({ seen: ['cancelled'], ended: undefined });
   });
 
-  it('pauses its client while many messages wait, and resumes once half of them are checked', () => {
+  it('pauses the client when many messages are queued and resumes once half are checked', () => {
     const requests = new RequestGate();
     let opened = 0;
     requests.onOpen = () => opened++;
     const { checks, stream } = open(requests);
-    // The first message is being checked, and the others wait for it.
+    // The first message is being checked, and the rest are queued behind it.
     for (let i = 0; i < REQUESTS_WAITING_PAUSE; i++) stream.message({ i });
     expect(requests.open).toBe(true);
     stream.message({});
@@ -71,7 +71,7 @@ describe('a checked stream', () => {
     expect({ open: requests.open, opened }).toEqual({ open: true, opened: 1 });
   });
 
-  it('ends with an error when too many messages wait', () => {
+  it('fails when too many messages are queued', () => {
     const { responder, stream } = open();
     for (let i = 0; i <= CHECKS_WAITING_MAX; i++) stream.message({ i });
     expect(responder.ended).toBeUndefined();

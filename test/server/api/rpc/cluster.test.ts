@@ -14,7 +14,7 @@ afterEach(() => {
 });
 
 describe('MemberAdd', () => {
-  it('answers with the member, whose id is derived from URLs and time as in etcd', () => {
+  it('returns the member with an ID derived from its URLs and the time, as in etcd', () => {
     const r = new Rig();
     const added = r.ok<m.MemberAddResponse>(path('MemberAdd'), {
       peerURLs: ['http://z:1', ' HTTP://a:2'],
@@ -28,7 +28,7 @@ describe('MemberAdd', () => {
     expect(added.header).toEqual({ cluster_id: 77n, member_id: 1n, revision: 0, raft_term: r.node.term });
   });
 
-  it('refuses invalid URLs, URLs in use and a second learner', () => {
+  it('rejects invalid URLs, URLs in use and a second learner', () => {
     const r = new Rig();
     const add = (peerURLs: string[], isLearner = true) => r.code(path('MemberAdd'), { peerURLs, isLearner });
     expect(add([])).toBe('MemberBadURLs');
@@ -41,7 +41,7 @@ describe('MemberAdd', () => {
 });
 
 describe('MemberPromote and MemberRemove', () => {
-  it('refuse unsuitable members, and answer with the remaining ones', () => {
+  it('reject ineligible members and return the remaining members', () => {
     const r = new Rig();
     const { member } = r.ok<m.MemberAddResponse>(path('MemberAdd'), { peerURLs: ['http://a:1'], isLearner: true });
     const { ID } = member!;
@@ -60,7 +60,7 @@ describe('MemberPromote and MemberRemove', () => {
 });
 
 describe('MemberUpdate and MemberList', () => {
-  it('MemberList returns the peer URLs that MemberUpdate has set', () => {
+  it('MemberList returns the peer URLs set by MemberUpdate', () => {
     const r = new Rig();
     const update = (ID: bigint, peerURLs: string[]) => r.code(path('MemberUpdate'), { ID, peerURLs });
     expect(update(1n, [])).toBe('MemberBadURLs');
@@ -74,7 +74,7 @@ describe('MemberUpdate and MemberList', () => {
     });
   });
 
-  it('MemberList answers without a leader, unless it must be linearizable', () => {
+  it('MemberList responds without a leader unless the request is linearizable', () => {
     const r = new Rig({ voters: [1n, 2n, 3n] });
     expect(r.ok<m.MemberListResponse>(path('MemberList')).members.map(({ ID }) => ID)).toEqual([1n, 2n, 3n]);
     expect(r.code(path('MemberList'), { linearizable: true })).toBe('waits');

@@ -8,23 +8,26 @@ import { Pending, Rig } from './rig.ts';
 it.each([
   [rpcs.range.path, { key: 'a' }],
   [rpcs.txn.path, { success: [get('a')] }],
-])('spreads the %s calls of one ReadIndex over turns, and skips canceled ones', async (path, request) => {
-  const rig = new Rig();
-  const outcomes: string[] = [];
-  class Costly extends Pending {
-    override answered(answer: object): void {
-      rig.busyMs++;
-      outcomes.push(answer instanceof RosterError ? answer.code : 'ok');
+])(
+  'spreads %s calls that share a ReadIndex across event loop iterations and skips canceled calls',
+  async (path, request) => {
+    const rig = new Rig();
+    const outcomes: string[] = [];
+    class Costly extends Pending {
+      override answered(answer: object): void {
+        rig.busyMs++;
+        outcomes.push(answer instanceof RosterError ? answer.code : 'ok');
+      }
     }
-  }
-  const calls = Array.from({ length: 100 }, () => rig.begin(path, request, {}, new Costly({})));
-  rig.settle();
-  expect(outcomes).toHaveLength(UNTIMED_REQUESTS + SLICE_MS - 1);
-  calls.at(-1)!.cancel();
-  await expect.poll(() => outcomes).toEqual([...Array(99).fill('ok'), 'Canceled']);
-});
+    const calls = Array.from({ length: 100 }, () => rig.begin(path, request, {}, new Costly({})));
+    rig.settle();
+    expect(outcomes).toHaveLength(UNTIMED_REQUESTS + SLICE_MS - 1);
+    calls.at(-1)!.cancel();
+    await expect.poll(() => outcomes).toEqual([...Array(99).fill('ok'), 'Canceled']);
+  },
+);
 
-it('limits the bytes of the reads that wait', async () => {
+it('limits the total size of queued reads', async () => {
   const rig = new Rig();
   class Large extends Pending {
     readonly requestBytes = QUEUED_BYTES_MAX / 8;

@@ -13,7 +13,7 @@ const LED = { hasleader: 'true' };
 describe('a learner', () => {
   const rig = () => new Rig({ id: 2n, voters: [1n], learners: [2n] });
 
-  it('answers status and serializable reads', () => {
+  it('serves Status and serializable reads', () => {
     const r = rig();
     expect(r.ok<m.StatusResponse>(STATUS)).toMatchObject({
       isLearner: true,
@@ -23,7 +23,7 @@ describe('a learner', () => {
     expect(r.ok<m.RangeResponse>(RANGE, { key: 'a', serializable: true }).count).toBe(0);
   });
 
-  it('refuses all calls but Status, Snapshot and serializable reads', () => {
+  it('rejects all calls except Status, Snapshot and serializable reads', () => {
     const r = rig();
     for (const { path, kind } of r.paths) {
       if (path === STATUS || path === '/etcdserverpb.Maintenance/Snapshot') continue;
@@ -33,7 +33,7 @@ describe('a learner', () => {
     expect(r.paths.length).toBeGreaterThan(20);
   });
 
-  it('ignores further messages of a stream that it has refused', () => {
+  it('ignores subsequent messages on a rejected stream', () => {
     const stream = rig().open(WATCH);
     stream.handler.message({ create_request: { ...defaults(m.WatchCreateRequest), key: 'a' } });
     stream.handler.halfClose();
@@ -41,7 +41,7 @@ describe('a learner', () => {
     expect({ sent: stream.sent, ended: stream.ended }).toEqual({ sent: [], ended: 'NotSupportedForLearner' });
   });
 
-  it('answers every call once it is promoted', () => {
+  it('serves all calls once promoted', () => {
     const r = rig();
     const { machine } = r.context;
     expect(r.context.isLearner()).toBe(true);
@@ -50,7 +50,7 @@ describe('a learner', () => {
     expect(r.code('/etcdserverpb.Cluster/MemberList')).toBe('ok');
   });
 
-  it('a node that is not a member yet does not count as a learner', () => {
+  it('does not include a node that is not yet a member', () => {
     expect(new Rig({ id: 9n, voters: [1n] }).context.isLearner()).toBe(false);
   });
 });
@@ -58,18 +58,18 @@ describe('a learner', () => {
 describe('client-api-version', () => {
   const call = (version: string) => new Rig().code(RANGE, { key: 'a' }, { 'client-api-version': version });
 
-  it('may be missing, and may have any value in UTF-8', () => {
+  it('is optional and accepts any UTF-8 value', () => {
     expect([call('3.7'), call('99.0'), call(''), call(Buffer.from('drei Ä').toString('latin1'))]).toEqual(
       Array(4).fill('ok'),
     );
   });
 
-  it('is refused if it is not UTF-8', () => {
+  it('is rejected if it is not valid UTF-8', () => {
     expect(call('\xff')).toBe('InvalidClientAPIVersion');
     expect(new Rig().open(WATCH, { 'client-api-version': '3.7\xc3' }).ended).toBe('InvalidClientAPIVersion');
   });
 
-  it('is checked after the rule for learners and before the one for hasleader', () => {
+  it('is checked after the learner check and before the hasleader check', () => {
     const bad = { ...LED, 'client-api-version': '\xff' };
     expect(new Rig({ id: 2n, voters: [1n], learners: [2n] }).code(RANGE, { key: 'a' }, bad)).toBe(
       'NotSupportedForLearner',
@@ -93,7 +93,7 @@ describe('hasleader', () => {
   };
   const create = { create_request: { ...defaults(m.WatchCreateRequest), key: 'a' } };
 
-  it('makes unary calls and streams fail while there is no leader', () => {
+  it('fails unary calls and streams while there is no leader', () => {
     const r = new Rig({ id: 1n, voters: [1n, 2n] });
     const read = { key: 'a', serializable: true };
     expect(r.code(RANGE, read, LED)).toBe('NoLeader');
@@ -124,14 +124,14 @@ describe('hasleader', () => {
     expect({ ledEnded: led.ended, plainEnded: plain.ended }).toEqual({ ledEnded: 'NoLeader', plainEnded: undefined });
     expect(r.context.machine.hub.counts).toMatchObject({ streams: 1, watchers: 1 });
     expect(vi.getTimerCount()).toBe(0);
-    // Later calls of the transport are ignored.
+    // Subsequent calls from the transport are ignored.
     led.handler.message(create);
     led.handler.halfClose();
     led.handler.cancel();
     expect(led.sent).toHaveLength(1);
   });
 
-  it('allows the full time again after there has been a leader', () => {
+  it('resets the timeout once there is a leader again', () => {
     const r = follower();
     const led = r.open(WATCH, LED);
     r.tick(30);
@@ -145,7 +145,7 @@ describe('hasleader', () => {
     expect(led.ended).toBe('NoLeader');
   });
 
-  it('does not affect messages, drain and the end of a stream otherwise', () => {
+  it('does not otherwise affect messages, draining or stream closure', () => {
     const r = follower();
     const one = r.open(WATCH, LED);
     one.handler.message(create);

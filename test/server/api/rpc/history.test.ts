@@ -26,18 +26,18 @@ beforeEach(() => {
   rig.settle();
 });
 
-/** Metadata as a client sends it. */
+/** Builds the author metadata that a client would send. */
 const as = (name: string, reason = '') => ({
   [AUTHOR_HEADER]: encodeURIComponent(name),
   ...(reason !== '' && { [REASON_HEADER]: encodeURIComponent(reason) }),
 });
 const changes = (request: object) => rig.ok<ChangesResponse>(`${HISTORY}/Changes`, request);
-/** Key, revision and name of each change. */
+/** Formats each change as its key, revision and author name. */
 const listed = (request: object) =>
   changes(request).changes.map(({ key, revision, author }) => `${key}@${revision} ${author!.name}`);
 
 describe('the author of a change', () => {
-  it('has the time of the leader, the name that the client claims, and its reason', () => {
+  it("includes the leader's timestamp, the client's claimed name and the reason", () => {
     rig.call(`${KV}/Put`, putRequest('a'), as('Zoë@büro', 'höhere Grenze 😀'));
     const [change] = changes({ key: 'a' }).changes;
     expect(change).toEqual({
@@ -49,18 +49,18 @@ describe('the author of a change', () => {
     });
   });
 
-  it('is unknown without a name, but not the time', () => {
+  it('is unknown without a name, but still has a timestamp', () => {
     rig.call(`${KV}/Put`, putRequest('a'));
     const { authors } = rig.ok<AuthorsResponse>(`${HISTORY}/Authors`, { changes: [{ key: 'a', revision: 0 }] });
     expect(authors).toEqual([{ time_ms: rig.ms, name: '', kind: UNKNOWN, reason: '', automated: false }]);
   });
 
-  it('is the same for all keys of a transaction', () => {
+  it('is the same for all keys in a transaction', () => {
     rig.call(`${KV}/Txn`, txnRequest({ success: [put('a'), put('b'), put('c')] }), as('ann'));
     expect(listed({ key: 'a', range_end: 'z' })).toEqual(['c@2 ann', 'b@2 ann', 'a@2 ann']);
   });
 
-  it('is the lease when it expires', () => {
+  it('is the lease when a lease expiry deletes the key', () => {
     rig.call('/etcdserverpb.Lease/LeaseGrant', { ID: 5n, TTL: 2n }, as('ann'));
     rig.call(`${KV}/Put`, putRequest('a', 'v', { lease: 5n }), as('ann'));
     rig.tick(100);
@@ -69,7 +69,7 @@ describe('the author of a change', () => {
     expect(creation).toMatchObject({ type: 0, author: { kind: CLAIMED, name: 'ann' } });
   });
 
-  it('is not known of keys and revisions that do not belong together', () => {
+  it('is unknown for a mismatched key and revision', () => {
     rig.call(`${KV}/Put`, putRequest('a'), as('ann'));
     rig.call(`${KV}/Put`, putRequest('b'), as('bob'));
     const asked = {
@@ -84,7 +84,7 @@ describe('the author of a change', () => {
     expect(authors.map(({ name }) => name)).toEqual(['ann', '', 'bob', '']);
   });
 
-  it('is not kept while a member is too old', () => {
+  it('is not recorded while any member runs an older version', () => {
     rig.node.propose({ cluster_version: { version: '3.7.0', release: '' } }, () => {});
     rig.settle();
     rig.call(`${KV}/Put`, putRequest('a'), as('ann'));
@@ -101,25 +101,25 @@ describe('the author of a change', () => {
     [AUTHOR_HEADER, 'n'.repeat(AUTHOR_BYTES_MAX + 1), /is too long: 129 bytes \(limit 128\)/],
     [REASON_HEADER, 'é'.repeat(REASON_BYTES_MAX / 2 + 1), /is too long: 514 bytes \(limit 512\)/],
     [REASON_HEADER, 'two\nlines', /line break/],
-  ])('refuses an invalid %s', (header, text, message) => {
+  ])('is rejected with an invalid %s', (header, text, message) => {
     const result = rig.call(`${KV}/Put`, putRequest('a'), { [header]: encodeURIComponent(text) });
     expect(result).toBeInstanceOf(RosterError);
     expect((result as RosterError).message).toMatch(message);
     expect(changes({ key: 'a' }).changes).toEqual([]);
   });
 
-  it('refuses a name that is not UTF-8, and takes text with a plain percent sign', () => {
+  it('must be valid UTF-8, but may contain a literal percent sign', () => {
     expect(rig.code(`${KV}/Put`, putRequest('a'), { [AUTHOR_HEADER]: '%ff' })).toBe('Other');
     expect(rig.code(`${KV}/Put`, putRequest('a'), { [REASON_HEADER]: '50% more' })).toBe('ok');
     expect(changes({ key: 'a' }).changes[0]!.author!.reason).toBe('50% more');
   });
 });
 
-describe('what a client says about itself', () => {
+describe('client-supplied author metadata', () => {
   const said = (metadata: Record<string, string>, more: Partial<CallContext> = {}) =>
     signatureOf({ metadata: (name) => metadata[name], remote: '', cancelled: false, onCancel: () => {}, ...more });
 
-  it('is less than its certificate', () => {
+  it('is overridden by the certificate name', () => {
     const commonName = 'deploy';
     expect(said(as('ann', 'why'), { commonName })).toEqual({
       name: 'deploy',
@@ -130,7 +130,7 @@ describe('what a client says about itself', () => {
     expect(said({}, { commonName })).toEqual({ name: 'deploy', verified: true, reason: '', automated: false });
   });
 
-  it('is only its reason after a login', () => {
+  it('contributes only the reason once the client is authenticated', () => {
     const admission = {} as Admission;
     expect(said(as('ann', 'why'), { admission })).toEqual({
       name: '',
@@ -147,13 +147,13 @@ describe('what a client says about itself', () => {
     expect(said(as('ann'), { commonName: 'registrator@corp' })).toMatchObject({ automated: false });
   });
 
-  it('may be nothing', () => {
+  it('may be empty', () => {
     expect(said({})).toBeUndefined();
     expect(said({ [AUTHOR_HEADER]: ' ', [REASON_HEADER]: '' })).toBeUndefined();
   });
 });
 
-describe('the list of changes', () => {
+describe('the change list', () => {
   beforeEach(() => {
     rig.call(`${KV}/Put`, putRequest('a'), as('ann'));
     rig.call(`${KV}/Put`, putRequest('b'), as('bob'));
@@ -162,13 +162,13 @@ describe('the list of changes', () => {
     rig.call(`${KV}/Put`, putRequest('b'), as('eve'));
   });
 
-  it('begins with the newest', () => {
+  it('is ordered newest first', () => {
     expect(listed({ key: 'a', range_end: 'z' })).toEqual(['b@6 eve', 'b@5 dan', 'a@4 cid', 'b@3 bob', 'a@2 ann']);
     expect(listed({ key: 'b' })).toEqual(['b@6 eve', 'b@5 dan', 'b@3 bob']);
     expect(listed({ key: '\0', range_end: '\0', min_revision: 4 })).toEqual(['b@6 eve', 'b@5 dan', 'a@4 cid']);
   });
 
-  it('comes in pages, also within a revision', () => {
+  it('is paginated, even within a revision', () => {
     rig.call(`${KV}/Txn`, txnRequest({ success: [put('x'), put('y')] }), as('fay'));
     const pages: string[][] = [];
     let cursor = '';
@@ -180,7 +180,7 @@ describe('the list of changes', () => {
     expect(pages).toEqual([['y@7 fay', 'x@7 fay', 'b@6 eve'], ['b@5 dan', 'a@4 cid', 'b@3 bob'], ['a@2 ann']]);
   });
 
-  it('keeps the last change of each living key after a compaction', () => {
+  it('keeps the last change to each live key after a compaction', () => {
     rig.call(`${KV}/Compact`, { revision: 6, physical: true });
     rig.tick(10);
     expect(listed({ key: 'a', range_end: 'z' })).toEqual(['b@6 eve', 'a@4 cid']);
@@ -188,10 +188,10 @@ describe('the list of changes', () => {
   });
 });
 
-describe('the revision at a time', () => {
+describe('the revision at a given time', () => {
   const at = (time_ms: number) => rig.ok<RevisionAtResponse>(`${HISTORY}/RevisionAt`, { time_ms });
 
-  it('is the last one written until then', () => {
+  it('is the last revision written at or before that time', () => {
     const times: number[] = [];
     for (let i = 0; i < 500; i++) {
       rig.tick();
@@ -209,7 +209,7 @@ describe('the revision at a time', () => {
     expect(at(times[298]!).revision).toBe(300);
   });
 
-  it('is unknown in a gap without times', () => {
+  it('is unknown within a gap that has no timestamps', () => {
     const agree = (release: string) => {
       rig.node.propose({ cluster_version: { version: '3.7.0', release } }, () => {});
       rig.settle();

@@ -6,7 +6,7 @@ import { type RunningRoster, startRoster } from '../../../support/roster.ts';
 const KEYS = 6000;
 const KEYS_PER_TXN = 100;
 
-/** Compares large ranges, which are sent while they are read, with small pages. */
+/** Compares large ranges, which are streamed as they are read, with the same data read in small pages. */
 describe('a large range over gRPC', () => {
   let store: RunningRoster;
   let client: Client;
@@ -30,7 +30,7 @@ describe('a large range over gRPC', () => {
     },
   });
   const name = (i: number) => `big/${String(i).padStart(5, '0')}`;
-  /** Writes all keys. The value sizes include those at which the encoded length gets longer. */
+  /** Writes all keys. The value sizes cross the boundaries at which the encoded length prefix grows. */
   const fill = async (sizes: (i: number) => number): Promise<number> => {
     let revision = 0;
     for (let from = 0; from < KEYS; from += KEYS_PER_TXN) {
@@ -50,7 +50,7 @@ describe('a large range over gRPC', () => {
   };
   const all = (request: Partial<RangeRequest> = {}) => client.range({ key: 'big/', range_end: 'big0', ...request });
 
-  it('returns every pair, now and at an earlier revision', async () => {
+  it('returns every key-value pair at the current and an earlier revision', async () => {
     const before = await fill((i) => (i % 50 === 0 ? 20_000 : i % 300));
     await fill((i) => (i % 7 === 0 ? 130 : 0));
     await client.delete('big/000', { prefix: true });
@@ -65,7 +65,7 @@ describe('a large range over gRPC', () => {
     }
   });
 
-  it('respects the limit and counts all pairs', async () => {
+  it('respects the limit and counts all keys', async () => {
     const { kvs } = await all();
     for (const limit of [kvs.length - 1, kvs.length, kvs.length + 1]) {
       const cut = await all({ limit });
@@ -76,7 +76,7 @@ describe('a large range over gRPC', () => {
     expect((await all({ sort_order: 2, sort_target: 2 })).count).toBe(kvs.length);
   });
 
-  it('reads a single revision while others write and compact', async () => {
+  it('reads a consistent revision during concurrent writes and compactions', async () => {
     let over = false;
     const writing = (async () => {
       for (let i = 0; !over; i++) {
@@ -93,8 +93,8 @@ describe('a large range over gRPC', () => {
     await writing;
   });
 
-  it('does not block compaction after the client has cancelled it', async () => {
-    // 24 MB, hundreds of times the flow control window, so that the response is incomplete when it is cancelled.
+  it('does not block compaction after the client cancels it', async () => {
+    // 24 MB is hundreds of times the flow control window, so the response is still incomplete when it is canceled.
     await fill(() => 4000);
     for (let i = 0; i < 5; i++) {
       const given = all({ revision: 0 });

@@ -33,7 +33,7 @@ async function unlock(r: Rig, key: string): Promise<Pending> {
 }
 
 describe('Lock', () => {
-  it('is held by one caller at a time, in the order of the calls', async () => {
+  it('is held by one caller at a time, in call order', async () => {
     const r = rig(1n, 2n, 0xabcn);
     const first = await lock(r, 1n);
     expect(first.result).toMatchObject({ key: 'l/1', header: { revision: 2, member_id: 1n } });
@@ -55,7 +55,7 @@ describe('Lock', () => {
     expect(watchers(r)).toMatchObject({ streams: 0, watchers: 0 });
   });
 
-  it('is granted again to the same lease without waiting, and locks of other names are independent', async () => {
+  it('is reentrant for the same lease and independent of locks with other names', async () => {
     const r = rig(1n, 2n, -255n);
     await lock(r, 1n);
     expect((await lock(r, 1n)).result).toMatchObject({ key: 'l/1' });
@@ -79,7 +79,7 @@ describe('Lock', () => {
     expect(keys(r)).toEqual([key]);
   });
 
-  it('removes a caller from the queue when it cancels, however early', async () => {
+  it('dequeues a caller that cancels, no matter how early', async () => {
     const r = rig(1n, 2n, 3n);
     await lock(r, 1n);
     const second = await lock(r, 2n);
@@ -102,7 +102,7 @@ describe('Lock', () => {
     await lock(r, 1n);
     const second = await lock(r, 2n);
     const third = await lock(r, 3n);
-    // The call fails at once, not only when its turn comes.
+    // The call fails immediately instead of when it reaches the front of the queue.
     revoke(r, 2n);
     await r.rest();
     expect(second.outcome).toBe('mutex: session is expired');
@@ -116,7 +116,7 @@ describe('Lock', () => {
     expect(keys(r)).toEqual([]);
   });
 
-  it('is not given to a key that was deleted and created again under the same lease', async () => {
+  it('is not granted to a key that was deleted and recreated under the same lease', async () => {
     const r = rig(1n, 2n);
     await lock(r, 1n);
     const second = await lock(r, 2n);
@@ -125,7 +125,7 @@ describe('Lock', () => {
     r.ok(`${KV}/DeleteRange`, { key: 'l/1' });
     await r.rest();
     expect(second.outcome).toBe('mutex: session is expired');
-    // The key belongs to another client now.
+    // The key now belongs to another client.
     expect(keys(r)).toEqual(['l/2']);
   });
 
@@ -141,7 +141,7 @@ describe('Lock', () => {
     expect(second.outcome).toBe('ok');
   });
 
-  it('passes on errors with status UNKNOWN, as etcd does', async () => {
+  it('propagates errors with status UNKNOWN, as etcd does', async () => {
     const r = rig(1n);
     const unknownLease = await lock(r, 99n);
     expect({ outcome: unknownLease.outcome, status: (unknownLease.result as RosterError).status }).toEqual({
@@ -154,7 +154,7 @@ describe('Lock', () => {
     expect((await lock(r, 1n)).outcome).toBe('etcdserver: mvcc: database space exceeded');
   });
 
-  it('serves 40 callers that wait at the same time one after the other', async () => {
+  it('serves 40 concurrent waiters one at a time', async () => {
     const leases = Array.from({ length: 40 }, (_, i) => BigInt(i + 1));
     const r = rig(...leases);
     const all: Pending[] = [];
@@ -167,7 +167,7 @@ describe('Lock', () => {
     expect(watchers(r)).toMatchObject({ streams: 0, watchers: 0 });
   });
 
-  it('ends waiting calls when the server stops, and leaves none of their keys in the queue', async () => {
+  it('fails waiting calls and removes their keys from the queue when the server stops', async () => {
     const r = rig(1n, 2n);
     await lock(r, 1n);
     const stopping = new AbortController();
@@ -205,7 +205,7 @@ describe('Election', () => {
     return kv === undefined ? (result as RosterError).message : `${kv.key}=${Buffer.from(kv.value).toString()}`;
   };
 
-  it('has one leader, which can proclaim a value and resign, and then the next candidate leads', async () => {
+  it('elects one leader, which can proclaim a value and resign in favor of the next candidate', async () => {
     const r = rig(1n, 2n);
     expect(await leaderOf(r)).toBe('election: no leader');
     const first = await campaign(r, 1n, 'one');
@@ -232,7 +232,7 @@ describe('Election', () => {
     }
   });
 
-  it('a second campaign with the same lease proclaims the new value', async () => {
+  it('proclaims the new value on a second campaign with the same lease', async () => {
     const r = rig(1n);
     await campaign(r, 1n, 'one');
     const again = await campaign(r, 1n, 'uno');
@@ -283,7 +283,7 @@ describe('Election', () => {
     expect(watchers(r)).toMatchObject({ streams: 0, watchers: 0 });
   });
 
-  it('Observe waits for a slow client', async () => {
+  it('Observe applies backpressure for a slow client', async () => {
     const r = rig(1n);
     const stream = r.open(E('Observe'));
     stream.send = (response) => {

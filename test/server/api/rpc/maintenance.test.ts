@@ -8,14 +8,14 @@ const path = (method: string) => `/etcdserverpb.Maintenance/${method}`;
 const put = (r: Rig, key: string) => r.ok('/etcdserverpb.KV/Put', { key, value: Buffer.from('v') });
 
 describe('MoveLeader', () => {
-  it('is refused by a member that is not the leader', () => {
+  it('is rejected by a member that is not the leader', () => {
     const r = new Rig({ voters: [1n, 2n] });
     expect(r.code(path('MoveLeader'), { targetID: 2n })).toBe('NotLeader');
     r.heartbeatFrom(2n);
     expect(r.code(path('MoveLeader'), { targetID: 1n })).toBe('NotLeader');
   });
 
-  it('needs a voter as its target, and accepts the leader itself', () => {
+  it('requires a voter as the target and accepts the current leader', () => {
     const r = new Rig({ learners: [3n] });
     expect(r.code(path('MoveLeader'), { targetID: 9n })).toBe('BadLeaderTransferee');
     expect(r.code(path('MoveLeader'), { targetID: 3n })).toBe('BadLeaderTransferee');
@@ -51,7 +51,7 @@ describe('Status', () => {
 describe('Lease', () => {
   const lease = (method: string) => `/etcdserverpb.Lease/${method}`;
 
-  it('LeaseKeepAlive answers in order, with TTL 0 for an unknown lease', () => {
+  it('LeaseKeepAlive responds in order, with TTL 0 for an unknown lease', () => {
     const r = new Rig();
     r.ok(lease('LeaseGrant'), { ID: 5n, TTL: 10n });
     const stream = r.open(lease('LeaseKeepAlive'));
@@ -84,7 +84,7 @@ describe('Lease', () => {
 });
 
 describe('Defragment', () => {
-  it('answers at once, without a header, as etcd does', () => {
+  it('responds immediately without a header, as etcd does', () => {
     const r = new Rig();
     put(r, 'k');
     expect(r.ok(path('Defragment'))).toEqual({});
@@ -101,7 +101,7 @@ describe('Downgrade', () => {
     return r;
   };
 
-  it('is possible by exactly one minor version', () => {
+  it('accepts only the previous minor version', () => {
     const r = decided();
     for (const version of ['3.6', '3.6.0', '3.6.17']) expect(downgrade(r, VALIDATE, version)).toBe('ok');
     for (const version of ['3.5', '3.7', '3.8', '2.6']) {
@@ -119,7 +119,7 @@ describe('Downgrade', () => {
     expect(downgrade(r, 9, '3.6')).toBe('Other');
   });
 
-  it('is in progress until it is cancelled, and Status reports it', () => {
+  it('stays in progress until canceled and is reported by Status', () => {
     const r = decided();
     const info = () => r.ok<m.StatusResponse>(path('Status')).downgradeInfo;
     expect(info()).toEqual({ enabled: false, targetVersion: '' });
@@ -132,7 +132,7 @@ describe('Downgrade', () => {
     expect(r.ok(path('Downgrade'), { action: CANCEL })).toMatchObject({ version: '3.7' });
   });
 
-  it('goes to any earlier release of Roster, and stops what later ones have brought', () => {
+  it('accepts any earlier Roster version and disables newer features', () => {
     const r = decided();
     r.node.propose({ cluster_version: { version: '3.7.0', release: ROSTER_VERSION } }, () => {});
     r.settle();

@@ -41,7 +41,7 @@ const empty = (r: Rig) => {
 };
 
 describe('Quota', () => {
-  it('raises NOSPACE when it is used up, and clears the alarm when there is room again', () => {
+  it('raises NOSPACE when exhausted and clears the alarm once space is freed', () => {
     const r = new Rig();
     const { look, alarms, lines } = limited(r, 20_000);
     look();
@@ -76,7 +76,7 @@ describe('Quota', () => {
     expect(alarms()).toHaveLength(1);
   });
 
-  it('keeps the alarm that the first rejected write raised just below the limit', () => {
+  it('keeps an alarm raised by a rejected write just below the limit', () => {
     const r = new Rig();
     const { quota, look, alarms } = limited(r, 20_000);
     fill(r, 18);
@@ -90,7 +90,7 @@ describe('Quota', () => {
     expect(alarms()).toHaveLength(1);
   });
 
-  it('leaves clearing the alarm to the operator if configured so, as etcd does', () => {
+  it('requires a manual disarm when configured to, as etcd does', () => {
     const r = new Rig();
     const { look, alarms } = limited(r, 20_000, true);
     fill(r, 25);
@@ -104,7 +104,7 @@ describe('Quota', () => {
     expect(alarms()).toEqual([]);
   });
 
-  it('never clears an alarm that was raised by hand', () => {
+  it('never clears a manually raised alarm', () => {
     const r = new Rig();
     const { look, alarms } = limited(r, 20_000);
     const activate = { action: m.AlarmAction.values.ACTIVATE, memberID: 1n, alarm: NOSPACE };
@@ -119,7 +119,7 @@ describe('Quota', () => {
     expect(r.ok<m.AlarmResponse>('/etcdserverpb.Maintenance/Alarm', { ...list, alarm: 2 }).alarms).toEqual([]);
   });
 
-  it('is 2 GiB by default, and unlimited below 0', () => {
+  it('defaults to 2 GiB and is unlimited when negative', () => {
     const r = new Rig();
     expect(limited(r, 0).quota.bytesMax).toBe(DEFAULT_QUOTA_BYTES);
     const none = limited(r, -1);
@@ -127,7 +127,7 @@ describe('Quota', () => {
     expect(none.quota.usedPart).toBe(0);
   });
 
-  it('raises NOSPACE as long as the disk of the only member is full, whatever part of the quota is used', () => {
+  it("raises NOSPACE while the only member's disk is full, regardless of quota usage", () => {
     const r = new Rig();
     const disk = { isFull: false, fits: () => !disk.isFull };
     const { quota, look, alarms } = limited(r, 20_000, false, disk);
@@ -146,7 +146,7 @@ describe('Quota', () => {
     expect(alarms()).toEqual([]);
   });
 
-  it('warns once at 80 % and once at 90 %', () => {
+  it('warns once at 80 percent and once at 90 percent', () => {
     const r = new Rig();
     const { look, lines } = limited(r, 20_000);
     for (let i = 0; i < 18; i++) {
@@ -161,7 +161,7 @@ describe('Quota', () => {
 describe('withinQuota()', () => {
   const call: CallContext = { metadata: () => undefined, remote: '', cancelled: false, onCancel: () => {} };
 
-  it('refuses writes that do not fit and raises the alarm, but allows reads and deletions', () => {
+  it('rejects writes that exceed the quota and raises the alarm, but allows reads and deletes', () => {
     const r = new Rig();
     const { quota, alarms } = limited(r, 20_000);
     const context = { ...r.context, quota };

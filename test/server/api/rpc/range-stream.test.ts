@@ -19,7 +19,7 @@ function filled(pairs: number, bytes = 10): Rig {
 
 const key = (i: number) => `k${String(i).padStart(6, '0')}`;
 
-/** The same range, read at once. */
+/** Reads the full range in a single call, for comparison. */
 const unlimited = (r: Rig) => r.context.machine.range({ ...defaults(m.RangeRequest), ...ALL }) as m.RangeResponse;
 
 async function ended(r: Rig, stream: Stream): Promise<void> {
@@ -37,16 +37,16 @@ async function streamed(r: Rig, request: Partial<m.RangeRequest>, asBytes = fals
   return { outcome: opened.ended, pieces, whole: merged(pieces) };
 }
 
-/** The responses as a client decodes them. */
+/** Returns the responses as a client would decode them. */
 function received(stream: Stream): m.RangeResponse[] {
   const sent = stream.sent as m.RangeStreamResponse[];
   return sent.map((each) => decode(m.RangeStreamResponse, encode(m.RangeStreamResponse, each)).range_response!);
 }
 
-/** The response as a client decodes it. */
+/** Returns the response as a client would decode it. */
 const asSeen = (response: object) => decode(m.RangeResponse, encode(m.RangeResponse, response));
 
-/** Merges the responses as a client does. */
+/** Merges the responses as a client would. */
 function merged(pieces: readonly m.RangeResponse[]): m.RangeResponse | undefined {
   const last = pieces.at(-1);
   return last === undefined ? undefined : { ...last, kvs: pieces.flatMap(({ kvs }) => kvs) };
@@ -55,8 +55,8 @@ function merged(pieces: readonly m.RangeResponse[]): m.RangeResponse | undefined
 describe.each([
   ['as messages', false],
   ['as bytes', true],
-])('RangeStream with its pairs %s', (_, asBytes) => {
-  it('sends pieces of growing size, and the count and header with the last one', async () => {
+])('RangeStream with key-value pairs %s', (_, asBytes) => {
+  it('sends chunks of increasing size, with the count and header in the last chunk', async () => {
     const r = filled(2000);
     const { pieces, whole } = await streamed(r, ALL, asBytes);
     expect(pieces.slice(0, 4).map(({ kvs }) => kvs.length)).toEqual([10, 20, 40, 80]);
@@ -67,7 +67,7 @@ describe.each([
     expect(whole!.header).toMatchObject({ cluster_id: 77n, member_id: 1n, revision: 2001 });
   });
 
-  it('gives the same result as Range for any request', async () => {
+  it('returns the same result as Range for any request', async () => {
     const r = filled(60);
     for (let i = 0; i < 60; i += 3) r.ok(`${KV}/DeleteRange`, { key: key(i) });
     for (let i = 1; i < 60; i += 4) r.ok(`${KV}/Put`, { key: key(i), value: Buffer.from('new') });
@@ -97,7 +97,7 @@ describe.each([
     );
   });
 
-  it('reads a single revision, whatever is written and compacted in the meantime', async () => {
+  it('reads a consistent revision despite concurrent writes and compactions', async () => {
     const r = filled(3000);
     const { kvs, count } = unlimited(r);
     const stream = r.open(`${KV}/RangeStream`, {}, asBytes);
@@ -115,7 +115,7 @@ describe.each([
     expect(r.context.machine.compacting).toBe(false);
   });
 
-  it('pauses for a slow client, and stops blocking compaction if that takes long', async () => {
+  it('pauses for a slow client and stops blocking compaction once the client cancels', async () => {
     const r = filled(300);
     const stream = r.open(`${KV}/RangeStream`, {}, asBytes);
     stream.send = (response) => {
@@ -135,7 +135,7 @@ describe.each([
     expect(r.context.machine.compacting).toBe(false);
   });
 
-  it('refuses orders and filters for which it would have to read everything first', async () => {
+  it('rejects sort orders and filters that require reading the entire range first', async () => {
     const r = filled(3);
     const outcomes = [];
     for (const more of [{ sort_order: 2 }, { sort_target: 3 }, { min_mod_revision: 2 }, { max_create_revision: 3 }]) {
@@ -168,7 +168,7 @@ describe('a large Range', () => {
       more: false,
     });
     expect(Buffer.from(kvs[5]!.value)).toEqual(Buffer.alloc(10, 5));
-    // A range of exactly the limit is answered at once.
+    // A range exactly at the limit is served immediately.
     expect(r.ok<m.RangeResponse>(`${KV}/Range`, { key: key(0), range_end: key(1000) }).kvs).toHaveLength(1000);
   });
 

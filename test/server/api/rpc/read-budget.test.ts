@@ -9,7 +9,7 @@ import { Pending, Rig } from './rig.ts';
 const MiB = 2 ** 20;
 const staying = { cancelled: false, onCancel: () => {} };
 
-describe('the budget of reads', () => {
+describe('ReadBudget', () => {
   const made = (waitMs = 60_000) => new ReadBudget({ bytesMax: 100, waitMs, waitingMax: 2 });
   const reserve = (budget: ReadBudget, bytes: number, caller: Pick<Pending, 'onCancel' | 'cancelled'> = staying) => {
     const answers: (Share | string)[] = [];
@@ -17,7 +17,7 @@ describe('the budget of reads', () => {
     return answers;
   };
 
-  it('lets reads wait until others have ended, smaller ones first if they fit', () => {
+  it('queues reads until others finish and admits smaller reads first if they fit', () => {
     const budget = made();
     const [first, second, large, small] = [60, 40, 80, 30].map((bytes) => reserve(budget, bytes));
     expect([first!.length, second!.length, large!.length, small!.length, budget.taken]).toEqual([1, 1, 0, 0, 100]);
@@ -29,7 +29,7 @@ describe('the budget of reads', () => {
     expect([large!.length, budget.taken, budget.waiting]).toEqual([1, 80, 0]);
   });
 
-  it('gives a read that needs more all there is, when it is alone', () => {
+  it('grants the entire budget to an oversized read once no other read is active', () => {
     const budget = made();
     const [small] = reserve(budget, 1);
     const large = reserve(budget, 1000);
@@ -39,7 +39,7 @@ describe('the budget of reads', () => {
     expect((large[0] as Share).grow(101)).toBe(false);
   });
 
-  it('refuses reads when too many wait, or for too long, and forgets those that leave', async () => {
+  it('rejects reads when the queue is full or the wait times out, and drops canceled reads', async () => {
     const budget = made(20);
     const [first] = reserve(budget, 100);
     const [leaving, patient] = [new Pending({}), new Pending({})];
@@ -54,7 +54,7 @@ describe('the budget of reads', () => {
   });
 });
 
-/** A member with 30 MiB in 3000 keys, of which all reads together may hold 20. */
+/** Creates a member with 30 MiB of data in 3,000 keys and a read budget of 20 MiB. */
 function filled(): Rig {
   const r = new Rig({ reads: new ReadBudget({ bytesMax: 20 * MiB, waitMs: 60_000, waitingMax: 100 }) });
   for (let i = 0; i < 300; i++) {
@@ -79,7 +79,7 @@ describe('large reads', () => {
   const { reads } = r.context;
   const begin = (request: object, path = RANGE) => r.begin(path, { ...ALL, ...request }, {}, new PiecesCall({}));
 
-  it('hold no more than the budget together, and the others wait', async () => {
+  it('never exceed the combined budget and queue when it is exhausted', async () => {
     const half = { key: 'k0', range_end: 'k2', sort_target: m.SortTarget.values.MOD };
     const calls = Array.from({ length: 6 }, () => begin(half));
     let most = 0;
@@ -99,11 +99,11 @@ describe('large reads', () => {
     expect([reads.taken, reads.waiting]).toEqual([0, 0]);
   });
 
-  it('are refused if the result alone does not fit', async () => {
+  it('are rejected if a single result exceeds the budget', async () => {
     const call = begin({ sort_target: m.SortTarget.values.VALUE });
     await expect.poll(() => call.outcome).toContain('the result needs more than 20 MiB of memory');
     expect(reads.taken).toBe(0);
-    // In key order, the result is sent while it is read.
+    // A result in key order is streamed as it is read.
     const paced = begin({});
     await expect.poll(() => paced.outcome).toBe('ok');
     expect(reads.taken).toBe(PACED_READ_BYTES);
@@ -111,7 +111,7 @@ describe('large reads', () => {
     expect(reads.taken).toBe(0);
   });
 
-  it('need little memory for a sorted result with a limit, and none of the values that are left out', async () => {
+  it('use little memory for a sorted result with a limit or a keys-only result', async () => {
     for (const request of [{ sort_target: m.SortTarget.values.MOD, sort_order: 2, limit: 3 }, { keys_only: true }]) {
       const call = begin(request);
       let most = 0;
@@ -125,7 +125,7 @@ describe('large reads', () => {
     }
   });
 
-  it('count as well if they are part of a transaction, or return deleted pairs', () => {
+  it('count against the budget in transactions and in deletes that return previous values', () => {
     const request_range = { ...defaults(m.RangeRequest), ...ALL };
     const txn = r.call('/etcdserverpb.KV/Txn', { success: [{ request_range }] });
     expect((txn as RosterError).message).toContain('the result needs more than 20 MiB');
@@ -134,13 +134,13 @@ describe('large reads', () => {
     expect(r.ok<m.RangeResponse>(RANGE, { ...ALL, count_only: true }).count).toBe(3000);
   });
 
-  it('are not held up by small ones, which reserve nothing', () => {
+  it('do not block small reads, which reserve nothing', () => {
     const { bytesMax } = reads.limits;
     const all: Share[] = [];
     reads.reserve(bytesMax, staying, (share) => all.push(share as Share));
     expect(r.ok<m.RangeResponse>(RANGE, { key: 'k1/1' }).kvs).toHaveLength(1);
     expect(r.ok<m.RangeResponse>(RANGE, { key: 'k1/', range_end: 'k10' }).kvs).toHaveLength(10);
-    // A few large values are no small read.
+    // A read of a few large values does not count as small.
     const large = begin({ limit: Math.ceil(SMALL_READ_BYTES / 10_000) + 1 });
     expect([large.outcome, reads.waiting]).toEqual(['waits', 1]);
     large.cancel();
@@ -149,7 +149,7 @@ describe('large reads', () => {
   });
 });
 
-it('the memory of a transaction stays reserved until its response has been sent', async () => {
+it("keeps a transaction's memory reserved until its response has been sent", async () => {
   const r = new Rig({ reads: new ReadBudget({ bytesMax: 20 * MiB, waitMs: 60_000, waitingMax: 100 }) });
   for (let i = 0; i < 10; i++) r.ok('/etcdserverpb.KV/Put', { key: `k${i}`, value: Buffer.alloc(500_000) });
   const sent: (() => void)[] = [];

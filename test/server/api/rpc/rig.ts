@@ -1,4 +1,7 @@
-/** One member with real parts except disk and network, and methods that call its RPCs as a transport does. */
+/**
+ * A single member built from real components, except for disk and network, with methods that call its RPCs like a
+ * transport would.
+ */
 
 import { createStateMachine } from '../../../../core/apply/create.ts';
 import { RosterError } from '../../../../core/errors.ts';
@@ -30,7 +33,7 @@ export class Rig {
   readonly context: RpcContext;
   readonly sent: PeerMessage[] = [];
   ms = 1_000_000;
-  /** The time that requests have taken. Reads are queued only if a test advances it. */
+  /** Simulated time spent processing requests. Reads are queued only if a test advances it. */
   busyMs = 0;
   readonly #methods: Map<string, Method>;
   readonly #tasks: (() => void)[] = [];
@@ -90,7 +93,7 @@ export class Rig {
     }
   }
 
-  /** Delivers a heartbeat of `from` as the leader. */
+  /** Delivers a heartbeat with `from` as the leader. */
   heartbeatFrom(from: bigint, term = 1): void {
     const raft: Message = { ...newMessage(MessageType.values.HEARTBEAT, this.node.id, term), from };
     this.node.step({ from, to: this.node.id, raft, snapshot: 0n });
@@ -107,7 +110,7 @@ export class Rig {
   }
 
   /**
-   * Makes a unary call and runs everything that it causes. Returns the response, or `undefined` while the call waits.
+   * Makes a unary call and runs all resulting tasks. Returns the response, or `undefined` if the call is still pending.
    */
   call(path: string, request: object = {}, metadata: Record<string, string> = {}): object | undefined {
     const method = this.#method(path);
@@ -122,21 +125,21 @@ export class Rig {
     return result;
   }
 
-  /** Returns the response of a call that must succeed. */
+  /** Makes a call that must succeed and returns its response. */
   ok<T>(path: string, request: object = {}): T {
     const result = this.call(path, request);
     if (result === undefined || result instanceof RosterError) throw result ?? new Error('no answer');
     return result as T;
   }
 
-  /** Returns the error code of a call, 'ok' or 'waits'. */
+  /** Makes a call and returns its error code, 'ok' or 'waits'. */
   code(path: string, request: object = {}, metadata: Record<string, string> = {}): string {
     const result = this.call(path, request, metadata);
     if (result === undefined) return 'waits';
     return result instanceof RosterError ? result.code : 'ok';
   }
 
-  /** Begins a unary call that may wait and can be cancelled, see {@link Pending}. */
+  /** Starts a unary call that may block and can be canceled. See {@link PendingCall}. */
   begin(
     path: string,
     request: object = {},
@@ -157,7 +160,7 @@ export class Rig {
     }
   }
 
-  /** Opens a stream. With `onlyEncodes` the transport encodes every response at once. */
+  /** Opens a stream. If `onlyEncodes` is set, the transport encodes each response immediately. */
   open(path: string, metadata: Record<string, string> = {}, onlyEncodes = false): Stream {
     const method = this.#method(path);
     if (method.kind !== 'stream') throw new Error(`${path} is no stream`);
@@ -200,7 +203,7 @@ export class Pending implements CallContext {
     this.#listeners.push(listener);
   }
 
-  /** The client cancels the call. */
+  /** Simulates cancellation by the client. */
   cancel(): void {
     this.cancelled = true;
     for (const listener of this.#listeners.splice(0)) listener();
@@ -212,7 +215,7 @@ export class Pending implements CallContext {
   }
 }
 
-/** The transport's side of a streaming call. */
+/** The transport side of a streaming call. */
 export class Stream implements Responder<object> {
   handler!: StreamHandler<object>;
   onDrain: (() => void) | undefined;
@@ -221,7 +224,7 @@ export class Stream implements Responder<object> {
   ended: string | undefined;
   readonly #type: WireType<object> | undefined;
 
-  /** With `type`, encodes each response at once, because the memory may be reused. */
+  /** If `type` is given, each response is encoded immediately, because its memory may be reused. */
   constructor(type?: WireType<object>) {
     this.#type = type;
   }

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { PAUSE_MS, RUN_MS, SlicePause } from '../../../../server/api/rpc/slice-pause.ts';
 
-describe('the pause between two slices of a long response', () => {
+describe('the pause between slices of a long response', () => {
   beforeEach(() => {
     vi.useFakeTimers({ toFake: ['setImmediate', 'setTimeout', 'performance'] });
   });
@@ -33,7 +33,7 @@ describe('the pause between two slices of a long response', () => {
     expect([waits(), waits(), waits()]).toEqual([false, false, false]);
   });
 
-  it('is made after another request was answered, and after a write through another member', () => {
+  it('occurs after another request was served or after a write through another member', () => {
     const { machine, answers, waits } = begun();
     answers.count++;
     expect(waits()).toBe(true);
@@ -43,7 +43,7 @@ describe('the pause between two slices of a long response', () => {
     expect(waits()).toBe(true);
   });
 
-  it('is made only when the slices since the last one have taken long enough', () => {
+  it('occurs only once the slices since the previous pause have run long enough', () => {
     const { answers, waits } = begun();
     answers.count++;
     expect([1, 2, 3, 4].map(() => waits(RUN_MS / 2))).toEqual([false, true, false, true]);

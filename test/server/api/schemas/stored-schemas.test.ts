@@ -4,7 +4,7 @@ import { Harness } from '../../../core/apply/harness.ts';
 
 const SCHEMAS = '/_roster/schemas/';
 
-it('follows the schemas of a store through writes, leases and a snapshot', () => {
+it("tracks a store's schemas across writes, lease revocation and a snapshot", () => {
   const [member, leader] = [new Harness(), new Harness()];
   const stored = new StoredSchemas(member.machine);
   const texts = () => Object.fromEntries(stored.texts);
@@ -12,7 +12,7 @@ it('follows the schemas of a store through writes, leases and a snapshot', () =>
   member.grant(1n);
   member.put(`${SCHEMAS}/a/`, 'a');
   member.put(`${SCHEMAS}/b/`, 'b', { lease: 1n });
-  // As an older member would have taken it.
+  // An older member would have accepted this invalid prefix.
   member.put(`${SCHEMAS}/`, 'all');
   expect(texts()).toEqual({ '/a/': 'a', '/b/': 'b' });
   member.revoke(1n);

@@ -30,13 +30,13 @@ const form = async (method: string, path: string, body: string) => {
 
 beforeAll(async () => {
   member = await TestMember.start();
-  // The members agree on their release soon after the start.
+  // Members agree on the cluster version shortly after startup.
   await vi.waitUntil(async () => 'message' in (await put(`${SCHEMAS}/ports/`, PORTS)), { timeout: 60_000 });
 });
 afterAll(() => member.stop());
 
-describe('a value that does not fit', () => {
-  it('is refused over gRPC, the JSON gateway and plain HTTP', async () => {
+describe('a value that violates its schema', () => {
+  it('is rejected over gRPC, the JSON gateway and plain HTTP', async () => {
     expect(await put('/ports/a', 'hunter2')).toEqual(refusal('/ports/a'));
     expect(await member.json(PUT, pair('/ports/a', 'hunter2'))).toEqual(refusal('/ports/a'));
     const response = await fetch(`${member.url}/kv//ports/a`, { method: 'PUT', body: 'hunter2' });
@@ -48,7 +48,7 @@ describe('a value that does not fit', () => {
     expect(await put('/portsa', 'x')).toHaveProperty('message');
   });
 
-  it('is refused in any branch of a transaction, which then writes nothing', async () => {
+  it('is rejected in any branch of a transaction, which then writes nothing', async () => {
     const inner = { request_txn: { compare: [], success: [], failure: [putOp('/ports/c', 'x')] } };
     const success = [putOp('/free', 'x'), putOp('/ports/b', '1')];
     expect(await member.grpc(TXN, { success, failure: [inner] })).toEqual(refusal('/ports/c'));
@@ -56,7 +56,7 @@ describe('a value that does not fit', () => {
     expect(await member.grpc(TXN, { success })).toHaveProperty('message.succeeded', true);
   });
 
-  it('is refused by every write of the v2 API, with a status that clients do not repeat', async () => {
+  it('is rejected by every v2 write, with a status that clients do not retry', async () => {
     await put('/ports/v2', '1');
     for (const [method, path, body] of [
       ['PUT', '/ports/v2', 'value=x'],
@@ -70,21 +70,21 @@ describe('a value that does not fit', () => {
     }
   });
 
-  it('is refused as the proposal of an election', async () => {
+  it('is rejected as a campaign value', async () => {
     await member.ok('/etcdserverpb.Lease/LeaseGrant', { ID: 10n, TTL: 600n });
     const campaign = { name: '/ports', lease: 10n, value: Buffer.from('x') };
-    // As in etcd, the errors of elections have the status UNKNOWN.
+    // As in etcd, election errors have status UNKNOWN.
     expect(await member.grpc('/v3electionpb.Election/Campaign', campaign)).toEqual({ ...refusal('/ports/a'), code: 2 });
   });
 
-  it('is refused after a restart', async () => {
+  it('is rejected after a restart', async () => {
     await member.pause();
     await member.start();
     expect(await put('/ports/a', 'x')).toEqual(refusal('/ports/a'));
   });
 });
 
-it('checks no write that brings no value', async () => {
+it('skips validation for writes without a value', async () => {
   await put('/ports/kept', '1');
   expect(await member.grpc(PUT, { key: '/ports/kept', ignore_value: true })).toHaveProperty('message');
   expect(await form('PUT', '/ports/kept', 'ttl=600&refresh=true&prevExist=true')).toMatchObject({ status: 200 });
@@ -92,7 +92,7 @@ it('checks no write that brings no value', async () => {
   expect(await form('PUT', '/ports/folder', 'dir=true&ttl=600&prevExist=true')).toMatchObject({ status: 200 });
 });
 
-it('applies the nearest schema, and the outer one again when that is deleted', async () => {
+it('applies the most specific schema and falls back to the outer schema when it is deleted', async () => {
   await put(`${SCHEMAS}/ports/named/`, '{"additionalProperties": {"enum": ["http"]}}');
   expect(await put('/ports/named/a', 'http')).toHaveProperty('message');
   expect(await put('/ports/named/a', '1')).toEqual(refusal('/ports/named/a', 'expected "http"', '/ports/named/'));
@@ -108,11 +108,11 @@ describe('a new schema', () => {
     ['/', PORTS, "cannot apply to Roster's internal keys under /_roster/"],
     ['/roster/apply/', PORTS, "cannot apply to Roster's internal keys under /roster/"],
     [`/${'a'.repeat(1_023)}/`, PORTS, 'limited to 1024 bytes'],
-  ])('is refused: %#', async (prefix, schema, rule) => {
+  ])('is rejected if invalid (case %#)', async (prefix, schema, rule) => {
     expect(await put(SCHEMAS + prefix, schema)).toEqual({ code: 3, text: expect.stringContaining(rule) });
   });
 
-  it('is refused as the 1,001st, while the others can still be changed', async () => {
+  it('is rejected beyond the limit of 1,000, while existing schemas can still be updated', async () => {
     for (let first = 1; first < 1_000; first += 111) {
       const success = Array.from({ length: 111 }, (_, i) => putOp(`${SCHEMAS}/many/${first + i}/`, PORTS));
       await member.ok(TXN, { success });
@@ -125,7 +125,7 @@ describe('a new schema', () => {
     await member.ok('/etcdserverpb.KV/DeleteRange', { key: `${SCHEMAS}/many/`, range_end: `${SCHEMAS}/many0` });
   });
 
-  it('is refused while a member may be older', async () => {
+  it('is rejected while a member may run an older version', async () => {
     const own = await TestMember.start();
     try {
       const schema = pair(`${SCHEMAS}/a/`, PORTS);
@@ -138,8 +138,8 @@ describe('a new schema', () => {
   });
 });
 
-describe('a pattern that never ends', () => {
-  it('refuses its write, and other writes do not wait for it', async () => {
+describe('a pattern with catastrophic backtracking', () => {
+  it('rejects the write without blocking other writes', async () => {
     await put(`${SCHEMAS}/names/`, ENDLESS);
     const rule = expect.stringMatching(/^etcdserver: \/names\/a: validation timed out; .*\(schema of \/names\/\)$/);
     expect(await put('/names/a', NEVER_ENDS)).toEqual({ code: 3, text: rule });
@@ -147,7 +147,7 @@ describe('a pattern that never ends', () => {
     const endless = Array.from({ length: SLOW_CHECKS_MAX }, () => put('/names/a', NEVER_ENDS).then(() => refused++));
     for (const key of ['/free', '/ports/a']) expect(await put(key, '1')).toHaveProperty('message');
     expect(await put('/names/b', 'aaa')).toHaveProperty('message');
-    // In one queue, all would have been refused by now.
+    // With a single queue, all slow writes would have been rejected by now.
     expect(refused).toBeLessThan(SLOW_CHECKS_MAX);
     await member.pause();
     await Promise.all(endless);
@@ -155,14 +155,14 @@ describe('a pattern that never ends', () => {
   });
 });
 
-describe('the checks that wait', () => {
+describe('queued checks', () => {
   const add = (checker: Checker, schema: string, key: string, value: string) =>
     new Promise<unknown>((resolve) => {
       const done = (result: unknown) => resolve(result instanceof RosterError ? result.code : result);
       checker.add({ prefix: schema, key, job: { schema, values: [[key, value]] }, done });
     });
 
-  it('are limited in number and in bytes', async () => {
+  it('are limited by count and by size', async () => {
     const checker = new Checker();
     const many = await Promise.all(Array.from({ length: CHECKS_MAX + 1 }, () => add(checker, PORTS, 'a', '1')));
     expect(many.slice(-2)).toEqual([null, 'RequestTooManyRequests']);
@@ -172,7 +172,7 @@ describe('the checks that wait', () => {
     expect(await large).toBe('Stopped');
   });
 
-  it('all leave the quick thread when several keys of their schema are slow', async () => {
+  it('all move off the fast thread when several keys under their schema are slow', async () => {
     const checker = new Checker();
     const endless = Array.from({ length: 200 }, (_, i) => add(checker, ENDLESS, `k${i}`, NEVER_ENDS));
     expect(await add(checker, PORTS, 'a', '1')).toBeNull();
@@ -182,7 +182,7 @@ describe('the checks that wait', () => {
   });
 });
 
-it('tells the rules only to those who may write the key', async () => {
+it('reveals schema rules only to users with write permission on the key', async () => {
   const auth = (name: string, request: object) => member.ok(`/etcdserverpb.Auth/${name}`, request);
   for (const name of ['root', 'ann']) await auth('UserAdd', { name, password: 'p' });
   await auth('UserGrantRole', { user: 'root', role: 'root' });

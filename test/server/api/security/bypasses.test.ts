@@ -17,7 +17,7 @@ import { pem } from '../../member/peer/certificates.ts';
 import { certificateFiles } from './certificate-files.ts';
 import { type Outcome, TestMember } from './member.ts';
 
-/** Tests every published way around etcd's auth. User `u` may read and write `a`..`c`. */
+/** Regression tests for every published etcd auth bypass. User `u` can read and write `a`..`c`. */
 const AUTH = '/etcdserverpb.Auth/';
 const KV = '/etcdserverpb.KV/';
 const LEASE = '/etcdserverpb.Lease/';
@@ -54,7 +54,7 @@ async function prepare(on: TestMember): Promise<void> {
 
 const refused = (outcome: Outcome) => ('message' in outcome ? 'answered' : outcome.text.replace('etcdserver: ', ''));
 
-describe('known vulnerabilities of auth in etcd', () => {
+describe('known etcd auth vulnerabilities', () => {
   it('CVE-2026-33413: the member list, alarms, compactions and leases require a user', async () => {
     const { member: on } = await ready();
     for (const [path, request] of [
@@ -114,7 +114,7 @@ describe('known vulnerabilities of auth in etcd', () => {
     stream.cancel();
   });
 
-  it('CVE-2023-32082: the keys of a lease are hidden from users who may not read them', async () => {
+  it("CVE-2023-32082: a lease's keys are hidden from users without read permission", async () => {
     const { member: on, u } = await ready();
     expect(refused(await on.grpc(`${LEASE}LeaseTimeToLive`, { ID: 7n, keys: true }, u))).toBe('permission denied');
     expect(refused(await on.grpc(`${LEASE}LeaseTimeToLive`, { ID: 7n }, u))).toBe('answered');
@@ -142,7 +142,7 @@ describe('known vulnerabilities of auth in etcd', () => {
     expect(await on.holds('$2a$04$'), 'the search finds stored text').toBe(true);
   });
 
-  it('CVE-2018-16886: the common name of a certificate is the user over gRPC, but never through the gateway', async () => {
+  it("CVE-2018-16886: a certificate's common name identifies the user over gRPC, but never through the gateway", async () => {
     const files = await certificateFiles();
     try {
       const on = await TestMember.start();
@@ -162,7 +162,7 @@ describe('known vulnerabilities of auth in etcd', () => {
       const as = ({ cert, key }: { cert: string; key: string }) => {
         const [ca, ownKey, ownCert] = [pem.ca, key, cert].map((text) => Buffer.from(text));
         const credentials = grpc.credentials.createSsl(ca, ownKey, ownCert, { checkServerIdentity: () => undefined });
-        // Node accepts no address as a server name.
+        // Node does not accept an IP address as the TLS server name.
         return new grpc.Client(secure.endpoint, credentials, { 'grpc.ssl_target_name_override': 'localhost' });
       };
       const guest = as(pem.guest);
@@ -197,7 +197,7 @@ describe('known vulnerabilities of auth in etcd', () => {
     }
   });
 
-  it('not fixed in etcd: a watch ends when its user loses the permission', async () => {
+  it('not fixed in etcd: a watch is canceled when its user loses permission', async () => {
     const { member: on, u, root } = await ready();
     const stream = on.duplex(WATCH, u);
     const create = (key: string) =>
@@ -227,7 +227,7 @@ describe('known vulnerabilities of auth in etcd', () => {
     stream.cancel();
   });
 
-  it('not fixed in etcd: watches and lease renewals without a user end when auth is turned on', async () => {
+  it('not fixed in etcd: anonymous watches and keep-alive streams are closed when auth is enabled', async () => {
     const on = await TestMember.start();
     member = on;
     const stream = on.duplex(WATCH);
@@ -263,7 +263,7 @@ describe('a restart', () => {
 });
 
 describe('Authenticate', () => {
-  it('returns the errors of etcd, and the same one for a wrong password and an unknown user', async () => {
+  it("returns etcd's errors, with the same error for a wrong password and an unknown user", async () => {
     const { member: on, root } = await ready();
     const login = (name: string, password: string) => on.grpc(`${AUTH}Authenticate`, { name, password });
     const failed = { code: 3, text: 'etcdserver: authentication failed, invalid user ID or password' };
@@ -286,7 +286,7 @@ describe('Authenticate', () => {
 });
 
 describe('LeaseKeepAlive', () => {
-  it('requires write permission for the keys of the lease, and continues after unrelated auth changes', async () => {
+  it("requires write permission on the lease's keys and survives unrelated auth changes", async () => {
     const { member: on, root, u } = await ready();
     await on.ok(`${LEASE}LeaseGrant`, { ID: 9n, TTL: 60n }, u);
     const stream = on.duplex(`${LEASE}LeaseKeepAlive`, u);

@@ -1,4 +1,4 @@
-/** Flags for a listener that requires client certificates, and the files that they name. */
+/** Writes the certificate files and returns the flags for a listener that requires client certificates. */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -6,7 +6,7 @@ import { putRequest, rangeRequest } from '../../../core/apply/harness.ts';
 import { freePort } from '../../../support/ports.ts';
 import { type Outcome, TestMember } from './member.ts';
 
-/** Three members in this process. The test calls them in turn. */
+/** Runs three in-process members and rotates calls among them. */
 const AUTH = '/etcdserverpb.Auth/';
 const KV = '/etcdserverpb.KV/';
 
@@ -30,7 +30,7 @@ afterAll(async () => {
 
 const said = (outcome: Outcome) => ('message' in outcome ? 'ok' : outcome.text);
 
-it('tokens and auth changes take effect on every member at once', async () => {
+it('tokens and auth changes take effect on every member immediately', async () => {
   const [a, b, c] = members as [TestMember, TestMember, TestMember];
   await a.ok(`${AUTH}UserAdd`, { name: 'root', password: 'secret' });
   await b.ok(`${AUTH}UserGrantRole`, { user: 'root', role: 'root' });

@@ -16,9 +16,9 @@ import { TIER } from '../../../support/tier.ts';
 import { type Headers, JSON_PATHS, METHODS, type Outcome, TestMember } from './member.ts';
 
 /**
- * Tests every RPC with different requests, transports, users and tokens. The expected permissions are listed here
- * independently of the server's table of RPCs. `reader` may read `a`..`c`, `writer` may write it, `both` may do both,
- * and `none` has no permission.
+ * Tests every RPC across requests, transports, users and tokens. The expected permissions are listed here independently
+ * of the server's RPC table. `reader` can read `a`..`c`, `writer` can write that range, `both` can do both, and `none`
+ * has no permissions.
  */
 const USERS = ['none', 'reader', 'writer', 'both', 'root'] as const;
 type User = (typeof USERS)[number];
@@ -35,7 +35,7 @@ interface Case {
   readonly name: string;
   readonly request: object;
   readonly who: Who;
-  /** Not tried by users who may make the call, because it would break the other tests. */
+  /** Skipped for authorized users, because a successful call would break the other tests. */
   readonly harmful?: true;
 }
 
@@ -55,7 +55,7 @@ const watch = (name: string, who: Who, key: string, range_end = '') =>
     create_request: { ...defaults(m.WatchCreateRequest), key, range_end },
   });
 
-/** Leases: with a key in `a`..`c`, with a key outside of it, without keys, and for locks. */
+/** Lease IDs, in order: with a key in `a`..`c`, with a key outside that range, with no keys, and for locks. */
 const HELD = 5n;
 const FOREIGN = 6n;
 const BARE = 7n;
@@ -205,7 +205,10 @@ const CASES: Case[] = [
 const text = (code: Parameters<typeof rosterError>[0]) => rosterError(code).message;
 const REFUSALS = ['UserEmpty', 'InvalidAuthToken', 'PermissionDenied', 'AuthOldRevision'] as const;
 
-/** The authorization error of a call, or 'may' if there is none. A watch reports it in a response. */
+/**
+ * Returns a call's authorization error, or 'may' if the call was authorized. Watches report the error in a response
+ * message.
+ */
 function verdict(outcome: Outcome): string {
   const reason =
     'message' in outcome ? ((outcome.message as Partial<m.WatchResponse>).cancel_reason ?? '') : outcome.text;
@@ -260,7 +263,7 @@ afterAll(async () => {
   await member.stop();
 });
 
-/** Headers without a valid token, and the expected error. */
+/** Returns headers that lack a valid token, each with the expected error. */
 function badTokens(): [string, Headers, string][] {
   const good = tokens.get('root')!;
   const [secret, index] = good.split('.') as [string, string];
@@ -285,7 +288,7 @@ function badTokens(): [string, Headers, string][] {
   ];
 }
 
-/** The quick tier tries no token and one of the invalid tokens, which differs from case to case. */
+/** The quick tier tests only a missing token and one invalid token, which varies by case. */
 function badTokensFor(each: Case): [string, Headers, string][] {
   const [none, ...invalid] = badTokens();
   return [none!, ...(TIER === 'quick' ? [invalid[CASES.indexOf(each) % invalid.length]!] : invalid)];
@@ -315,7 +318,7 @@ describe.each(transports)('over %s', (_transport, call, serves) => {
     (each) => [`${each.path.split('.').at(-1)} ${each.name}`.trim(), each] as const,
   );
 
-  it.each(mine)('checks the permissions of %s', async (_name, each) => {
+  it.each(mine)('enforces permissions for %s', async (_name, each) => {
     const { path, request, who, harmful } = each;
     for (const user of USERS) {
       const may = who === 'anybody' || who.includes(user);
@@ -354,7 +357,7 @@ describe('the access table', () => {
     ]);
   });
 
-  it('is not applied while auth is off', async () => {
+  it('is not enforced while auth is disabled', async () => {
     expect(verdict(await member.grpc(`${AUTH}AuthDisable`, {}, { token: tokens.get('root')! }))).toBe('may');
     for (const { path, request, harmful } of CASES) {
       if (harmful || path === `${AUTH}AuthEnable`) continue;

@@ -1,4 +1,4 @@
-/** A complete member in this process, with its real listeners. Calls can send any request and headers, valid or not. */
+/** A complete in-process member with real listeners. Tests can send any request and headers, valid or not. */
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -15,7 +15,7 @@ import { Rig } from '../rpc/rig.ts';
 
 export const METHODS: ReadonlyMap<string, Method> = new Map(new Rig().methods.map((method) => [method.path, method]));
 
-/** Maps the path of each RPC to its path in the JSON gateway. */
+/** Maps each RPC path to its JSON gateway path. */
 export const JSON_PATHS: ReadonlyMap<string, string> = new Map(
   [...METHODS.values()].flatMap(({ path, http }) => (http[0] === undefined ? [] : [[path, http[0]]])),
 );
@@ -27,7 +27,7 @@ export type Headers = Readonly<Record<string, string>>;
 const CALL_LIMIT_MS = 20_000;
 
 export class TestMember {
-  /** The lines of its log. */
+  /** The member's log lines. */
   readonly lines: string[] = [];
   readonly folder: string;
   readonly #flags: readonly string[];
@@ -39,7 +39,7 @@ export class TestMember {
     this.#flags = flags;
   }
 
-  /** Starts a member with a new data directory and the cheapest password hashes. */
+  /** Starts a member with a fresh data directory and the minimum bcrypt cost. */
   static async start(...flags: string[]): Promise<TestMember> {
     const member = new TestMember(await mkdtemp(join(tmpdir(), 'roster-auth-')), flags);
     await member.start();
@@ -63,7 +63,7 @@ export class TestMember {
     return new URL(this.url).host;
   }
 
-  /** Stops the server and keeps its data for another start. */
+  /** Stops the server but keeps its data for a restart. */
   async pause(): Promise<void> {
     this.#client?.close();
     await this.#server?.stop();
@@ -97,7 +97,7 @@ export class TestMember {
     });
   }
 
-  /** Sends one message on a new stream, and returns the first answer or the error. */
+  /** Sends one message on a new stream and returns the first response or error. */
   grpcStream(path: string, request: object, headers: Headers = {}, client = this.#client!): Promise<Outcome> {
     const stream = this.duplex(path, headers, client);
     stream.send(request);
@@ -111,7 +111,7 @@ export class TestMember {
     return new Duplex(METHODS.get(path)!, call);
   }
 
-  /** Calls through the JSON gateway. Of a stream, returns the first line. */
+  /** Calls an RPC through the JSON gateway. For a stream, returns only the first line. */
   async json(path: string, request: object = {}, headers: Headers = {}): Promise<Outcome> {
     const method = METHODS.get(path)!;
     const leave = new AbortController();
@@ -139,7 +139,7 @@ export class TestMember {
     return { message: fromJson(method.response, JSON.stringify(method.kind === 'unary' ? answer : answer.result!)) };
   }
 
-  /** Returns the answer of a call that must succeed. */
+  /** Makes a call that must succeed and returns its response. */
   async ok<T extends object>(path: string, request: object = {}, headers: Headers = {}): Promise<T> {
     const outcome = await this.grpc(path, request, headers);
     if (!('message' in outcome)) throw new Error(`${path}: ${outcome.text}`);
@@ -200,7 +200,7 @@ export class Duplex {
   }
 }
 
-/** The gateway turns `Authorization` into metadata as it is. Other headers need a prefix. */
+/** The gateway forwards `Authorization` as metadata unchanged. Other headers need a prefix. */
 function asGatewayHeaders(headers: Headers): Headers {
   const named = Object.entries(headers).map(([name, value]) => [
     name === 'authorization' ? name : `grpc-metadata-${name}`,

@@ -46,7 +46,7 @@ describe('concurrent logins', () => {
       );
     });
 
-  it('share a hash only with the same user and password, whether or not the user exists', async () => {
+  it('share a hash computation only for the same user and password, whether or not the user exists', async () => {
     const on = made(4);
     const stored = (await hash(on, 'right')) as Uint8Array;
     const attempts = [
@@ -62,7 +62,7 @@ describe('concurrent logins', () => {
     expect(await rejected, 'a full queue reveals nothing').toEqual(Array(3).fill('RequestTooManyRequests'));
   });
 
-  it('are limited in number, and are not affected when the first one is canceled', async () => {
+  it('are limited in number and unaffected when the first is canceled', async () => {
     const on = made();
     const stored = (await hash(on, 'right')) as Uint8Array;
     let cancel = () => {};
@@ -77,7 +77,7 @@ describe('concurrent logins', () => {
     expect(new Set(await Promise.all(others))).toEqual(new Set([true]));
   });
 
-  it('are rejected at once if the queue would outlast their deadline', async () => {
+  it('are rejected immediately if the queue wait would exceed their deadline', async () => {
     const on = new WorkerPasswords();
     passwords = on;
     await hash(on, 'sets the estimate');
@@ -86,7 +86,7 @@ describe('concurrent logins', () => {
     expect(await Promise.all([1, 1, 1, 600_000].map(within))).toEqual([false, false, 'RequestTooManyRequests', false]);
   });
 
-  it('cost no round trip to the leader while the queue is full', async () => {
+  it('skip the round trip to the leader while the queue is full', async () => {
     const on = made(1);
     const [linearizableRead, done] = [vi.fn(), vi.fn()];
     const context = { node: { linearizableRead }, machine: { auth: { enabled: true } }, security: { passwords: on } };
@@ -103,7 +103,7 @@ describe('concurrent logins', () => {
 });
 
 describe('passwords', () => {
-  it('are hashed in the format of etcd, each with its own salt', async () => {
+  it("are hashed in etcd's format, each with its own salt", async () => {
     const on = made();
     const [one, two] = [(await hash(on, 'pässword')) as Uint8Array, (await hash(on, 'pässword')) as Uint8Array];
     expect(text(one)).toMatch(/^\$2a\$04\$[./A-Za-z0-9]{53}$/);
@@ -116,9 +116,9 @@ describe('passwords', () => {
     );
   });
 
-  it('match hashes made by other programs', async () => {
+  it('match hashes from other implementations', async () => {
     const on = made();
-    // From the test suites of OpenBSD and of golang.org/x/crypto/bcrypt, which etcd uses.
+    // Test vectors from OpenBSD and from golang.org/x/crypto/bcrypt, which etcd uses.
     expect(await compare(on, 'allmine', bytes('$2a$10$XajjQvNhvvRt5GSeFk1xFeyqRrsxkhBkUiQeg0dt.wU1qD4aFDcga'))).toBe(
       true,
     );
@@ -147,7 +147,7 @@ describe('passwords', () => {
     ]);
   });
 
-  it('wait in a queue of limited length', async () => {
+  it('wait in a bounded queue', async () => {
     const on = made(3);
     const answers = await Promise.all(Array.from({ length: 4 }, () => compare(on, 'x')));
     expect(answers.map((answer) => (answer instanceof RosterError ? answer.code : answer))).toEqual([
@@ -159,11 +159,11 @@ describe('passwords', () => {
     expect(await compare(on, 'x'), 'there is room again').toBe(false);
   });
 
-  it('are no longer checked after their caller has cancelled', async () => {
+  it('are no longer checked after the caller cancels', async () => {
     const on = made(3);
     const leave: (() => void)[] = [];
     const caller = { onCancel: (listener: () => void) => leave.push(listener) };
-    // The first check would take weeks, and the others wait for it.
+    // The first check would take weeks, so the others stay queued behind it.
     const settings = bytes(`$2a$31$${'C'.repeat(22)}`);
     const answers = [settings, undefined, undefined].map(
       (stored) =>
@@ -195,8 +195,8 @@ describe('passwords', () => {
   });
 });
 
-describe('the login limits', () => {
-  it('allow some failures at once and then one per interval, for each user and address', () => {
+describe('login rate limits', () => {
+  it('allow a burst of failures and then one per interval, per user and address', () => {
     let ms = 0;
     const gate = new LoginGate({ nowMs: () => ms });
     const attempt = (remote: string, user: string, failed = true) => {
@@ -214,7 +214,7 @@ describe('the login limits', () => {
       expect(attempt('9.9.9.9', 'u', false), 'successful logins are not limited').toBe(true);
   });
 
-  it('restrict the number of logins in progress per address', () => {
+  it('cap concurrent logins per address', () => {
     const gate = new LoginGate({ nowMs: () => 0 });
     for (let i = 0; i < LOGINS_PER_ADDRESS_MAX; i++) expect(gate.enter('1.2.3.4:5', `u${i}`)).toBe(true);
     expect([gate.enter('1.2.3.4:6', 'v'), gate.enter('1.2.3.5:6', 'v')]).toEqual([false, true]);
@@ -222,7 +222,7 @@ describe('the login limits', () => {
     expect(gate.enter('1.2.3.4:6', 'v')).toBe(true);
   });
 
-  it('forget the oldest failures if there are too many', () => {
+  it('evict the oldest failures when too many are tracked', () => {
     const gate = new LoginGate({ nowMs: () => 0 });
     const fail = (user: string) => {
       if (!gate.enter('a', user)) return false;

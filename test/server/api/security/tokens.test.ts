@@ -14,7 +14,10 @@ import { Rig } from '../rpc/rig.ts';
 
 const TTL_SECONDS = 300;
 
-/** One node with the token services of two members. Each learns of tokens used on the other only through the log. */
+/**
+ * Creates one node with two members' token services. Each service learns about tokens used on the other only through
+ * the log.
+ */
 function rig() {
   const r = new Rig();
   const { machine, node } = r.context;
@@ -54,7 +57,7 @@ function rig() {
       r.settle();
       return found?.user;
     },
-    /** Advances the clock, and runs the periodic work of both members every second. */
+    /** Advances the clock and runs both members' periodic work once per second. */
     pass(seconds: number, each: () => void = () => {}) {
       for (let i = 0; i < seconds; i++) {
         r.ms += 1000;
@@ -68,7 +71,7 @@ function rig() {
 }
 
 describe('simple tokens', () => {
-  it('have the format of etcd and are valid on every member', () => {
+  it("use etcd's format and are valid on every member", () => {
     const { a, b, issue, use } = rig();
     const token = issue(a) as string;
     expect(token).toMatch(/^[A-Za-z]{16}\.\d+$/);
@@ -76,7 +79,7 @@ describe('simple tokens', () => {
     expect([use(a, token), use(b, token)]).toEqual(['u', 'u']);
   });
 
-  it('can be ended on every member', () => {
+  it('can be revoked on every member', () => {
     const { r, a, b, issue, use } = rig();
     const [ended, other] = [issue(a) as string, issue(a) as string];
     b.end(ended, () => {});
@@ -103,7 +106,7 @@ describe('simple tokens', () => {
     expect(use(make(), token)).toBe('u');
   });
 
-  it('are renewed together, in few log entries', () => {
+  it('are renewed in batches to limit log entries', () => {
     const { r, a, auth, issue, use, pass } = rig();
     const tokens = Array.from({ length: 5 }, () => issue(a) as string);
     const before = r.context.machine.appliedIndex;
@@ -139,7 +142,7 @@ describe('simple tokens', () => {
     }
   });
 
-  it('with an index that this member has not applied yet are checked after a read index', () => {
+  it('are checked after a read index if the member has not yet applied their index', () => {
     const { r, a, use } = rig();
     const reads = vi.spyOn(r.node, 'linearizableRead');
     expect(use(a, 'abcdefghijklmnop.1')).toBeUndefined();
@@ -183,7 +186,7 @@ const found = (tokens: Tokens, token: string) =>
     tokens.identify(token, resolve);
   });
 
-describe('JSON web tokens', () => {
+describe('JSON Web Tokens', () => {
   it.each(
     ['RS256', 'RS384', 'RS512', 'PS256', 'PS384', 'PS512']
       .map((method) => [method, 'rsa'])
@@ -304,13 +307,13 @@ describe('--auth-token', () => {
     ['jwt,sign-method=ES256,priv-key=P384', /cannot use a key of type ec/],
     ['jwt,sign-method=RS256,priv-key=RSA,pub-key=P384PUB', /cannot use/],
     ['jwt,sign-method=ES256,priv-key=P256,pub-key=P384PUB', /cannot use/],
-  ])('refuses "%s"', (value, why) => {
+  ])('rejects "%s"', (value, why) => {
     const names: Record<string, string> = { RSA: 'rsa', P384PUB: 'p384.pub', P384: 'p384', P256: 'p256' };
     const named = value.replace(/\b(?:RSA|P384PUB|P384|P256)\b/g, (name) => files[names[name]!]!);
     expect(() => readAuthToken(named)).toThrow(why);
   });
 
-  it.each(['RS256', 'PS512'])('refuses an RSA key that is too short for %s', (method) => {
+  it.each(['RS256', 'PS512'])('rejects an RSA key that is too short for %s', (method) => {
     const { privateKey, publicKey } = generateKeyPairSync('rsa', { modulusLength: 1024 });
     const save = (name: string, key: KeyObject, type: 'pkcs8' | 'spki') => {
       writeFileSync(join(folder, name), key.export({ type, format: 'pem' } as never));
@@ -322,7 +325,7 @@ describe('--auth-token', () => {
     expect(() => readAuthToken(`jwt,sign-method=${method},pub-key=${shared}`)).toThrow(`pub-key=${shared} ${why}`);
   });
 
-  it('refuses an empty secret, and warns about a short one', () => {
+  it('rejects an empty secret and warns about a short secret', () => {
     const secret = join(folder, 'some-secret');
     const read = (bytes: number, method: string) => {
       writeFileSync(secret, 's'.repeat(bytes));
@@ -335,7 +338,7 @@ describe('--auth-token', () => {
     expect(weakSecret(jwt(`sign-method=RS256,priv-key=${files.rsa!}`))).toBeUndefined();
   });
 
-  it('refuses two keys that do not match', () => {
+  it('rejects a mismatched key pair', () => {
     const other = generateKeyPairSync('rsa', { modulusLength: 2048 });
     const path = join(folder, 'other.pub');
     writeFileSync(path, other.publicKey.export({ type: 'spki', format: 'pem' }));

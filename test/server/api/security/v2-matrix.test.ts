@@ -5,9 +5,9 @@ import { putRequest } from '../../../core/apply/harness.ts';
 import { TestMember } from './member.ts';
 
 /**
- * Tests every kind of v2 request with all users and credentials while auth is on. `reader` may read all keys that begin
- * with `/p`, `writer` may write them, and `both` may do both. `exact` may read and write only the key `/p/f`, and
- * `inside` only keys below `/p/`.
+ * Tests every kind of v2 request with every user and credential type while auth is enabled. `reader` can read all keys
+ * with the prefix `/p`, `writer` can write them, and `both` can do both. `exact` can read and write only the key
+ * `/p/f`, and `inside` only keys under `/p/`.
  */
 const USERS = ['none', 'reader', 'writer', 'both', 'exact', 'inside', 'root'] as const;
 type User = (typeof USERS)[number];
@@ -115,7 +115,7 @@ interface Reply {
   readonly text: string;
 }
 
-/** Sends a request. For a wait that has begun, resolves with the status and no text. */
+/** Sends a request. For an accepted watch, resolves with the status and an empty body. */
 function ask({ method, path, body, type }: Case, headers: Record<string, string>): Promise<Reply> {
   return new Promise((resolve, reject) => {
     const form = body === undefined ? {} : { 'Content-Type': type ?? 'application/x-www-form-urlencoded' };
@@ -167,7 +167,7 @@ beforeAll(async () => {
   for (const key of ['/p/f', '/p/d/x', '/q/f']) await member.ok('/etcdserverpb.KV/Put', putRequest(key, 'v'));
   await change('AuthEnable', {});
   for (const name of USERS) tokens.set(name, await member.login(name, `${name}'s`));
-  // After this success, the server has cached the old password.
+  // This successful request makes the server cache the old password.
   expect((await ask(keys('GET', '/p/f', ALL), basic('changed', "changed's"))).status).toBe(200);
   await change('UserChangePassword', { name: 'changed', password: 'new' }, { token: tokens.get('root')! });
 });
@@ -188,9 +188,9 @@ const BAD: readonly (readonly [string, () => Record<string, string>])[] = [
   ['an empty header', () => ({ Authorization: '' })],
 ];
 
-describe('the v2 API with auth on', () => {
+describe('the v2 API with auth enabled', () => {
   it.each(CASES.map((each) => [`${each.method} ${each.path} ${each.body ?? ''}`.trim(), each] as const))(
-    'checks the permissions of %s',
+    'enforces permissions for %s',
     async (_name, each) => {
       for (const user of USERS) {
         const credentials = [basic(user, `${user}'s`), { Authorization: tokens.get(user)! }];
@@ -210,11 +210,11 @@ describe('the v2 API with auth on', () => {
     },
   );
 
-  it('tells unauthenticated clients whether auth is on', async () => {
+  it('reports whether auth is enabled to unauthenticated clients', async () => {
     expect(await ask(c('GET', '/v2/auth/enable', ALL), {})).toMatchObject({ status: 200, text: '{"enabled":true}\n' });
   });
 
-  it('hides previous values from users who may only write', async () => {
+  it('hides previous values from write-only users', async () => {
     const asWriter = basic('writer', "writer's");
     const put = (body: string, query = '') => ask(keys('PUT', `/p/secret${query}`, ALL, body), asWriter);
     await ask(keys('PUT', '/p/secret', ALL, 'value=hush'), basic('root', "root's"));
@@ -230,7 +230,7 @@ describe('the v2 API with auth on', () => {
     }
   });
 
-  it('ends a wait when its user loses the read permission', async () => {
+  it('closes a watch when its user loses read permission', async () => {
     const ended = new Promise<void>((resolve, reject) => {
       const request = httpRequest(
         `http://${member.endpoint}/v2/keys/p?wait=true&recursive=true&stream=true`,
@@ -249,7 +249,7 @@ describe('the v2 API with auth on', () => {
     await ended;
   });
 
-  it('tries each request with all users and tokens', () => {
+  it('covers each request with every user and token', () => {
     expect(cells).toBe(CASES.length * (2 * USERS.length + BAD.length));
     process.stdout.write(`v2 auth matrix: ${cells} cells\n`);
   });

@@ -1,4 +1,4 @@
-/** The work and memory that `/config` and the other HTTP watches use for many clients, and the limits of a request. */
+/** CPU and memory use of `/config` and the other HTTP watches with many clients, and per-request limits. */
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: placeholders of Spring
 import { setMaxListeners } from 'node:events';
 import fc from 'fast-check';
@@ -70,8 +70,8 @@ const poll = (etag: string) => get(`web-default.json?wait=300`, { headers: { 'If
 const until = (condition: () => boolean) => vi.waitUntil(condition, { timeout: 60_000, interval: 5 });
 const isWatching = () => rig.context.machine.hub.watchersBytes > 0;
 
-describe('long polls of /config', () => {
-  it('share one read, hold no memory while they wait, and share the response', async () => {
+describe('/config long polls', () => {
+  it('share one read and one response, and hold no memory while waiting', async () => {
     putLarge();
     const etag = await getEtag();
     const polls = [poll(etag)];
@@ -90,7 +90,7 @@ describe('long polls of /config', () => {
     expect([budget.taken, isWatching()]).toEqual([0, false]);
   });
 
-  it('confirm with a quorum that nothing has changed before they return 304', async () => {
+  it('confirm with a quorum that nothing has changed before returning 304', async () => {
     put({ port: '1' });
     const init = { headers: { 'If-None-Match': await getEtag() } };
     expect((await get('web-default.json?wait=1', init)).status).toBe(304);
@@ -102,7 +102,7 @@ describe('long polls of /config', () => {
     expect((await get('web-default.json?wait=2', init)).status).toBe(503);
   });
 
-  it('never make another request miss an acknowledged write', async () => {
+  it('never cause another request to miss an acknowledged write', async () => {
     put({ port: '1' });
     const etag = await getEtag();
     const waiting = poll(etag);
@@ -112,7 +112,7 @@ describe('long polls of /config', () => {
     expect(await (await waiting).json()).toEqual({ port: '2' });
   });
 
-  it('wait for the read budget, and release everything when their clients leave', async () => {
+  it('wait for the read budget and release everything when their clients disconnect', async () => {
     putLarge();
     const taken = budget.share();
     taken.grow(256 * MIB);
@@ -156,7 +156,7 @@ describe('long polls of /config', () => {
   });
 });
 
-it('returns to the event loop within a long job and between short ones', async () => {
+it('yields to the event loop during a long job and between short jobs', async () => {
   let nowMs = 0;
   vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
   let [steps, longest] = [0, 0];
@@ -201,7 +201,7 @@ describe('a request to /config', () => {
     expect((await get('web-default.properties')).status).toBe(200);
   });
 
-  it('limits the maps and lists of a document', async () => {
+  it('limits the number of maps and lists in a document', async () => {
     put(numbered(CONTAINERS_MAX / 50 + 1, (i) => [`k${i}${'/a'.repeat(50)}`, '']));
     await expectError('web-default.json', 413, '200000 maps and lists');
   });
@@ -213,7 +213,7 @@ describe('a request to /config', () => {
     await expectError('web/default', 413, '100000 keys');
   });
 
-  it('limits the size of the names', async () => {
+  it('limits the total size of key names', async () => {
     for (let i = 0; i < 16; i++) put({ [`${i}${'k'.repeat(MIB / 2)}`]: '' });
     await expectError('web/default', 413, '8 MiB of names');
   });
@@ -227,13 +227,13 @@ describe('a request to /config', () => {
   it.each([
     ['too deeply nested', `${'${'.repeat(200_000)}${'}'.repeat(200_000)}`],
     ['200000 placeholders', '${}'.repeat(PLACEHOLDERS_MAX + 1)],
-  ])('limits the work for placeholders: %s', async (text, value) => {
+  ])('limits placeholder expansion: %s', async (text, value) => {
     put({ value });
     await expectError('web-default.json', 400, text);
     expect((await get('web-default.json?resolvePlaceholders=false', { method: 'HEAD' })).status).toBe(200);
   });
 
-  it('gets the same strings as JSON and as YAML of either version', () => {
+  it('returns the same strings in JSON, YAML 1.1 and YAML 1.2', () => {
     const words = [
       '0',
       '1',
@@ -268,7 +268,7 @@ describe('a request to /config', () => {
     );
   });
 
-  it('keeps surrogate pairs of a long value', async () => {
+  it('preserves surrogate pairs in a long value', async () => {
     const value = `x${'\u{1f600}'.repeat(40_000)}`;
     put({ value });
     expect(await (await get('web-default.properties')).text()).toBe(`value: ${value}\n`);
@@ -278,7 +278,7 @@ describe('a request to /config', () => {
 describe('HTTP watchers of the same change', () => {
   const create_request = { key: btoa('/config/web/port') };
 
-  /** Returns the first chunk that has the value. */
+  /** Returns the first chunk that contains the value. */
   async function readEvent(response: Response): Promise<Uint8Array> {
     for await (const chunk of response.body as unknown as AsyncIterable<Uint8Array>) {
       if (/"value"/.test(Buffer.from(chunk).toString())) return chunk;
@@ -297,7 +297,7 @@ describe('HTTP watchers of the same change', () => {
     expect(first).toBe(second);
   });
 
-  it('each get their own format and fields', async () => {
+  it('each receive their own format and fields', async () => {
     put({ port: '1' });
     const path = '/kv//config/web/port?watch';
     const events = { headers: { Accept: 'text/event-stream' } };

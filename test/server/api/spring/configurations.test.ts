@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { send } from '../kv/http-requests.ts';
 import { TestMember } from '../security/member.ts';
 
-/** What Spring Cloud Config Server 4.3.0 answered for the same values in files. */
+/** The expected results are the responses of Spring Cloud Config Server 4.3.0 for the same values stored in files. */
 const VALUES: Readonly<Record<string, string>> = {
   'web/port': '8080',
   'web/db/host': 'db1',
@@ -22,7 +22,7 @@ const VALUES: Readonly<Record<string, string>> = {
   'application/multi': 'a\nb',
   'application,prod/shared': 'prod',
   'application,prod/db/pool': '50',
-  // Not there.
+  // This key was not part of the Spring setup.
   'teams/a/web/port': '7',
 };
 const PROD = {
@@ -34,7 +34,7 @@ const PROD = {
   url: 'http://db1:80/${missing}/dflt/${x}',
   win: 'C:\\temp',
   only: { prod: 'yes' },
-  // Spring's formats replace the whole list instead.
+  // Spring's output formats replace the entire list instead.
   list: ['p', 'b', 'c'],
 };
 
@@ -50,20 +50,20 @@ beforeAll(async () => {
 afterAll(() => member.stop());
 
 describe('/config', () => {
-  it('merges what applies to an application and a profile into one document', async () => {
+  it('merges the sources for an application and profile into one document', async () => {
     expect((await get('web-prod.json')).json).toEqual(PROD);
     expect((await get('web-prod,dev.json')).json).toMatchObject({ port: '99', shared: 'prod' });
     expect((await get('unknown-default.json')).json).toEqual({ shared: 'on', port: '1', multi: 'a\nb' });
   });
 
-  it('puts the values of a label over the others, and those of a profile over both', async () => {
+  it('overrides base values with label values, and both with profile values', async () => {
     expect((await get('teams%2Fa/web-default.json')).json).toMatchObject({ port: '7', shared: 'on' });
     expect((await get('teams(_)a/web-default.json')).json).toMatchObject({ port: '7', shared: 'on' });
     expect((await get('teams(_)a/web-prod.json')).json).toEqual(PROD);
     expect((await get('main/web-prod.json')).json).toEqual(PROD);
   });
 
-  it('writes YAML and properties that parsers read as the same texts', async () => {
+  it('writes YAML and properties that parse back to the same strings', async () => {
     expect((await get('web-prod.yml')).text).toBe(
       [
         'db:',
@@ -88,7 +88,7 @@ describe('/config', () => {
     expect(properties).toContain('win: C:\\\\temp');
   });
 
-  it('leaves placeholders as they are on request, and ends circles', async () => {
+  it('leaves placeholders unresolved on request and stops at circular references', async () => {
     const path = 'web-prod.json?resolvePlaceholders=false';
     expect((await get(path)).json).toMatchObject({ url: VALUES['web/url'] });
     // biome-ignore-start lint/suspicious/noTemplateCurlyInString: placeholders of Spring
@@ -98,13 +98,13 @@ describe('/config', () => {
     await put('circle/nested', '${${key}:x} ${none:${key}} ${open');
     const { json } = await get('circle-default.json');
     expect(json).toMatchObject({ nested: 'a${b} a ${open' });
-    // Sixty values of 10 characters stand for 2^60.
+    // Each of these 60 values doubles the previous one, so the expansion grows exponentially.
     for (let i = 0; i < 60; i++) await put(`bomb/v${i}`, i === 0 ? '0123456789' : `\${v${i - 1}}\${v${i - 1}}`);
     // biome-ignore-end lint/suspicious/noTemplateCurlyInString: placeholders of Spring
     expect(await get('bomb-default.json')).toMatchObject({ status: 400, json: { code: 'TooLarge' } });
   });
 
-  it("answers as Spring's server, with the prefixes as the names of the sources", async () => {
+  it('responds like Spring Cloud Config Server, using prefixes as property source names', async () => {
     const { text, headers } = await get('web/prod,dev', {
       Accept: 'application/vnd.spring-cloud.config-server.v2+json',
     });
@@ -133,7 +133,7 @@ describe('/config', () => {
     });
   });
 
-  it('returns one value unchanged, also one that is no text', async () => {
+  it('returns a single value unchanged, including binary data', async () => {
     await put('web/logo.png', Buffer.from([0x89, 0x50, 0xff]));
     const response = await fetch(`${member.url}/config/web/prod/logo.png?useDefaultLabel`);
     expect([...new Uint8Array(await response.arrayBuffer())]).toEqual([0x89, 0x50, 0xff]);
@@ -149,7 +149,7 @@ describe('/config', () => {
     await put('other/port', '1');
     expect((await get('web-prod.json', known)).status).toBe(304);
     const waiting = get('web-prod.json?wait=60', known);
-    // Does not belong to this document.
+    // This key is not part of the document, so it must not end the wait.
     await put('other/port', '2');
     await put('web,prod/port', '81');
     const second = await waiting;
@@ -167,20 +167,20 @@ describe('/config', () => {
     ['web-prod.json?wait=301', 400],
     ['web-prod.json?wait=x', 400],
     [`web/${Array.from({ length: 21 }, (_, i) => i)}`, 400],
-  ])('refuses /config/%s', async (path, status) => {
+  ])('rejects /config/%s', async (path, status) => {
     const answer = await get(path);
     expect(answer.status).toBe(status);
     expect(answer.json).toHaveProperty('hint');
   });
 
-  it('refuses more than 8 MiB of values', async () => {
+  it('rejects more than 8 MiB of values', async () => {
     for (let i = 0; i < 7; i++) await put(`large/${i}`, 'x'.repeat(2 ** 20));
     expect((await get('large/default/0?useDefaultLabel')).status).toBe(200);
     await put('large/7', 'x'.repeat(2 ** 20 + 1));
     expect(await get('large/default/0?useDefaultLabel')).toMatchObject({ status: 413, json: { code: 'TooLarge' } });
   });
 
-  it('only reads', async () => {
+  it('is read-only', async () => {
     const answer = await send(member.url, '/config/web-prod.json', { method: 'PUT', body: '{}' });
     expect([answer.status, answer.headers.allow]).toEqual([405, 'GET, HEAD']);
   });
@@ -206,13 +206,13 @@ describe('/config with authentication enabled', () => {
     'web/prod/shared?useDefaultLabel',
     'web/default/teams(_)a',
     'web/prod?wait=300',
-  ])('refuses %s without the rights', async (path) => {
+  ])('rejects %s without the required permissions', async (path) => {
     const callers = [{}, { 'X-Config-Token': 'wrong' }, { Authorization: `Basic ${btoa('web:pass')}` }];
     const answers = await Promise.all(callers.map((headers) => get(path, headers)));
     expect(answers.map(({ status }) => status)).toEqual([401, 401, 403]);
   });
 
-  it('has the rights of the caller, and names the prefix that is missing', async () => {
+  it("uses the caller's permissions and names the prefix that was denied", async () => {
     const headers = { Authorization: `Basic ${Buffer.from('web:pass').toString('base64')}` };
     expect(await get('web-prod.json')).toMatchObject({ status: 401, json: { code: 'UserEmpty' } });
     const refused = await get('web-prod.json', headers);

@@ -17,7 +17,7 @@ const run = (on: JobThreads<string, unknown>, job: string, limitMs?: number) =>
     on.add(job, resolve, limitMs);
   });
 
-it('fails only the job that throws, overflows the stack or ends its thread', async () => {
+it('fails only the job that throws, overflows the stack or exits its thread', async () => {
   const on = made(1);
   expect(
     await Promise.all([
@@ -34,7 +34,7 @@ it('fails only the job that throws, overflows the stack or ends its thread', asy
   ]);
 });
 
-it('starts another thread after an error that the first one does not catch', async () => {
+it('replaces a thread after an uncaught error', async () => {
   const on = made(1);
   const first = await run(on, `setImmediate(() => { throw new Error("later") }); ${ID}`);
   const isOther = async () => {
@@ -44,14 +44,14 @@ it('starts another thread after an error that the first one does not catch', asy
   await expect.poll(isOther).toBe(true);
 });
 
-it('ends a job that takes too long, and goes on with the others', async () => {
+it('terminates a job that times out and continues with the others', async () => {
   const on = made(1);
   const [endless, next] = await Promise.all([run(on, 'for (;;);', 10), run(on, 'return 1', 60_000)]);
   expect(endless).toBeInstanceOf(TookTooLong);
   expect(next).toBe(1);
 });
 
-it('starts no more threads than it may, and lets the other jobs wait in order', async () => {
+it('respects the thread limit and queues the remaining jobs in order', async () => {
   const on = made(2);
   const jobs = Array.from({ length: 20 }, () => run(on, ID));
   expect(on.jobs).toBe(20);
@@ -60,7 +60,7 @@ it('starts no more threads than it may, and lets the other jobs wait in order', 
   expect(on.jobs).toBe(0);
 });
 
-it('drops a cancelled job', async () => {
+it('drops a canceled job', async () => {
   const on = made(1);
   const answers: unknown[] = [];
   const endless = on.add('for (;;);', (answer) => answers.push(answer));
@@ -73,7 +73,7 @@ it('drops a cancelled job', async () => {
   expect(answers).toEqual([]);
 });
 
-it('ends all jobs when it is closed', async () => {
+it('fails all jobs when the pool is closed', async () => {
   const on = made(1);
   const jobs = [run(on, 'for (;;);'), run(on, 'return 1')];
   const reason = new Error('closed');

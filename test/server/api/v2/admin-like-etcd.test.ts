@@ -5,8 +5,8 @@ import { startRoster } from '../../../support/roster.ts';
 import { type Answer, Side } from './side.ts';
 
 /**
- * Sends the same requests to /v2/members, /v2/machines, /v2/stats and /v2/auth of Debian's `etcd --enable-v2` and of
- * Roster, in the same order.
+ * Sends the same sequence of /v2/members, /v2/machines, /v2/stats and /v2/auth requests to Debian's `etcd --enable-v2`
+ * and to Roster.
  */
 
 const etcd = findPeer('etcd');
@@ -17,7 +17,7 @@ interface AdminStep {
   readonly body?: string;
   readonly type?: string;
   readonly user?: string;
-  /** For an intended difference: the reason, and the expected status of each server. */
+  /** Marks an intentional difference, with the reason and each server's expected status. */
   readonly differs?: { readonly why: string; readonly theirs: number; readonly ours: number };
 }
 
@@ -160,9 +160,9 @@ const STEPS: readonly AdminStep[] = [
   step('GET', '/v2/nonsense'),
 ];
 
-/** The response without names and counters that differ between servers. JSON is parsed. */
+/** Parses a JSON body and masks the names and counters that differ between servers. */
 function plain({ status, headers, text }: Answer): object {
-  // Clients use this id to recognise a response of the cluster.
+  // Clients use this ID to recognize a response from the cluster.
   const ofCluster = headers['x-etcd-cluster-id'] !== undefined;
   const base = { status, type: headers['content-type'], allow: headers.allow, ofCluster };
   if (!text.startsWith('{')) return { ...base, text: text.replace(/127\.0\.0\.1:\d+/g, 'a server') };
@@ -172,7 +172,7 @@ function plain({ status, headers, text }: Answer): object {
 function maskField(this: unknown, name: string, value: unknown): unknown {
   const named = ['id', 'leader', 'startTime', 'uptime', 'modifiedIndex', 'createdIndex', 'index'].includes(name);
   if (named) return typeof value;
-  // The counters of the two servers differ; other tests check them.
+  // The two servers' counters differ. Other tests cover them.
   if (/(?:Success|Fail|Count)$/.test(name)) return typeof value;
   return typeof value === 'string' ? value.replace(/(?:127\.0\.0\.1|localhost):\d+/g, 'a server') : value;
 }

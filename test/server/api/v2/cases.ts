@@ -1,12 +1,12 @@
 /**
- * The requests of the v2 comparison with etcd: every kind of write and read on every kind of node, invalid requests,
- * and waits. `@` in a path stands for the directory of the case.
+ * Requests for the v2 differential tests against etcd: every kind of read and write on every kind of node, invalid
+ * requests, and watches. `@` in a path is replaced with the test case's directory.
  */
 import type { Step } from './side.ts';
 
 export interface Case {
   readonly name: string;
-  /** Steps that prepare the case and are not compared. */
+  /** Setup steps, whose responses are not compared. */
   readonly before: readonly Step[];
   readonly steps: readonly Step[];
 }
@@ -17,7 +17,7 @@ const post = (path: string, body?: string): Step => ({ method: 'POST', path, bod
 const del = (path: string): Step => ({ method: 'DELETE', path });
 const head = (path: string): Step => ({ method: 'HEAD', path });
 
-/** The initial state of `@/n`. */
+/** Initial states of `@/n`. */
 const STATES: readonly (readonly [string, readonly Step[]])[] = [
   ['nothing', []],
   ['a file', [put('@/n', 'value=old')]],
@@ -31,7 +31,7 @@ const STATES: readonly (readonly [string, readonly Step[]])[] = [
   ['a file that was deleted', [put('@/n', 'value=old'), del('@/n')]],
 ];
 
-/** The operations on it. */
+/** Operations applied to each initial state. */
 const OPERATIONS: readonly (readonly [string, readonly Step[]])[] = [
   ['get', [get('@/n')]],
   ['get recursive', [get('@/n?recursive=true&sorted=true')]],
@@ -79,7 +79,7 @@ const OPERATIONS: readonly (readonly [string, readonly Step[]])[] = [
   ['refresh below', [put('@/n/x', 'ttl=10&refresh=true')]],
 ];
 
-/** Read after each operation. */
+/** Reads back the resulting state after each operation. */
 const AFTER: readonly Step[] = [get('@?recursive=true&sorted=true')];
 
 const onNodes: readonly Case[] = STATES.flatMap(([state, before]) =>
@@ -89,7 +89,7 @@ const onNodes: readonly Case[] = STATES.flatMap(([state, before]) =>
 const file = [put('@/f', 'value=old')];
 const one = (name: string, ...steps: Step[]): Case => ({ name, before: file, steps });
 
-/** Invalid requests must give the same errors as in etcd, in the same order. */
+/** Invalid requests must produce the same errors as in etcd, with the same precedence. */
 const wrong: readonly Case[] = [
   ...['recursive', 'sorted', 'wait', 'dir', 'quorum', 'stream', 'noValueOnSuccess', 'prevExist', 'refresh'].flatMap(
     (name) => [
@@ -215,13 +215,13 @@ const shapes: readonly Case[] = [
 
 export const CASES: readonly Case[] = [...onNodes, ...wrong, ...shapes];
 
-/** A wait, with the steps before it and the steps while it waits. */
+/** A watch (`?wait=true`), with the steps to run before it starts and while it is open. */
 export interface WaitCase {
   readonly name: string;
   readonly before: readonly Step[];
-  /** The path and query. `#n` stands for the index at the beginning of the case, plus n. */
+  /** The path and query. `#n` is replaced with the index at the start of the case plus n. */
   readonly wait: string;
-  /** Steps after the wait has begun. */
+  /** Steps to run after the watch has started. */
   readonly during: readonly Step[];
   /** The number of events to wait for. */
   readonly events: number;

@@ -24,7 +24,9 @@ async function form(side: Side, method: string, path: string, body?: string): Pr
   return JSON.parse((await side.keys({ method, path, ...(body === undefined ? {} : { body }) })).text) as Json;
 }
 
-/** Retries until `good` is true, also after errors while the cluster has no leader. */
+/**
+ * Retries `action` until `isDone` accepts its result. Also retries errors, which occur while the cluster has no leader.
+ */
 async function eventually<T>(what: () => Promise<T>, good: (result: T) => boolean): Promise<T> {
   const deadline = Date.now() + LIMIT_MS;
   for (;;) {
@@ -45,7 +47,7 @@ async function leaderAt(): Promise<number> {
 
 const known = () => eventually(leaderAt, (leader) => leader >= 0);
 
-/** Calls `run` with the leader, which it kills, and the two other members. Restarts the killed one afterwards. */
+/** Calls `run` with the leader and the other two members. `run` must kill the leader, which is restarted afterward. */
 async function withoutLeader(run: (member: RunningMember, left: Side[]) => Promise<void>): Promise<void> {
   const at = await known();
   const member = cluster.members[at]!;
@@ -71,7 +73,7 @@ describe('v2 on three members', () => {
     expect(conflict.filter(({ errorCode }) => errorCode === 105)).toHaveLength(2);
   });
 
-  it('a wait on one member receives what is written through another', async () => {
+  it('a watch on one member receives writes made through another', async () => {
     const waits = await Promise.all(sides.map((side) => side.wait('/told?wait=true&recursive=true')));
     await form(sides[0]!, 'POST', '/told', 'value=1');
     for (const wait of waits) expect(await wait.until(() => wait.ended)).toBe(true);
@@ -79,7 +81,7 @@ describe('v2 on three members', () => {
     expect(waits[0]!.lines).toMatchObject([{ action: 'create', node: { value: '1' } }]);
   });
 
-  it('every member knows the leader', async () => {
+  it('every member reports the same leader', async () => {
     const at = await known();
     const answers = await Promise.all(sides.map((side) => side.ask('GET', '/v2/stats/leader')));
     expect(answers.map(({ status }) => status)).toEqual(sides.map((_, i) => (i === at ? 200 : 403)));
@@ -93,7 +95,7 @@ describe('v2 on three members', () => {
     );
   });
 
-  it('events, TTLs and comparisons continue across a change of leaders', { timeout: 4 * LIMIT_MS }, async () => {
+  it('events, TTLs and compare-and-swap survive a leader change', { timeout: 4 * LIMIT_MS }, async () => {
     await withoutLeader(async (leader, left) => {
       const [one, two] = left as [Side, Side];
       const wait = await one.wait('/over?wait=true&recursive=true&stream=true');
@@ -135,7 +137,7 @@ describe('v2 on three members', () => {
     });
   });
 
-  it('the expired directory was removed with its content in one revision', async () => {
+  it('the expired directory and its contents were removed in one revision', async () => {
     const events = client.watch('/over/dir', { prefix: true, start_revision: 1 });
     const deletes = new Map<string, number>();
     for await (const item of events) {
@@ -147,7 +149,7 @@ describe('v2 on three members', () => {
     expect(new Set(deletes.values()).size).toBe(1);
   });
 
-  it('POST loses no acknowledged value across a change of leaders', { timeout: 4 * LIMIT_MS }, async () => {
+  it('POST loses no acknowledged value across a leader change', { timeout: 4 * LIMIT_MS }, async () => {
     const acknowledged = new Map<string, string>();
     await withoutLeader(async (leader, left) => {
       let over = false;

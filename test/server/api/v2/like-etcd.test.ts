@@ -5,8 +5,8 @@ import { masked, maskedEvent, type Side, type Step } from './side.ts';
 import { type Sides, startSides } from './sides.ts';
 
 /**
- * Sends the same v2 requests to Debian's `etcd --enable-v2` and to Roster. All responses must be equal, except for the
- * values masked in side.ts.
+ * Sends the same v2 requests to Debian's `etcd --enable-v2` and to Roster. All responses must match, except for the
+ * values masked in v2-client.ts.
  */
 
 const etcd = findPeer('etcd');
@@ -26,7 +26,7 @@ describe.skipIf(etcd === undefined)('v2, compared with etcd', () => {
     process.stdout.write(`v2, compared with etcd: ${cases} cases\n`);
   });
 
-  /** Gives each case a directory of its own, with the same name on both sides. */
+  /** Gives each case its own directory, with the same name on both servers. */
   const placed = (step: Step, directory: string): Step => ({ ...step, path: step.path.replaceAll('@', directory) });
 
   async function run(side: Side, { before, steps }: Case, directory: string): Promise<unknown[]> {
@@ -48,13 +48,13 @@ describe.skipIf(etcd === undefined)('v2, compared with etcd', () => {
     const waiting = await side.wait(target);
     for (const step of during) await side.keys(placed(step, directory));
     const came = await waiting.until(() => waiting.lines.length >= events);
-    // By the time this is answered, any event that must not be sent would have arrived.
+    // By the time this request completes, any unexpected event would have arrived.
     await side.index();
     const isStream = path.includes('stream=true');
     const ended = isStream || (await waiting.until(() => waiting.ended));
     waiting.close();
     const index = Number(waiting.headers['x-etcd-index']) - base;
-    // etcd sends a delete twice on a stream.
+    // etcd sends delete events twice on a stream.
     const told = waiting.lines.map((line) => maskedEvent(line, base));
     const lines = told.filter((line, i) => JSON.stringify(line) !== JSON.stringify(told[i - 1]));
     return { status: waiting.status, index, came, ended, lines };

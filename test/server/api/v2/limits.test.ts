@@ -13,7 +13,7 @@ import { V2WatchResponder } from '../../../../server/api/v2/watch-responder.ts';
 
 const clock = { nowMs: 1_000_000, leaseSeconds: () => undefined };
 
-describe('a wait with a slow client', () => {
+describe('a watch with a slow client', () => {
   const event = (value: string): V2Answer => ({
     action: V2Action.values.SET,
     node: { path: '/a', value: Buffer.from(value), dir: false, expiresMs: 0, lease: 0n, modified: 2, created: 2 },
@@ -40,7 +40,7 @@ describe('a wait with a slow client', () => {
   it.each([
     ['events', BODY_PIECES_MAX, 'x'],
     ['bytes', 8, 'x'.repeat(BODY_BYTES_MAX / 8)],
-  ])('pauses at its limit of %s, and continues once they are read', async (_what, most, value) => {
+  ])('pauses at its limit on buffered %s and resumes once they are read', async (_what, most, value) => {
     const { responder, response } = opened();
     const drained = new Promise<void>((resolve) => {
       responder.onDrain = resolve;
@@ -56,7 +56,7 @@ describe('a wait with a slow client', () => {
     await reader.cancel();
   });
 
-  it('ends its watch once when the client disconnects', async () => {
+  it('cancels the watch once when the client disconnects', async () => {
     const { responder, response } = opened();
     let [cancelled, over] = [0, 0];
     responder.onCancel = () => cancelled++;
@@ -100,7 +100,7 @@ describe('credentials', () => {
     return result;
   };
 
-  it('are compared with the hash once, and again after the password has changed', () => {
+  it('are verified against the hash only once until the password changes', () => {
     const { check, compared, users } = checked();
     for (let i = 0; i < 5; i++) expect(ask(check, 'a')).toBe('fine');
     expect(compared()).toBe(1);
@@ -114,7 +114,7 @@ describe('credentials', () => {
     expect(ask(check, 'a')).toMatchObject({ code: 'AuthFailed' });
   });
 
-  it('are remembered up to a limit, and the least recently used are forgotten first', () => {
+  it('are cached up to a limit, with LRU eviction', () => {
     const { check, compared } = checked();
     for (let i = 0; i < CREDENTIALS_REMEMBERED_MAX; i++) ask(check, `u${i}`);
     ask(check, 'u0');
@@ -126,7 +126,7 @@ describe('credentials', () => {
     expect(compared()).toBe(CREDENTIALS_REMEMBERED_MAX + 2);
   });
 
-  it('are parsed as RFC 7617 says', () => {
+  it('are parsed according to RFC 7617', () => {
     const basic = (text: string) => readBasic(`Basic ${Buffer.from(text).toString('base64')}`);
     expect(basic('user:pass:word')).toEqual({ user: 'user', password: 'pass:word' });
     expect(basic('ä:€')).toEqual({ user: 'ä', password: '€' });
@@ -157,7 +157,7 @@ describe('form fields', () => {
     expect(request('9000000001')).toMatchObject({ code: 202 });
   });
 
-  it('are refused if the path is too deep or not UTF-8', () => {
+  it('are rejected if the path is too deep or not valid UTF-8', () => {
     const none = new Map<string, string>();
     expect(readKeyRequest('GET', '/a'.repeat(500), none, 0)).toMatchObject({ kind: 'read' });
     expect(readKeyRequest('GET', '/a'.repeat(501), none, 0)).toMatchObject({ code: 209 });
@@ -165,12 +165,12 @@ describe('form fields', () => {
   });
 });
 
-describe('response texts', () => {
+describe('response bodies', () => {
   it('are quoted as in Go', () => {
     expect(quoted('<a href="x">&\u2028</a>')).toBe('"\\u003ca href=\\"x\\"\\u003e\\u0026\\u2028\\u003c/a\\u003e"');
   });
 
-  it('are produced in pieces for a large tree', () => {
+  it('are produced in chunks for a large tree', () => {
     const nodes = Array.from({ length: 3000 }, (_, i) => ({
       path: `/d/${i}`,
       value: Buffer.from('x'.repeat(100)),
@@ -199,13 +199,13 @@ describe('response texts', () => {
     expect(node.nodes[2999]).toEqual({ key: '/d/2999', value: 'x'.repeat(100), modifiedIndex: 5, createdIndex: 5 });
   });
 
-  it('show durations as in Go', () => {
+  it('format durations as in Go', () => {
     expect([0, 1500, 61_000, 3_723_004].map(goDuration)).toEqual(['0s', '1.5s', '1m1s', '1h2m3.004s']);
   });
 });
 
-describe('patterns', () => {
-  it('exist for keys and prefixes, and other permissions are not shown', () => {
+describe('permission patterns', () => {
+  it('cover keys and prefixes and omit other ranges', () => {
     expect(rangeOf('/a')).toEqual({ key: '/a', range_end: '' });
     expect(rangeOf('/a*')).toEqual({ key: '/a', range_end: '/b' });
     expect(rangeOf('*')).toEqual({ key: '/', range_end: '0' });

@@ -6,17 +6,19 @@ import { type Json, masked, maskedEvent, type Side, type Step } from './side.ts'
 import { type Sides, startSides } from './sides.ts';
 
 /**
- * Sends the same random v2 operations to Debian's etcd and to Roster. All responses and the resulting events must be
- * equal.
+ * Sends the same random v2 operations to Debian's etcd and to Roster. All responses and the resulting events must
+ * match.
  */
 
 const etcd = findPeer('etcd');
 const seed = setting('FC_SEED', 2026);
-/** etcd keeps 1,000 events. */
+/** Must stay below the 1,000 events that etcd retains. */
 const OPERATIONS = 400;
 const ROUNDS = byTier({ ci: 1, soak: 20 });
 
-/** Avoids two bugs of etcd's event history: it shows hidden keys, and treats `/a` as a parent of `/ab`. */
+/**
+ * These names avoid two bugs in etcd's event history: it exposes hidden keys, and it treats `/a` as a parent of `/ab`.
+ */
 const NAMES = ['a', 'b', 'c-d', 'e'];
 
 class Chooser {
@@ -78,7 +80,7 @@ describe.skipIf(etcd === undefined)('random v2 operations, compared with etcd', 
     await both?.stop();
   });
 
-  /** The indexes in a step start at 0. Adds the index at the beginning of the round. */
+  /** Indexes in a step are relative to the start of the round. Adds the server's base index. */
   const placed = (step: Step, base: number): Step => ({
     ...step,
     path: step.path.replace(/prevIndex=(\d+)/, (_, index: string) => `prevIndex=${base + Number(index)}`),
@@ -113,9 +115,9 @@ describe.skipIf(etcd === undefined)('random v2 operations, compared with etcd', 
   });
 });
 
-/** Reads the events one by one, like a client that repeats its wait. */
+/** Reads events one at a time, like a long-polling client. */
 async function history(side: Side, directory: string, base: number, last: number): Promise<unknown[]> {
-  // A last event ends the last wait.
+  // Write a sentinel event so that the final wait returns.
   await side.keys({ method: 'PUT', path: `${directory}/end`, body: 'value=end' });
   const events: unknown[] = [];
   for (let from = base + 1; from <= base + last + 1; ) {

@@ -5,7 +5,7 @@ import { type RunningRoster, startRoster } from '../../../support/roster.ts';
 import { byTier } from '../../../support/tier.ts';
 import { type Json, Side } from './side.ts';
 
-/** The v2 and v3 APIs on the same keys. */
+/** Tests the v2 and v3 APIs against the same keys. */
 
 let server: RunningRoster;
 let v2: Side;
@@ -25,7 +25,7 @@ afterAll(async () => {
 const form = async (method: string, path: string, body?: string): Promise<Json> =>
   JSON.parse((await v2.keys({ method, path, ...(body === undefined ? {} : { body }) })).text) as Json;
 
-/** Waits until a key with a TTL has expired, and calls `meanwhile` again and again until then. */
+/** Waits for a key's TTL to expire, calling `onPoll` repeatedly in the meantime. */
 async function expired(path: string, meanwhile = async (): Promise<void> => {}): Promise<void> {
   while (!('errorCode' in (await form('GET', path)))) {
     await meanwhile();
@@ -33,7 +33,7 @@ async function expired(path: string, meanwhile = async (): Promise<void> => {}):
   }
 }
 
-/** Watches a prefix with the v3 API, and returns the events of one revision at a time. */
+/** Watches a prefix with the v3 API and returns events one revision at a time. */
 async function watching(
   prefix: string,
 ): Promise<{ next(): Promise<{ revision: number; events: Event[] }>; stop(): void }> {
@@ -80,7 +80,7 @@ describe('v3 clients', () => {
     expect(kvs.map(({ key }) => key)).toEqual(['/two/f']);
   });
 
-  it('see the end of a TTL as a delete', async () => {
+  it('see a TTL expiry as a delete', async () => {
     const events = await watching('/three/');
     await form('PUT', '/three/a', 'value=1&ttl=1');
     await events.next();
@@ -89,7 +89,7 @@ describe('v3 clients', () => {
     events.stop();
   });
 
-  it('see the end of a directory as deletes in one revision', async () => {
+  it('see a directory expiry as deletes in one revision', async () => {
     const events = await watching('/four/');
     await form('PUT', '/four?dir=true&ttl=2');
     for (const name of ['a', 'b/c', 'b/_hidden', 'd/e/f']) await form('PUT', `/four/${name}`, 'value=1');
@@ -102,7 +102,7 @@ describe('v3 clients', () => {
       ['/four/a', '/four/b/_hidden', '/four/b/c', '/four/by-v3', '/four/d/e/f', '/four//unseen'].sort(),
     );
     expect(await form('GET', '/four')).toMatchObject({ errorCode: 100 });
-    // No markers of the directory are left in the reserved range.
+    // None of the directory's markers remain in the reserved range.
     const { kvs } = await v3.range({ key: '\0roster/v2/', range_end: '\0roster/v20' });
     expect(kvs.filter(({ key }) => key.includes('/four/'))).toEqual([]);
     events.stop();
@@ -124,7 +124,7 @@ describe('v2 clients', () => {
     first.close();
   });
 
-  it('see each change of a transaction, all with one index', async () => {
+  it('see every change in a transaction with the same index', async () => {
     const stream = await v2.wait('/six?wait=true&recursive=true&stream=true');
     const put = (key: string) => ({
       request_put: {
@@ -144,7 +144,7 @@ describe('v2 clients', () => {
     stream.close();
   });
 
-  it('see directories above keys, with or without markers', async () => {
+  it('see parent directories, with or without markers', async () => {
     await v3.put('/seven/x/y', '1');
     expect(await form('GET', '/seven?recursive=true')).toMatchObject({
       node: {
@@ -170,7 +170,7 @@ describe('v2 clients', () => {
     ]);
   });
 
-  it('see a file if v3 has written both a file and keys below it', async () => {
+  it('see a file if v3 has written both a file and keys under it', async () => {
     await v3.put('/nine/a', 'file');
     await v3.put('/nine/a/b', 'below');
     const { node } = (await form('GET', '/nine?recursive=true')) as { node: { nodes: Json[] } };
@@ -178,7 +178,7 @@ describe('v2 clients', () => {
     expect(await form('GET', '/nine/a/b')).toMatchObject({ node: { value: 'below' } });
   });
 
-  it('see a lease as a TTL, and its end removes only the keys attached to it', async () => {
+  it('see a lease as a TTL, and revoking it removes only the attached keys', async () => {
     const { ID } = await v3.leaseGrant(600);
     await v3.put('/ten/a', '1', { lease: ID });
     const { node } = (await form('GET', '/ten/a')) as { node: Json };
@@ -186,20 +186,20 @@ describe('v2 clients', () => {
     expect(node.expiration).toMatch(/^\d{4}-/);
     await form('PUT', '/ten/d?dir=true&ttl=600');
     await form('PUT', '/ten/d/x', 'value=1');
-    // On a directory marker, the end of the lease removes only the marker.
+    // Revoking a lease attached to a directory marker removes only the marker.
     await v3.putRequest({ key: '\0roster/v2/dir/ten/d/', ignore_value: true, lease: ID });
     await v3.leaseRevoke(ID);
     expect(await form('GET', '/ten/a')).toMatchObject({ errorCode: 100 });
     expect(await form('GET', '/ten/d/x')).toMatchObject({ node: { value: '1' } });
   });
 
-  it('see no TTL any more after a v3 put, and the value stays', async () => {
+  it('see the TTL cleared and the value kept after a v3 put', async () => {
     await form('PUT', '/eleven', 'value=1&ttl=1');
     await v3.put('/eleven', '2');
     const { kvs } = await v3.range({ key: '/eleven' });
     expect(kvs[0]!.lease).toBe(0n);
     expect((await form('GET', '/eleven')).node).not.toHaveProperty('ttl');
-    // A key that gets the same TTL later expires.
+    // Wait for a newer key with the same TTL to expire, which shows that the original TTL has elapsed.
     await form('PUT', '/eleven-later', 'value=1&ttl=1');
     await expired('/eleven-later');
     expect(await form('GET', '/eleven')).toMatchObject({ node: { value: '2' } });
@@ -216,7 +216,7 @@ describe('v2 clients', () => {
     await form('PUT', '/twelve?prevExist=true', 'refresh=true&ttl=1');
     expect(await wait.until(() => wait.ended)).toBe(true);
     expect(wait.lines).toMatchObject([{ action: 'expire', prevNode: { value: '1' } }]);
-    // Each refresh replaces the lease and leaves no old one behind.
+    // Each refresh replaces the lease without leaking the old one.
     const { leases } = await v3.leases();
     for (const { ID } of leases) expect((await v3.leaseTimeToLive(ID, { keys: true })).keys).not.toContain('/twelve');
   });
@@ -225,7 +225,7 @@ describe('v2 clients', () => {
 describe('many concurrent clients', () => {
   const CLIENTS = 50;
 
-  it('compare and swap neither loses nor repeats an increment', async () => {
+  it('compare-and-swap neither loses nor duplicates an increment', async () => {
     const each = byTier({ ci: 1, soak: 5 });
     await form('PUT', '/counter', 'value=0');
     const increment = async (): Promise<void> => {
@@ -246,7 +246,7 @@ describe('many concurrent clients', () => {
     expect(await form('GET', '/counter')).toMatchObject({ node: { value: String(CLIENTS * each) } });
   });
 
-  it('POST stores every value once, in the order of each client', async () => {
+  it("POST stores every value once and preserves each client's order", async () => {
     const each = 10;
     const acknowledged = new Map<string, string>();
     const client = async (_: unknown, who: number) => {
@@ -262,7 +262,7 @@ describe('many concurrent clients', () => {
     const { node } = (await form('GET', '/queue?sorted=true')) as { node: { nodes: { key: string; value: string }[] } };
     expect(new Map(node.nodes.map(({ key, value }) => [key, value]))).toEqual(acknowledged);
     expect(node.nodes).toHaveLength(CLIENTS * each);
-    // The values of each client must be in the order in which it sent them.
+    // Each client's values must appear in the order it sent them.
     for (let who = 0; who < CLIENTS; who++) {
       const mine = node.nodes.filter(({ value }) => value.startsWith(`${who}.`)).map(({ value }) => value);
       expect(mine).toEqual(Array.from({ length: each }, (_, i) => `${who}.${i}`));
@@ -289,7 +289,7 @@ describe('history', () => {
     wait.close();
   });
 
-  it('is sent completely to a stream that begins in the past and continues live', async () => {
+  it('is fully replayed to a stream that starts in the past and continues live', async () => {
     const { node } = (await form('PUT', '/long/0', 'value=0')) as { node: { modifiedIndex: number } };
     for (let i = 1; i < 300; i++) await v3.put(`/long/${i}`, `${i}`);
     const stream = await v2.wait(`/long?wait=true&recursive=true&stream=true&waitIndex=${node.modifiedIndex}`);
@@ -301,7 +301,7 @@ describe('history', () => {
     stream.close();
   });
 
-  it('is delivered completely to a stream that has stopped reading for a while', async () => {
+  it('is fully delivered to a temporarily stalled stream', async () => {
     const stream = await v2.wait('/slow?wait=true&recursive=true&stream=true');
     stream.pause();
     const value = 'x'.repeat(100_000);
@@ -315,12 +315,12 @@ describe('history', () => {
   });
 });
 
-describe('open waits', () => {
+describe('open watches', () => {
   const watchers = async () =>
     (JSON.parse((await v2.ask('GET', '/v2/stats/store')).text) as { watchers: number }).watchers;
 
   it('are removed when their client disconnects', async () => {
-    // The watchers of earlier tests end when the server notices that their clients have disconnected.
+    // Watchers from earlier tests are removed once the server notices that their clients have disconnected.
     await expect.poll(watchers, { timeout: 20_000 }).toBe(0);
     const waits = await Promise.all(Array.from({ length: 5 }, () => v2.wait('/gone?wait=true&stream=true')));
     expect(await watchers()).toBe(5);
@@ -340,12 +340,12 @@ describe('open waits', () => {
   });
 });
 
-describe('a request that is too large', () => {
-  // Each byte of --max-request-bytes may be escaped as three characters. The rest is for other fields.
+describe('an oversized request', () => {
+  // Each byte of --max-request-bytes may be escaped as three characters. The extra 64 KiB allows for other fields.
   const most = 1_572_864 * 3 + 64 * 1024;
   const ofBytes = (bytes: number) => form('PUT', '/too/large', `value=${'x'.repeat(bytes - 'value='.length)}`);
 
-  it('is refused by the limit for forms or by the limit for requests', async () => {
+  it('is rejected by the form size limit or the request size limit', async () => {
     expect(await ofBytes(1_500_000)).toMatchObject({ action: 'set' });
     expect(await ofBytes(1_572_864)).toMatchObject({ errorCode: 300, cause: 'etcdserver: request is too large' });
     expect(await ofBytes(most)).toMatchObject({ errorCode: 300, cause: 'etcdserver: request is too large' });
@@ -354,7 +354,7 @@ describe('a request that is too large', () => {
 });
 
 describe('large directories', () => {
-  it('are listed completely, both one level and recursively', async () => {
+  it('are listed in full, both shallowly and recursively', async () => {
     const put = (key: string) => ({
       request_put: {
         key,

@@ -1,5 +1,5 @@
 /**
- * A v2 client for comparisons: sends raw requests, and masks values in the responses that differ between equivalent
+ * A v2 client for differential tests. It sends raw requests and masks response values that differ between equivalent
  * servers.
  */
 import { Agent, request as httpRequest, type IncomingMessage } from 'node:http';
@@ -18,7 +18,7 @@ export interface Step {
   readonly method: string;
   /** The part after /v2/keys, including the query. */
   readonly path: string;
-  /** A form. */
+  /** A URL-encoded form body. */
   readonly body?: string;
   readonly headers?: Record<string, string>;
 }
@@ -71,7 +71,7 @@ export class Side {
     this.#agent.destroy();
   }
 
-  /** Begins a wait. Resolves when the headers of the response have arrived. */
+  /** Starts a watch. Resolves once the response headers arrive. */
   wait(path: string): Promise<Waiting> {
     return new Promise((resolve, reject) => {
       const request = httpRequest(`${this.base}/v2/keys${path}`, { agent: false }, (response) => {
@@ -83,7 +83,7 @@ export class Side {
   }
 }
 
-/** An open wait or stream. */
+/** An open long poll or event stream. */
 export class Waiting {
   readonly status: number;
   readonly headers: IncomingMessage['headers'];
@@ -126,7 +126,7 @@ export class Waiting {
     });
   }
 
-  /** Stops reading until `resume`. */
+  /** Stops reading until `resume` is called. */
   pause(): void {
     this.#response.pause();
   }
@@ -140,7 +140,7 @@ export class Waiting {
   }
 }
 
-/** Returns a response with all indexes relative to `base`, the index at the beginning of the case. */
+/** Normalizes a response so that all indexes are relative to `base`, the index at the start of the case. */
 export function masked({ status, headers, text }: Answer, base: number): Json {
   const body = maskedText(text, base);
   const index = headers['x-etcd-index'];
@@ -149,7 +149,7 @@ export function masked({ status, headers, text }: Answer, base: number): Json {
     contentType: headers['content-type'],
     allow: headers.allow,
     location: headers.location,
-    // Errors that etcd finds before it asks the store have no index.
+    // Errors that etcd detects before reaching the store have no index.
     index: index === undefined || index === '0' ? index : Number(index) - base,
     raft: headers['x-raft-index'] !== undefined && headers['x-raft-term'] !== undefined,
     cluster: headers['x-etcd-cluster-id'] !== undefined,
@@ -162,7 +162,7 @@ function maskedText(text: string, base: number): unknown {
   return maskedEvent(JSON.parse(text) as Json, base);
 }
 
-/** See {@link masked}. */
+/** Masks a parsed response body. See {@link maskResponse}. */
 export function maskedEvent(value: unknown, base: number): unknown {
   if (Array.isArray(value)) return value.map((each) => maskedEvent(each, base)).sort(byKey);
   if (typeof value === 'string') return maskedNumbers(value, base);
@@ -171,14 +171,14 @@ export function maskedEvent(value: unknown, base: number): unknown {
     if (name === 'modifiedIndex' || name === 'createdIndex') return [name, (field as number) - base];
     if (name === 'index') return [name, field === 0 ? 0 : (field as number) - base];
     if (name === 'expiration') return [name, Number.isNaN(Date.parse(field as string)) ? field : 'a time'];
-    // The time of the two requests can differ by a second or more.
+    // The two requests may run a second or more apart.
     if (name === 'ttl') return [name, `about ${Math.round((field as number) / 10) * 10}`];
     return [name, maskedEvent(field, base)];
   });
   return Object.fromEntries(fields);
 }
 
-/** Makes the names of in-order keys and the indexes in error causes relative. */
+/** Rewrites in-order key names and the indexes in error causes relative to `base`. */
 function maskedNumbers(text: string, base: number): string {
   const relative = (number: string) => {
     const n = Number(number);

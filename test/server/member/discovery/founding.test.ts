@@ -11,7 +11,7 @@ import {
   startRoster,
 } from '../../../support/roster.ts';
 
-/** Real members form a cluster by discovery, without --initial-cluster. */
+/** Bootstraps clusters of real members through discovery, without --initial-cluster. */
 
 const TIMEOUT_MS = 120_000;
 const QUICK = ['--heartbeat-interval', '50', '--election-timeout', '500'];
@@ -31,7 +31,7 @@ async function membersAt(member: RunningMember) {
   }
 }
 
-describe('three members that find each other by DNS', () => {
+describe('three members using DNS discovery', () => {
   let dns: RunningDns;
   beforeAll(async () => {
     dns = await startDns();
@@ -39,7 +39,7 @@ describe('three members that find each other by DNS', () => {
   afterAll(() => dns.stop());
 
   it(
-    'form one cluster with the URLs of the SRV records',
+    'form one cluster with the URLs from the SRV records',
     async () => {
       dns.a.set('here.example.org', ['127.0.0.1']);
       cluster = await startCluster(3, (members) => {
@@ -61,12 +61,12 @@ describe('three members that find each other by DNS', () => {
       const listed = await membersAt(members[0]!);
       expect(listed.map(({ name }) => name).sort()).toEqual(['m1', 'm2', 'm3']);
       expect(listed.flatMap(({ peerURLs }) => peerURLs).sort()).toEqual(members.map(({ peerUrl }) => peerUrl).sort());
-      // A restart reads the members from the data directory and needs no DNS.
+      // On restart, a member reads the membership from its data directory and does not query DNS.
       const before = dns.asked.length;
       await members[2]!.kill();
       await members[2]!.start();
       expect(dns.asked.length).toBe(before);
-      // A member that is added later also finds the others by DNS.
+      // A member added later also discovers its peers through DNS.
       const fourth = await cluster.place('m4');
       const added = await fetch(`http://${members[0]!.endpoint}/v3/cluster/member/add`, {
         method: 'POST',
@@ -79,7 +79,7 @@ describe('three members that find each other by DNS', () => {
     TIMEOUT_MS,
   );
 
-  it('do not start without SRV records, and name the missing ones', async () => {
+  it('fail to start without SRV records and name the missing records', async () => {
     const args = ['--discovery-srv', 'none.example.org', '--discovery-dns-servers', dns.address];
     const failed = await startRoster(args).then(
       () => 'it has started',
@@ -94,61 +94,64 @@ const etcd = findPeer('etcd');
 describe.each([
   ['Roster', () => startRoster()],
   ...(etcd === undefined ? [] : [['etcd', () => startEtcd(etcd)] as const]),
-] as const)('three members that find each other through %s', (_, start: () => Promise<RunningRoster | RunningEtcd>) => {
-  let service: RunningRoster | RunningEtcd;
-  let client: Client;
-  beforeAll(async () => {
-    service = await start();
-    client = new Client({ endpoints: [service.endpoint] });
-  }, TIMEOUT_MS);
-  afterAll(async () => {
-    client.close();
-    await service.stop();
-  });
+] as const)(
+  'three members using %s as the discovery service',
+  (_, start: () => Promise<RunningRoster | RunningEtcd>) => {
+    let service: RunningRoster | RunningEtcd;
+    let client: Client;
+    beforeAll(async () => {
+      service = await start();
+      client = new Client({ endpoints: [service.endpoint] });
+    }, TIMEOUT_MS);
+    afterAll(async () => {
+      client.close();
+      await service.stop();
+    });
 
-  const flags = (token: string) =>
-    [...QUICK, '--initial-cluster=', '--discovery-token', token].concat([
-      '--discovery-endpoints',
-      `http://${service.endpoint}`,
-    ]);
+    const flags = (token: string) =>
+      [...QUICK, '--initial-cluster=', '--discovery-token', token].concat([
+        '--discovery-endpoints',
+        `http://${service.endpoint}`,
+      ]);
 
-  it(
-    'form one cluster, which a fourth cannot join',
-    async () => {
-      await client.put('/_etcd/registry/blue/_config/size', '3');
-      cluster = await startCluster(3, () => flags('blue'));
-      const listed = await membersAt(cluster.members[1]!);
-      expect(listed.map(({ name }) => name).sort()).toEqual(['m1', 'm2', 'm3']);
-      const { kvs } = await client.getPrefix('/_etcd/registry/blue/members/');
-      expect(kvs.map(({ value }) => Buffer.from(value).toString()).sort()).toEqual(
-        cluster.members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).sort(),
-      );
-      expect(kvs.map(({ key }) => key.split('/').at(-1)).sort()).toEqual(
-        listed.map(({ ID }) => ID.toString(16)).sort(),
-      );
-      const late = await cluster.place('late');
-      late.launch(['--initial-cluster-state', 'new']);
-      expect(await late.gone).toBe(1);
-      expect(late.log).toContain('discovery: cluster is full');
-    },
-    TIMEOUT_MS,
-  );
+    it(
+      'form one cluster, which a fourth member cannot join',
+      async () => {
+        await client.put('/_etcd/registry/blue/_config/size', '3');
+        cluster = await startCluster(3, () => flags('blue'));
+        const listed = await membersAt(cluster.members[1]!);
+        expect(listed.map(({ name }) => name).sort()).toEqual(['m1', 'm2', 'm3']);
+        const { kvs } = await client.getPrefix('/_etcd/registry/blue/members/');
+        expect(kvs.map(({ value }) => Buffer.from(value).toString()).sort()).toEqual(
+          cluster.members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).sort(),
+        );
+        expect(kvs.map(({ key }) => key.split('/').at(-1)).sort()).toEqual(
+          listed.map(({ ID }) => ID.toString(16)).sort(),
+        );
+        const late = await cluster.place('late');
+        late.launch(['--initial-cluster-state', 'new']);
+        expect(await late.gone).toBe(1);
+        expect(late.log).toContain('discovery: cluster is full');
+      },
+      TIMEOUT_MS,
+    );
 
-  it('report a missing or invalid cluster size', async () => {
-    const failed = (token: string) =>
-      startRoster(flags(token)).then(
-        () => 'it has started',
-        (error: Error) => error.message,
-      );
-    expect(await failed('green')).toContain('discovery: size key not found: set /_etcd');
-    await client.put('/_etcd/registry/red/_config/size', 'three');
-    expect(await failed('red')).toContain('discovery: size key is bad');
-  });
-});
+    it('report a missing or invalid cluster size', async () => {
+      const failed = (token: string) =>
+        startRoster(flags(token)).then(
+          () => 'it has started',
+          (error: Error) => error.message,
+        );
+      expect(await failed('green')).toContain('discovery: size key not found: set /_etcd');
+      await client.put('/_etcd/registry/red/_config/size', 'three');
+      expect(await failed('red')).toContain('discovery: size key is bad');
+    });
+  },
+);
 
 describe('a member during discovery', () => {
   it(
-    'waits for the discovery service and for other members, and stops at SIGTERM',
+    'waits for the discovery service and the other members, and exits on SIGTERM',
     async () => {
       const service = await startRoster();
       const client = new Client({ endpoints: [service.endpoint] });
@@ -177,7 +180,7 @@ describe('a member during discovery', () => {
 
 describe('a discovery service with auth', () => {
   it(
-    'accepts --discovery-user; members without valid credentials exit',
+    'accepts --discovery-user, and members without valid credentials exit',
     async () => {
       const service = await startRoster();
       const post = async (path: string, body: object) => {

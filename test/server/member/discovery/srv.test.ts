@@ -17,7 +17,7 @@ const at = { domain: 'example.org', serviceName: '' };
 const members = (name: string, ...advertised: string[]) => membersBySrv(dns, at, { name, advertised });
 
 describe('membersBySrv()', () => {
-  it('gives this member its own name, and numbers to the others', async () => {
+  it("uses this member's name and numbers the others", async () => {
     server.srv.set('_etcd-server._tcp.example.org', [
       { host: 'b.example.org', port: 2380 },
       { host: 'a.example.org', port: 2380 },
@@ -29,7 +29,7 @@ describe('membersBySrv()', () => {
     });
   });
 
-  it('finds this member by its address, and takes the URL of its record', async () => {
+  it('identifies this member by address and uses the URL from its record', async () => {
     server.srv.set('_etcd-server._tcp.example.org', [
       { host: 'a.example.org', port: 2380 },
       { host: 'b.example.org', port: 2380 },
@@ -40,7 +40,7 @@ describe('membersBySrv()', () => {
     const own = ['http://b.example.org:2380'];
     expect((await members('me', 'http://10.0.0.2:2380')).ownUrls).toEqual(own);
     expect((await members('me', 'http://other-name.example.org:2380')).ownUrls).toEqual(own);
-    // Members on one host differ in their port.
+    // Members on the same host are distinguished by port.
     await expect(members('me', 'http://10.0.0.2:2381')).rejects.toThrow('cannot find local etcd member "me"');
   });
 
@@ -55,7 +55,7 @@ describe('membersBySrv()', () => {
     );
   });
 
-  it('never gives the name of this member to another one', async () => {
+  it("never assigns this member's name to another member", async () => {
     server.srv.set('_etcd-server._tcp.example.org', [
       { host: 'a.example.org', port: 1 },
       { host: 'b.example.org', port: 1 },
@@ -78,10 +78,10 @@ describe('membersBySrv()', () => {
     await expect(named).rejects.toThrow('_etcd-server-ssl-blue._tcp.example.org');
   });
 
-  it(`accepts ${SRV_RECORDS_MAX} records and no more`, async () => {
+  it(`accepts at most ${SRV_RECORDS_MAX} records`, async () => {
     const records = (count: number) => Array.from({ length: count }, (_, i) => ({ host: 'h', port: 2000 + i }));
     server.srv.set('_etcd-client._tcp.example.org', records(SRV_RECORDS_MAX));
-    // The response exceeds 512 bytes, the limit of DNS over UDP.
+    // The response exceeds the 512-byte limit for DNS over UDP.
     expect(await dns.srv('_etcd-client._tcp.example.org')).toHaveLength(SRV_RECORDS_MAX);
     server.srv.set('_etcd-client._tcp.example.org', records(SRV_RECORDS_MAX + 1));
     await expect(dns.srv('_etcd-client._tcp.example.org')).rejects.toThrow(`has ${SRV_RECORDS_MAX + 1} SRV records`);

@@ -31,7 +31,7 @@ describe('Measurements', () => {
     vi.useRealTimers();
   });
 
-  it('counts heartbeats of a leader that are more than one interval late', () => {
+  it('counts leader heartbeats that are more than one interval late', () => {
     vi.useFakeTimers({ toFake: ['performance'] });
     const measurements = new Measurements({ slowApplyMs: 0, onSlowApply: () => {} });
     const late: number[] = [];
@@ -52,7 +52,7 @@ describe('Measurements', () => {
 });
 
 describe('Stages', () => {
-  it('counts each stage when it ends', () => {
+  it('records each stage when it completes', () => {
     const { stages, world, append, dones, runs } = rig();
     let ran = 0;
     world.schedule(() => ran++);
@@ -74,7 +74,7 @@ describe('Stages', () => {
     expect(stages.commit.count).toBe(2);
   });
 
-  it('forgets entries that another leader has overwritten', () => {
+  it('discards entries overwritten by another leader', () => {
     const { stages, append } = rig();
     append(1);
     append(2, 3);
@@ -84,7 +84,7 @@ describe('Stages', () => {
     expect(stages.commit.count).toBe(2);
   });
 
-  it('forgets entries that a snapshot has replaced', () => {
+  it('discards entries replaced by a snapshot', () => {
     const { stages, world, append } = rig();
     append(1);
     const hardState = { term: 1, vote: 0n, commit: 9 };
@@ -94,7 +94,7 @@ describe('Stages', () => {
     expect(stages.commit.count).toBe(1);
   });
 
-  it('tracks at most FOLLOWED_MAX writes at a time', () => {
+  it('caps the number of writes tracked at a time', () => {
     const { stages, append } = rig();
     for (let index = 1; index <= FOLLOWED_MAX + 1; index++) append(index);
     stages.applying(FOLLOWED_MAX + 1);
@@ -104,7 +104,7 @@ describe('Stages', () => {
     expect(stages.commit.count).toBe(FOLLOWED_MAX + 1);
   });
 
-  it('reports batches that take longer than the limit, unless it is 0', () => {
+  it('reports batches that exceed the threshold, unless the threshold is 0', () => {
     for (const [limit, reports] of [
       [Number.MIN_VALUE, 1],
       [0, 0],

@@ -23,7 +23,7 @@ describe('AddressBook', () => {
     expect(urlsOf(book, STRANGER)).toBeUndefined();
   });
 
-  it('lists the URLs of the membership first, then those that a member announces', () => {
+  it('lists membership URLs before announced URLs', () => {
     const book = bookOf();
     book.heard(KNOWN, ['http://moved:2380', 'http://known:2380'], 0);
     expect(urlsOf(book, KNOWN)).toEqual(['http://known:2380', 'http://moved:2380']);
@@ -33,7 +33,7 @@ describe('AddressBook', () => {
     expect(urlsOf(book, KNOWN)).toEqual(['http://moved:2380']);
   });
 
-  it('keeps an unknown member that joins, and drops one that was removed', () => {
+  it('keeps an unknown member that joins and drops a removed member', () => {
     const book = bookOf();
     book.heard(STRANGER, ['http://new:2380'], 0);
     book.setMembers([at(SELF, 'self'), at(STRANGER, 'new')], new Set([KNOWN]));
@@ -44,7 +44,7 @@ describe('AddressBook', () => {
     expect(book.addresses).toEqual([at(SELF, 'self')]);
   });
 
-  it('ignores unknown members above its limit, and announcements about the member itself', () => {
+  it('ignores unknown members beyond the limit and announcements about the local member', () => {
     const book = bookOf(2);
     for (const id of [7n, 8n]) expect(book.heard(id, ['http://x:1'], 0)).toBe(true);
     expect(book.heard(STRANGER, ['http://x:1'], 0)).toBe(false);

@@ -10,7 +10,7 @@ afterEach(closeAll);
 const KIB = 1024;
 const MIB = 1024 * KIB;
 
-/** Sends APPENDs from `one` to member 2 until the system and the socket accept no more. Returns the next index. */
+/** Sends APPEND messages from `sender` to member 2 until the OS and socket buffers are full. Returns the next index. */
 async function fill(one: Awaited<ReturnType<typeof startMember>>, bytes: number, first = 0): Promise<number> {
   const waiting = () => one.transport.counters().get(2n)!.waitingMessages;
   let index = first;
@@ -22,8 +22,8 @@ async function fill(one: Awaited<ReturnType<typeof startMember>>, bytes: number,
   return index;
 }
 
-describe('a member that does not read', () => {
-  it('causes a backlog up to the limit, and further messages are lost and reported', async () => {
+describe('a member that stops reading', () => {
+  it('builds a backlog up to the limit, after which messages are dropped and reported', async () => {
     const size = encodeFrame(append(1n, 2n, 1_000_000, 64 * KIB)).length;
     const one = await startMember(1n, { limits: { backlogBytesMax: 20 * size } });
     const raw = await startRawMember(2n, { paused: true });
@@ -35,7 +35,7 @@ describe('a member that does not read', () => {
     await pause(5);
     expect(one.unreachable).toEqual([]);
     expect(counters()).toMatchObject({ waitingMessages: 20, waitingBytes: 20 * size, sendFailures: 0 });
-    // One report covers all messages that are lost in one turn.
+    // A single report covers all messages dropped in one event loop iteration.
     one.transport.send([append(1n, 2n, index, 64 * KIB), append(1n, 2n, index, 64 * KIB)]);
     expect(one.unreachable).toEqual([]);
     await pause(0);
@@ -43,7 +43,7 @@ describe('a member that does not read', () => {
     expect(counters()).toMatchObject({ waitingMessages: 20, sendFailures: 2 });
   });
 
-  it('receives urgent messages before the waiting data, and the data in order', async () => {
+  it('receives urgent messages ahead of queued data, and the data in order', async () => {
     const one = await startMember(1n, { limits: { writeHighWaterBytes: 128 * KIB, frameBytesTarget: 64 * KIB } });
     const raw = await startRawMember(2n, { paused: true });
     one.transport.setMembers([raw.address()]);
@@ -59,7 +59,7 @@ describe('a member that does not read', () => {
     await until(() => frames.flat().length === stalled + 201);
     const contexts = frames.flat().map(({ raft }) => raft!.context);
     const behind = frames.flat().length - 1 - contexts.indexOf(7);
-    // All messages that waited come after it, except those already on their way to the socket.
+    // The heartbeat overtakes all queued messages, but not those already handed to the socket.
     expect(behind).toBeGreaterThanOrEqual(waited);
     const indexes = frames.flat().flatMap(({ raft }) => (raft!.context === 7 ? [] : [raft!.index]));
     expect(indexes).toEqual(Array.from({ length: stalled + 200 }, (_, i) => i));
@@ -84,7 +84,7 @@ describe('a member that does not read', () => {
     expect(contexts()).toEqual([2, 3, 4, 5, 6, 7, 8, 9, 10, 11]);
   });
 
-  it('delays neither the other lane nor another member', async () => {
+  it('does not delay the other lane or other members', async () => {
     const [one, three] = [await startMember(1n), await startMember(3n)];
     const raw = await startRawMember(2n);
     one.transport.setMembers([raw.address(), three.address()]);
@@ -100,7 +100,7 @@ describe('a member that does not read', () => {
     expect(one.unreachable).toEqual([]);
   });
 
-  it('loses snapshot chunks without a report, because their receiver requests them again', async () => {
+  it('misses snapshot chunks without a report, because the receiver requests them again', async () => {
     const one = await startMember(1n, { limits: { backlogMessagesMax: 5 } });
     const raw = await startRawMember(2n);
     one.transport.setMembers([raw.address()]);
@@ -114,7 +114,7 @@ describe('a member that does not read', () => {
     expect(one.unreachable).toEqual([]);
   });
 
-  it('is disconnected when it does not read for too long', async () => {
+  it('is disconnected after stalling for too long', async () => {
     const one = await startMember(1n, { limits: { pingIntervalMs: 20 } });
     const raw = await startRawMember(2n, { paused: true });
     one.transport.setMembers([raw.address()]);
@@ -131,7 +131,7 @@ describe('a member that does not read', () => {
     ['stream', { pingsUnansweredMax: 1, bulkPingsUnansweredMax: 9 }],
     ['bulk', { pingsUnansweredMax: 9, bulkPingsUnansweredMax: 1 }],
   ] as const)(
-    'stays connected while it reads, however slowly, although its pongs wait behind the data (%s)',
+    'stays connected as long as it makes progress, even if its pongs are delayed by data (%s)',
     async (lane, pings) => {
       const raw = await startRawMember(2n, { paused: true });
       const link = new PeerLink(

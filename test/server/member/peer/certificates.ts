@@ -1,7 +1,6 @@
 /**
- * Certificates for tests, valid for a century; they protect nothing. `ca` has signed `member` (localhost,
- * member.example, 127.0.0.1) and `guest` (guest.example, 127.0.0.1). `other` is self-signed for 127.0.0.1 and claims to
- * be `member`.
+ * Test-only certificates, valid for 100 years. `ca` signed `member` (localhost, member.example, 127.0.0.1) and `guest`
+ * (guest.example, 127.0.0.1). `other` is self-signed for 127.0.0.1 and claims to be `member`.
  */
 export const pem = {
   ca: `-----BEGIN CERTIFICATE-----

@@ -40,7 +40,7 @@ describe('a handshake', () => {
     expect(judged({ 'x-roster-peer-protocol': '2' })).toBe(400);
     expect(judged({ 'x-etcd-cluster-id': 'c1a6' })).toBe(412);
     expect(judged({ 'x-server-from': 'dead' })).toBe(410);
-    // Another cluster can have removed only its own members.
+    // The cluster ID is checked first, because a removal applies only within its own cluster.
     expect(judged({ 'x-server-from': 'dead', 'x-etcd-cluster-id': '1' })).toBe(412);
     expect(judged({ 'x-raft-to': '3' })).toBe(421);
     expect(judged({ 'x-server-from': '1' })).toBe(400);
@@ -71,7 +71,7 @@ describe('a handshake', () => {
     }
   });
 
-  it('is refused with an explanation', async () => {
+  it('is rejected with an explanation', async () => {
     const one = await startMember(1n);
     expect(await dialRaw(one.url, { headers: { 'x-etcd-cluster-id': '7' } }).ended).toEqual({
       code: 412,
@@ -85,7 +85,7 @@ describe('a handshake', () => {
     expect(text()).toMatch(/^HTTP\/1\.1 404 Not Found\r\n/);
   });
 
-  it('is refused if it is not a proper WebSocket handshake', async () => {
+  it('is rejected if it is not a valid WebSocket handshake', async () => {
     const one = await startMember(1n);
     const { socket, text, closed } = tcp(one.url);
     const headers = Object.entries(proper).map(([name, value]) => `${name}: ${value}\r\n`);
@@ -96,7 +96,7 @@ describe('a handshake', () => {
     expect(text()).toMatch(/^HTTP\/1\.1 400 Bad Request\r\n/);
   });
 
-  it('may be reset by the client before the refusal is sent', async () => {
+  it('may be reset by the client before the rejection is sent', async () => {
     const one = await startMember(1n);
     for (let i = 0; i < 20; i++) {
       const { socket } = tcp(one.url);
@@ -127,7 +127,7 @@ describe('invalid data from a member', () => {
     ],
   ];
 
-  it.each(wrong)('%s: closes this connection and no other', async (_what, send, code) => {
+  it.each(wrong)('%s closes only that connection', async (_what, send, code) => {
     const one = await startMember(1n);
     const [bad, good] = [dialRaw(one.url), dialRaw(one.url, { from: 3n })];
     await Promise.all([bad.ready, good.ready]);
@@ -147,7 +147,7 @@ describe('invalid data from a member', () => {
     await until(() => one.received.length === 2);
   });
 
-  it('messages before the invalid one in a frame are accepted', async () => {
+  it('does not discard earlier messages in the same frame', async () => {
     const one = await startMember(1n);
     const { socket, ready, ended } = dialRaw(one.url);
     await ready;
@@ -156,7 +156,7 @@ describe('invalid data from a member', () => {
     expect(one.received.map((message) => message.raft!.context)).toEqual([1]);
   });
 
-  it('a frame above the size limit closes the connection, one of exactly that size is accepted', async () => {
+  it('a frame at the size limit is accepted and a larger one closes the connection', async () => {
     const fits = encodeFrame(append(2n, 1n, 1, 3000));
     const one = await startMember(1n, { limits: { messageBytesMax: fits.length, frameBytesTarget: 1000 } });
     const { socket, ready, ended } = dialRaw(one.url);
@@ -167,7 +167,7 @@ describe('invalid data from a member', () => {
     expect(one.received).toHaveLength(1);
   });
 
-  it('a frame with too many messages closes the connection, one with as many as allowed is accepted', async () => {
+  it('a frame at the message limit is accepted and one over it closes the connection', async () => {
     const one = await startMember(1n, { limits: { frameMessagesMax: 3 } });
     const { socket, ready, ended } = dialRaw(one.url);
     await ready;
@@ -190,7 +190,7 @@ describe('invalid data from a member', () => {
         const { socket, ready, ended } = dialRaw(one.url, { from: 5n });
         await ready;
         for (const piece of pieces) {
-          // Either below the WebSocket, or as the content of its frames.
+          // Write to the underlying TCP socket or send as a WebSocket frame payload.
           if (raw) (socket as unknown as { _socket: { write(data: Uint8Array): void } })._socket.write(piece);
           else socket.send(piece);
         }
@@ -220,12 +220,12 @@ describe('invalid data from a member', () => {
     await until(() => one.server.sockets === 0);
   });
 
-  it('a flood of pings whose pongs are not read closes the connection', async () => {
+  it('a ping flood that never reads the pongs closes the connection', async () => {
     const one = await startMember(1n);
     const { socket, ready, ended } = dialRaw(one.url);
     await ready;
     socket.pause();
-    // Without a limit this would fill the memory with pongs.
+    // Without a limit, the queued pongs would exhaust memory.
     const flood = setInterval(() => {
       for (let i = 0; i < 5000 && socket.readyState === WebSocket.OPEN; i++) socket.ping(Buffer.alloc(125));
     }, 0);
@@ -237,7 +237,7 @@ describe('invalid data from a member', () => {
 });
 
 describe('limits', () => {
-  it('a member has one connection for each lane, and a newer one replaces it', async () => {
+  it('a member has one connection per lane, and a new connection replaces the old one', async () => {
     const one = await startMember(1n);
     const first = dialRaw(one.url);
     await first.ready;
@@ -253,7 +253,7 @@ describe('limits', () => {
     await third.ready;
   });
 
-  it('connections from unknown members are limited, those from known members are not', async () => {
+  it('the connection limit applies only to unknown members', async () => {
     const one = await startMember(1n, { limits: { strangersMax: 2 } });
     one.server.setMembers([1n, 2n], []);
     const strangers = [dialRaw(one.url, { from: 10n }), dialRaw(one.url, { from: 11n })];
@@ -269,7 +269,7 @@ describe('limits', () => {
     await again.ready;
     sendFrame(again.socket, heartbeat(11n, 1n));
     await until(() => one.received.length === 2);
-    // Nothing is kept for unknown members that have disconnected.
+    // No state is retained for unknown members after they disconnect.
     for (const { socket } of [...strangers, again]) socket.terminate();
     await until(() => one.server.counters().size === 1);
     const next = dialRaw(one.url, { from: 12n });
@@ -278,7 +278,7 @@ describe('limits', () => {
     await until(() => one.received.length === 3);
   });
 
-  it('sockets are limited in number', async () => {
+  it('the number of sockets is limited', async () => {
     const one = await startMember(1n, { limits: { connectionsMax: 3 } });
     const held = [tcp(one.url), tcp(one.url), tcp(one.url)];
     await until(() => one.server.sockets === 3);
@@ -291,7 +291,7 @@ describe('limits', () => {
     expect(socket.readyState).toBe(WebSocket.OPEN);
   });
 
-  it('headers are limited in size and time', async () => {
+  it('headers have a size limit and a timeout', async () => {
     const limits = { requestTimeoutMs: 50, requestCheckIntervalMs: 10, headerBytesMax: 1024 };
     const one = await startMember(1n, { limits });
     const long = tcp(one.url);
@@ -302,7 +302,7 @@ describe('limits', () => {
     slow.socket.write('GET /version HTTP/1.1\r\n');
     await slow.closed;
     expect(slow.text()).toMatch(/^HTTP\/1\.1 408 /);
-    // A client that sends nothing at all.
+    // A client that sends nothing is also disconnected.
     await tcp(one.url).closed;
   });
 });

@@ -47,7 +47,7 @@ describe('the HTTP endpoints on a peer URL', () => {
     });
   });
 
-  it('return the hash of the keys at a revision, or the reason why there is none', async () => {
+  it('return the KV hash at a revision, or an error explaining why it is unavailable', async () => {
     const answer = { hash: 0xffff_ffff, revision: 7, compactRevision: -1, currentRevision: 9 };
     const one = await startMember(1n, {
       hashKv: (revision) => (revision === 7 ? Promise.resolve(answer) : Promise.reject(rosterError('Compacted'))),
@@ -84,13 +84,13 @@ describe('the HTTP endpoints on a peer URL', () => {
 });
 
 describe('a request to a cluster', () => {
-  it('returns its id and its members, with all 64 bits', async () => {
+  it('returns the cluster ID and members without losing 64-bit precision', async () => {
     const one = await startMember(1n, { members: () => members });
     expect(await fetchMembers([one.url], { timeoutMs: 10_000 })).toEqual({ clusterId: CLUSTER, members });
     expect(await fetchVersion([one.url], { timeoutMs: 10_000 })).toEqual(versions('3.7.0', ''));
   });
 
-  it('tries one member after the other until one answers', async () => {
+  it('tries each member in turn until one responds', async () => {
     const { url: silent } = await startTcp(() => {});
     const refusing = await answering('not now\n', 'HTTP/1.1 503 Service Unavailable\r\n');
     const one = await startMember(1n, { members: () => members });
@@ -142,7 +142,7 @@ describe('a request to a cluster', () => {
     expect(error.message).toMatch(/response exceeds 1048576 bytes$/);
   });
 
-  it('ends with its signal, and times out when a response never ends', async () => {
+  it('honors its abort signal and times out on an incomplete response', async () => {
     const { url } = await startTcp((socket) => socket.write('HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\n['));
     expect(((await fails([url], 50)) as Error).message).toBe(`no member responded: ${url}: no response within 50 ms`);
     const stop = new AbortController();

@@ -9,8 +9,8 @@ function queue(changes: Parameters<typeof peerLimits>[0]): OutgoingQueue {
   return new OutgoingQueue(peerLimits(changes));
 }
 
-describe('the queue of a connection', () => {
-  it('sends urgent messages first, and otherwise keeps the order', () => {
+describe('OutgoingQueue', () => {
+  it('sends urgent messages first and otherwise preserves order', () => {
     const one = queue({});
     one.push(item(1));
     one.push(item(2));
@@ -27,14 +27,14 @@ describe('the queue of a connection', () => {
     expect(one.takeFrame()?.bytes).toEqual(Buffer.from([2, 3, 4]));
   });
 
-  it('refuses messages when the backlog has reached its limit in number', () => {
+  it('rejects messages once the backlog reaches its count limit', () => {
     const one = queue({ backlogMessagesMax: 3 });
     expect([1, 2, 3, 4].map((mark) => one.push(item(mark, 1)))).toEqual([true, true, true, false]);
     expect(one.takeFrame()?.bytes).toEqual(Buffer.from([1, 2, 3]));
     expect(one.push(item(5))).toBe(true);
   });
 
-  it('refuses messages beyond the limit of the backlog in bytes, but accepts any single one', () => {
+  it("rejects messages beyond the backlog's byte limit, but accepts any message into an empty backlog", () => {
     const one = queue({ backlogBytesMax: 10 });
     expect([one.push(item(1, 10)), one.push(item(2, 1))]).toEqual([true, false]);
     one.takeFrame();
@@ -42,7 +42,7 @@ describe('the queue of a connection', () => {
     expect(one.bytes).toBe(11);
   });
 
-  it('keeps frames within their limits, but puts at least one message into each', () => {
+  it('keeps frames within their limits, but includes at least one message per frame', () => {
     const bytes = queue({ frameBytesTarget: 10 });
     for (const length of [5, 5, 1, 11, 1]) bytes.push(item(7, length));
     const lengths = () => [1, 2, 3].map(() => bytes.takeFrame()?.bytes.length);

@@ -17,7 +17,7 @@ import { runs } from '../../../support/tier.ts';
 import { append, chunk, heartbeat, raft } from './rig.ts';
 
 describe('frames', () => {
-  it('can be joined end to end, and then contain the messages of all', () => {
+  it('can be concatenated into one frame that contains all their messages', () => {
     const messages = [heartbeat(1n, 2n, 7), append(1n, 2n, 5, 300), chunk(1n, 2n, 9n)];
     const decoded = decodeFrame(Buffer.concat(messages.map(encodeFrame)), 3);
     expect(decoded.map((message) => Buffer.from(encodeFrame(message)))).toEqual(
@@ -26,7 +26,7 @@ describe('frames', () => {
     expect(decoded[1]!.raft!.entries[0]!.data.length).toBe(300);
   });
 
-  it('are refused at the first message beyond the limit, before the rest is read', () => {
+  it('are rejected at the first message over the limit, before the rest is read', () => {
     const frame = Buffer.concat([
       encodeFrame(heartbeat(1n, 2n)),
       encodeFrame(heartbeat(1n, 2n)),
@@ -37,13 +37,13 @@ describe('frames', () => {
     expect(decodeFrame(frame.subarray(0, -2), 2)).toHaveLength(2);
   });
 
-  it('may contain fields of later releases', () => {
+  it('may contain unknown fields from later versions', () => {
     const unknown = Buffer.from([0x12, 0x01, 0x00]);
     const frame = Buffer.concat([unknown, encodeFrame(heartbeat(1n, 2n)), unknown]);
     expect(decodeFrame(frame, 1)).toHaveLength(1);
   });
 
-  it('cause a RosterError if they are invalid, never another error', () => {
+  it('throw only RosterError when invalid', () => {
     const damaged = fc
       .tuple(fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 6 }), fc.nat())
       .map(([changes, cut]) => {
@@ -68,7 +68,7 @@ describe('frames', () => {
 });
 
 describe('urgent messages', () => {
-  it('are queries, replies and all of Raft but APPEND, never those that carry data', () => {
+  it('include queries, replies and all Raft messages except APPEND, but never messages that carry data', () => {
     const urgent = Object.keys(MessageType.values).filter((type) =>
       isUrgent(raft(type as keyof typeof MessageType.values, 1n, 2n)),
     );

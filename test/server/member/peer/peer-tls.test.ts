@@ -6,7 +6,7 @@ import { startCluster } from '../../../support/roster.ts';
 import { Authority, hasOpenssl } from '../../transport/tls/authority.ts';
 import { pem } from './certificates.ts';
 
-/** Members that use TLS between each other, configured by flags. */
+/** Peer TLS between real members, configured with flags. */
 let folder: string;
 beforeAll(async () => {
   folder = await mkdtemp(join(tmpdir(), 'roster-peer-tls-'));
@@ -34,7 +34,7 @@ async function tlsFlags(identity: 'member' | 'guest'): Promise<string[]> {
   ];
 }
 
-it('three members form a cluster over TLS, and refuse one whose certificate has another name', {
+it('three members form a cluster over TLS and reject a peer whose certificate name is not allowed', {
   timeout: 120_000,
 }, async () => {
   const cluster = await startCluster(3, await tlsFlags('member'), 'https');
@@ -46,7 +46,7 @@ it('three members form a cluster over TLS, and refuse one whose certificate has 
     third!.launch(await tlsFlags('guest'));
     await expect.poll(() => first!.log, { timeout: 20_000 }).toContain('rejected connection on peer endpoint');
     await expect.poll(() => third!.log, { timeout: 20_000 }).toContain('cannot reach peer');
-    // The others do not connect to it either, because the names of a server certificate are checked, too.
+    // The others do not connect to it either, because server certificate names are also checked.
     await expect
       .poll(() => first!.log, { timeout: 20_000 })
       .toContain('the certificate does not match any allowed common name or hostname');
@@ -57,7 +57,7 @@ it('three members form a cluster over TLS, and refuse one whose certificate has 
   }
 });
 
-it.skipIf(!hasOpenssl)('members replace certificates and authorities under load without a failed request', async () => {
+it.skipIf(!hasOpenssl)('members rotate certificates and CAs under load without failing a request', async () => {
   const [ours, theirs] = [new Authority('ours'), new Authority('theirs')];
   const write = async (cert: string, key: string, ca: string) => {
     await file('rotating.key', key);
@@ -102,7 +102,7 @@ it.skipIf(!hasOpenssl)('members replace certificates and authorities under load 
     await rotate(first.cert, first.key, ours.cert + theirs.cert);
     await rotate(second.cert, second.key, ours.cert + theirs.cert);
     await rotate(second.cert, second.key, theirs.cert);
-    // New connections in both directions must work with the new authority alone.
+    // New connections in both directions must work with only the new CA.
     await three!.terminate();
     await three!.start();
     await expect.poll(() => three!.log, { timeout: 30_000 }).toContain('connected to peer');

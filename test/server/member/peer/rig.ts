@@ -1,6 +1,7 @@
 /**
- * Members without a store: real servers and transports on 127.0.0.1 that record what they receive and report, and raw
- * peers, sockets and a proxy to disturb them. `closeAll` closes everything that was started here.
+ * Peer transport test harness. Provides members without a store (real servers and transports on 127.0.0.1 that record
+ * what they receive and report), plus raw peers, sockets and a proxy for fault injection. `closeAll` closes everything
+ * started here.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { Writable } from 'node:stream';
@@ -22,7 +23,9 @@ import type { Tls } from '../../../../server/transport/tls/tls.ts';
 export const CLUSTER = 0xc1a5n;
 const HOST = '127.0.0.1';
 
-/** Short enough for tests that wait for these times, long enough for the others on a busy machine. */
+/**
+ * Short enough for tests that wait for these timeouts, and long enough for the other tests to pass on a busy machine.
+ */
 const QUICK: Partial<PeerLimits> = { redialMinMs: 5, redialMaxMs: 20, stableMs: 0, closeGraceMs: 200 };
 
 const open: (() => unknown)[] = [];
@@ -50,7 +53,7 @@ export interface MemberOptions {
   /** The URL to listen on. Its host is also used for dialing. */
   url?: string;
   limits?: Partial<PeerLimits>;
-  /** The snapshot that its cluster was restored from. */
+  /** The snapshot from which the member's cluster was restored. */
   origin?: string;
   hasLeader?: boolean;
   members?: () => readonly Member[];
@@ -66,11 +69,11 @@ export interface TestMember {
   readonly received: PeerMessage[];
   readonly unreachable: bigint[];
   readonly removed: string[];
-  /** Its own id, once it learns that its data belongs to another cluster. */
+  /** Records the member's own ID when it learns that its data belongs to another cluster. */
   readonly foreign: bigint[];
   /** The peer URLs that each member has announced. */
   readonly announced: ReadonlyMap<bigint, readonly string[]>;
-  /** Log records with their fields. */
+  /** Parsed log records. */
   readonly log: Record<string, unknown>[];
   address(): { id: bigint; peerUrls: string[] };
 }
@@ -133,7 +136,7 @@ export async function startMember(id: bigint, options: MemberOptions = {}): Prom
   };
 }
 
-/** Waits until `from` has both its connections to `to`. */
+/** Waits until both of `from`'s connections to `to` are open. */
 export async function connected(from: TestMember, to: { id: bigint }): Promise<void> {
   await until(() => from.transport.counters().get(to.id)?.connections === 2);
 }
@@ -161,11 +164,11 @@ export function chunk(from: bigint, to: bigint, snapshot: bigint, bytes = 10): P
 export interface RawConnection {
   readonly lane: Lane;
   readonly socket: WebSocket;
-  /** One list of messages for each frame. */
+  /** The messages in each received frame. */
   readonly frames: PeerMessage[][];
 }
 
-/** The receiving side as a bare WebSocket server, which records frames and can stop reading. */
+/** Starts a bare WebSocket server that acts as the receiving peer. It records frames and can stop reading. */
 export async function startRawMember(id: bigint, options: { paused?: boolean } = {}) {
   const connections: RawConnection[] = [];
   const server = new WebSocketServer({ host: HOST, port: 0, perMessageDeflate: false });
@@ -193,13 +196,13 @@ export async function startRawMember(id: bigint, options: { paused?: boolean } =
 
 export interface Dialed {
   readonly socket: WebSocket;
-  /** Resolves when the connection has ended. A refusal has its HTTP status and text. */
+  /** Resolves when the connection closes. For a rejected handshake, the result is the HTTP status and body. */
   readonly ended: Promise<{ code: number; text: string }>;
-  /** Resolves when the connection is open or has ended. */
+  /** Resolves when the connection opens or closes. */
   readonly ready: Promise<unknown>;
 }
 
-/** Opens a connection to a member, with any headers. */
+/** Opens a connection to a member with arbitrary headers. */
 export function dialRaw(
   url: string,
   options: { from?: bigint; to?: bigint; lane?: Lane; headers?: Record<string, string> } = {},
@@ -230,7 +233,7 @@ export function sendFrame(socket: WebSocket, ...messages: PeerMessage[]): void {
   socket.send(Buffer.concat(messages.map(encodeFrame)));
 }
 
-/** A TCP connection with the text that it received. */
+/** Opens a raw TCP connection and records the data it receives. */
 export function tcp(url: string): { socket: Socket; text: () => string; closed: Promise<void> } {
   const socket = connect(Number(new URL(url).port), HOST);
   open.push(() => socket.destroy());
@@ -242,7 +245,7 @@ export function tcp(url: string): { socket: Socket; text: () => string; closed: 
   return { socket, text: () => text, closed: new Promise((resolve) => socket.once('close', () => resolve())) };
 }
 
-/** A TCP server on a free port. */
+/** Starts a TCP server on a free port. */
 export async function startTcp(onConnection: (socket: Socket) => void): Promise<{ url: string; server: Server }> {
   const sockets = new Set<Socket>();
   const server = createServer((socket) => {
@@ -259,7 +262,9 @@ export async function startTcp(onConnection: (socket: Socket) => void): Promise<
   return { url: `http://${HOST}:${(server.address() as { port: number }).port}`, server };
 }
 
-/** Forwards connections to `target`. `freeze` stops the data without closing a socket; `cut` closes all sockets. */
+/**
+ * Forwards connections to `target`. `freeze` drops all data without closing any socket, and `cut` closes all sockets.
+ */
 export async function startProxy(target: string) {
   const pairs = new Set<[Socket, Socket]>();
   let frozen = false;

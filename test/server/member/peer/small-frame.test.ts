@@ -5,7 +5,7 @@ import { SMALL_FRAME_BYTES_MAX, smallFrame } from '../../../../server/member/pee
 
 const { Receiver } = createRequire(import.meta.url)('ws');
 
-it.each([1, 125, 126, 127, 256, SMALL_FRAME_BYTES_MAX])('a server of ws reads a frame of %i bytes', async (length) => {
+it.each([1, 125, 126, 127, 256, SMALL_FRAME_BYTES_MAX])('a ws server parses a frame of %i bytes', async (length) => {
   const payload = Buffer.alloc(length, 'abc');
   const receiver = new Receiver({ isServer: true });
   const received = once(receiver, 'message');

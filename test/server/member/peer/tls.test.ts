@@ -17,7 +17,7 @@ const member = tls(pem.member, demand);
 const guest = tls(pem.guest);
 const stranger = tls(pem.other);
 
-/** Why member 1 with `dialing` cannot reach member 2 with `listening`; '' if it can. */
+/** Dials member 2 (`listening`) from member 1 (`dialing`). Returns the failure reason, or '' on success. */
 async function reasonAgainst(dialing: Tls | undefined, listening: Tls): Promise<string> {
   const one = await startMember(1n, dialing === undefined ? {} : { tls: dialing });
   const two = await startMember(2n, { tls: listening, url });
@@ -44,7 +44,7 @@ describe('TLS between members', () => {
     one.transport.send([append(1n, 2n, 1, 1_000_000), chunk(1n, 2n, 1n, 2_000_000), heartbeat(1n, 2n)]);
     two.transport.send([heartbeat(2n, 1n)]);
     await until(() => two.received.length === 3 && one.received.length === 1);
-    // Pings count as received bytes with TLS, too.
+    // Pings also count as received bytes over TLS.
     await until(() => one.transport.counters().get(2n)!.roundTripMs > 0);
     expect({ oneUnreachable: one.unreachable, twoUnreachable: two.unreachable }).toEqual({
       oneUnreachable: [],
@@ -57,7 +57,7 @@ describe('TLS between members', () => {
     expect(await reasonAgainst(open, member)).toMatch(/certificate required|ECONNRESET|socket hang up/);
   });
 
-  it('requires that the authority has signed the client certificate', async () => {
+  it('requires the client certificate to be signed by the CA', async () => {
     expect(await reasonAgainst(guest, member)).toBe('');
     expect(await reasonAgainst(stranger, member)).toMatch(/unknown ca|ECONNRESET|socket hang up/);
   });
@@ -74,7 +74,7 @@ describe('TLS between members', () => {
     ).toMatch(cut);
   });
 
-  it('rejects a server certificate that the authority has not signed or that is for another host', async () => {
+  it('rejects a server certificate that is not signed by the CA or is for another host', async () => {
     expect(await reasonAgainst(open, stranger)).toMatch(/self-signed certificate/);
     expect(await reasonAgainst(undefined, member)).toMatch(/certificate/);
     const one = await startMember(1n, { tls: open });
@@ -90,7 +90,7 @@ describe('TLS between members', () => {
     await expect(fetchMembers([two.url], { timeoutMs: 10_000 })).rejects.toThrow(/certificate/);
   });
 
-  it('closes a connection without a handshake after a timeout', async () => {
+  it('closes a connection that does not complete the handshake in time', async () => {
     const two = await startMember(2n, { tls: member, url, limits: { tlsHandshakeTimeoutMs: 50 } });
     const socket = connect(Number(new URL(two.url).port), '127.0.0.1');
     socket.on('error', () => {});
@@ -99,7 +99,7 @@ describe('TLS between members', () => {
 });
 
 describe('invalid credentials', () => {
-  it('are refused at start and while dialing', async () => {
+  it('are rejected at startup and when dialing', async () => {
     const broken = tls({ cert: pem.member.cert, key: 'no key' });
     await expect(startMember(1n, { tls: broken, url })).rejects.toThrow(/^cannot listen for peers on https:/);
     const one = await startMember(1n, { tls: broken });

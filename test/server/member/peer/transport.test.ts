@@ -24,7 +24,7 @@ afterEach(closeAll);
 
 const bytesOf = (messages: readonly PeerMessage[]) =>
   messages.map((one) => Buffer.from(encodeFrame(one)).toString('hex'));
-/** A URL on which nothing listens: its port was released again. */
+/** Returns a URL that nothing listens on, by binding a port and releasing it. */
 async function deadUrl(): Promise<string> {
   const { url, server } = await startTcp(() => {});
   await new Promise((resolve) => server.close(resolve));
@@ -71,7 +71,7 @@ describe('messages between members', () => {
     await until(() => stranger.received.length === 1);
   });
 
-  it('share a frame if they are sent in one task, urgent ones first; each lane has its own frames', async () => {
+  it('share a frame when sent in the same task, with urgent messages first and separate frames per lane', async () => {
     const one = await startMember(1n);
     const raw = await startRawMember(2n);
     one.transport.setMembers([raw.address()]);
@@ -85,7 +85,7 @@ describe('messages between members', () => {
     expect(raw.of('bulk').frames.map((frame) => frame.map((message) => message.chunk!.snapshot))).toEqual([[3n]]);
   });
 
-  it('may linger until the next one is sent, or for a short time, and keep their order', async () => {
+  it('may linger until the next send or a short timeout, and keep their order', async () => {
     const one = await startMember(1n, { limits: { lingerMs: 100 } });
     const raw = await startRawMember(2n);
     one.transport.setMembers([raw.address()]);
@@ -105,7 +105,7 @@ describe('messages between members', () => {
     expect(indexes()).toEqual([[1, 2], [3, 4], [5, 6], [7]]);
   });
 
-  it('are dropped if they are for an unknown member or for the member itself', async () => {
+  it('are dropped if addressed to an unknown member or to the sender itself', async () => {
     const one = await startMember(1n);
     one.transport.setMembers([one.address()]);
     one.transport.send([heartbeat(1n, 1n), heartbeat(1n, 5n)]);
@@ -118,7 +118,7 @@ describe('messages between members', () => {
     expect(() => one.transport.send([heartbeat(2n, 3n)])).toThrow(/the sender of a message must be this member/);
   });
 
-  it('wait for a dial in progress if they are urgent; others are lost, and reported after send() returns', async () => {
+  it('wait for a pending dial if urgent, and are otherwise dropped and reported after send() returns', async () => {
     const [one, two] = [await startMember(1n), await startMember(2n)];
     one.transport.setMembers([two.address()]);
     one.transport.send([append(1n, 2n, 1), heartbeat(1n, 2n, 4)]);
@@ -129,7 +129,7 @@ describe('messages between members', () => {
     expect(one.transport.counters().get(2n)!.sendFailures).toBe(1);
   });
 
-  it('wait no longer than one dial', async () => {
+  it('wait for at most one dial attempt', async () => {
     const one = await startMember(1n);
     one.transport.setMembers([{ id: 2n, peerUrls: [await deadUrl()] }]);
     one.transport.send([heartbeat(1n, 2n), heartbeat(1n, 2n)]);
@@ -138,7 +138,7 @@ describe('messages between members', () => {
     expect(one.transport.activeSince(2n)).toBeUndefined();
   });
 
-  it('are sent up to exactly the size limit, and dropped above it', async () => {
+  it('are sent up to the size limit and dropped above it', async () => {
     const fits = encodeFrame(append(1n, 2n, 1, 5000)).length;
     const [one, two] = [
       await startMember(1n, { limits: { messageBytesMax: fits, frameBytesTarget: 1000 } }),
@@ -157,7 +157,7 @@ describe('messages between members', () => {
 });
 
 describe('a connection', () => {
-  it('is reported when it is lost, and restored when the member is back', async () => {
+  it('is reported when lost and restored when the member returns', async () => {
     const one = await startMember(1n);
     const first = await startMember(2n);
     one.transport.setMembers([first.address()]);
@@ -172,7 +172,7 @@ describe('a connection', () => {
     await until(() => again.received.length === 1);
   });
 
-  it('is restored after a break at any point of the data', async () => {
+  it('is restored after being cut at any point in the stream', async () => {
     const [one, two] = [await startMember(1n), await startMember(2n)];
     const proxy = await startProxy(two.url);
     one.transport.setMembers([{ id: 2n, peerUrls: [proxy.url] }]);
@@ -190,7 +190,7 @@ describe('a connection', () => {
     expect(two.server.counters().get(1n)!.receiveFailures).toBe(0);
   });
 
-  it('is closed when the other side goes silent', async () => {
+  it('is closed when the peer stops responding', async () => {
     const [one, two] = [await startMember(1n, { limits: { pingIntervalMs: 20 } }), await startMember(2n)];
     const proxy = await startProxy(two.url);
     one.transport.setMembers([{ id: 2n, peerUrls: [proxy.url] }]);
@@ -205,7 +205,7 @@ describe('a connection', () => {
     await connected(one, two);
   });
 
-  it('is closed by the dialed member, too, when nothing arrives any more', async () => {
+  it('is also closed by the dialed member when it stops receiving data', async () => {
     const [one, two] = [await startMember(1n), await startMember(2n, { limits: { pingIntervalMs: 20 } })];
     const proxy = await startProxy(two.url);
     one.transport.setMembers([{ id: 2n, peerUrls: [proxy.url] }]);
@@ -218,7 +218,7 @@ describe('a connection', () => {
     );
   });
 
-  it('stays open while both sides are alive, however little they send', async () => {
+  it('stays open while both sides are alive, even when idle', async () => {
     const limits = { pingIntervalMs: 10, pingsUnansweredMax: 50, silentIntervalsMax: 50 };
     const [one, two] = [await startMember(1n, { limits }), await startMember(2n, { limits })];
     one.transport.setMembers([two.address()]);
@@ -249,7 +249,7 @@ describe('the transport', () => {
     expect(one.transport.counters().get(2n)!.dialsFailed).toBe(6);
   });
 
-  it('follows members that are added, moved and removed', async () => {
+  it('tracks members that are added, moved and removed', async () => {
     const [one, two, three] = [await startMember(1n), await startMember(2n), await startMember(3n)];
     one.transport.setMembers([one.address(), two.address()]);
     await connected(one, two);
@@ -259,7 +259,7 @@ describe('the transport', () => {
     await connected(one, three);
     expect(one.transport.activeSince(2n)).toBe(since);
 
-    // An additional URL does not affect the connection to a URL that stays.
+    // Adding a URL does not affect the connection to an existing URL.
     one.transport.setMembers([{ id: 2n, peerUrls: ['http://127.0.0.1:1', two.url] }, three.address()]);
     await pause(20);
     expect(one.transport.activeSince(2n)).toBe(since);
@@ -291,17 +291,17 @@ describe('the transport', () => {
     await connected(one, two);
   });
 
-  it('gives up a member that accepts the connection and does not answer in time', async () => {
+  it('times out on a member that accepts the connection but does not respond', async () => {
     const one = await startMember(1n, { limits: { dialTimeoutMs: 30 } });
     const { url } = await startTcp((socket) => {
-      // A handshake that never ends.
+      // The handshake never completes.
       socket.write('HTTP/1.1 101 Switching Protocols\r\n');
     });
     one.transport.setMembers([{ id: 2n, peerUrls: [url] }]);
     await until(() => one.log.some(({ reason }) => reason === 'no response within 30 ms'));
   });
 
-  it('is refused by a member of another cluster, and logs once what to do', async () => {
+  it('is rejected by a member of another cluster and logs the remedy once', async () => {
     const [one, two] = [await startMember(1n), await startMember(2n, { clusterId: 0xbadn })];
     one.transport.setMembers([two.address()]);
     await until(() => one.transport.counters().get(2n)!.dialsFailed >= 10);
@@ -312,7 +312,7 @@ describe('the transport', () => {
     expect(one.removed).toEqual([]);
   });
 
-  it('is refused by a member with another id than expected', async () => {
+  it('is rejected by a member with an unexpected ID', async () => {
     const [one, three] = [await startMember(1n), await startMember(3n)];
     one.transport.setMembers([{ id: 2n, peerUrls: [three.url] }]);
     await until(() =>
@@ -323,7 +323,7 @@ describe('the transport', () => {
 });
 
 describe('a removed member', () => {
-  it('is disconnected, refused from then on, and notified once', async () => {
+  it('is disconnected, rejected from then on, and notified once', async () => {
     const [one, two] = [await startMember(1n), await startMember(2n)];
     one.transport.setMembers([two.address()]);
     await connected(one, two);
@@ -332,13 +332,13 @@ describe('a removed member', () => {
     await until(() => one.transport.counters().get(2n)!.dialsFailed >= 6);
     expect(one.removed).toEqual(['member 1 has been removed from the cluster']);
     expect(one.transport.counters().get(2n)!.connections).toBe(0);
-    // It stays removed, whatever changes later.
+    // The removal is permanent, regardless of later membership changes.
     two.server.setMembers([2n, 1n], []);
     const { dialsFailed } = one.transport.counters().get(2n)!;
     await until(() => one.transport.counters().get(2n)!.dialsFailed > dialsFailed + 2);
   });
 
-  it('is not notified by a web server that happens to return 410', async () => {
+  it('is not inferred from an unrelated web server that returns 410', async () => {
     const one = await startMember(1n);
     const web = createServer((_request, response) => response.writeHead(410).end('gone'));
     await new Promise<void>((resolve) => web.listen(0, '127.0.0.1', resolve));
@@ -373,8 +373,8 @@ describe('a removed member', () => {
   });
 });
 
-describe('a member restored from a snapshot alone', () => {
-  it('is refused by the others, and notified by those that have a leader', async () => {
+describe('a member restored from a snapshot on its own', () => {
+  it('is rejected by the other members and notified by those that have a leader', async () => {
     const restored = await startMember(1n, { origin: '7-1-30-0' });
     const running = { origin: '', hasLeader: false };
     const two = await startMember(2n, running);
@@ -388,7 +388,7 @@ describe('a member restored from a snapshot alone', () => {
     expect(two.foreign).toEqual([]);
   });
 
-  it('can connect to members restored from the same snapshot, and to one without a state', async () => {
+  it('can connect to members restored from the same snapshot and to a member with no state', async () => {
     const [one, two] = [await startMember(1n, { origin: '7-1-30-0' }), await startMember(2n, { origin: '7-1-30-0' })];
     const joining = await startMember(3n);
     one.transport.setMembers([two.address(), joining.address()]);
@@ -415,7 +415,7 @@ describe('closing', () => {
     expect(one.unreachable).toEqual([]);
   });
 
-  it('does not wait for members that do not read, before or after the handshake', async () => {
+  it('does not wait for stalled members, before or after the handshake', async () => {
     const one = await startMember(1n, { limits: { closeGraceMs: 30 } });
     const raw = await startRawMember(2n, { paused: true });
     const { url: silent } = await startTcp(() => {});
@@ -427,7 +427,7 @@ describe('closing', () => {
     expect(one.transport.counters().size).toBe(0);
   });
 
-  it('ends the connections of other members, and idle sockets', async () => {
+  it('closes incoming peer connections and idle sockets', async () => {
     const [one, two] = [await startMember(1n), await startMember(2n)];
     one.transport.setMembers([two.address()]);
     await connected(one, two);

@@ -24,13 +24,13 @@ const well: ProblemSources = {
 const named = (sources: Partial<ProblemSources>) => problemsOf({ ...well, ...sources });
 
 describe('a member reports', () => {
-  it('nothing while all is well', () => {
+  it('nothing when healthy', () => {
     const members = [{ ...defaults(Member), ID: 2n, name: 'b', peerURLs: ['http://b:2380'] }];
     expect(named({ members: () => members, urlOf: () => 'http://b:2380' })).toEqual([]);
     expect(named({ members: () => members, urlOf: () => undefined })).toEqual([]);
   });
 
-  it('a full disk, an audit log that cannot be written, and settings', () => {
+  it('a full disk, an unwritable audit log and problematic settings', () => {
     const found = named({ isDiskFull: () => true, isAuditFailing: () => true, settings: () => ['--x: do y'] });
     expect(found.map(({ name, severity }) => [name, severity])).toEqual([
       ['disk_full', 'wrong'],
@@ -39,7 +39,7 @@ describe('a member reports', () => {
     ]);
   });
 
-  it('another member at an address that the cluster does not know', () => {
+  it('a peer that is reachable at an unregistered address', () => {
     const members = [{ ...defaults(Member), ID: 0xbn, name: 'b', peerURLs: ['http://old:2380'] }];
     expect(named({ members: () => members, urlOf: () => 'http://new:2380' })).toMatchObject([
       {
@@ -69,7 +69,7 @@ describe('a member reports', () => {
     if (text !== undefined) expect(problem?.text).toMatch(text);
   });
 
-  it.skipIf(!hasOpenssl)('each certificate that it uses, and changed files that it cannot use', () => {
+  it.skipIf(!hasOpenssl)('the validity of each certificate in use, and changed TLS files that are unusable', () => {
     const authority = new Authority('ours');
     afterAll(() => authority.remove());
     const past = { start: '20200101000000Z', end: '20210101000000Z' };
@@ -106,7 +106,7 @@ describe('a member reports', () => {
   });
 });
 
-it('logs a certificate that ends soon at the start, and leaves to others what they log', () => {
+it('logs an expiring certificate at startup and skips problems that are logged elsewhere', () => {
   const { log, lines } = recordingLog();
   const end = new AbortController();
   const ends = lifeProblem({ flag: 'cert-file', fromMs: 0, toMs: 90 * DAY_MS }, 80 * DAY_MS)!;

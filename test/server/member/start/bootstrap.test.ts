@@ -45,7 +45,7 @@ function start(name: Name, names: readonly Name[], state: 'new' | 'existing', as
 }
 
 describe('a new cluster', () => {
-  it('has the same members and ids on every founder', async () => {
+  it('has the same members and IDs on every initial member', async () => {
     const [a, b, c] = await Promise.all(
       (['a', 'b', 'c'] as const).map((name) => start(name, ['c', 'a', 'b'], 'new', silence)),
     );
@@ -58,14 +58,14 @@ describe('a new cluster', () => {
     expect(a!.members.map(({ name }) => name).sort()).toEqual(['a', 'b', 'c']);
   });
 
-  it('with a single member needs no answer from other members', async () => {
+  it('with a single member does not contact other members', async () => {
     const ask: AskCluster = () => {
       throw new Error('asked');
     };
     expect((await start('a', ['a'], 'new', ask)).voters).toEqual([id('a')]);
   });
 
-  it('is refused to a member that was started before and has lost its data', async () => {
+  it('cannot be bootstrapped by a member that was started before and lost its data', async () => {
     const running = {
       clusterId: clusterId([id('a'), id('b'), id('c')]),
       members: [member('a'), member('b'), member('c')],
@@ -79,7 +79,7 @@ describe('a new cluster', () => {
     await expect(start('a', ['a', 'b', 'c'], 'new', answering({ c: another }))).resolves.toBeDefined();
   });
 
-  it('is refused when the flags contradict each other', async () => {
+  it('is rejected when the flags conflict', async () => {
     await expect(start('a', ['b', 'c'], 'new', silence)).rejects.toThrow(UsageError);
   });
 });
@@ -87,7 +87,7 @@ describe('a new cluster', () => {
 describe('joining a cluster', () => {
   const three = [member('a'), member('b'), member('c')];
 
-  it('takes the ids from the cluster, and starts with an empty configuration', async () => {
+  it('takes the IDs from the cluster and starts with an empty configuration', async () => {
     const remote = { clusterId: 9n, members: [...three, added('d', { isLearner: true })] };
     const joined = await start('d', ['a', 'b', 'c', 'd'], 'existing', answering({ b: remote }));
     expect(joined.identity).toEqual({ memberId: 77n, clusterId: 9n });
@@ -97,7 +97,7 @@ describe('joining a cluster', () => {
     );
   });
 
-  it('trusts the member whose list includes the new one, not members that are behind', async () => {
+  it('trusts a member list that includes the new member over stale lists', async () => {
     const behind = { clusterId: 9n, members: three };
     const current = { clusterId: 9n, members: [...three, added('d')] };
     const ask = answering({ a: behind, b: behind, c: current });
@@ -125,12 +125,12 @@ describe('joining a cluster', () => {
       [...three, member('d')],
       /has been started before, but its data directory is empty/,
     ],
-  ])('is refused when %s', async (_what, members, message) => {
+  ])('is rejected when %s', async (_what, members, message) => {
     const ask = answering({ a: { clusterId: 9n, members } });
     await expect(start('d', ['a', 'b', 'c', 'd'], 'existing', ask)).rejects.toThrow(message);
   });
 
-  it('names the members that did not answer', async () => {
+  it('names the members that did not respond', async () => {
     await expect(start('d', ['a', 'd'], 'existing', silence)).rejects.toThrow(
       'cannot fetch cluster info from peer urls: none of the members in --initial-cluster responded (http://a:1: http://a:1 is silent)',
     );

@@ -51,7 +51,7 @@ describe('ETCD_ROOT_PASSWORD', () => {
   };
   const root = (password: string) => ({ user: 'root', password });
 
-  it('protects the store from the first request on, and never overrides later changes', async () => {
+  it('protects the store from the first request and never overrides later changes', async () => {
     let server = await start({ ETCD_ROOT_PASSWORD: PASSWORD });
     expect({ stranger: await read(), root: await read(root(PASSWORD)) }).toEqual({
       stranger: 'etcdserver: user name is empty',
@@ -96,13 +96,13 @@ describe('ETCD_ROOT_PASSWORD', () => {
   });
 });
 
-describe('warnings at startup', () => {
+describe('startup warnings', () => {
   const flags = (...args: string[]) => readServeConfiguration(args, {}).flags;
   const listen = (url: string, ...more: string[]) =>
     openWarnings(flags('--listen-client-urls', url, '--advertise-client-urls', 'http://a:1', ...more));
   const tls = ['--cert-file=c', '--key-file=k'];
 
-  it('name advertised addresses that other machines cannot connect to', () => {
+  it('name advertised addresses that other hosts cannot connect to', () => {
     const told = flags(
       '--advertise-client-urls',
       'http://0.0.0.0:2379,http://a:1',
@@ -117,7 +117,7 @@ describe('warnings at startup', () => {
     expect(wildcardWarnings(flags(), true)).toEqual([]);
   });
 
-  it('name the addresses where anyone can act as a member', () => {
+  it('name peer URLs where anyone can impersonate a member', () => {
     const told = (url: string, ...more: string[]) =>
       peerWarnings(flags('--listen-peer-urls', url, '--initial-advertise-peer-urls', 'http://a:1', ...more));
     const peerTls = ['--peer-cert-file=c', '--peer-key-file=k'];
@@ -129,7 +129,7 @@ describe('warnings at startup', () => {
     expect(told('http://127.0.0.1:2380')).toEqual([]);
   });
 
-  it('name the addresses of a store that anyone can read and change', () => {
+  it('name client URLs where anyone can read and write keys', () => {
     expect(listen('http://0.0.0.0:2379,http://127.0.0.1:2379')).toEqual([
       expect.stringContaining('anyone who can reach http://0.0.0.0:2379 can read and modify all keys'),
     ]);

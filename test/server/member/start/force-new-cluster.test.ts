@@ -27,7 +27,7 @@ function logOf(entries: readonly Entry[], commit: number): RecoveredLog {
   return { hardState: { term: 7, vote: 2n, commit }, prevIndex: first.index - 1, prevTerm: 3, entries };
 }
 
-/** The configuration after all entries, including the forced ones. */
+/** Returns the forced entries and the configuration that results from applying all entries. */
 function outcome(log: RecoveredLog, index: number, before: ConfState, self: bigint) {
   const forced = forcedEntries(log, { index, conf: before }, self);
   if (forced === undefined || forced instanceof RosterError) throw forced ?? new Error('nothing to force');
@@ -54,7 +54,7 @@ describe('forcedEntries()', () => {
     expect(contexts.map(({ remove }) => remove)).toEqual([1n, 3n]);
   });
 
-  it('removes members that were added by entries not yet applied or never committed, too', () => {
+  it('also removes members added by unapplied or uncommitted entries', () => {
     const log = logOf(
       [normal(1, 7), conf(2, 7, [{ type: ADD_VOTER, node: 4n }]), conf(3, 7, [{ type: ADD_LEARNER, node: 5n }])],
       1,
@@ -62,7 +62,7 @@ describe('forcedEntries()', () => {
     const { forced, after } = outcome(log, 1, confStateOf([1n, 2n]), 1n);
     expect(after).toEqual(confStateOf([1n]));
     expect(forced.removed).toEqual([2n, 4n, 5n]);
-    // Entries that are already part of the state are not counted again.
+    // Entries that have already been applied are not counted again.
     const applied = outcome(log, 3, { ...confStateOf([1n, 2n, 4n]), learners: [5n] }, 1n);
     expect(applied.forced.removed).toEqual([2n, 4n, 5n]);
   });
@@ -78,12 +78,12 @@ describe('forcedEntries()', () => {
     expect(forced.removed).toEqual([3n, 4n]);
   });
 
-  it('makes a learner a voter', () => {
+  it('promotes a learner to voter', () => {
     const { after } = outcome(logOf([normal(1, 1)], 1), 1, { ...confStateOf([1n]), learners: [2n] }, 2n);
     expect(after).toEqual(confStateOf([2n]));
   });
 
-  it('works for a founder whose log is still empty', () => {
+  it('works for an initial member whose log is still empty', () => {
     const log: RecoveredLog = { hardState: undefined, prevIndex: 0, prevTerm: 0, entries: [] };
     const { forced } = outcome(log, 0, confStateOf([1n, 2n]), 1n);
     expect({ term: forced.entries[0]!.term, hardState: forced.hardState }).toEqual({
@@ -92,7 +92,7 @@ describe('forcedEntries()', () => {
     });
   });
 
-  it('returns nothing for a sole voter, so that repeating it changes nothing', () => {
+  it('returns nothing for a sole voter, so it is idempotent', () => {
     const log = logOf([normal(1, 7)], 1);
     expect(forcedEntries(log, { index: 1, conf: confStateOf([2n]) }, 2n)).toBeUndefined();
     const { forced } = outcome(log, 1, confStateOf([1n, 2n]), 2n);

@@ -18,7 +18,7 @@ function machineOn(backend: MemoryBackend) {
   return machine;
 }
 
-describe('the initial state of a member', () => {
+describe("a member's initial state", () => {
   it('is durable once it is written', async () => {
     const backend = new MemoryBackend(setImmediate);
     await writeBootstrap(machineOn(backend), begin(1n, 3n));
@@ -28,7 +28,7 @@ describe('the initial state of a member', () => {
     expect(revived.appliedIndex).toBe(0);
   });
 
-  it('is written again by the next start if there is no log yet', async () => {
+  it('is rewritten on the next startup if there is no log yet', async () => {
     const backend = new MemoryBackend(setImmediate);
     await writeBootstrap(machineOn(backend), begin(1n, 3n));
     const again = new MemoryBackend(setImmediate, backend.disk);

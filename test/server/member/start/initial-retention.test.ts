@@ -34,12 +34,15 @@ async function prepareMember() {
   return { url, peerUrl, client, restart };
 }
 
-it.each(['systemd/default/roster', 'docker/Dockerfile', 'docker/executable.Dockerfile'])('%s sets it', (file) => {
-  const text = readFileSync(new URL(`../../../../packaging/${file}`, import.meta.url), 'utf8');
-  expect(text).toMatch(new RegExp(`^ *${VARIABLE}=24h`, 'm'));
-});
+it.each(['systemd/default/roster', 'docker/Dockerfile', 'docker/executable.Dockerfile'])(
+  '%s sets the initial retention variable',
+  (file) => {
+    const text = readFileSync(new URL(`../../../../packaging/${file}`, import.meta.url), 'utf8');
+    expect(text).toMatch(new RegExp(`^ *${VARIABLE}=24h`, 'm'));
+  },
+);
 
-it('compacts a new cluster before history fills the quota, also after a restart, unless it is overridden', async () => {
+it('compacts a new cluster before history fills the quota, even after a restart, unless overridden', async () => {
   const { client, restart } = await prepareMember();
   await restart(PACKAGED);
   const server = await restart(PACKAGED, '--quota-backend-bytes=1000000', '--quota-compaction-floor=1');
@@ -49,7 +52,7 @@ it('compacts a new cluster before history fills the quota, also after a restart,
   expect((await restart(PACKAGED, '--auto-compaction-mode=revision')).errors).toContain(WARNING);
 });
 
-it('keeps the history of an existing cluster, even on a member that joins it, and warns', async () => {
+it("keeps an existing cluster's history and warns, even on a newly joined member", async () => {
   const [first, second] = [await prepareMember(), await prepareMember()];
   expect((await first.restart({})).errors).toContain(WARNING);
   expect((await first.restart(PACKAGED)).errors).toContain(WARNING);

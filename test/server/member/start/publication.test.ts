@@ -57,7 +57,7 @@ describe('publish()', () => {
     expect(attempts()).toBe(1);
   });
 
-  it('ends when its signal is aborted', async () => {
+  it('stops when its signal is aborted', async () => {
     const { world, attempts } = rig([rosterError('Timeout'), rosterError('Timeout')]);
     const stop = new AbortController();
     await publish(attributes, { ...world, onRetry: () => stop.abort() }, stop.signal);

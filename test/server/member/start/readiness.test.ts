@@ -35,7 +35,7 @@ function rig(state: { leader?: bigint; appliedIndex?: number; voters?: bigint[];
 const later = (ms = 50) => new Promise((resolve) => setTimeout(resolve, ms));
 
 describe('whenReady()', () => {
-  it('waits until the member has caught up, is published, and has agreed on a version', async () => {
+  it('waits until the member has caught up and published its attributes, and the cluster version is decided', async () => {
     const { options, reads, membership, published, joined } = rig({ leader: 2n, version: '' });
     let ready = false;
     const waiting = whenReady(options, NEVER).then(() => {
@@ -55,7 +55,7 @@ describe('whenReady()', () => {
     expect(joined()).toBe(true);
   });
 
-  it('stops waiting after a long time without a leader, and logs that', async () => {
+  it('stops waiting and logs a message after a long time without a leader', async () => {
     const { options, reads, published, joined, log } = rig({});
     const stop = new AbortController();
     // The member keeps trying to join in the background.

@@ -42,7 +42,7 @@ function called(begin: (done: (error?: Error) => void) => void): Promise<void> {
   });
 }
 
-/** The state of another member. */
+/** Builds the state of the member that sends the snapshot. */
 function leader(): Harness {
   const h = new Harness();
   const member = { ID: 2n, name: 'two', peerURLs: ['http://two:2380'], clientURLs: [], isLearner: false };
@@ -104,7 +104,7 @@ const entry = (index: number, term: number): Entry => ({ index, term, type: 0, d
 const hard: HardState = { term: 1, vote: 9n, commit: 1 };
 
 describe('installing a snapshot', () => {
-  it('survives a stop before the log was reset', async () => {
+  it('survives a shutdown before the log is reset', async () => {
     const from = leader();
     const first = await open();
     await called((done) => first.wal.append([entry(1, 1), entry(2, 1)], hard, done));
@@ -125,7 +125,7 @@ describe('installing a snapshot', () => {
     await called((done) => second.wal.close(done));
     await second.close();
 
-    // The mark has not been deleted from the state yet, but the log was already reset and stays as it is.
+    // The snapshot mark is still in the state, but the log has already been reset and must not be reset again.
     lines = [];
     const third = await open();
     expect(third.recovered.entries.map((item) => item.index)).toEqual([index + 1]);
@@ -140,7 +140,7 @@ describe('installing a snapshot', () => {
     await fourth.close();
   });
 
-  it('survives a stop after the log was reset, also when a second snapshot follows', async () => {
+  it('survives a shutdown after the log is reset, even if a second snapshot follows', async () => {
     const from = leader();
     const first = await open();
     for (let round = 0; round < 2; round++) {

@@ -15,7 +15,7 @@ import { Rig } from '../../api/rpc/rig.ts';
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
 
-/** Returns [minute, revision] of each compaction. The store writes one revision per minute. */
+/** Simulates one revision per minute and returns `[minute, revision]` for each compaction. */
 function run(schedule: PeriodicSchedule | RevisionSchedule, minutes: number, leads = (_minute: number) => true) {
   const seen: [number, number][] = [];
   for (let minute = 0; minute <= minutes; minute++) {
@@ -27,8 +27,8 @@ function run(schedule: PeriodicSchedule | RevisionSchedule, minutes: number, lea
   return seen;
 }
 
-describe('retention by time', () => {
-  it('compacts to the revision of one period ago, first after one period, then at least every hour', () => {
+describe('periodic retention', () => {
+  it('compacts to the revision from one period ago, first after one period and then at least hourly', () => {
     // As in etcd, the oldest sample is one interval older than the period, except for the first compaction.
     expect(run(new PeriodicSchedule(10 * MINUTE, 0), 40)).toEqual([
       [10, 1],
@@ -45,7 +45,7 @@ describe('retention by time', () => {
     ]);
   });
 
-  it('collects samples but does not compact while another member leads', () => {
+  it('collects samples but does not compact while another member is the leader', () => {
     expect(run(new PeriodicSchedule(10 * MINUTE, 0), 27, (minute) => minute >= 25)).toEqual([[25, 15]]);
   });
 
@@ -58,7 +58,7 @@ describe('retention by time', () => {
   });
 });
 
-describe('retention by revisions', () => {
+describe('revision-based retention', () => {
   it('compacts every five minutes if there are enough revisions', () => {
     expect(run(new RevisionSchedule(4, 0), 21)).toEqual([
       [5, 2],
@@ -72,7 +72,7 @@ describe('retention by revisions', () => {
 });
 
 describe('flags', () => {
-  it('are parsed as etcd parses them', () => {
+  it('are parsed the same way as in etcd', () => {
     const cases: [Parameters<typeof parseRetention>, Retention | undefined][] = [
       [['periodic', '0'], undefined],
       [['periodic', '2'], { mode: 'periodic', periodMs: 2 * HOUR }],
@@ -89,7 +89,7 @@ describe('flags', () => {
   });
 });
 
-describe('a leader whose quota fills up', () => {
+describe('a leader approaching its quota', () => {
   const log = pino({ level: 'silent' });
   const put = (r: Rig, i: number) => r.call('/etcdserverpb.KV/Put', { key: `k${i % 3}`, value: Buffer.alloc(1000) });
 
@@ -99,7 +99,7 @@ describe('a leader whose quota fills up', () => {
     return new AutoCompaction({ retention, floorRevisions, machine, node, quota, clock: { nowMs: () => r.ms }, log });
   }
 
-  it('compacts early, so that overwriting keys never uses up the quota', () => {
+  it('compacts early so that overwriting keys never exhausts the quota', () => {
     const r = new Rig();
     const auto = compacting(r, { mode: 'periodic', periodMs: HOUR }, 200_000);
     let most = 0;
@@ -116,7 +116,7 @@ describe('a leader whose quota fills up', () => {
     expect(r.ok<m.RangeResponse>('/etcdserverpb.KV/Range', { key: 'k', range_end: 'l' }).count).toBe(3);
   });
 
-  it('keeps the minimum number of revisions, or as many as retention by revisions says', () => {
+  it('keeps the minimum number of revisions, or the number set by revision-based retention', () => {
     const r = new Rig();
     const auto = compacting(r, { mode: 'periodic', periodMs: HOUR }, 50_000, 40);
     for (let i = 0; i < 100; i++) put(r, i);
@@ -131,7 +131,7 @@ describe('a leader whose quota fills up', () => {
     expect(r.context.machine.store.compactRevision).toBe(101 - 7);
   });
 
-  it('does not compact early if that is disabled, or if live keys fill the quota', () => {
+  it('does not compact early if disabled or if live keys fill the quota', () => {
     const r = new Rig();
     for (let i = 0; i < 100; i++) put(r, i);
     compacting(r, { mode: 'periodic', periodMs: HOUR }, 50_000, -1).look();

@@ -11,17 +11,17 @@ describe('decideClusterVersion()', () => {
   it.each([
     ['', ['3.7.1'], '3.7.0'],
     ['', ['3.7.1', '3.6.9', '3.7.0'], '3.6.0'],
-    // The version of an absent member is unknown.
+    // An unreachable member's version is unknown.
     ['', ['3.7.1', undefined], '3.0.0'],
     ['3.6.0', ['3.7.1', undefined], undefined],
     ['3.0.0', ['3.7.1', '3.7.2'], '3.7.0'],
-    // The cluster version never decreases, and patch versions do not count.
+    // The cluster version never decreases, and patch versions are ignored.
     ['3.7.0', ['3.7.1', '3.6.0'], undefined],
     ['3.7.0', ['3.7.1', '3.7.9'], undefined],
     ['3.7.0', ['3.10.0', '4.0.0'], '3.10.0'],
     ['3.7.0', ['3.8.0', 'nonsense'], undefined],
     ['', [], undefined],
-  ])('with the cluster version %j and members of %j returns %j', (current, versions, expected) => {
+  ])('given cluster version %j and member versions %j, returns %j', (current, versions, expected) => {
     expect(decideClusterVersion(current, versions)).toBe(expected);
   });
 });
@@ -42,7 +42,7 @@ describe('decideRelease()', () => {
     expect(decideRelease(agreed, members)).toBe(expected);
   });
 
-  it('does not rise above the release to which the cluster goes back', () => {
+  it('does not rise above the downgrade target', () => {
     const members = [member('0.3.0', '0.2.0'), member('0.3.0', '0.2.0')];
     expect(decideRelease('0.2.0', members, '0.2.0')).toBeUndefined();
     expect(decideRelease('0.2.0', members)).toBe('0.3.0');
@@ -91,7 +91,7 @@ describe('keepClusterVersion()', () => {
     expect(proposed).toEqual(expected);
   });
 
-  it('lets only the leader propose the version that all members support, once', async () => {
+  it('proposes the highest common version once, and only on the leader', async () => {
     const membership = {
       members: [member(1n, 'http://a:1'), member(2n, 'http://b:1')],
       clusterVersion: '',

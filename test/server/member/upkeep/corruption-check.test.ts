@@ -40,7 +40,7 @@ describe('judge()', () => {
   });
 });
 
-/** A member with some keys. The other members answer with the given hashes. */
+/** Creates a member with some keys. Its peers respond with the hashes returned by `peerHashes`. */
 function world(others: (own: number) => number[]) {
   const ids = [1n];
   const r = new Rig({ voters: [1n], learners: [2n, 3n, 4n] });
@@ -61,7 +61,7 @@ function world(others: (own: number) => number[]) {
     },
     log: pino({ level: 'silent' }),
   };
-  /** Runs the member until `work` is complete. */
+  /** Drives the member until `work` settles. */
   const run = async <T>(work: Promise<T>): Promise<T> => {
     let over = false;
     const watched = work.finally(() => {
@@ -85,7 +85,7 @@ describe('compareMembers()', () => {
     expect(r.context.machine.alarms.list()).toHaveLength(1);
   });
 
-  it('ignores members that do not answer', async () => {
+  it('ignores members that do not respond', async () => {
     const { r, corruption, run } = world(() => []);
     expect(await run(compareMembers(corruption))).toEqual([]);
     expect(r.context.machine.alarms.list()).toEqual([]);

@@ -17,7 +17,9 @@ beforeEach(() => {
   });
 });
 
-/** Schedules work that takes `workMs`, while other tasks take `othersMs`. Returns whether it has run. */
+/**
+ * Schedules work that takes `workMs` while other tasks take `othersMs`. Returns whether the work ran without a pause.
+ */
 function piece(workMs: number, othersMs: number): boolean {
   let ran = false;
   turns.schedule(() => {
@@ -30,7 +32,7 @@ function piece(workMs: number, othersMs: number): boolean {
 }
 
 describe('IdleTurns', () => {
-  it('continues at once while nothing else happens', () => {
+  it('continues immediately while the event loop is otherwise idle', () => {
     for (let i = 0; i < 10; i++) expect(piece(5, QUIET_TURN_MS / 2)).toBe(true);
     expect(timers).toEqual([]);
   });
@@ -44,19 +46,19 @@ describe('IdleTurns', () => {
     expect(piece(5, 1)).toBe(false);
   });
 
-  it('adds up pauses that are too short for a timer', () => {
+  it('accumulates pauses that are too short for a timer', () => {
     expect([0, 0, 0].map(() => piece(0.4, 1))).toEqual([true, true, true]);
     expect(piece(0.4, 1)).toBe(false);
     expect(timers[0]!.ms).toBeCloseTo(1.2);
   });
 
-  it('needs no pause after a turn without other tasks', () => {
+  it('does not pause after an iteration with no other tasks', () => {
     piece(0.9, 1);
     expect(piece(0.9, 0)).toBe(true);
     expect(piece(0.9, 1)).toBe(true);
   });
 
-  it('begins work with a delay only after it', () => {
+  it('starts delayed work only after the delay', () => {
     let runs = 0;
     turns.schedule(() => runs++, 30);
     expect([immediates.length, timers.map(({ ms }) => ms)]).toEqual([0, [30]]);

@@ -2,7 +2,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { TurnScheduler } from '../../../../server/member/upkeep/turn-scheduler.ts';
 
-it('runs the turn of a frame right after it, and all others with the event loop', async () => {
+it('runs a task scheduled by a frame right after that frame, and defers other tasks to the event loop', async () => {
   const { schedule, withTurn } = new TurnScheduler();
   const ran: string[] = [];
   withTurn(() => {

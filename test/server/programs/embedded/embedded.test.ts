@@ -6,13 +6,13 @@ import { connect } from '../../../../client/index.ts';
 import { startCluster, startNode } from '../../../../server/programs/embedded/embedded.ts';
 
 describe('an embedded node', () => {
-  it('keeps everything in memory, beside others in the same process', async () => {
+  it('keeps everything in memory, isolated from other nodes in the same process', async () => {
     const before = await readdir('.');
     const nodes = await Promise.all([startNode(), startNode({ dataDir: ':memory:' })]);
     const clients = nodes.map(({ endpoint }) => connect(endpoint));
     for (const [i, client] of clients.entries()) await client.put('a', String(i));
     expect(await Promise.all(clients.map((client) => client.get('a')))).toEqual(['0', '1']);
-    // More than one file of its log.
+    // Write enough data to span multiple log files.
     const value = 'x'.repeat(1_000_000);
     for (let i = 0; i < 20; i++) await clients[0]!.put(`big/${i}`, value);
     expect(await clients[0]!.list('big/').toArray()).toHaveLength(20);
@@ -21,7 +21,7 @@ describe('an embedded node', () => {
     expect(await readdir('.')).toEqual(before);
   });
 
-  it('keeps its data in a directory, and takes the flags of roster serve', async () => {
+  it('persists data to a directory and accepts roster serve flags', async () => {
     const dataDir = await mkdtemp(join(tmpdir(), 'roster-embedded-'));
     try {
       const first = await startNode({ dataDir, flags: { 'max-request-bytes': 1_000 } });
@@ -42,20 +42,20 @@ describe('an embedded node', () => {
     }
   });
 
-  it('refuses a flag that does not exist', async () => {
+  it('rejects an unknown flag', async () => {
     await expect(startNode({ flags: { 'max-request-byte': 1 } })).rejects.toThrow('max-request-bytes');
   });
 });
 
 describe('an embedded cluster', () => {
-  it('goes on when one of its members stops', async () => {
+  it('stays available when one member stops', async () => {
     const cluster = await startCluster();
     const client = connect({ endpoints: cluster.endpoints, timeoutMs: 60_000, dialTimeoutMs: 30_000 });
     await client.put('a', '1');
     const { members } = await client.etcd.memberList();
     expect(members.map(({ name }) => name).sort()).toEqual(['m1', 'm2', 'm3']);
     await cluster.members[0]!.stop();
-    // A write is not repeated by itself, and the connection may have been to that member.
+    // The client does not retry writes automatically, and it may have been connected to the stopped member.
     await expect.poll(() => client.put('a', '2').catch(() => 0)).toBeGreaterThan(0);
     expect(await client.get('a')).toBe('2');
     client.close();

@@ -6,9 +6,7 @@ import { startRoster } from '../../../support/roster.ts';
 import { TIER } from '../../../support/tier.ts';
 import { proxyOf } from './start.ts';
 
-/**
- * Runs the tests of the client against a store behind the proxy. `kill` and `start` act on the store, not on the proxy.
- */
+/** Puts a store behind the proxy for the client test suite. `kill` and `start` act on the store, not on the proxy. */
 async function behindProxy(start: () => Promise<Store>, ...args: string[]): Promise<Store> {
   const store = await start();
   const proxy = await proxyOf(store.endpoint, '--advertise-client-url', '', ...args);
@@ -25,7 +23,7 @@ async function behindProxy(start: () => Promise<Store>, ...args: string[]): Prom
 
 const etcd = findPeer('etcd');
 
-describe('the client in a namespace of Roster behind the proxy', () => {
+describe('the client against Roster behind a namespaced proxy', () => {
   clientSuite(() => behindProxy(startRoster, '--namespace', 'tenants/a/'));
 });
 

@@ -13,7 +13,7 @@ beforeAll(async () => {
 afterAll(() => cluster.stop());
 
 it(
-  'clients of the proxy lose no event and no lease when its member is killed',
+  'proxy clients lose no events or leases when the upstream member is killed',
   async () => {
     const proxy = await proxyOf(cluster.endpoints.join(','));
     const clients = Array.from({ length: 5 }, () => new Client({ endpoints: [proxy.endpoint] }));
@@ -37,8 +37,8 @@ it(
         await member.kill();
         for (let i = 0; i < 3; i++) {
           const value = `${round}/${i}`;
-          // The client does not repeat a put whose response was lost, so the test does. The watches show how often it
-          // took effect.
+          // The client does not retry a put whose response was lost, so the test does. The watches show how many times
+          // the put took effect.
           await expect.poll(() => writer.put(`k/${i}`, value).then(Boolean, () => false), WAIT).toBe(true);
           written.push(value);
         }

@@ -32,13 +32,13 @@ describe
   .each([
     ['Roster', () => startRoster()],
     ...(etcd === undefined ? [] : [['etcd', () => startEtcd(etcd)] as const]),
-  ] as const)('etcdctl through the proxy of %s', (_, start: () => Promise<RunningRoster | RunningEtcd>) => {
+  ] as const)('etcdctl through a proxy in front of %s', (_, start: () => Promise<RunningRoster | RunningEtcd>) => {
   let store: RunningRoster | RunningEtcd;
   let proxy: TestProxy;
   const folder = mkdtempSync(join(tmpdir(), 'roster-proxy-'));
   beforeAll(async () => {
     store = await start();
-    // No response expires during the test, so that only changes remove it from the cache.
+    // Use a long max age so that only changes evict responses from the cache during the test.
     proxy = await proxyOf(store.endpoint, '--advertise-client-url', '', '--cache-max-age', '10m');
   }, TIMEOUT_MS);
   afterAll(async () => {
@@ -48,7 +48,7 @@ describe
   });
 
   it(
-    'prints the same as without the proxy',
+    'prints the same output as without the proxy',
     async () => {
       const through = (...args: string[]) => ctl(proxy.endpoint, ...args);
       expect(await through('put', 'a/1', 'one')).toBe('OK\n');
@@ -89,7 +89,7 @@ describe
       expect(await through('lease', 'revoke', id)).toBe(`lease ${id} revoked\n`);
       expect(await through('get', 'leased', '--consistency=s')).toBe('');
       expect(await through('snapshot', 'save', join(folder, 'db'))).toContain('Snapshot saved at');
-      // Each format has its own tool: Roster's snapshot file, and the database of etcd.
+      // Roster snapshot files and etcd databases need different tools.
       if ('dataDir' in store) expect((await snapshotStatus(join(folder, 'db'))).totalKeys).toBeGreaterThan(0);
       else expect(await through('snapshot', 'status', join(folder, 'db'))).toMatch(/^[0-9a-f]+, \d+, \d+, /);
     },
@@ -97,7 +97,7 @@ describe
   );
 
   it(
-    'locks, elects and watches',
+    'supports locks, elections and watches',
     async () => {
       expect(await ctl(proxy.endpoint, 'lock', 'l', 'echo', 'held')).toBe('held\n');
       const env = { PATH: process.env.PATH, ETCDCTL_API: '3' };
@@ -127,7 +127,7 @@ describe
   );
 
   it(
-    'applies the permissions of the user, also to cached reads',
+    'enforces user permissions, including on cached reads',
     async () => {
       const through = (...args: string[]) => ctl(proxy.endpoint, ...args);
       for (const args of [
@@ -151,12 +151,12 @@ describe
         expect(await asUser('get', 'yours/1')).toContain('etcdserver: permission denied');
         expect(await asUser('put', 'mine/1', 'y')).toContain('etcdserver: permission denied');
         expect(await asUser('watch', 'yours/', '--prefix')).toContain('permission denied');
-        // A response in the cache is not returned to a user without permission.
+        // A cached response is not returned to a user without permission.
         expect(await through('--user', 'root:r', 'get', 'yours/1', '--consistency=s')).toBe('yours/1\nsecret\n');
         expect(await asUser('get', 'yours/1', '--consistency=s')).toContain('etcdserver: permission denied');
         expect(await through('get', 'yours/1', '--consistency=s')).toContain('etcdserver: user name is empty');
         expect(await through('--user', 'u:wrong', 'get', 'mine/1')).toContain('authentication failed');
-        // Revoking a permission takes effect immediately, also in the cache.
+        // Revoking a permission takes effect immediately, even for cached responses.
         await through('--user', 'root:r', 'role', 'revoke-permission', 'reader', 'mine/', '--prefix=true');
         expect(await asUser('get', 'mine/1', '--consistency=s')).toContain('etcdserver: permission denied');
       } finally {
@@ -169,7 +169,7 @@ describe
 
 describe.skipIf(etcdctl === undefined)('roster grpc-proxy start', () => {
   it(
-    'serves clients, health and metrics, and exits with 0 at SIGTERM',
+    'serves clients, health and metrics, and exits with status 0 on SIGTERM',
     async () => {
       const store = await startRoster();
       const address = `127.0.0.1:${await freePort()}`;

@@ -19,11 +19,11 @@ import { Upstream } from '../../../../server/transport/upstream/upstream.ts';
 import { freePort } from '../../../support/ports.ts';
 import { type RunningRoster, startRoster } from '../../../support/roster.ts';
 
-/** Fills each limit of the proxy exactly, then exceeds it by one. */
+/** Reaches each proxy limit exactly, then exceeds it by one. */
 
 const call: CallContext = { metadata: () => undefined, remote: 'a test', cancelled: false, onCancel: () => {} };
 
-/** Records the responses of a stream. */
+/** Records a stream's responses. */
 class Answers<Res extends object> implements Responder<Res> {
   onDrain: (() => void) | undefined;
   readonly responses: Res[] = [];
@@ -56,7 +56,7 @@ function upstreamOf(endpoint: string): Upstream {
   return upstream;
 }
 
-it('large responses of all clients have one limit, which small ones do not need', async () => {
+it('large responses share one budget across clients, and small responses are exempt', async () => {
   const mebibyte = 1024 * 1024;
   const responseBudget = new ResponseBudget(4 * mebibyte);
   const client = new Client({ endpoints: [store.endpoint], connection: { responseBudget } });
@@ -67,7 +67,7 @@ it('large responses of all clients have one limit, which small ones do not need'
   expect((await client.range({ key: 'large/1', keys_only: true })).kvs).toHaveLength(1);
   free();
   expect((await client.getPrefix('large/')).kvs).toHaveLength(2);
-  // The memory is free again after each response.
+  // The budget is released after each response.
   for (let i = 0; i < 3; i++) expect((await client.getPrefix('large/')).kvs).toHaveLength(2);
 });
 
@@ -104,7 +104,7 @@ describe('a watch stream', () => {
     expect(answers.ended).toBeUndefined();
   });
 
-  it(`lets ${STREAM_REQUESTS_MAX} requests wait for the store, and ends at one more`, async () => {
+  it(`queues ${STREAM_REQUESTS_MAX} requests for the store and fails on the next`, async () => {
     const { handler, answers } = watchStream(`127.0.0.1:${await freePort()}`);
     // The first request reaches the store; the others wait for its response.
     for (let i = 0; i <= STREAM_REQUESTS_MAX; i++) handler.message(create);
@@ -113,11 +113,11 @@ describe('a watch stream', () => {
     expect(answers.ended?.status).toBe(GrpcStatus.RESOURCE_EXHAUSTED);
   });
 
-  it(`keeps ${UNREAD_ANSWERS_MAX} responses for a client that does not read, and ends at one more`, () => {
+  it(`buffers ${UNREAD_ANSWERS_MAX} responses for a stalled client and fails on the next`, () => {
     const { handler, answers } = watchStream(store.endpoint);
     answers.reads = false;
     const refused = { create_request: { ...create.create_request, start_revision: -1 } };
-    // The first response does not count: only then does the proxy notice that the client is not reading.
+    // The first response does not count, because sending it is how the proxy learns that the client is not reading.
     for (let i = 0; i <= UNREAD_ANSWERS_MAX; i++) handler.message(refused);
     expect(answers.ended).toBeUndefined();
     handler.message(refused);
@@ -126,7 +126,7 @@ describe('a watch stream', () => {
 });
 
 describe('lease renewals', () => {
-  it(`wait for the store, at most ${RENEWALS_MAX} at a time`, async () => {
+  it(`queue for the store, up to ${RENEWALS_MAX} at a time`, async () => {
     const upstream = upstreamOf(`127.0.0.1:${await freePort()}`);
     const methods = leaseMethods({ upstream, namespace: new Namespace(''), leases: { asked: 0, sent: 0 } });
     const method = methods.find(({ kind }) => kind === 'stream') as StreamMethod<
@@ -149,7 +149,7 @@ describe('lease renewals', () => {
     const handler = method.open(call, third);
     handler.message({ ID: 1n });
     expect(third.ended?.status).toBe(GrpcStatus.RESOURCE_EXHAUSTED);
-    // Waiting renewals fail once the store has been out of reach for long enough.
+    // Queued renewals fail once the store has been unreachable for long enough.
     await expect.poll(() => answers[1].ended?.status, { timeout: 60_000 }).toBe(GrpcStatus.UNAVAILABLE);
   });
 });

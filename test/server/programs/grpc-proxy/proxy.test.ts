@@ -59,15 +59,15 @@ const text = (kv: m.KeyValue | undefined) => Buffer.from(kv?.value ?? []).toStri
 describe('serializable reads', () => {
   const read = async (client: Client, key: string) => text((await client.range({ key, serializable: true })).kvs[0]);
 
-  it('come from the cache until a request through the proxy changes them', async () => {
+  it('are served from the cache until a write through the proxy invalidates them', async () => {
     const { proxy: one, client } = await proxy('--cache-max-age', '10m');
     await direct.put('cache/a', '1');
     expect([await read(client, 'cache/a'), await read(client, 'cache/a')]).toEqual(['1', '1']);
     expect({ hits: one.cache.hits, misses: one.cache.misses }).toEqual({ hits: 1, misses: 1 });
-    // A change that does not pass the proxy leaves the cache as it is.
+    // A write that bypasses the proxy does not invalidate the cache.
     await direct.put('cache/a', '2');
     expect(await read(client, 'cache/a')).toBe('1');
-    // A linearizable read always asks the store, and updates the cache.
+    // A linearizable read always goes to the store and updates the cache.
     expect(text(await client.get('cache/a'))).toBe('2');
     expect(await read(client, 'cache/a')).toBe('2');
     await client.put('cache/a', '3');
@@ -80,7 +80,7 @@ describe('serializable reads', () => {
     expect(await read(client, 'cache/a')).toBe('');
   });
 
-  it('leave the cache when a watch through the proxy reports a change', async () => {
+  it('are evicted from the cache when a watch through the proxy reports a change', async () => {
     const { client } = await proxy('--cache-max-age', '10m');
     await direct.put('cached/a', '1');
     let onCreated = () => {};
@@ -96,7 +96,7 @@ describe('serializable reads', () => {
     expect(await read(client, 'cached/a')).toBe('2');
   });
 
-  it('come from the cache no longer than --cache-max-age', async () => {
+  it('are cached for at most --cache-max-age', async () => {
     const { client } = await proxy('--cache-max-age', '100ms');
     await direct.put('aged/a', '1');
     expect(await read(client, 'aged/a')).toBe('1');
@@ -104,7 +104,7 @@ describe('serializable reads', () => {
     await expect.poll(() => read(client, 'aged/a'), WAIT).toBe('2');
   });
 
-  it('always ask the store with --experimental-serializable-ordering', async () => {
+  it('always go to the store with --experimental-serializable-ordering', async () => {
     const { proxy: one, client } = await proxy('--experimental-serializable-ordering');
     await client.put('ordered', '1');
     for (let i = 0; i < 3; i++) expect(await read(client, 'ordered')).toBe('1');
@@ -113,7 +113,7 @@ describe('serializable reads', () => {
 });
 
 describe('--namespace', () => {
-  it('translates the keys of all requests and responses', async () => {
+  it('translates keys in all requests and responses', async () => {
     const { client } = await proxy('--namespace', 'ns/');
     await client.put('a', '1');
     await client.put('b', '2');
@@ -200,7 +200,7 @@ const rangeStream = {
 };
 
 describe('lease renewals', () => {
-  it('of one lease share a request to the store while it has not answered', async () => {
+  it('for the same lease are coalesced while a request to the store is in flight', async () => {
     const { proxy: one } = await proxy();
     const { ID } = await direct.leaseGrant(60);
     const calls = callsTo(one.endpoint);
@@ -229,7 +229,7 @@ describe('lease renewals', () => {
 });
 
 describe('a watch stream through the proxy', () => {
-  it('answers requests in order, and reports progress after all earlier events', async () => {
+  it('responds to requests in order and reports progress only after all earlier events', async () => {
     const { proxy: one } = await proxy();
     const channel = new grpc.Client(one.endpoint, grpc.credentials.createInsecure());
     const stream = channel.makeBidiStreamRequest(
@@ -245,8 +245,8 @@ describe('a watch stream through the proxy', () => {
       stream.write({ create_request: { ...defaults(m.WatchCreateRequest), key: 'p/', range_end: 'p0', ...more } });
     try {
       create({});
-      // Responses arrive in the order of the requests, however long each takes. Ids come from the client where it sets
-      // them.
+      // Responses arrive in request order, regardless of how long each request takes. Client-supplied IDs are
+      // preserved.
       create({ start_revision: 1 });
       create({ watch_id: 7n });
       create({ watch_id: 7n });
@@ -315,7 +315,7 @@ describe('the member list', () => {
   });
 });
 
-describe('the command line of the proxy', () => {
+describe('the proxy command line', () => {
   it.each([
     [['--experimental-leasing-prefix', 'x'], 'is not supported: with leasing, a disconnected proxy'],
     [['--endpoints-auto-sync-interval', '5s'], 'is not supported: use --endpoints or --discovery-srv'],
@@ -333,7 +333,7 @@ describe('the command line of the proxy', () => {
     expect(() => readProxyFlags(args)).toThrow(message);
   });
 
-  it('accepts the flags of etcd', () => {
+  it("accepts etcd's flags", () => {
     const names =
       'dial-keepalive-time=5s dial-keepalive-timeout=5s permit-without-stream debug max-recv-bytes=9 enable-pprof';
     const { flags, ignored } = readProxyFlags(names.split(' ').map((name) => `--${name}`));
@@ -349,7 +349,7 @@ describe('the command line of the proxy', () => {
     );
   });
 
-  it('finds the endpoints by SRV records', async () => {
+  it('discovers endpoints through SRV records', async () => {
     const dns = await startDns();
     undo.push(() => dns.stop());
     const port = Number(store.endpoint.split(':')[1]);
@@ -363,7 +363,7 @@ describe('the command line of the proxy', () => {
 });
 
 describe.skipIf(!hasOpenssl)('TLS', () => {
-  it('protects connections to clients and to the store, and rejects a --cert with a common name', async () => {
+  it('secures client and store connections, and rejects a --cert with a common name', async () => {
     const folder = new TlsFolder();
     const authority = new Authority('proxy');
     undo.push(() => {
@@ -388,7 +388,7 @@ describe.skipIf(!hasOpenssl)('TLS', () => {
     const hidden = new Client({ endpoints: [demanding.url], tls: { ca: authority.cert }, dialTimeoutMs: 1000 });
     undo.push(() => hidden.close());
     await expect(hidden.get('tls')).rejects.toThrow(RosterError);
-    // A second proxy in front of the first one, to test TLS towards the store.
+    // Put a second proxy in front of a TLS proxy to test TLS on the upstream connection.
     const { proxy: open } = await proxy('--cert-file', cert, '--key-file', key);
     const before = async (...args: string[]) => {
       const started = await proxyOf(open.url, '--dial-timeout', '1s', ...args);
@@ -401,8 +401,8 @@ describe.skipIf(!hasOpenssl)('TLS', () => {
   });
 });
 
-describe('the authors of changes', () => {
-  it('pass through the proxy, within its namespace', async () => {
+describe('change authors', () => {
+  it('pass through the proxy and are scoped to its namespace', async () => {
     const { proxy: one } = await proxy('--namespace', 'team/');
     const calls = callsTo(one.endpoint);
     const metadata = { [AUTHOR_HEADER]: 'ann', [REASON_HEADER]: 'first' };

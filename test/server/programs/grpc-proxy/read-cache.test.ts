@@ -24,7 +24,7 @@ const found = (asked: RangeRequest, caller = 'c', nowMs = 0) =>
   cache.find(caller, { ...asked, serializable: true }, nowMs)?.kvs[0]?.value.toString();
 
 describe('ReadCache.find()', () => {
-  it('returns what the same caller has read with the same request', () => {
+  it('returns a cached response only for the same caller and request', () => {
     read(request('a', { limit: 1 }));
     expect(found(request('a', { limit: 1 }))).toBe('v');
     expect(found(request('a'))).toBeUndefined();
@@ -32,7 +32,7 @@ describe('ReadCache.find()', () => {
     expect({ hits: cache.hits, misses: cache.misses }).toEqual({ hits: 1, misses: 2 });
   });
 
-  it('returns responses up to the maximum age, counted from the request', () => {
+  it('returns responses up to the maximum age, measured from the request', () => {
     read(request('a'), 'v', 'c', 500);
     expect(found(request('a'), 'c', 1499)).toBe('v');
     expect(found(request('a'), 'c', 1500)).toBeUndefined();
@@ -48,7 +48,7 @@ describe('ReadCache.find()', () => {
     expect(found(request('a'))).toBeUndefined();
   });
 
-  it('forgets the least recently used response when there is one too many', () => {
+  it('evicts the least recently used response when full', () => {
     for (const key of ['a', 'b', 'c', 'd']) read(request(key));
     expect(found(request('a'))).toBe('v');
     read(request('e'));
@@ -56,7 +56,7 @@ describe('ReadCache.find()', () => {
     expect(['a', 'b', 'c', 'd', 'e'].map((key) => found(request(key)))).toEqual(['v', undefined, 'v', 'v', 'v']);
   });
 
-  it('keeps its limit of bytes, and stores no large response', () => {
+  it('stays within its byte limit and does not cache large responses', () => {
     cache = new ReadCache({ ageMaxMs: 1000, bytesMax: 16 * 2000, entriesMax: 1000 });
     for (let i = 0; i < 100; i++) read(request(`a${i}`), 'x'.repeat(1000));
     expect(cache.bytes).toBeLessThanOrEqual(16 * 2000);
@@ -90,12 +90,12 @@ describe('ReadCache.changed()', () => {
     ['c', 'd', ['key', 'range']],
     ['\0', '\0', []],
     ['0', 'a', ['key', 'range', 'open', 'other']],
-  ] as const)('after a change of %j to %j keeps %j', (key, end, expected) => {
+  ] as const)('after a change from key %j to range end %j, keeps %j', (key, end, expected) => {
     cache.changed(key, end);
     expect(left()).toEqual(expected);
   });
 
-  it('rejects the response of a read that was under way', () => {
+  it('discards the response of an in-flight read', () => {
     const reading = cache.begin('c', request('z'), 0);
     cache.changed('z');
     cache.changed('z');
@@ -109,7 +109,7 @@ describe('ReadCache.changed()', () => {
     cache.changed('y');
   });
 
-  it('keeps reads at a revision until that is compacted', () => {
+  it('keeps reads at a fixed revision until that revision is compacted', () => {
     cache.clear();
     read(request('a', { revision: 5 }));
     cache.changed('a');

@@ -1,4 +1,4 @@
-/** Starts a proxy in this process. Its store runs in another one. */
+/** An in-process proxy whose store runs in a separate process. */
 import { createLogger } from '../../../../server/config/log.ts';
 import { readProxyFlags } from '../../../../server/programs/grpc-proxy/flags.ts';
 import { type RunningProxy, startProxy } from '../../../../server/programs/grpc-proxy/proxy.ts';

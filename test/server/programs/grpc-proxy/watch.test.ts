@@ -9,7 +9,7 @@ import { findPeer } from '../../../support/peers.ts';
 import { type RunningRoster, startRoster } from '../../../support/roster.ts';
 import { proxyOf, type TestProxy } from './start.ts';
 
-/** Watches that share one watch at the store, as the store's own metrics confirm. */
+/** Tests watch coalescing, using the store's own metrics to confirm that watches share one upstream watch. */
 
 const etcd = findPeer('etcd');
 const TIMEOUT_MS = 120_000;
@@ -20,7 +20,7 @@ async function watchersAt(endpoint: string): Promise<number> {
   return Number(/^etcd_debugging_mvcc_watcher_total (\S+)$/m.exec(text)?.[1]);
 }
 
-/** Records the events of a watch as `type key=value (previous)@revision`. */
+/** Records watch events as `type key=value (previous)@revision`. */
 class Record {
   readonly lines: string[] = [];
   readonly ended: Promise<void>;
@@ -46,7 +46,7 @@ class Record {
 describe.each([
   ['Roster', () => startRoster()],
   ...(etcd === undefined ? [] : [['etcd', () => startEtcd(etcd)] as const]),
-] as const)('watches of %s through the proxy', (_, start: () => Promise<RunningRoster | RunningEtcd>) => {
+] as const)('watches on %s through the proxy', (_, start: () => Promise<RunningRoster | RunningEtcd>) => {
   let store: RunningRoster | RunningEtcd;
   let direct: Client;
   let proxy: TestProxy;
@@ -73,7 +73,7 @@ describe.each([
     return client;
   };
 
-  /** Starts watches with one client each, and waits until all are created. */
+  /** Starts `count` watches, each with its own client, and waits until all are created. */
   async function watching(count: number, key: string, options: WatchOptions): Promise<Record[]> {
     const created: Promise<number>[] = [];
     const records = Array.from({ length: count }, () => {
@@ -90,7 +90,7 @@ describe.each([
   }
 
   it(
-    'share one watch at the store when they are equal, and each receives its events once',
+    'share one upstream watch when identical, and each receives its events once',
     async () => {
       const { NOPUT, NODELETE } = FilterType.values;
       const plain = await watching(20, 'equal/', { prefix: true });
@@ -129,7 +129,7 @@ describe.each([
   );
 
   it(
-    'use a watch of their own until they have caught up when they start in the past',
+    'that start in the past use a dedicated upstream watch until they catch up',
     async () => {
       const { header } = await direct.put('past/a', '0');
       const from = header!.revision;
@@ -156,7 +156,7 @@ describe.each([
   );
 
   it(
-    'receive no earlier events when they start in the future',
+    'that start in the future receive no earlier events',
     async () => {
       const { header } = await direct.put('future/a', '0');
       const base = header!.revision;
@@ -173,7 +173,7 @@ describe.each([
   );
 
   it(
-    'miss and repeat no event when the store restarts',
+    'neither miss nor repeat events when the store restarts',
     async () => {
       const { header } = await direct.put('restart/a', '0');
       const from = header!.revision;
@@ -201,7 +201,7 @@ describe.each([
   );
 
   it(
-    'end when compaction has removed the revision they start at',
+    'end when their start revision has been compacted',
     async () => {
       for (let i = 0; i < 5; i++) await direct.put('compact/a', String(i));
       const { header } = await direct.put('compact/a', 'x');
@@ -219,7 +219,7 @@ describe.each([
   );
 
   it(
-    'lose no event and delay no other watch when their client does not read',
+    'lose no events and delay no other watch when their client stalls',
     async () => {
       const channel = new grpc.Client(proxy.endpoint, grpc.credentials.createInsecure(), {
         'grpc.max_receive_message_length': -1,
@@ -242,8 +242,8 @@ describe.each([
         const { header } = await direct.put('slow/a', value);
         for (let i = 1; i < puts; i++) await direct.put('slow/a', value);
         await expect.poll(() => quick[0]!.lines.length, WAIT).toBe(puts);
-        // The slow watch leaves the shared one at the next event that its queue cannot take. The proxy keeps no events
-        // for it.
+        // The slow watch detaches from the shared watch at the first event that overflows its queue. The proxy does not
+        // buffer events for it.
         const receivers = async () => {
           if (proxy.watches.receivers === 1) return 1;
           await direct.put('slow/a', value);

@@ -18,7 +18,7 @@ async function prepare() {
 }
 
 describe('roster init with a subcommand', () => {
-  it('derives a secure member from its certificate, and can be repeated', async () => {
+  it('derives a secure member configuration from its certificate and is idempotent', async () => {
     const { file, init, read } = await prepare();
     await init('member --tls @a');
     const { flags, access, warnings } = readServeConfiguration(['--env-file', file], {});
@@ -45,7 +45,7 @@ describe('roster init with a subcommand', () => {
     expect(read()).toBe(before);
   });
 
-  it('neither compacts nor claims to protect existing data', async () => {
+  it('neither enables compaction nor claims to protect existing data', async () => {
     const { path, init, read } = await prepare();
     writeMarker(path('roster.json'), { format: 1, identity: { clusterId: 1n, memberId: 2n } });
     expect(await init('member --tls @a')).toContain('do not enable authentication');
@@ -82,7 +82,7 @@ REGISTRATOR_FLAGS="--no-docker --ttl 5"
   });
 });
 
-it('an environment file reads back any sequence of updates', () => {
+it('an environment file round-trips any sequence of updates', () => {
   const value = fc.option(fc.string({ unit: fc.constantFrom(...'A=# \n"\'\\$`é') }), { nil: undefined });
   fc.assert(
     fc.property(fc.array(fc.dictionary(fc.constantFrom('A', 'B', 'C'), value)), (updates) => {

@@ -40,7 +40,7 @@ async function createHost(name: string) {
 }
 
 async function createCluster(size: number) {
-  // Without the leader's checks, only the command protects the quorum.
+  // With the leader's reconfiguration checks disabled, only the command protects quorum.
   const cluster = await startCluster(size, ['--strict-reconfig-check=false']);
   onTestFinished(() => cluster.stop());
   const endpoint = cluster.endpoints[0]!;
@@ -54,7 +54,10 @@ async function createCluster(size: number) {
   return { members: cluster.members, endpoint, ctl, expectMembers, expectQuorum };
 }
 
-/** Aborts `action` after its `count`th change to the settings or the cluster. Returns false if it makes fewer. */
+/**
+ * Aborts `action` after its `count`th change to the settings or the cluster. Returns false if it completes with fewer
+ * changes.
+ */
 async function interrupt(count: number, action: () => Promise<void>): Promise<boolean> {
   const interruption = new Error('interrupted');
   let changes = 0;
@@ -95,7 +98,7 @@ describe('roster join', () => {
     expect(host.lines).toContain(`history retention: ${text}, as in the cluster`);
   });
 
-  it('chooses no retention that may be shorter than that of any member', () => {
+  it("never picks a retention that could be shorter than another member's", () => {
     const [short, long, all] = [60, 3600, 0].map((amount) => ({ mode: 'periodic', amount }));
     expect(findLongest([short, long])).toBe(long);
     expect(findLongest([long, all, undefined])).toBe(all);
@@ -103,7 +106,7 @@ describe('roster join', () => {
       expect(findLongest([long, other])).toBeUndefined();
   });
 
-  it('replaces a dead member after an interruption at any step, and keeps the quorum', async () => {
+  it('replaces a dead member without losing quorum when interrupted at any step', async () => {
     const { members, endpoint, ctl, expectMembers, expectQuorum } = await createCluster(3);
     await members[2]!.kill();
     let step = 0;
@@ -125,7 +128,7 @@ describe('roster join', () => {
     expect(step).toBeGreaterThanOrEqual(5);
   }, 300_000);
 
-  it('replaces a member on its own host only after its data has been moved aside, every time', async () => {
+  it('requires the data to be moved aside each time a member is replaced on the same host', async () => {
     const { endpoint, expectMembers } = await createCluster(2);
     const host = await createHost('c');
     const replace = () => host.join(endpoint, '--replace=c');
@@ -157,7 +160,7 @@ describe('roster join', () => {
     await expectMembers('m1', 'm2');
   });
 
-  it('rejects unsafe requests before it changes anything', async () => {
+  it('rejects unsafe requests before making any changes', async () => {
     const { members, endpoint, ctl, expectMembers } = await createCluster(3);
     const host = await createHost('new');
     const expectRejection = (flag: string, reason: string) => expect(host.join(endpoint, flag)).rejects.toThrow(reason);
@@ -175,7 +178,7 @@ describe('roster join', () => {
     expect(existsSync(host.file)).toBe(false);
   });
 
-  it('reports a lost quorum only if a member confirms it', async () => {
+  it('reports quorum loss only if a member confirms it', async () => {
     const { members, endpoint } = await createCluster(2);
     const host = await createHost('new');
     const join = () => host.join(endpoint, '--timeout=0s').catch(String);
@@ -209,7 +212,7 @@ describe('roster join', () => {
   });
 });
 
-it('roster init accepts new addresses for existing data, but not other members', async () => {
+it('roster init accepts new addresses for existing data but rejects a different membership', async () => {
   const host = await createHost('a');
   const init = (...args: string[]) => host.init('--force', ...args);
   const grown = '--members=a=127.0.0.1,b=127.0.0.2';
@@ -226,7 +229,7 @@ it('roster init accepts new addresses for existing data, but not other members',
   await host.start().says('serving clients');
 });
 
-it('a founder that was removed and added again joins with unchanged settings', async () => {
+it('a founding member that was removed and re-added rejoins with unchanged settings', async () => {
   const { members, ctl, expectMembers } = await createCluster(3);
   const member = members[2]!;
   await member.terminate();

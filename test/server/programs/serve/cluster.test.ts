@@ -5,10 +5,10 @@ import { Client } from '../../../../client/etcd/client.ts';
 import { readMetric } from '../../../support/metrics.ts';
 import { type RunningCluster, type RunningMember, startCluster } from '../../../support/roster.ts';
 
-/** Three real members. Each test continues with the cluster that the previous one has left. */
+/** Runs three real members. Each test continues with the cluster state left by the previous test. */
 const base64 = (text: string) => Buffer.from(text).toString('base64');
 
-// Short timeouts, and early log compaction.
+// Short timeouts and early log compaction.
 const FLAGS = ['--heartbeat-interval', '50', '--election-timeout', '500', '--backend-batch-interval', '100ms'].concat([
   '--snapshot-catchup-entries',
   '20',
@@ -85,8 +85,8 @@ async function sameEverywhere(members: readonly RunningMember[] = cluster.member
     .toBe(1);
 }
 
-describe('three members', { timeout: TIMEOUT_MS }, () => {
-  it('form one store: reads, writes and leases work through every member', async () => {
+describe('three-member cluster', { timeout: TIMEOUT_MS }, () => {
+  it('serves reads, writes and leases through every member', async () => {
     const { others } = await leader();
     await put(others[0]!, 'k', 'by a follower');
     for (const member of cluster.members) expect(await get(member, 'k')).toBe('by a follower');
@@ -95,7 +95,7 @@ describe('three members', { timeout: TIMEOUT_MS }, () => {
     expect((await call(others[0]!, 'kv/lease/timetolive', { ID })).body).toMatchObject({ grantedTTL: '600' });
   });
 
-  it('know each other by name and agree on a cluster version', async () => {
+  it('reports the same member names and cluster version on every member', async () => {
     for (const member of cluster.members) {
       const members = await membersOf(member);
       expect(members.map(({ name }) => name).sort()).toEqual(['m1', 'm2', 'm3']);
@@ -109,7 +109,7 @@ describe('three members', { timeout: TIMEOUT_MS }, () => {
     }
   });
 
-  it('report leader, version and peers in their metrics', async () => {
+  it('reports leader, version and peer metrics', async () => {
     const { lead, others } = await leader();
     const metrics = async (member: RunningMember) => (await fetch(`http://${member.endpoint}/metrics`)).text();
     expect(await metrics(lead)).toMatch(/^etcd_server_is_leader 1$/m);
@@ -123,7 +123,7 @@ describe('three members', { timeout: TIMEOUT_MS }, () => {
     expect(text).toMatch(/^etcd_network_peer_received_bytes_total\{From="[0-9a-f]+"\} [1-9]/m);
   });
 
-  it('accept every write while the leader shuts down, and the leader has them after its restart', async () => {
+  it('accepts every write during leader shutdown and replicates them to the restarted leader', async () => {
     const { lead, others } = await leader();
     let stopped = false;
     const gone = lead.terminate().then((code) => {
@@ -139,7 +139,7 @@ describe('three members', { timeout: TIMEOUT_MS }, () => {
     expect(await get(lead, `stop/${written - 1}`)).toBe('x');
   });
 
-  it('do not wait for requests when they stop without a quorum', async () => {
+  it('does not wait for pending requests when shutting down without quorum', async () => {
     const { lead, others } = await leader();
     const client = new Client({ endpoints: [lead.endpoint], timeoutMs: 60_000, dialTimeoutMs: 60_000 });
     onTestFinished(() => client.close());
@@ -153,7 +153,7 @@ describe('three members', { timeout: TIMEOUT_MS }, () => {
     expect(await write).toMatchObject({ code: 'Stopped' });
   });
 
-  it('continue when the leader is killed, and it catches up after its restart', async () => {
+  it('stays available when the leader is killed, and the old leader catches up after a restart', async () => {
     const { lead, others } = await leader();
     await lead.kill();
     await put(others[0]!, 'after', 'the kill');
@@ -163,7 +163,7 @@ describe('three members', { timeout: TIMEOUT_MS }, () => {
     await sameEverywhere();
   });
 
-  it('restore the damaged log of a member, whose vote then counts again', async () => {
+  it("repairs a member's corrupt log so that it counts toward quorum again", async () => {
     const { lead, others } = await leader();
     const [victim, other] = [others[0]!, others[1]!];
     for (let n = 0; n < 30; n++) await put(victim, `rot/${n}`, `${n}`);
@@ -171,7 +171,7 @@ describe('three members', { timeout: TIMEOUT_MS }, () => {
     const wal = join(victim.dataDir, 'member', 'wal');
     const segment = readdirSync(wal).sort()[0]!;
     const file = openSync(join(wal, segment), 'r+');
-    // Damages the first record. The later ones prove that it was durable.
+    // Corrupt the first record. The later records prove that it was durable.
     writeSync(file, Buffer.from([0xff, 0xff, 0xff, 0xff]), 0, 4, 100);
     closeSync(file);
     await victim.start();
@@ -185,12 +185,12 @@ describe('three members', { timeout: TIMEOUT_MS }, () => {
     await sameEverywhere();
   });
 
-  it('send a snapshot to a member that needs log entries which are compacted', async () => {
+  it('sends a snapshot to a member that needs compacted log entries', async () => {
     const { lead, others } = await leader();
     const [down, up] = others;
     await down!.kill();
     for (let i = 0; i < 200; i++) await put(up!, `snap/${i % 50}`, String(i));
-    // A commit of the backend compacts the log. One that is under way may have begun before these writes.
+    // A backend commit compacts the log, but a commit in progress may have started before these writes.
     for (const member of [lead, up!]) {
       const commits = () => readMetric(member.endpoint, 'etcd_disk_backend_commit_duration_seconds_count');
       const before = await commits();
@@ -211,10 +211,10 @@ describe('three members', { timeout: TIMEOUT_MS }, () => {
     await sameEverywhere();
   });
 
-  it('refuse a member of another cluster', async () => {
+  it('rejects a member of another cluster', async () => {
     const stranger = await cluster.place('stranger');
     cluster.members.pop();
-    // It tries to found a new cluster with the members of this one.
+    // The outsider tries to bootstrap a new cluster with this cluster's members.
     stranger.launch(['--initial-cluster-state', 'new']);
     try {
       await expect.poll(() => stranger.log, { timeout: 30_000 }).toContain('cluster id mismatch');
@@ -225,7 +225,7 @@ describe('three members', { timeout: TIMEOUT_MS }, () => {
     }
   });
 
-  it('accept a learner, promote it, and remove it, after which it stops', async () => {
+  it('adds, promotes and removes a learner, which then exits', async () => {
     const [first] = cluster.members;
     const fourth = await cluster.place('m4');
     await expect(fourth.start(), 'not added yet').rejects.toThrow('m4 is not a member of the cluster');
@@ -242,14 +242,14 @@ describe('three members', { timeout: TIMEOUT_MS }, () => {
       .toBe(200);
     await expect.poll(async () => (await status(fourth)).isLearner).toBeUndefined();
     await put(fourth, 'by', 'the fourth');
-    // On a restart the data directory counts, not the flags, which describe a cluster that no longer exists.
+    // On restart, the data directory takes precedence over the flags, which describe a cluster that no longer exists.
     await fourth.kill();
     await fourth.start(['--initial-cluster', `m4=${fourth.peerUrl}`, '--initial-cluster-state', 'new']);
     expect(await get(fourth, 'by')).toBe('the fourth');
     expect((await call(first!, 'cluster/member/remove', { ID })).status).toBe(200);
     expect(await fourth.gone).toBe(0);
     expect(fourth.log).toContain('this member has been removed from the cluster');
-    // It can never return under this id.
+    // A removed member can never rejoin with the same ID.
     fourth.launch();
     expect(await fourth.gone).toBe(0);
     expect(fourth.log).toContain('this member has been removed from the cluster');
@@ -257,7 +257,7 @@ describe('three members', { timeout: TIMEOUT_MS }, () => {
     expect(await membersOf(first!)).toHaveLength(3);
   });
 
-  it("answer with etcd's errors when the majority is lost", async () => {
+  it("returns etcd's errors when quorum is lost", async () => {
     const { lead, others } = await leader();
     await put(lead, 'left', 'behind');
     await sameEverywhere();
@@ -274,7 +274,7 @@ describe('three members', { timeout: TIMEOUT_MS }, () => {
     expect(write).toMatchObject({ status: 503, body: { code: 14 } });
     expect(write.body.message).toMatch(/^etcdserver: (request timed out|no leader)/);
     expect(read.body.message).toMatch(/^etcdserver: (request timed out|no leader)/);
-    // A member that starts without a majority logs what it waits for, and answers serializable reads.
+    // A member that starts without quorum logs what it is waiting for and serves serializable reads.
     await last!.kill();
     last!.launch();
     await expect.poll(() => health(last!).catch(() => undefined), { timeout: 30_000 }).toMatchObject({ status: 503 });
@@ -284,7 +284,7 @@ describe('three members', { timeout: TIMEOUT_MS }, () => {
     cluster.members.splice(0, 3, last!);
   });
 
-  it('the last member continues alone with --force-new-cluster, which a repeated start ignores', async () => {
+  it('recovers from the last member with --force-new-cluster and ignores the flag on the next start', async () => {
     const [last] = cluster.members;
     await last!.start(['--force-new-cluster']);
     expect(last!.log).toContain('FORCING A NEW CLUSTER');

@@ -1,16 +1,16 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type RunningCluster, startCluster } from '../../../support/roster.ts';
 
-/** The first member is killed when the addition of the second one exists only in its log. */
-describe('a cluster that grows from one member to two', () => {
+/** The first member is killed while the entry that adds the second member exists only in its log. */
+describe('growing a cluster from one member to two', () => {
   let cluster: RunningCluster;
   beforeAll(async () => {
-    // Applied entries stay in memory for longer than the test takes.
+    // Keep applied entries in memory for the duration of the test.
     cluster = await startCluster(1, ['--backend-batch-interval', '60s']);
   });
   afterAll(() => cluster.stop());
 
-  it('continues with its second member if the first is killed right after the addition', async () => {
+  it('recovers if the first member is killed right after adding the second', async () => {
     const first = cluster.members[0]!;
     const second = await cluster.place('m2');
     const added = await fetch(`http://${first.endpoint}/v3/cluster/member/add`, {
@@ -20,7 +20,7 @@ describe('a cluster that grows from one member to two', () => {
     expect(added.status).toBe(200);
     await first.kill();
     first.launch();
-    // The second member asks the first one for the members, and the first one needs the vote of the second.
+    // The second member needs the first for the member list, and the first needs the second's vote.
     await expect
       .poll(
         () =>

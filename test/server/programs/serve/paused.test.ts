@@ -6,7 +6,7 @@ import { startRoster } from '../../../support/roster.ts';
 
 const TTL_SECONDS = 10;
 
-it('does not count the time for which the member was frozen against a lease', async () => {
+it("does not count the time a member was paused against a lease's TTL", async () => {
   const store = await startRoster();
   onTestFinished(() => store.stop());
   const client = new Client({ endpoints: [store.endpoint] });

@@ -9,7 +9,7 @@ import { type RunningServer, startServer } from '../../../../server/programs/ser
 import { LmdbBackend } from '../../../../server/storage/disk/lmdb-backend.ts';
 import { freePort } from '../../../support/ports.ts';
 
-/** Starts and stops one member in this process, on the same data directory. */
+/** Starts and stops an in-process member repeatedly on the same data directory. */
 describe('a restarted member', () => {
   let folder: string;
   let lines: string[];
@@ -36,7 +36,7 @@ describe('a restarted member', () => {
     }
   };
 
-  it('keeps its identity, whatever the flags for a new member say', async () => {
+  it('keeps its identity regardless of the bootstrap flags', async () => {
     const first = await start();
     const before = await member(first);
     await first.stop();
@@ -47,7 +47,7 @@ describe('a restarted member', () => {
     expect(lines.join('')).toContain('created with different --initial-* flags');
   });
 
-  it('neither loses nor adds data over many restarts', async () => {
+  it('preserves its data exactly across repeated restarts', async () => {
     for (let round = 1; round <= 5; round++) {
       const server = await start();
       const client = new Client({ endpoints: server.clientUrls });
@@ -60,7 +60,7 @@ describe('a restarted member', () => {
     }
   });
 
-  it('accepts a data directory from before members were stored in it', async () => {
+  it('accepts a legacy data directory without stored membership', async () => {
     const first = await start();
     const before = await member(first);
     await first.stop();

@@ -12,8 +12,8 @@ import {
 } from '../../../support/roster.ts';
 
 /**
- * Mistakes that operators make with data directories. Each must end with one sentence that says what to do, not with an
- * assertion.
+ * Common operator errors with data directories. Each must produce a single actionable message, not an assertion
+ * failure.
  */
 const run = promisify(execFile);
 
@@ -62,7 +62,10 @@ async function leader(): Promise<RunningMember> {
   return found!;
 }
 
-/** Follows the advice of {@link lastWords}: runs the commands in backticks, then starts with an empty directory. */
+/**
+ * Follows the advice in a startup error: runs the commands in backticks, then starts the member with an empty
+ * directory.
+ */
 async function followAdvice(sentence: string, member: RunningMember, through: RunningMember): Promise<void> {
   const commands = [...sentence.matchAll(/`rosterctl ([^`]+)`/g)].map((match) => match[1]!);
   expect(commands).toHaveLength(2);
@@ -71,8 +74,8 @@ async function followAdvice(sentence: string, member: RunningMember, through: Ru
   await member.start(['--initial-cluster-state', 'existing']);
 }
 
-describe('mistakes with data directories', () => {
-  it('a member with an old copy of its directory is refused at every start until it is added again', async () => {
+describe('data directory errors', () => {
+  it('rejects a member with a stale copy of its directory on every start until it is re-added', async () => {
     cluster = await startCluster(3);
     const lead = await leader();
     const member = cluster.members.find((one) => one !== lead)!;
@@ -90,7 +93,7 @@ describe('mistakes with data directories', () => {
     expect(await countKeys(member)).toBe(20);
   });
 
-  it('a member restored alone from a snapshot is refused until it is added again', async () => {
+  it('rejects a member restored individually from a snapshot until it is re-added', async () => {
     cluster = await startCluster(3);
     const [first, member] = cluster.members as [RunningMember, RunningMember];
     await put(first, 0, 5);
@@ -109,7 +112,7 @@ describe('mistakes with data directories', () => {
     expect(await countKeys(member)).toBe(10);
   });
 
-  it('--force-new-cluster and the directory of another member are refused while the cluster works', async () => {
+  it("rejects --force-new-cluster and another member's directory while the cluster is healthy", async () => {
     cluster = await startCluster(3);
     const [first, second] = cluster.members as [RunningMember, RunningMember];
     await put(first, 0, 5);
@@ -128,7 +131,7 @@ describe('mistakes with data directories', () => {
     expect(await countKeys(second)).toBe(5);
   });
 
-  it('a member stops when the others have lost committed writes, and keeps its data', async () => {
+  it('stops a member and keeps its data when the other members have lost committed writes', async () => {
     cluster = await startCluster(3);
     const [keeper, forgetful, absent] = cluster.members as [RunningMember, RunningMember, RunningMember];
     await put(keeper, 0, 5);

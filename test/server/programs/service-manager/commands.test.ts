@@ -11,8 +11,8 @@ import { NotifiedSocket } from './notified.ts';
 const python = findPeer('python3');
 const SOON = { timeout: 30_000 };
 
-/** What a unit with `Type=notify` and `WatchdogSec=` relies on, for each command that runs as a service. */
-describe.skipIf(python === undefined)('notifications to the service manager', () => {
+/** Verifies the notifications that `Type=notify` and `WatchdogSec=` units rely on, for each long-running command. */
+describe.skipIf(python === undefined)('service manager notifications', () => {
   let store: RunningRoster;
   let folder: string;
   let commands: Record<string, string[]>;
@@ -56,7 +56,7 @@ describe.skipIf(python === undefined)('notifications to the service manager', ()
   }
 
   it.each(['serve', 'registrator', 'confd', 'gateway', 'grpc-proxy'])(
-    '%s reports when it is ready, alive and stopping',
+    '%s sends ready, watchdog and stopping notifications',
     async (command) => {
       const socket = await NotifiedSocket.open(python!);
       const actor = await start(socket, command, commands[command]!, { WATCHDOG_USEC: '200000' });
@@ -66,7 +66,7 @@ describe.skipIf(python === undefined)('notifications to the service manager', ()
         await actor.end('SIGTERM');
         await expect.poll(() => socket.lines, SOON).toContain('STOPPING=1');
         expect(socket.lines.filter((line) => /^(?:READY|STOPPING)/.test(line))).toEqual(['READY=1', 'STOPPING=1']);
-        // With NotifyAccess=main, the default, systemd accepts notifications of the main process only.
+        // With the default NotifyAccess=main, systemd accepts notifications only from the main process.
         expect(new Set(socket.received.map(({ pid }) => pid))).toEqual(new Set([actor.child.pid]));
         expect(actor.errors).not.toContain('service manager');
       } finally {
@@ -77,7 +77,7 @@ describe.skipIf(python === undefined)('notifications to the service manager', ()
     60_000,
   );
 
-  it('serve sends its status, also to an abstract socket', async () => {
+  it('serve sends its status to an abstract socket', async () => {
     const socket = await NotifiedSocket.open(python!, true);
     const actor = await start(socket, 'serve', commands.serve!);
     try {

@@ -3,7 +3,10 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-/** A datagram socket, which Node.js does not support. It also records the sender's pid, which systemd checks. */
+/**
+ * A Python receiver, because Node.js does not support Unix datagram sockets. It also records the sender's PID, which
+ * systemd checks.
+ */
 const RECEIVER = `
 import json, os, socket, struct, sys
 s = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
@@ -21,7 +24,7 @@ export interface Notification {
   readonly lines: readonly string[];
 }
 
-/** A notification socket like that of systemd, which records everything it receives. */
+/** A fake systemd notification socket that records every message. */
 export class NotifiedSocket {
   readonly received: Notification[] = [];
   readonly address: string;

@@ -16,7 +16,7 @@ describe.skipIf(python === undefined)('ServiceManager', () => {
   });
   afterEach(() => socket.close());
 
-  it('asks for more time only until the service is ready', async () => {
+  it('extends the startup timeout only until the service is ready', async () => {
     const manager = await connect();
     manager.working('reading the store: 1000 rows');
     manager.ready();
@@ -33,7 +33,7 @@ describe.skipIf(python === undefined)('ServiceManager', () => {
     ]);
   });
 
-  it('reports a reload with its time, and its end', async () => {
+  it('reports the start of a reload with a timestamp, then its completion', async () => {
     const manager = await connect();
     let settle = () => {};
     const early = manager.reload(() => {});
@@ -62,7 +62,7 @@ describe.skipIf(python === undefined)('ServiceManager', () => {
     expect(socket.lines.filter((line) => line === 'WATCHDOG=1')).toHaveLength(2);
   });
 
-  it('does not ping a watchdog that is meant for another process', async () => {
+  it('does not ping a watchdog intended for another process', async () => {
     const manager = await connect({ WATCHDOG_USEC: '20000', WATCHDOG_PID: '1' });
     let asked = false;
     manager.ready(() => {
@@ -73,7 +73,7 @@ describe.skipIf(python === undefined)('ServiceManager', () => {
     expect(asked).toBe(false);
   });
 
-  it('warns once if nothing receives the notifications', async () => {
+  it('warns once if nothing is listening on the socket', async () => {
     const manager = await connect({ NOTIFY_SOCKET: `${socket.address}-gone` });
     manager.ready();
     manager.status('leads the cluster');

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { runTls } from '../../../../server/programs/tls/command.ts';
 
-/** Removed when the test ends. */
+/** Creates a temporary directory that is removed when the test finishes. */
 export function createDirectory(): string {
   const directory = mkdtempSync(join(tmpdir(), 'roster-setup-'));
   onTestFinished(() => rmSync(directory, { recursive: true, force: true }));

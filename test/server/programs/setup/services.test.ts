@@ -15,7 +15,7 @@ it("a service cannot take over another service user's key", async () => {
   expect(check(backup.user, 'root')).not.toThrow();
 });
 
-it('a data directory must be writable for the user and the sandbox of the unit', () => {
+it("a data directory must be writable by the unit's user and inside its sandbox", () => {
   const directory = createDirectory();
   const unit: Record<string, string> = {
     User: userInfo().username,

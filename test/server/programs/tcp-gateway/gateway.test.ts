@@ -36,7 +36,7 @@ async function listening(server: Server, port = 0): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-/** A server that sends its name on every connection and closes it. */
+/** Creates a server that writes its name to each connection and then closes it. */
 const namer = (name: string) => createServer((socket) => void socket.end(name));
 
 async function gateway(...args: string[]): Promise<Gateway & { readonly port: number }> {
@@ -60,7 +60,7 @@ async function heard(port: number): Promise<string | undefined> {
   return text === '' ? undefined : text;
 }
 
-/** The same over TLS, without checking the certificate. */
+/** Returns everything received on a new TLS connection. Does not verify the certificate. */
 async function heardOverTls(port: number): Promise<string> {
   const socket = connectTls({ port, host: '127.0.0.1', rejectUnauthorized: false });
   socket.on('error', () => {});
@@ -72,8 +72,8 @@ async function heardOverTls(port: number): Promise<string> {
   return text;
 }
 
-describe('the choice of an endpoint', () => {
-  it('takes them in turn', async () => {
+describe('endpoint selection', () => {
+  it('uses round-robin order', async () => {
     const ports = await Promise.all(['a', 'b', 'c'].map((name) => listening(namer(name))));
     const { port } = await gateway('--endpoints', endpoints(...ports));
     const names: (string | undefined)[] = [];
@@ -82,7 +82,7 @@ describe('the choice of an endpoint', () => {
     expect(names.slice(3)).toEqual(names.slice(0, 3));
   });
 
-  it('skips endpoints that cannot be reached, and uses them again once they are back', async () => {
+  it('skips unreachable endpoints until they recover', async () => {
     const dead = await freePort();
     const alive = await listening(namer('alive'));
     const { port } = await gateway('--endpoints', endpoints(dead, alive), '--retry-delay', '50ms');
@@ -91,7 +91,7 @@ describe('the choice of an endpoint', () => {
     await expect.poll(() => heard(port), { timeout: 20_000 }).toBe('back');
   });
 
-  it('closes the connection if none can be reached, and tries all of them again for the next one', async () => {
+  it('closes the connection if no endpoint is reachable and retries all endpoints for the next connection', async () => {
     const dead = await freePort();
     const { port } = await gateway('--endpoints', endpoints(dead), '--retry-delay', '1h');
     expect(await heard(port)).toBeUndefined();
@@ -100,7 +100,7 @@ describe('the choice of an endpoint', () => {
     expect(await heard(port)).toBe('back');
   });
 
-  it('follows the weights within the lowest priority', () => {
+  it('honors weights within the lowest priority value', () => {
     const at = (host: string, priority: number, weight: number) => ({ host, port: 1, priority, weight });
     const remotes = new Remotes([at('a', 1, 3), at('b', 1, 1), at('c', 1, 0), at('d', 2, 9)], undefined, () => {});
     const count = (times: number) => {
@@ -116,7 +116,7 @@ describe('the choice of an endpoint', () => {
     expect(count(3)).toEqual({ d: 3 });
   });
 
-  it('refuses the address of the gateway itself', async () => {
+  it("rejects the gateway's own address", async () => {
     const port = await freePort();
     const start = (listen: string, ...others: string[]) => gateway('--listen-addr', listen, '--endpoints', ...others);
     await expect(start(`127.0.0.1:${port}`, `localhost:${port}`)).rejects.toThrow(UsageError);
@@ -128,7 +128,7 @@ describe('the choice of an endpoint', () => {
 });
 
 describe('a connection through the gateway', () => {
-  it('can receive a response after the client has closed its side', async () => {
+  it('receives a response after the client half-closes', async () => {
     const upstream = createServer({ allowHalfOpen: true }, (socket) => {
       let text = '';
       socket.on('data', (chunk) => {
@@ -145,7 +145,7 @@ describe('a connection through the gateway', () => {
     expect(text).toBe('answer to question');
   });
 
-  it('transfers no faster than the client reads', async () => {
+  it('applies backpressure when the client reads slowly', async () => {
     const chunk = randomBytes(64 * 1024);
     const chunks = 1024;
     let taken = 0;
@@ -160,7 +160,7 @@ describe('a connection through the gateway', () => {
     const { port } = await gateway('--endpoints', endpoints(await listening(upstream)));
     const socket = connect({ port, host: '127.0.0.1' });
     socket.pause();
-    // Waits until no more data is transferred.
+    // Wait for the transfer to stall.
     let before = -1;
     const still = () => {
       const same = taken > 0 && taken === before;
@@ -192,7 +192,7 @@ describe('a connection through the gateway', () => {
     await expect.poll(() => started.sockets).toBe(0);
   });
 
-  it('is closed at once if --max-connections are open', async () => {
+  it('is closed immediately when --max-connections is reached', async () => {
     const upstream = createServer((socket) => void socket.write('hello'));
     const started = await gateway('--endpoints', endpoints(await listening(upstream)), '--max-connections', '2');
     const clients = [1, 2].map(() => connect(started.port, '127.0.0.1'));
@@ -226,8 +226,8 @@ describe('endpoints from SRV records', () => {
   });
 });
 
-describe.skipIf(!hasOpenssl)('endpoints with TLS', () => {
-  it('are used only if their certificate is trusted and names their address', async () => {
+describe.skipIf(!hasOpenssl)('TLS endpoints', () => {
+  it('are used only if their certificate is trusted and matches their address', async () => {
     const folder = new TlsFolder();
     const [good, bad] = [new Authority('good'), new Authority('bad')];
     undo.push(() => {

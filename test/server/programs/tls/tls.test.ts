@@ -40,7 +40,7 @@ describe('roster tls', () => {
     expect(readTree(path('root'))).toEqual(other);
   });
 
-  it.skipIf(!hasOpenssl)('keeps hosts compatible that are one rotation step apart', async () => {
+  it.skipIf(!hasOpenssl)('keeps hosts compatible when they are one rotation step apart', async () => {
     const { tls, path } = await createPki();
     const copy = () => {
       const directory = createDirectory();
@@ -58,7 +58,7 @@ describe('roster tls', () => {
     expect(trusts(path('a'), first)).toEqual([false, false]);
   });
 
-  it('resumes a rotation that stopped before a key was written, and never finishes it early', async () => {
+  it('resumes a rotation interrupted before a key was written and never finishes it early', async () => {
     const { tls, path } = await createPki();
     cpSync(path('ca.key'), path('old.key'));
     await tls('rotate start');

@@ -27,7 +27,7 @@ function contentOf(reader: BboltReader): Content {
   return content;
 }
 
-/** `count` rows with keys of 17 bytes, like those in etcd's largest bucket. */
+/** Builds `count` rows with 17-byte keys, like those in etcd's largest bucket. */
 function many(count: number, valueBytes = 100): Record<string, string> {
   return Object.fromEntries(
     Array.from({ length: count }, (_, i) => [String(i).padStart(17, '0'), 'v'.repeat(valueBytes)]),
@@ -45,12 +45,12 @@ function errorOf(bytes: Buffer): string {
 }
 
 describe('a database file', () => {
-  it('begins with a meta page that has the same checksum as in etcd', () => {
+  it("starts with a meta page whose checksum matches etcd's", () => {
     const page = encodeMetaPage(0, { pageBytes: PAGE, root: 2, pages: 3, transaction: 2 });
     expect(page.readBigUInt64LE(16 + 56)).toBe(0xe368b1a004af6740n);
   });
 
-  it('returns the buckets and rows that were written', () => {
+  it('round-trips buckets and rows', () => {
     const key = fc.uint8Array({ minLength: 1, maxLength: 300 }).map((bytes) => Buffer.from(bytes).toString('latin1'));
     const value = fc.oneof(
       { weight: 20, arbitrary: fc.uint8Array({ maxLength: 300 }) },
@@ -71,7 +71,7 @@ describe('a database file', () => {
   });
 
   it.each([0, 1, 37, 38, 4000, 4600, 4700, 20_000])(
-    'has no unused page and no branch with a single child: %i rows',
+    'has no unused pages or single-child branches with %i rows',
     (count) => {
       const bytes = file({ key: many(count), meta: {} });
       expect(Object.keys(contentOf(readerOf(bytes)).key!)).toHaveLength(count);
@@ -84,12 +84,12 @@ describe('a database file', () => {
         expect(children).toBeGreaterThan(1);
         for (let i = 0; i < children; i++) referred.add(readUint64(page, 16 + 16 * i + 8));
       }
-      // All pages except the two meta pages, the list of buckets and the roots of the two buckets.
+      // Every page except the two meta pages, the bucket list and the two bucket roots.
       expect(referred.size).toBe(bytes.length / PAGE - 5);
     },
   );
 
-  it('is read through its newest valid meta page', () => {
+  it('is read using its newest valid meta page', () => {
     const bytes = file({ key: { a: '1' } });
     bytes[20]! ^= 1;
     expect(contentOf(readerOf(bytes))).toEqual({ key: { a: '1' } });
@@ -100,9 +100,10 @@ describe('a database file', () => {
   });
 });
 
-describe('a damaged database file', () => {
+describe('a corrupt database file', () => {
   /**
-   * Changes a file of 90 rows. Pages 2, 3 and 4 are leaves, page 5 is their branch, and page 6 is the list of buckets.
+   * Corrupts a 90-row file and returns the read error. Pages 2, 3 and 4 are leaves, page 5 is their branch, and page 6
+   * is the bucket list.
    */
   const damage = (change: (bytes: Buffer) => void) => {
     const bytes = file({ key: many(90) });
@@ -171,7 +172,7 @@ describe('a damaged database file', () => {
       'invalid reference to page 1: the file has 7 pages',
     ],
   ];
-  it.each(cases)('with %s is rejected with page and cause', (_name, change, expected) => {
+  it.each(cases)('with %s is rejected with the page number and cause', (_name, change, expected) => {
     expect(damage(change)).toBe(expected);
   });
 

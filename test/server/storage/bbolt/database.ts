@@ -1,4 +1,4 @@
-/** Writes and reads etcd's database files in memory. */
+/** Writes and reads etcd database files in memory. */
 import { BboltReader } from '../../../../server/storage/bbolt/reader.ts';
 import { BboltWriter, type Emit, type Layout, metaPages } from '../../../../server/storage/bbolt/writer.ts';
 
@@ -7,7 +7,7 @@ export interface Rows {
   readonly value: Uint8Array;
 }
 
-/** The buckets and rows may be in any order. */
+/** Builds a bbolt file. Buckets and rows may be passed in any order. */
 export function databaseFile(buckets: readonly { name: string; rows: readonly Rows[] }[]): Buffer {
   const byName = [...buckets].sort((a, b) => (a.name < b.name ? -1 : 1));
   const write = (emit?: Emit): Layout => {

@@ -33,7 +33,7 @@ describe('openDataDir', () => {
     (await openDataDir(path)).close();
   });
 
-  it('warns of a directory that other users can read, but uses it', async () => {
+  it('warns about a directory that other users can read but still opens it', async () => {
     fs.mkdirSync(path, { recursive: true });
     fs.chmodSync(path, 0o755);
     const warnings: string[] = [];
@@ -46,7 +46,7 @@ describe('openDataDir', () => {
     expect(warnings).toHaveLength(1);
   });
 
-  it('does not warn of the group access that Kubernetes grants with fsGroup', async () => {
+  it('does not warn about the group access that Kubernetes grants with fsGroup', async () => {
     fs.mkdirSync(path, { recursive: true });
     fs.chownSync(path, process.geteuid!(), process.getegid!());
     const warnings: string[] = [];
@@ -65,7 +65,7 @@ describe('openDataDir', () => {
     expect(fs.existsSync(join(path, 'roster.json'))).toBe(true);
   });
 
-  it('rejects directories that are not valid Roster data, and changes nothing in them', async () => {
+  it('rejects invalid data directories without modifying them', async () => {
     const refused = async (prepare: () => void, message: string) => {
       fs.rmSync(path, { recursive: true, force: true });
       fs.mkdirSync(path, { recursive: true });
@@ -89,14 +89,14 @@ describe('openDataDir', () => {
     }
   });
 
-  it('reports a path that is a file or lies below one', async () => {
+  it('rejects a path that is a file or is under a file', async () => {
     fs.writeFileSync(join(root, 'file'), '');
     await expect(openDataDir(join(root, 'file'))).rejects.toThrow('is not a directory');
     await expect(openDataDir(join(root, 'file', 'data'))).rejects.toThrow(/cannot open .*ENOTDIR/);
   });
 });
 
-describe('the lock of a data directory', () => {
+describe('data directory lock', () => {
   it('prevents this process from opening the directory twice', async () => {
     const dir = await openDataDir(path);
     await expect(openDataDir(path)).rejects.toThrow(`the data directory ${path} is in use by this process`);
@@ -105,7 +105,7 @@ describe('the lock of a data directory', () => {
     expect(locks()).toEqual([]);
   });
 
-  it('excludes other processes until the owner has ended', async () => {
+  it('excludes other processes until the owner exits', async () => {
     const own = await ownLock();
     const child = spawn('sleep', ['60'], { stdio: 'ignore' });
     try {
@@ -126,7 +126,7 @@ describe('the lock of a data directory', () => {
     }
   });
 
-  it('ignores locks of dead processes: other boot, reused pid, no such process', async () => {
+  it('ignores stale locks from a previous boot, a reused PID or a missing process', async () => {
     const [, pid, started, boot] = (await ownLock()).split('.');
     const dead = [
       `lock.${pid}.${Number(started) + 1}.${boot}`,
@@ -140,7 +140,7 @@ describe('the lock of a data directory', () => {
     dir.close();
   });
 
-  it('recognises an owner whose command has spaces and parentheses', async () => {
+  it('recognizes an owner whose command name contains spaces and parentheses', async () => {
     const script = join(root, ') S 1 (x');
     fs.copyFileSync('/bin/sleep', script);
     fs.chmodSync(script, 0o700);

@@ -15,7 +15,7 @@ function space() {
 }
 
 describe('DiskSpace', () => {
-  it('is full while a commit waits for space, and logs that once', async () => {
+  it('reports a full disk while a commit waits for space and logs it once', async () => {
     const { disk, databases, lines } = space();
     await disk.look();
     expect(disk.fits(1)).toBe(true);
@@ -33,7 +33,7 @@ describe('DiskSpace', () => {
     ]);
   });
 
-  it('counts the bytes that wait to be written and the space that the database can reuse', async () => {
+  it('accounts for pending writes and reusable database space', async () => {
     const { disk, databases } = space();
     await disk.look();
     databases.pendingBytes = 1e6 * GIB;
@@ -44,7 +44,7 @@ describe('DiskSpace', () => {
     expect(disk.fits(1e6 * GIB)).toBe(true);
   });
 
-  it('is full when the log can add no file and its last one is nearly full', async () => {
+  it('reports a full disk when the WAL cannot add a segment and the last one is nearly full', async () => {
     const { disk, wal, lines } = space();
     wal.lacksSpace = true;
     wal.roomBytes = GIB;

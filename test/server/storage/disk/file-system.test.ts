@@ -2,7 +2,7 @@ import { tmpdir } from 'node:os';
 import { expect, it } from 'vitest';
 import { remoteFileSystem, remoteWarning } from '../../../../server/storage/disk/file-system.ts';
 
-it('recognises remote file systems by their type number, signed or not', () => {
+it('recognizes remote file systems by signed or unsigned type number', () => {
   const ext4 = 0xef53;
   const tmpfs = 0x01021994;
   expect([ext4, tmpfs].map(remoteFileSystem)).toEqual([undefined, undefined]);

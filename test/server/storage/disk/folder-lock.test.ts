@@ -17,8 +17,8 @@ const warnings: string[] = [];
 const lock = (wait?: AbortSignal, path = folder): Promise<FolderLock> =>
   lockFolder(path, { what: 'data directory', warn: (message) => warnings.push(message), wait });
 
-describe('the lock on a folder', () => {
-  it('has one owner when several callers claim it at once', async () => {
+describe('directory lock', () => {
+  it('has a single owner when several callers claim it concurrently', async () => {
     for (let round = 0; round < 20; round++) {
       const claims = await Promise.all(Array.from({ length: 8 }, () => claimFolder(folder)));
       const owners = claims.filter((claim) => claim !== undefined && 'release' in claim);
@@ -45,7 +45,7 @@ describe('the lock on a folder', () => {
     expect(order).toEqual(['released', 'taken']);
   });
 
-  it('stops waiting when the signal fires', async () => {
+  it('stops waiting when the signal is aborted', async () => {
     const owner = await lock();
     const stop = new AbortController();
     const waiting = lock(stop.signal);
@@ -54,7 +54,7 @@ describe('the lock on a folder', () => {
     owner.release();
   });
 
-  it('belongs to a process until that is killed, also for a path too long for a socket', {
+  it('is held until the owning process is killed, even if the path is too long for a socket', {
     timeout: 60_000,
   }, async () => {
     const long = join(folder, 'x'.repeat(120));
@@ -69,7 +69,7 @@ describe('the lock on a folder', () => {
     try {
       await new Promise((resolve) => child.stdout.once('data', resolve));
       await expect(lock(undefined, long)).rejects.toThrow(`in use by process ${child.pid}`);
-      // A stopped process cannot answer, but still holds the lock.
+      // A stopped process cannot respond but still holds the lock.
       child.kill('SIGSTOP');
       await expect(lock(undefined, long)).rejects.toThrow('in use by an unresponsive process');
       child.kill('SIGKILL');
@@ -81,7 +81,7 @@ describe('the lock on a folder', () => {
     }
   });
 
-  it('protects a log outside the data directory from a copy of that directory', async () => {
+  it('protects an external WAL from being opened by a copy of the data directory', async () => {
     const [data, copy, walDir] = [join(folder, 'data'), join(folder, 'copy'), join(folder, 'wal')];
     (await openDataDir(data, { walDir })).close();
     fs.cpSync(data, copy, { recursive: true, verbatimSymlinks: true });

@@ -30,7 +30,7 @@ describe('the database on a full disk', () => {
     expect(() => new LmdbBackend({ directory: join(disk.path, 'db') })).toThrow(/no space left/);
   });
 
-  it('fails a commit that does not fit, and keeps the previous one', async () => {
+  it('fails a commit that does not fit and keeps the previous commit', async () => {
     const directory = join(disk.path, 'db');
     const backend = new LmdbBackend({ directory });
     backend.put('key', 'a', Buffer.alloc(MIB, 'a'));
@@ -44,7 +44,7 @@ describe('the database on a full disk', () => {
     await new Promise((resolve) => again.close(resolve));
   });
 
-  it('waits for free space, also while a snapshot is received', async () => {
+  it('waits for free space, including while receiving a snapshot', async () => {
     fs.mkdirSync(join(disk.path, 'member'));
     const staging = new LmdbStaging({
       folder: new DbFolder(join(disk.path, 'member')),

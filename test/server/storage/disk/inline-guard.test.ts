@@ -12,7 +12,7 @@ import {
 const FAST = INLINE_MILLISECONDS_MAX;
 const SLOW = INLINE_MILLISECONDS_MAX + 0.001;
 
-/** The number of writes that the guard rejects before it allows the next one. */
+/** Counts the writes that the guard rejects before it allows one. */
 function pause(guard: InlineGuard): number {
   let writes = 0;
   while (!guard.allows(100)) writes++;
@@ -29,7 +29,7 @@ describe('InlineGuard', () => {
     expect(guard.allows(INLINE_BYTES_MAX + 1)).toBe(false);
   });
 
-  it('bears a slower write after faster ones, up to a limit', () => {
+  it('tolerates a slow write after fast ones, up to a limit', () => {
     const guard = new InlineGuard();
     const pauseAfter = (milliseconds: number) => {
       for (let i = 0; i < 100; i++) guard.took(FAST / 2);
@@ -40,7 +40,7 @@ describe('InlineGuard', () => {
     expect(pauseAfter(SLOW + CREDIT_MILLISECONDS_MAX)).toBe(PAUSE_WRITES_MIN);
   });
 
-  it('pauses after each slow write, for longer each time up to a limit, and then tries again', () => {
+  it('backs off exponentially after each slow write, up to a limit, and then retries', () => {
     const guard = new InlineGuard();
     const pauses: number[] = [];
     for (let i = 0; i < 12; i++) {
@@ -57,7 +57,7 @@ describe('InlineGuard', () => {
     expect(pauses.slice(-3)).toEqual([PAUSE_WRITES_MAX, PAUSE_WRITES_MAX, PAUSE_WRITES_MAX]);
   });
 
-  it('shortens the pauses step by step once the disk is fast again', () => {
+  it('gradually shortens the backoff once the disk is fast again', () => {
     const guard = new InlineGuard();
     for (let i = 0; i < 3; i++) {
       guard.took(SLOW);

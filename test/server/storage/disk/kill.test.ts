@@ -9,12 +9,12 @@ import { LogFiles } from '../../../../server/storage/disk/log-files.ts';
 import { entry, finish, plain } from '../../../core/log/rig.ts';
 import { runs } from '../../../support/tier.ts';
 
-/** Kills a process repeatedly while it appends. `npm run test:slow` builds the code that the process runs. */
+/** Repeatedly kills a process while it is appending. `npm run test:slow` builds the code that the process runs. */
 
 const dist = fileURLToPath(new URL('../../../../dist', import.meta.url));
 const KILLS = runs(6);
 
-/** Keeps four appends in flight, and prints each acknowledged index. */
+/** Keeps four appends in flight and prints each acknowledged index. */
 const PROGRAM = `
 import { writeSync } from 'node:fs';
 import { createWal, openWal } from '${dist}/core/log/open.js';
@@ -46,7 +46,7 @@ if (found.kind === 'empty') createWal(disk, found, identity, options, opened);
 else openWal(disk, found, options, opened);
 `;
 
-/** Runs the program and kills it after it has acknowledged `count` appends; returns the last one acknowledged. */
+/** Runs the script and kills it after it has acknowledged `count` appends. Returns the last acknowledged index. */
 function runAndKill(folder: string, count: number): Promise<number> {
   return new Promise((resolve, reject) => {
     const child = spawn(process.execPath, ['--input-type=module', '-e', PROGRAM, folder]);
@@ -69,7 +69,7 @@ function runAndKill(folder: string, count: number): Promise<number> {
 }
 
 describe.runIf(fs.existsSync(join(dist, 'server/storage/disk/log-files.js')))(
-  'the log of a process that is killed while it appends',
+  'the log of a process killed while appending',
   () => {
     let folder: string;
     beforeAll(() => {

@@ -2,10 +2,10 @@ import { describe, expect, it } from 'vitest';
 import { CACHED_WRITE_BYTES_MAX } from '../../../../core/mvcc/pairs.ts';
 import { BLOCK_BYTES, BLOCKS_MAX, LargeValues } from '../../../../server/storage/disk/large-values.ts';
 
-describe('the memory for large values', () => {
+describe('large value memory', () => {
   const value = Buffer.alloc(CACHED_WRITE_BYTES_MAX + 1, 'v');
 
-  it('is reused only when its values are freed', () => {
+  it('is reused only after its values are freed', () => {
     const large = new LargeValues();
     const first = large.hold(value);
     const free = large.seal();
@@ -17,7 +17,7 @@ describe('the memory for large values', () => {
     expect(value.equals(kept)).toBe(true);
   });
 
-  it('takes no small value, none larger than a block, and none past its limit', () => {
+  it('does not hold small values, values larger than a block, or values beyond its limit', () => {
     const large = new LargeValues();
     const isHeld = (bytes: Uint8Array) => large.hold(bytes) !== bytes;
     const huge = Buffer.alloc(BLOCK_BYTES + 1);

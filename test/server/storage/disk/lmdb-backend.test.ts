@@ -28,7 +28,7 @@ describe('LmdbBackend', () => {
     });
   }
 
-  it('creates its directory and the parents', async () => {
+  it('creates its directory, including parents', async () => {
     await close(new LmdbBackend({ directory: join(directory, 'member', 'snap') }));
   });
 
@@ -77,7 +77,7 @@ describe('LmdbBackend', () => {
     throw new Error('it opened');
   }
 
-  it('reports a path that is a file or lies below one', () => {
+  it('rejects a path that is a file or is under a file', () => {
     const file = join(directory, 'file');
     writeFileSync(file, 'text');
     expect(errorOfOpening(file).message).toBe(`cannot open the store in ${file}: it is not a directory`);
@@ -88,12 +88,12 @@ describe('LmdbBackend', () => {
     ['text', Buffer.alloc(16384, 'not a store'), 'damaged or is not a Roster database'],
     ['a few bytes', Buffer.from('abc'), 'damaged or is not a Roster database'],
     ['zeros', Buffer.alloc(16384), 'damaged or is not a Roster database'],
-  ])('rejects a file that holds %s', (_what, content, complaint) => {
+  ])('rejects a file that contains %s', (_what, content, complaint) => {
     writeFileSync(join(directory, 'data.mdb'), content);
     expect(errorOfOpening(directory).message).toContain(complaint);
   });
 
-  it('rejects a truncated file and one of another format', async () => {
+  it('rejects a truncated file and a file in another format', async () => {
     await close(new LmdbBackend({ directory }));
     const file = join(directory, 'data.mdb');
     const whole = readFileSync(file);
@@ -104,14 +104,14 @@ describe('LmdbBackend', () => {
     expect(errorOfOpening(directory).message).toContain('has format 1, but this version of Roster reads format 2');
   });
 
-  it('starts over with a file whose creation was interrupted', async () => {
+  it('reinitializes a file whose creation was interrupted', async () => {
     writeFileSync(join(directory, 'data.mdb'), '');
     const backend = new LmdbBackend({ directory });
     expect(backend.get('meta', 'a')).toBeUndefined();
     await close(backend);
   });
 
-  it('explains system errors in words', () => {
+  it('translates system errors into readable messages', () => {
     const refused = (code: string) => openError('/data', Object.assign(new Error(code), { code })).message;
     expect(refused('EACCES')).toMatch(/^cannot open the store in \/data: permission denied/);
     expect(refused('EROFS')).toContain('read-only');

@@ -10,16 +10,16 @@ import { LmdbBackend } from '../../../../server/storage/disk/lmdb-backend.ts';
 import { byTier } from '../../../support/tier.ts';
 
 /**
- * A child process commits one generation of rows after another and is killed at any time. The database must then hold
- * one complete generation.
+ * A child process commits successive generations of rows and is killed at a random time. The database must then contain
+ * exactly one complete generation.
  */
 
 const root = fileURLToPath(new URL('../../../..', import.meta.url));
 const SLOTS = 300;
 
 /**
- * Arguments: the directory, and the number of additional rows in every other generation. Prints the generation of each
- * finished commit.
+ * Arguments: the directory and the number of additional rows to write in every other generation. Prints the generation
+ * of each completed commit.
  */
 const CHILD = `
 import { LmdbBackend } from './out/server/storage/disk/lmdb-backend.js';
@@ -86,7 +86,7 @@ function exit(child: ChildProcess): Promise<number | null> {
   return new Promise((resolve) => child.on('close', (code) => resolve(code)));
 }
 
-/** Checks that all rows are of the same generation, and returns it. */
+/** Verifies that all rows belong to the same generation and returns that generation. */
 async function generationLeft(extra: number): Promise<number> {
   const backend = new LmdbBackend({ directory });
   const generation = Number(Buffer.from(backend.get('meta', 'generation') ?? '0').toString());
@@ -115,9 +115,9 @@ async function generationLeft(extra: number): Promise<number> {
 }
 
 describe('LmdbBackend after SIGKILL or a full disk', () => {
-  // 5,000 more rows are committed by the sliced transaction, 300 rows by the write thread.
+  // With 5,000 additional rows, commits use the sliced transaction. With only 300 rows, they use the write thread.
   it.each([0, 5000])(
-    'holds one complete generation, the last acknowledged one or a later one (%i more rows)',
+    'keeps one complete generation, no older than the last acknowledged one (%i additional rows)',
     async (extra) => {
       const prng = new Prng(extra + 1);
       let before = 0;
@@ -139,9 +139,9 @@ describe('LmdbBackend after SIGKILL or a full disk', () => {
   );
 
   it.each([0, 5000])(
-    'keeps reporting a full disk, and keeps the last committed generation (%i more rows)',
+    'keeps reporting a full disk and preserves the last committed generation (%i additional rows)',
     async (extra) => {
-      // A limit on the file size, in blocks of 1,024 bytes, stands in for a full disk.
+      // Simulate a full disk with a file size limit, in 1,024-byte blocks.
       const limited = `ulimit -f ${extra === 0 ? 700 : 4500}; exec "$@"`;
       const child = spawn('bash', ['-c', limited, 'bash', process.execPath, 'child.js', directory, String(extra)], {
         cwd: workshop,

@@ -47,7 +47,7 @@ async function write(backend: Backend, value: string): Promise<void> {
 const who = (backend: Backend) => Buffer.from(backend.get('meta', 'who') ?? []).toString();
 const entries = () => fs.readdirSync(member).sort();
 
-/** Leaves a current database and a staged one on disk, both with content and closed. */
+/** Creates a current and a staged database on disk, both populated and closed. */
 async function staged(): Promise<void> {
   const staging = start();
   await write(staging.first, 'old');
@@ -56,7 +56,7 @@ async function staged(): Promise<void> {
   expect(entries()).toEqual(['db', 'db.1']);
 }
 
-/** Starts as after a crash, checks that one database is left, and returns its content. */
+/** Runs crash recovery, verifies that exactly one database remains, and returns its content. */
 async function survivor(): Promise<string> {
   const staging = start();
   const found = who(staging.first);
@@ -69,7 +69,7 @@ async function survivor(): Promise<string> {
 }
 
 describe('LmdbStaging', () => {
-  it('replaces the database permanently, and removes the old one', async () => {
+  it('replaces the database permanently and removes the old one', async () => {
     const staging = start();
     await write(staging.first, 'old');
     const fresh = staging.begin();
@@ -85,7 +85,7 @@ describe('LmdbStaging', () => {
     expect(warnings).toEqual([]);
   });
 
-  it('switches repeatedly, and never reuses a folder name', async () => {
+  it('switches repeatedly without reusing a directory name', async () => {
     let staging = start();
     let inForce = staging.first;
     for (let round = 1; round <= 5; round++) {
@@ -107,7 +107,7 @@ describe('LmdbStaging', () => {
     expect(warnings).toEqual([]);
   });
 
-  it('drops discarded databases, and those not adopted when the process ends', async () => {
+  it('removes discarded databases and any not adopted before the process exits', async () => {
     const staging = start();
     await write(staging.first, 'old');
     const unwanted = staging.begin();
@@ -136,7 +136,7 @@ describe('LmdbStaging', () => {
     expect(await survivor()).toBe('newer');
   });
 
-  it('reports a failed switch and a folder that cannot be removed', async () => {
+  it('reports a failed switch and a directory that cannot be removed', async () => {
     const staging = start();
     await write(staging.first, 'old');
     const next = staging.begin();
@@ -151,7 +151,7 @@ describe('LmdbStaging', () => {
   });
 });
 
-describe('a start after a crash', () => {
+describe('recovery from a crash', () => {
   it.each<[string, 'old' | 'new', () => void]>([
     ['before the switch', 'old', () => {}],
     ['while the new database was written', 'old', () => fs.truncateSync(join(member, 'db.1', 'data.mdb'), 5000)],
@@ -204,7 +204,7 @@ describe('a start after a crash', () => {
     fs.writeFileSync(join(member, 'db.current'), text);
   }
 
-  it('ignores folders that are no databases', async () => {
+  it('ignores directories that are not databases', async () => {
     await staged();
     for (const name of ['db.old', 'db.01', 'database', 'wal']) fs.mkdirSync(join(member, name));
     const staging = start();

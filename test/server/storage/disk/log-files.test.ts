@@ -53,7 +53,7 @@ describe('LogFiles', () => {
     expect(new LogFiles(folder).crc32(bytes, 7)).toBe(crc32(bytes, 7));
   });
 
-  it('fails writes after the file, its folder or its companion has gone', async () => {
+  it('fails writes after the file, its directory or its companion file is removed', async () => {
     const companion = `${folder}-companion`;
     const cases: Record<string, () => void> = {
       'a.wal': () => fs.rmSync(join(folder, 'a.wal')),
@@ -70,7 +70,7 @@ describe('LogFiles', () => {
         await write();
         expect(disk.lostFile).toBeUndefined();
         remove();
-        // LogFiles checks for the companion ten times a second.
+        // LogFiles checks for the companion file ten times per second.
         await expect
           .poll(() => write().then(String, String), { interval: 20 })
           .toContain('removed, moved, or unmounted');
@@ -82,7 +82,7 @@ describe('LogFiles', () => {
     fs.rmSync(companion, { force: true });
   });
 
-  it('creates complete, private files filled up with zeros', async () => {
+  it('creates complete, private, zero-padded files', async () => {
     const disk = new LogFiles(folder);
     const content = [new Uint8Array([1, 2]), new Uint8Array([3])];
     await call((done) => disk.create('a.wal', 600_000, content, done));
@@ -140,7 +140,7 @@ describe('LogFiles', () => {
     await call((done) => disk.close(done));
   });
 
-  it('names the failed operation and the path', async () => {
+  it('includes the failed operation and the path in errors', async () => {
     const disk = new LogFiles(folder);
     const path = join(folder, 'a.wal');
     await expect(
@@ -168,7 +168,7 @@ describe('LogFiles', () => {
     }
   });
 
-  it('distinguishes a full disk and a full quota from other errors', () => {
+  it('distinguishes a full disk and an exceeded quota from other errors', () => {
     const error = (code: string) => Object.assign(new Error(`${code}: it failed`), { code });
     expect(diskError('create', '/x', error('ENOSPC')).code).toBe('NoSpace');
     expect(diskError('create', '/x', error('EDQUOT'))).toMatchObject({
@@ -181,7 +181,7 @@ describe('LogFiles', () => {
     });
   });
 
-  it('writes a file for later with pauses, until the file is needed or unwanted', async () => {
+  it('throttles preallocation until the file is needed or abandoned', async () => {
     const disk = new LogFiles(folder);
     const sizeBytes = 64 * 1024 * 1024;
     let room: number | undefined = sizeBytes;
@@ -201,7 +201,7 @@ describe('LogFiles', () => {
     expect(disk.list()).toEqual(['a.wal']);
   });
 
-  it('waits in close() for pending operations', async () => {
+  it('waits for pending operations in close()', async () => {
     const disk = new LogFiles(folder);
     const order: string[] = [];
     disk.create('a.wal', 1_000_000, [], () => order.push('created'));
@@ -210,7 +210,7 @@ describe('LogFiles', () => {
     expect(order).toEqual(['created', 'closed']);
   });
 
-  it('does not wait in close() for a file that is written slowly for later', async () => {
+  it('does not wait for throttled preallocation in close()', async () => {
     const disk = new LogFiles(folder);
     const sizeBytes = 512 * 2 ** 20;
     const created = call((done) => disk.create('a.wal', sizeBytes, [], done, () => sizeBytes));
@@ -219,7 +219,7 @@ describe('LogFiles', () => {
     expect(fs.readdirSync(folder)).toEqual([]);
   });
 
-  it('keeps two files open at most', async () => {
+  it('keeps at most two files open', async () => {
     if (!fs.existsSync('/proc/self/fd')) return;
     const disk = new LogFiles(folder);
     const opened = () =>
@@ -261,7 +261,7 @@ describe('a Wal on LogFiles', () => {
     expect(read().hardState.commit).toBe(50);
   });
 
-  it('starts new files, and recycles released ones', async () => {
+  it('creates new segments and recycles released ones', async () => {
     const disk = new LogFiles(folder);
     const wal = await openLog(disk);
     const inodes = new Set<number>();

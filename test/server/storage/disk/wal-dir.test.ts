@@ -32,7 +32,7 @@ afterEach(() => rmSync(folder, { recursive: true, force: true }));
 const open = (dir?: string) => openDataDir(data, dir === undefined ? {} : { walDir: dir });
 
 describe('--wal-dir', () => {
-  it('creates the folder, and finds it again with and without the flag', async () => {
+  it('creates the directory and reopens it with or without the flag', async () => {
     (await open(walDir)).close();
     expect(lstatSync(join(data, 'member', 'wal')).isSymbolicLink()).toBe(true);
     for (const again of [walDir, undefined]) {
@@ -43,14 +43,14 @@ describe('--wal-dir', () => {
     expect(readdirSync(walDir)).toEqual(['x']);
   });
 
-  it('requires an empty folder for a new log', async () => {
+  it('requires an empty directory for a new log', async () => {
     mkdirSync(join(walDir, 'other'), { recursive: true });
     await expect(open(walDir)).rejects.toThrow(`--wal-dir ${walDir} is not empty`);
     rmSync(join(walDir, 'other'), { recursive: true });
     (await open(walDir)).close();
   });
 
-  it('rejects another folder than the one in use', async () => {
+  it('rejects a directory other than the one in use', async () => {
     (await open(walDir)).close();
     const other = join(folder, 'other');
     await expect(open(other)).rejects.toThrow(`--wal-dir is ${other}, but the log is in ${walDir}`);
@@ -62,7 +62,7 @@ describe('--wal-dir', () => {
     );
   });
 
-  it('asks whether the disk is mounted when the folder is missing', async () => {
+  it('suggests checking the mount when the directory is missing', async () => {
     (await open(walDir)).close();
     renameSync(walDir, `${walDir}-gone`);
     for (const dir of [walDir, undefined])
@@ -71,7 +71,7 @@ describe('--wal-dir', () => {
     (await open()).close();
   });
 
-  it('holds the log of a member, which does not start once the folder has been emptied', {
+  it("stores the member's log and prevents startup if the directory is emptied", {
     timeout: 120_000,
   }, async () => {
     const url = `http://127.0.0.1:${await freePort()}`;

@@ -13,7 +13,10 @@ describe('archived changes', () => {
   });
   afterEach(() => rm(folder, { recursive: true }));
 
-  /** A file that begins after revision `after`, with one change of each revision from `first` to `last`, a second apart. */
+  /**
+   * Writes an archive file that starts after revision `after`, with one change per revision from `first` to `last`, one
+   * second apart.
+   */
   const file = async (after: number, first: number, last: number) => {
     const path = backupPath(folder, 'changes', START + after * 1000, after);
     await writeFile(path, archiveRecord({ time_ms: START + after * 1000, revision: after, events: [] }));
@@ -30,7 +33,7 @@ describe('archived changes', () => {
     return revisions;
   };
 
-  it('are read from all files that are needed, up to the given time', async () => {
+  it('are read from all required files, up to the given time', async () => {
     await file(1, 2, 5);
     await file(5, 6, 9);
     expect((await backupFiles(folder, 'changes')).map(({ timeMs }) => timeMs)).toEqual([START + 1000, START + 5000]);
@@ -41,7 +44,7 @@ describe('archived changes', () => {
     expect(await read(3, START + 4000)).toEqual([4]);
   });
 
-  it('continue in the next file after a record that was cut off', async () => {
+  it('continue in the next file after a truncated record', async () => {
     const path = await file(1, 2, 5);
     const { size } = await stat(path);
     await truncate(path, size - 3);
@@ -50,7 +53,7 @@ describe('archived changes', () => {
     expect(await read(1)).toEqual([2, 3, 4, 5, 6]);
   });
 
-  it('are refused if some are missing, unless they are not needed', async () => {
+  it('are rejected if required revisions are missing', async () => {
     await file(1, 2, 3);
     await file(5, 6, 7);
     await expect(read(1)).rejects.toThrow(

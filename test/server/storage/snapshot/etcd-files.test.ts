@@ -13,7 +13,7 @@ import { runs } from '../../../support/tier.ts';
 import { Rig } from '../../api/rpc/rig.ts';
 import { savedSnapshot } from './saved.ts';
 
-/** Snapshots exchanged between Debian's etcd and Roster, in both directions. */
+/** Exchanges snapshots between Debian's etcd and Roster, in both directions. */
 const etcd = findPeer('etcd') ?? '';
 const etcdctl = findPeer('etcdctl') ?? '';
 const execute = promisify(execFile);
@@ -54,7 +54,7 @@ async function post<T>({ endpoint }: Server, path: string, body: object): Promis
 
 const base64 = (text: string) => Buffer.from(text).toString('base64');
 
-/** HashKV at every revision from `from` on. */
+/** Returns the HashKV result for every revision starting at `from`. */
 async function hashes({ endpoint }: Server, from: number): Promise<Record<number, string>> {
   const found: Record<number, string> = {};
   const status = JSON.parse(await ctl([...ROOT, 'endpoint', 'status', '-w', 'json'], endpoint));
@@ -65,13 +65,13 @@ async function hashes({ endpoint }: Server, from: number): Promise<Record<number
   return found;
 }
 
-/** Users, roles, leases and the keys on a lease, as printed by etcdctl. */
+/** Returns etcdctl's output for users, roles, leases and the keys attached to a lease. */
 async function administration(server: Server, lease: string): Promise<string[]> {
   const commands = ['user list', 'user get bob', 'role get reader', 'lease list', `lease timetolive ${lease} --keys`];
   const said: string[] = [];
   for (const command of commands) {
     const text = await ctl([...ROOT, ...command.split(' ')], server.endpoint);
-    // etcd lists the keys of a lease in random order.
+    // etcd lists a lease's keys in random order.
     const sorted = text.replace(/(?<=keys\(\[)[^\]]*/, (keys) => keys.split(' ').sort().join(' '));
     said.push(sorted.replace(/remaining\(\d+s\)/, 'remaining'));
   }
@@ -113,8 +113,8 @@ async function fill(server: Server): Promise<{ readable: number; lease: string }
   return { readable: compacted + 1, lease: BigInt(lease).toString(16) };
 }
 
-describe.skipIf(etcd === '' || etcdctl === '')('a snapshot of etcd', () => {
-  it('restores in Roster and then again in etcd with the same HashKV at every revision, users, roles and leases', async () => {
+describe.skipIf(etcd === '' || etcdctl === '')('an etcd snapshot', () => {
+  it('round-trips through Roster and back to etcd with the same users, roles, leases and HashKV at every revision', async () => {
     const first = started(await startEtcd(etcd));
     const { readable, lease } = await fill(first);
     const expected = { hashes: await hashes(first, readable), administration: await administration(first, lease) };
@@ -137,7 +137,7 @@ describe.skipIf(etcd === '' || etcdctl === '')('a snapshot of etcd', () => {
     await ctl(['snapshot', 'restore', fromRoster, '--data-dir', again]);
     const second = started(await startEtcd(etcd, ['--data-dir', again]));
     expect(await state(second)).toEqual(expected);
-    // The server continues after the last revision, and can compact the pages that Roster has written.
+    // The server resumes after the last revision and can compact the pages that Roster wrote.
     await ctl([...ROOT, 'put', '/app/1', 'new'], second.endpoint);
     const next = Math.max(...Object.keys(expected.hashes).map(Number)) + 1;
     expect(Object.keys(await hashes(second, next))).toEqual([String(next)]);
@@ -146,7 +146,7 @@ describe.skipIf(etcd === '' || etcdctl === '')('a snapshot of etcd', () => {
     expect(await ctl([...ROOT, 'get', '/app/1'], second.endpoint)).toBe('/app/1\nnew\n');
   });
 
-  it('can be a copy of the database in the data directory', async () => {
+  it("can be restored from a copy of the data directory's database file", async () => {
     const server = started(await startEtcd(etcd, ['--data-dir', join(folder, 'live')]));
     const { readable, lease } = await fill(server);
     const expected = await hashes(server, readable);
@@ -177,7 +177,7 @@ type Change = (rig: Rig) => void;
 
 const KV = '/etcdserverpb.KV';
 const key = fc.integer({ min: 0, max: 30 }).map((i) => `/k/${i}`);
-/** Keys of the reserved range, in which the v2 API keeps its directories. */
+/** Keys in the reserved range, where the v2 API stores its directories. */
 const reserved = fc.integer({ min: 0, max: 9 }).map((i) => `\0roster/v2/dir/${i}/`);
 const value = fc.integer({ min: 0, max: 9000 }).map((length) => Buffer.alloc(length, 'v'));
 const ignored: Change = () => {};
@@ -213,8 +213,8 @@ const changes: fc.Arbitrary<Change> = fc.oneof(
   fc.constant(ignored),
 );
 
-describe.skipIf(etcdctl === '')('a snapshot of Roster in any state', () => {
-  it('has the same status in etcdctl', async () => {
+describe.skipIf(etcdctl === '')('a Roster snapshot of arbitrary state', () => {
+  it('has the same status according to etcdctl', async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(changes, { maxLength: 150, size: 'max' }), async (steps) => {
         const rig = new Rig();

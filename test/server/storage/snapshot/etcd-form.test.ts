@@ -14,7 +14,7 @@ import { databaseFile } from '../bbolt/database.ts';
 import { contentOf, hashOf, openRestored, restoreInto } from './restored.ts';
 import { savedSnapshot } from './saved.ts';
 
-/** Data that only etcd's databases or only Roster's snapshots contain. */
+/** Covers data that appears only in etcd databases or only in Roster snapshots. */
 
 let folder: string;
 beforeEach(() => {
@@ -47,16 +47,18 @@ async function restored(key: { key: string; value: Uint8Array }[], meta: { key: 
   return { revision, path, storage: await openRestored(join(folder, 'data')) };
 }
 
-describe('a snapshot of etcd 3.8', () => {
-  /** Six keys, one of them deleted at the revision that was compacted later, a lease, and authentication enabled. */
+describe('an etcd 3.8 snapshot', () => {
+  /**
+   * Contains six keys (one deleted at the revision that was later compacted) and a lease, with authentication enabled.
+   */
   const fixture = fileURLToPath(new URL('fixtures/etcd-3.8.snap', import.meta.url));
 
-  it('has the status and the hash that etcdutl reports', async () => {
+  it('has the status and hash that etcdutl reports', async () => {
     expect(await snapshotStatus(fixture)).toMatchObject({ hash: 0xd31b87e5, revision: 9, version: '3.8.0' });
     expect(await snapshotKvHash(fixture, 0)).toEqual({ hash: 3366920314, hashRevision: 9, compactRevision: 8 });
   });
 
-  it('restores with the HashKV of etcd', async () => {
+  it('restores with the same HashKV as etcd', async () => {
     await restoreInto(join(folder, 'data'), fixture);
     const { machine, close } = await openRestored(join(folder, 'data'));
     expect(await hashOf(machine)).toMatchObject({ hash: 3366920314, revision: 9, compactRevision: 8 });
@@ -67,8 +69,8 @@ describe('a snapshot of etcd 3.8', () => {
   });
 });
 
-describe('restoring a database of etcd', () => {
-  it('continues a compaction that was in progress', async () => {
+describe('restoring an etcd database', () => {
+  it('resumes a compaction that was in progress', async () => {
     const rows = [
       pair('a', 2),
       pair('a', 3, { create_revision: 2, version: 2 }),
@@ -89,7 +91,7 @@ describe('restoring a database of etcd', () => {
     await close();
   });
 
-  it('keeps a revision that was raised by a row without a pair', async () => {
+  it('keeps a revision bumped by a row without a key-value pair', async () => {
     const raised = { key: revisionKey(1002, 0), value: new Uint8Array(0) };
     const { revision, path, storage } = await restored([pair('a', 2), raised], [mark('scheduledCompactRev', 1002)]);
     const { machine, close } = storage;
@@ -112,12 +114,12 @@ describe('restoring a database of etcd', () => {
       [{ key: revisionKey(2, 0), value: Buffer.from([0x0a, 0x80]) }],
       /revision 2 cannot be read/,
     ],
-  ])('fails with an explanation on %s', async (_name, rows, reason) => {
+  ])('fails with a descriptive error on %s', async (_name, rows, reason) => {
     await expect(restored(rows)).rejects.toThrow(reason);
   });
 });
 
-describe('data that only Roster has', () => {
+describe('Roster-specific data', () => {
   const KV = '/etcdserverpb.KV';
 
   it('survives a snapshot and a restore', async () => {
@@ -129,7 +131,7 @@ describe('data that only Roster has', () => {
     const path = join(folder, 'saved');
     const file = await savedSnapshot(rig);
     writeFileSync(path, file);
-    // etcd must not use the last revision again, although it does not know what was written there.
+    // etcd must not reuse the last revision, even though it cannot see what that revision wrote.
     expect(await snapshotStatus(path)).toMatchObject({ revision: 5 });
     await restoreInto(join(folder, 'data'), path);
     const { machine, close } = await openRestored(join(folder, 'data'));
@@ -138,7 +140,7 @@ describe('data that only Roster has', () => {
     await close();
   });
 
-  it('login tokens are left out, because they belong to the old cluster', async () => {
+  it('excludes auth tokens, which belong to the old cluster', async () => {
     const rig = new Rig();
     rig.context.machine.auth.tokens.add('t'.repeat(32), 'root', 1);
     const path = join(folder, 'saved');

@@ -9,7 +9,7 @@ import { snapshotStatus } from '../../../../server/storage/snapshot/status.ts';
 import { contentOf, openRestored, restoreInto } from './restored.ts';
 
 /**
- * Snapshots in the format of Roster 0.1 must always remain restorable. The fixture was saved by that version. It has
+ * Snapshots in the Roster 0.1 format must always remain restorable. The fixture was saved by that version. It contains
  * keys with history and a compaction, leases, users and roles with authentication enabled, and v2 directories.
  */
 const FIXTURE = fileURLToPath(new URL('fixtures/format-1.snap', import.meta.url));
@@ -22,7 +22,7 @@ afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
 const restore = (file: string, skipHashCheck = false) => restoreInto(join(folder, 'data'), file, { skipHashCheck });
 
-describe('a snapshot of Roster 0.1', () => {
+describe('a Roster 0.1 snapshot', () => {
   it('has the status that version 0.1 reported', async () => {
     expect(await snapshotStatus(FIXTURE)).toMatchObject({
       hash: 0x2f4d68e8,
@@ -58,7 +58,7 @@ describe('a snapshot of Roster 0.1', () => {
   });
 });
 
-describe('a damaged snapshot of Roster 0.1', () => {
+describe('a corrupt Roster 0.1 snapshot', () => {
   const whole = readFileSync(FIXTURE);
   const file = whole.subarray(0, -32);
   const sealed = (bytes: Buffer) => Buffer.concat([bytes, createHash('sha256').update(bytes).digest()]);
@@ -82,7 +82,7 @@ describe('a damaged snapshot of Roster 0.1', () => {
     ['extra bytes at the end', sealed(Buffer.concat([file, Buffer.alloc(512)])), /extra bytes after the trailer/],
   ];
 
-  it.each(cases)('is refused with the reason, and leaves no files behind: %s', async (_name, bytes, reason) => {
+  it.each(cases)('is rejected with a reason and leaves no files behind: %s', async (_name, bytes, reason) => {
     const path = join(folder, 'damaged');
     writeFileSync(path, bytes);
     await expect(restore(path)).rejects.toThrow(reason);
@@ -90,7 +90,7 @@ describe('a damaged snapshot of Roster 0.1', () => {
     expect(existsSync(join(folder, 'data'))).toBe(false);
   });
 
-  it('needs --skip-hash-check if its hash is missing, and is checked even then', async () => {
+  it('requires --skip-hash-check if its hash is missing, and still has its checksums verified', async () => {
     const path = join(folder, 'bare');
     writeFileSync(path, flipped(700));
     await expect(restore(path)).rejects.toThrow('--skip-hash-check');
@@ -99,7 +99,7 @@ describe('a damaged snapshot of Roster 0.1', () => {
     expect(await restore(path, true)).toMatchObject({ revision: 12 });
   });
 
-  it('is detected wherever a bit is flipped', async () => {
+  it('is detected regardless of which bit is flipped', async () => {
     const path = join(folder, 'flipped');
     // The first eight bytes identify the format.
     for (let at = 8; at < file.length; at += 7) {

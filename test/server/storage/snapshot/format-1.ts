@@ -1,13 +1,11 @@
-/**
- * Writes snapshots in the format of Roster 0.1, to test that valid ones can be restored and damaged ones are refused.
- */
+/** Writes snapshots in the Roster 0.1 format, to test that valid files are restored and corrupt files are rejected. */
 import { crc32 } from 'node:zlib';
 import { encode } from '../../../../core/wire/binary.ts';
 import { SnapshotFacts } from '../../../../server/storage/snapshot/format.ts';
 
 const BLOCK_BYTES = 512;
 
-/** Returns the file without the hash at its end. */
+/** Returns the file contents without the trailing hash. */
 export function format1File(facts: SnapshotFacts, pieces: readonly Uint8Array[]): Buffer {
   const body = encode(SnapshotFacts, facts);
   const start = Buffer.concat([Buffer.from('\x89ROSTER\n', 'latin1'), uint32(1), uint32(body.length), body]);

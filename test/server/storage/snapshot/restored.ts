@@ -1,4 +1,4 @@
-/** Restores snapshots into data directories, and opens these with the server's storage. */
+/** Restores snapshots into data directories and opens them with the server's storage layer. */
 import pino from 'pino';
 import type { StateMachine } from '../../../../core/apply/state-machine.ts';
 import { RosterError } from '../../../../core/errors.ts';
@@ -9,7 +9,7 @@ import { type Restored, type RestoreOptions, restoreSnapshot } from '../../../..
 
 const PEER_URL = 'http://127.0.0.1:2390';
 
-/** Restores the snapshot for the only member of a new cluster. */
+/** Restores the snapshot as a new single-member cluster. */
 export function restoreInto(dataDir: string, file: string, more: Partial<RestoreOptions> = {}): Promise<Restored> {
   return restoreSnapshot({
     file,
@@ -39,14 +39,14 @@ export function openRestored(dataDir: string): Promise<Storage> {
   });
 }
 
-/** The current keys and values. */
+/** Returns the current keys and values. */
 export function contentOf({ store }: StateMachine): Record<string, string> {
   const read = store.range('\0', '\0', {});
   if (typeof read === 'string') throw new Error(read);
   return Object.fromEntries(read.kvs.map(({ key, value }) => [key, Buffer.from(value).toString()]));
 }
 
-/** HashKV at the current revision. */
+/** Computes HashKV at the current revision. */
 export async function hashOf(machine: StateMachine): Promise<KvHashResult> {
   let hash: KvHashResult | RosterError | undefined;
   machine.hashKeys(0, (result) => {

@@ -1,7 +1,7 @@
 import type { SnapshotResponse } from '../../../../core/wire/messages.ts';
 import type { Rig, Stream } from '../../api/rpc/rig.ts';
 
-/** Returns the messages of a Snapshot stream until its end. */
+/** Collects the messages from a Snapshot stream until it ends. */
 export async function received(rig: Rig, stream: Stream): Promise<SnapshotResponse[]> {
   stream.handler.message({});
   while (stream.ended === undefined) {
@@ -12,7 +12,7 @@ export async function received(rig: Rig, stream: Stream): Promise<SnapshotRespon
   return stream.sent as SnapshotResponse[];
 }
 
-/** Returns the bytes that a client of the Snapshot RPC writes to a file. */
+/** Returns the bytes that a Snapshot RPC client would write to a file. */
 export async function savedSnapshot(rig: Rig): Promise<Buffer> {
   const parts = await received(rig, rig.open('/etcdserverpb.Maintenance/Snapshot'));
   return Buffer.concat(parts.map(({ blob }) => blob));

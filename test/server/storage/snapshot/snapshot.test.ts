@@ -29,7 +29,7 @@ afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
 const KV = '/etcdserverpb.KV';
 
-/** A member with history, leases, an alarm and a compaction. */
+/** Creates a member with history, leases, an alarm and a compaction. */
 function source(pairs = 300): Rig {
   const r = new Rig();
   r.ok('/etcdserverpb.Lease/LeaseGrant', { ID: 5n, TTL: 100n });
@@ -65,7 +65,7 @@ function options(file: string, more: Partial<RestoreOptions> = {}): RestoreOptio
 /** Opens a restored directory with the server's storage. */
 const open = (dataDir = join(folder, 'data')) => openRestored(dataDir);
 
-/** Returns a hash of all key-value pairs at every revision from `from` on. */
+/** Returns a hash of all key-value pairs for each revision starting at `from`. */
 function contents({ store }: Storage['machine'], from: number): string[] {
   const digests: string[] = [];
   for (let revision = from; revision <= store.revision; revision++) {
@@ -80,7 +80,7 @@ function contents({ store }: Storage['machine'], from: number): string[] {
   return digests;
 }
 
-describe('the authors of changes', () => {
+describe('change authors', () => {
   const signed = (r: Rig, key: string, name: string) =>
     r.call(`${KV}/Put`, { key, value: Buffer.from(name) }, { [AUTHOR_HEADER]: name });
   const sign = () => {
@@ -106,7 +106,7 @@ describe('the authors of changes', () => {
 });
 
 describe('the Snapshot stream', () => {
-  it('sends blobs of 32 KiB with the number of remaining bytes, then their SHA-256', async () => {
+  it('sends 32 KiB blobs with the remaining byte count, followed by their SHA-256', async () => {
     const r = source();
     const parts = await received(r, r.open('/etcdserverpb.Maintenance/Snapshot'));
     const blobs = parts.slice(0, -1);
@@ -129,7 +129,7 @@ describe('the Snapshot stream', () => {
     expect(Buffer.from(parts.at(-1)!.blob)).toEqual(hash.digest());
   });
 
-  it('contains a single revision, whatever is written while it is sent', async () => {
+  it('captures a single revision despite concurrent writes', async () => {
     const r = source();
     r.ok('/etcdserverpb.Maintenance/Alarm', { action: 2, memberID: 1n, alarm: m.AlarmType.values.NOSPACE });
     const stream = r.open('/etcdserverpb.Maintenance/Snapshot');
@@ -144,7 +144,7 @@ describe('the Snapshot stream', () => {
     expect(await snapshotStatus(path)).toMatchObject({ revision: 302 });
   });
 
-  it('waits for a slow client, and stops when the client cancels', async () => {
+  it('waits for a slow client and stops when the client cancels', async () => {
     const r = source(600);
     const stream = r.open('/etcdserverpb.Maintenance/Snapshot');
     stream.send = (response) => {
@@ -172,7 +172,7 @@ describe('the Snapshot stream', () => {
     expect(gone.sent.length).toBeLessThan(8);
   });
 
-  it('is open at most 16 times at once', async () => {
+  it('is limited to 16 concurrent streams', async () => {
     const r = source(10);
     const streams = Array.from({ length: 17 }, () => r.open('/etcdserverpb.Maintenance/Snapshot'));
     for (const stream of streams) stream.handler.message({});
@@ -195,7 +195,7 @@ describe('status', () => {
     expect(await runSnapshotCommand(['status', path])).toMatch(/^[0-9a-f]+, 302, \d+, \d+ kB, \n$/);
   });
 
-  it("agrees with etcd's tools on a file made by hand", async () => {
+  it("matches etcd's tools on a handcrafted file", async () => {
     const value = Buffer.from('0a0568656c6c6f1002180220012a05776f726c64', 'hex');
     const path = join(folder, 'hello');
     const key = [{ key: revisionKey(2, 0), value }];
@@ -209,7 +209,7 @@ describe('status', () => {
     expect(await snapshotStatus(path)).toMatchObject({ hash: 0x4cf651da, revision: 2, totalKeys: 1 });
   });
 
-  it('works for a store without any writes, which can also be restored', async () => {
+  it('handles a snapshot of an empty store, which can also be restored', async () => {
     const path = await saved(new Rig());
     expect(await snapshotStatus(path)).toMatchObject({ revision: 0 });
     await restoreSnapshot(options(path));
@@ -223,7 +223,7 @@ describe('status', () => {
 });
 
 describe('a restore', () => {
-  it('keeps keys, history and leases of the old cluster, but has new members and ids and no alarms', async () => {
+  it('keeps keys, history and leases, replaces members and IDs, and clears alarms', async () => {
     const r = source();
     const path = await saved(r);
     const initial = ['a', 'b', 'c'].map((name, i) => `${name}=${URLS[i]}`).join(',');
@@ -263,7 +263,7 @@ describe('a restore', () => {
     expect(readdirSync(join(folder, 'a')).sort()).toEqual(['member', 'roster.json']);
   });
 
-  it('can raise the revision above any that clients may have seen', async () => {
+  it('can bump the revision past any that clients may have seen', async () => {
     const path = await saved(source());
     const output = await runSnapshotCommand(
       ['restore', path, '--data-dir', join(folder, 'data'), '--bump-revision', '1000', '--mark-compacted'].concat(
@@ -281,7 +281,7 @@ describe('a restore', () => {
     await close();
   });
 
-  it('can put the log into another directory, and cleans that up, too, when it fails', async () => {
+  it('supports a separate WAL directory and cleans it up on failure', async () => {
     const path = await saved(source(10));
     const [dataDir, walDir] = [join(folder, 'data'), join(folder, 'disk', 'wal')];
     const damaged = join(folder, 'damaged.db');
@@ -308,7 +308,7 @@ describe('a restore', () => {
     expect(existsSync(used.dataDir)).toBe(false);
   });
 
-  it('refuses contradictory flags, and a directory that is not empty', async () => {
+  it('rejects conflicting flags and a non-empty directory', async () => {
     const path = await saved(source(10));
     const restore = (...more: string[]) =>
       runSnapshotCommand(['restore', path, '--data-dir', join(folder, 'x'), ...more]);
@@ -329,10 +329,10 @@ describe('a restore', () => {
   });
 });
 
-describe('a damaged file', () => {
+describe('a corrupt file', () => {
   const sealed = (bytes: Buffer) => Buffer.concat([bytes, createHash('sha256').update(bytes).digest()]);
 
-  it('is refused with the reason, and leaves no files behind', async () => {
+  it('is rejected with a reason and leaves no files behind', async () => {
     const whole = readFileSync(await saved(source(100)));
     const file = whole.subarray(0, -32);
     const flipped = Buffer.from(whole);
@@ -362,7 +362,7 @@ describe('a damaged file', () => {
     await expect(snapshotStatus(folder)).rejects.toThrow('it is a directory, not a file');
   });
 
-  it('needs --skip-hash-check if its hash is missing', async () => {
+  it('requires --skip-hash-check if its hash is missing', async () => {
     const whole = readFileSync(await saved(source(100)));
     const path = join(folder, 'bare');
     writeFileSync(path, whole.subarray(0, -32));

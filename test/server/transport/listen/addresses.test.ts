@@ -21,7 +21,7 @@ const serve = (name: string, args: readonly string[]) =>
 
 type Place = { path: string } | { host: string; port: number };
 
-/** `grpc-status` of a read, over HTTP/2 with or without TLS. */
+/** Returns the `grpc-status` of a Range request over HTTP/2, with or without TLS. */
 function grpcStatus(place: Place, secure: boolean): Promise<string> {
   const createConnection = () =>
     secure ? connectTls({ ...place, rejectUnauthorized: false, ALPNProtocols: ['h2'] }) : connect(place);
@@ -45,7 +45,7 @@ function grpcStatus(place: Place, secure: boolean): Promise<string> {
 }
 
 describe('client URLs', () => {
-  it('may be unix sockets, and http:// and https:// may share an address', async () => {
+  it('can be Unix sockets, and http:// and https:// can share an address', async () => {
     const port = await freePort();
     const socket = join(folder, 'client.sock');
     const urls = [
@@ -81,7 +81,7 @@ describe('client URLs', () => {
     }
   });
 
-  it('may name the socket left by a killed process, but no socket in use and no other file', async () => {
+  it('can reuse a stale socket file, but not a socket in use or a regular file', async () => {
     const socket = join(folder, 'left.sock');
     const args = ['--listen-client-urls', `unix://${socket}`, '--advertise-client-urls', `unix://${socket}`];
     const start = (name: string) => serve(name, [...args, '--listen-peer-urls', 'http://127.0.0.1:0']);
@@ -105,7 +105,7 @@ describe('client URLs', () => {
 });
 
 it.each(['unix', 'unixs'])(
-  'members reach each other by %s:// URLs',
+  'members connect to each other over %s:// URLs',
   async (scheme) => {
     const names = [`${scheme}-a`, `${scheme}-b`];
     const urlOf = (name: string) => `${scheme}://${join(folder, `${name}.peer`)}`;

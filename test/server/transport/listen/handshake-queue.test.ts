@@ -26,7 +26,7 @@ async function turns(count: number) {
   for (let turn = 0; turn < count; turn++) await nextTurn();
 }
 
-it('begins handshakes behind queued requests, newest first, and none for a client that has left', async () => {
+it('starts handshakes after queued requests, newest first, and skips disconnected clients', async () => {
   const backlog: (() => void)[] = [];
   const begun: string[] = [];
   const requests = { admit: () => begun.length > 0, add: (run: () => void) => void backlog.push(run) };
@@ -50,7 +50,7 @@ it('begins handshakes behind queued requests, newest first, and none for a clien
   expect(begun).toEqual(['third', 'second', 'first']);
 });
 
-it('prefers accepting, but makes progress while connections keep arriving', async () => {
+it('prioritizes accepting connections but still makes progress while they keep arriving', async () => {
   let begun = 0;
   const queue = new HandshakeQueue(() => begun++);
   for (let turn = 0; turn < 3 * ACCEPTS_PER_HANDSHAKE_MAX; turn++) {
@@ -62,7 +62,7 @@ it('prefers accepting, but makes progress while connections keep arriving', asyn
   expect(begun).toBe(3 * ACCEPTS_PER_HANDSHAKE_MAX);
 });
 
-it('yields to requests for a limited time, and closes connections that are silent or have waited too long', async () => {
+it('yields to requests for a limited time and closes connections that are idle or queued too long', async () => {
   const begun: unknown[] = [];
   const queue = new HandshakeQueue((socket) => begun.push(socket), { admit: () => false, add() {} });
   const sockets = ['old', 'new', ''].map((hello) => addSocket(queue, hello));

@@ -79,7 +79,7 @@ function get(url: string, options: http2.SecureClientSessionOptions = {}): Promi
   });
 }
 
-describe('one port', () => {
+describe('a shared port', () => {
   it('serves HTTP/2 and HTTP/1.1 in cleartext', async () => {
     const { port } = await listen();
     expect(await get(`http://${HOST}:${port}`)).toBe('ok');
@@ -88,7 +88,7 @@ describe('one port', () => {
     expect(await posted.text()).toBe('POST /p body');
   });
 
-  it('detects the protocol when the first bytes arrive one by one', async () => {
+  it('detects the protocol when the first bytes arrive one at a time', async () => {
     const { port } = await listen();
     for (const [request, answer] of [
       [Buffer.concat([PREFACE, settings([]), headers(1)]), 'ok'],
@@ -106,7 +106,7 @@ describe('one port', () => {
     }
   });
 
-  it('keeps HTTP/1.1 connections alive, and answers pipelined requests', async () => {
+  it('keeps HTTP/1.1 connections alive and responds to pipelined requests', async () => {
     const { port } = await listen();
     const { socket, text } = socketTo(port);
     socket.write('GET /1 HTTP/1.1\r\nHost: a\r\n\r\nGET /2 HTTP/1.1\r\nHost: a\r\n\r\n');
@@ -116,7 +116,7 @@ describe('one port', () => {
     socket.destroy();
   });
 
-  it('chooses the protocol over TLS by ALPN, or else by the first bytes', async () => {
+  it('selects the protocol over TLS with ALPN, falling back to the first bytes', async () => {
     const { port } = await listen({ tls: TLS });
     const ca = { ca: CERTIFICATE };
     expect(await get(`https://localhost:${port}`, { ...ca, createConnection: () => secure(port, ['h2']) })).toBe('ok');
@@ -152,7 +152,7 @@ describe('one port', () => {
     });
   }
 
-  it.each([false, true])('counts the bytes of open and closed sockets (TLS: %s)', async (secure) => {
+  it.each([false, true])('counts bytes for both open and closed sockets (TLS: %s)', async (secure) => {
     const { listener, port } = await listen(secure ? { tls: TLS } : {});
     const options = { port, host: HOST, servername: 'localhost', ca: CERTIFICATE };
     const socket = secure ? tls.connect(options) : connect(options);
@@ -171,7 +171,7 @@ describe('one port', () => {
     expect(listener.bytes.sent).toBeGreaterThanOrEqual(whileOpen.sent);
   });
 
-  it('reports why a connection ended', async () => {
+  it('reports why a connection closed', async () => {
     const ends: ConnectionEnd[] = [];
     const { port } = await listen({ onEnd: (_remote, end) => ends.push(end) });
     const { socket } = socketTo(port);
@@ -182,48 +182,45 @@ describe('one port', () => {
   });
 });
 
-describe('a client that reads late', () => {
-  it.each([false, true])(
-    'receives every byte as it was written, although the buffers are reused (lent: %s)',
-    async (lent) => {
-      const streams: Http2Stream[] = [];
-      const { port } = await listen({
-        http2: {
-          onStream: (stream) => {
-            record(stream);
-            streams.push(stream);
-          },
+describe('a slow reader', () => {
+  it.each([false, true])('receives every byte intact even though buffers are reused (borrowed: %s)', async (lent) => {
+    const streams: Http2Stream[] = [];
+    const { port } = await listen({
+      http2: {
+        onStream: (stream) => {
+          record(stream);
+          streams.push(stream);
         },
-      });
-      const { socket, text } = socketTo(port);
-      socket.pause();
-      const wide: [number, number][] = [[Setting.INITIAL_WINDOW_SIZE, 2 ** 31 - 1]];
-      socket.write(Buffer.concat([PREFACE, settings(wide), windowUpdate(0, 2 ** 30), headers(1)]));
-      await until(() => streams.length === 1);
-      const stream = streams[0]!;
-      stream.sendHeaders([[':status', '200']]);
-      // Much more than the system's buffers hold, in writes small enough to be copied.
-      const count = 20_000;
-      const memory = Buffer.alloc(1_000);
-      for (let i = 0; i < count; i++) {
-        memory.write(`<${i}>`.padEnd(memory.length, '.'));
-        if (lent) stream.sendLent(memory);
-        else stream.sendData(Buffer.from(memory));
-        if (i % 10 === 0) await new Promise((resolve) => setImmediate(resolve));
-      }
-      expect(stream.queuedBytes).toBeGreaterThan(0);
-      stream.sendData(Buffer.from('THE END'), true);
-      socket.resume();
-      await until(() => text().includes('THE END'));
-      const numbers = [...text().matchAll(/<(\d+)>/g)].map((match) => Number(match[1]));
-      expect(numbers).toEqual(Array.from({ length: count }, (_, i) => i));
-      socket.destroy();
-    },
-  );
+      },
+    });
+    const { socket, text } = socketTo(port);
+    socket.pause();
+    const wide: [number, number][] = [[Setting.INITIAL_WINDOW_SIZE, 2 ** 31 - 1]];
+    socket.write(Buffer.concat([PREFACE, settings(wide), windowUpdate(0, 2 ** 30), headers(1)]));
+    await until(() => streams.length === 1);
+    const stream = streams[0]!;
+    stream.sendHeaders([[':status', '200']]);
+    // Send far more than the kernel buffers hold, in writes small enough to be copied.
+    const count = 20_000;
+    const memory = Buffer.alloc(1_000);
+    for (let i = 0; i < count; i++) {
+      memory.write(`<${i}>`.padEnd(memory.length, '.'));
+      if (lent) stream.sendLent(memory);
+      else stream.sendData(Buffer.from(memory));
+      if (i % 10 === 0) await new Promise((resolve) => setImmediate(resolve));
+    }
+    expect(stream.queuedBytes).toBeGreaterThan(0);
+    stream.sendData(Buffer.from('THE END'), true);
+    socket.resume();
+    await until(() => text().includes('THE END'));
+    const numbers = [...text().matchAll(/<(\d+)>/g)].map((match) => Number(match[1]));
+    expect(numbers).toEqual(Array.from({ length: count }, (_, i) => i));
+    socket.destroy();
+  });
 });
 
 describe('connection limits', () => {
-  it('close a connection that sends nothing, or too little, in time', async () => {
+  it('close a connection that does not send enough data before the timeout', async () => {
     const { port, listener } = await listen({ limits: { firstBytesTimeoutMs: 30 } });
     const silent = socketTo(port);
     const slow = socketTo(port);
@@ -244,7 +241,7 @@ describe('connection limits', () => {
     socket.destroy();
   });
 
-  it('close a TLS handshake that does not end in time', async () => {
+  it('close a connection whose TLS handshake times out', async () => {
     const { port } = await listen({ tls: TLS, limits: { tlsHandshakeTimeoutMs: 30 } });
     const silent = socketTo(port);
     const garbage = socketTo(port);
@@ -252,7 +249,7 @@ describe('connection limits', () => {
     await Promise.all([silent.closed, garbage.closed]);
   });
 
-  it('close one connection more than the maximum, until another one ends', async () => {
+  it('reject connections over the maximum until a slot is freed', async () => {
     const { port, listener } = await listen({ limits: { connectionsMax: 2 } });
     const first = socketTo(port);
     const second = socketTo(port);
@@ -265,7 +262,7 @@ describe('connection limits', () => {
     second.socket.destroy();
   });
 
-  it('survive a client that resets the connection during protocol detection', async () => {
+  it('tolerate a connection reset during protocol detection', async () => {
     const { port, listener } = await listen();
     const { socket } = socketTo(port);
     await until(() => listener.connections === 1);
@@ -285,7 +282,7 @@ describe('listen() and close()', () => {
     return createListener({ http2: { onStream: answerOk }, onHttp1: () => {} }).listen(port, HOST);
   }
 
-  it('finish open requests, and accept no new connections', async () => {
+  it('finish in-flight requests and reject new connections', async () => {
     const streams: Http2Stream[] = [];
     const { port, listener } = await listen({
       limits: { closeGraceMs: 20_000 },
@@ -307,7 +304,7 @@ describe('listen() and close()', () => {
     expect(listener.connections).toBe(0);
   });
 
-  it('wait no longer than the grace time', async () => {
+  it('wait no longer than the grace period', async () => {
     const reasons: string[] = [];
     const { port, listener } = await listen({
       limits: { closeGraceMs: 50 },
@@ -318,8 +315,8 @@ describe('listen() and close()', () => {
     await until(() => listener.connections === 2);
     await listener.close();
     await half.closed;
-    expect(await answer).toBe(''); // nothing came
+    expect(await answer).toBe(''); // No response arrived.
     expect(reasons).toEqual(['connection']);
-    await listener.close(); // again is harmless
+    await listener.close(); // Closing twice is safe.
   });
 });

@@ -1,7 +1,4 @@
-/**
- * A certificate authority for tests, based on the openssl command. Issues any kind of certificate, and revocation
- * lists.
- */
+/** A test certificate authority backed by the openssl command. Issues arbitrary certificates and revocation lists. */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -15,10 +12,10 @@ export interface Leaf {
 }
 
 export interface LeafOptions {
-  /** `IP:127.0.0.1,DNS:localhost` */
+  /** Subject alternative names, such as `IP:127.0.0.1,DNS:localhost`. */
   readonly names?: string;
   readonly usage?: string;
-  /** `YYYYMMDDHHMMSSZ` */
+  /** Start of the validity period, as `YYYYMMDDHHMMSSZ`. */
   readonly start?: string;
   readonly end?: string;
 }
@@ -107,7 +104,7 @@ export class Authority {
   }
 }
 
-/** A temporary folder for the files of one test. */
+/** A temporary directory for one test's TLS files. */
 export class TlsFolder {
   readonly path = mkdtempSync(join(tmpdir(), 'roster-tls-'));
 

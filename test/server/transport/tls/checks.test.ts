@@ -59,9 +59,9 @@ async function openServer(policy: object, limits: Partial<HandshakeLimits> = {})
 }
 
 describe('handshakes', () => {
-  it('are explained when the client rejects the certificate, with any OpenSSL version', async () => {
+  it('report the reason when the client rejects the certificate, on any OpenSSL version', async () => {
     const { port, refused } = await openServer({});
-    // A fatal bad_certificate alert, as Go sends it (RFC 8446, 6).
+    // A fatal bad_certificate alert, as sent by Go (RFC 8446, section 6).
     const alert = Buffer.of(0x15, 3, 3, 0, 2, 2, 42);
     const socket = connect(port, '127.0.0.1').on('error', () => {});
     const firstFlight = new Duplex({ read() {}, write: (hello: Buffer) => void socket.write(hello) });
@@ -73,14 +73,14 @@ describe('handshakes', () => {
     expect(refused[0]!.reason).toMatch(/^the client rejected this member's certificate/);
   });
 
-  it('are closed after the timeout', async () => {
+  it('are aborted after the timeout', async () => {
     const { refused, idle } = await openServer({}, { handshakeTimeoutMs: 50 });
     const socket = await idle();
     await new Promise((resolve) => socket.once('close', resolve));
     expect(refused).toEqual([{ remote: '127.0.0.1', reason: 'the TLS handshake took longer than 50 ms' }]);
   });
 
-  it('over the limit close the oldest one, if it has had its time', async () => {
+  it('over the limit evict the oldest handshake once its grace period has passed', async () => {
     const { port, refused, idle } = await openServer({}, { handshakesMax: 3 });
     const sockets = [await idle(), await idle(), await idle()];
     const fourth = await idle();
@@ -90,7 +90,7 @@ describe('handshakes', () => {
     expect(refused.every(({ harmless }) => harmless === true)).toBe(true);
   });
 
-  it('over the limit are closed while the oldest one still has time', async () => {
+  it('over the limit are rejected while the oldest handshake is within its grace period', async () => {
     const { refused, idle } = await openServer({}, { handshakesMax: 3, handshakePatienceMs: 60_000 });
     const sockets = [await idle(), await idle(), await idle()];
     const fourth = await idle();
@@ -99,7 +99,7 @@ describe('handshakes', () => {
     expect(sockets.map(({ destroyed }) => destroyed)).toEqual([false, false, false]);
   });
 
-  it('do not count once they are complete', async () => {
+  it('do not count toward the limit once complete', async () => {
     const { port } = await openServer({}, { handshakesMax: 1, handshakePatienceMs: 60_000 });
     for (let i = 0; i < 5; i++) expect(await get(port, { ca: CERTIFICATE })).toBe(200);
   });
@@ -124,7 +124,7 @@ describe('RefusalLog', () => {
     return { lines, refusals, pass: (ms: number) => (now += ms) };
   };
 
-  it('logs each refusal once, then once per interval with the number of repetitions', () => {
+  it('logs each rejection once, then once per interval with a repeat count', () => {
     const { lines, refusals, pass } = start();
     for (let i = 0; i < 5; i++) refusals.add({ remote: 'a', reason: 'x' });
     refusals.add({ remote: 'b', reason: 'x' });
@@ -139,7 +139,7 @@ describe('RefusalLog', () => {
     expect(lines.at(-1)).toMatchObject({ remote: 'a', 'times-before': 4 });
   });
 
-  it('limits the lines per interval, and reports how many it has left out', () => {
+  it('limits lines per interval and reports how many were suppressed', () => {
     const { lines, refusals, pass } = start();
     for (let i = 0; i <= LINES_MAX; i++) refusals.add({ remote: `a${i}`, reason: 'x' });
     expect(lines).toHaveLength(LINES_MAX);
@@ -148,14 +148,14 @@ describe('RefusalLog', () => {
     expect(lines.at(-1)).toMatchObject({ remote: 'c', 'others-not-logged': 1 });
   });
 
-  it('remembers a limited number of refusals, and forgets the oldest', () => {
+  it('tracks a limited number of rejections and evicts the oldest', () => {
     const { lines, refusals, pass } = start();
     const logged = (remote: string) => {
       const before = lines.length;
       refusals.add({ remote, reason: 'x' });
       return lines.length > before;
     };
-    // Entries are dropped only when there are too many, so the clock may advance.
+    // Entries are evicted only by count, so advancing the clock is safe.
     for (let i = 0; i < PAIRS_MAX; i++) {
       if (i % LINES_MAX === 0) pass(REPEAT_INTERVAL_MS);
       expect(logged(`a${i}`)).toBe(true);
@@ -164,12 +164,12 @@ describe('RefusalLog', () => {
     pass(REPEAT_INTERVAL_MS);
     expect(logged('one more')).toBe(true);
     expect(logged('a0')).toBe(true);
-    // Its count was dropped with it.
+    // The repeat count was evicted along with the entry.
     expect(lines.at(-1)).not.toHaveProperty('times-before');
   });
 });
 
-describe('the address of a member', () => {
+describe("a member's address", () => {
   const certificate = (subjectaltname: string | undefined) =>
     ({ subject: { CN: 'x' }, ...(subjectaltname && { subjectaltname }) }) as unknown as PeerCertificate;
   const nowhere = {
@@ -179,7 +179,7 @@ describe('the address of a member', () => {
   const check = (remote: string, names: string | undefined, resolver = nowhere as never) =>
     addressRejection(remote, certificate(names), resolver);
 
-  it('is accepted if its certificate contains it', async () => {
+  it('is accepted if the certificate lists it', async () => {
     expect(await check('10.0.0.1', 'IP Address:10.0.0.2, IP Address:10.0.0.1')).toBeUndefined();
     expect(await check('::ffff:10.0.0.1', 'IP Address:10.0.0.1')).toBeUndefined();
     expect(await check('10.0.0.3', 'IP Address:10.0.0.1')).toMatch(
@@ -188,7 +188,7 @@ describe('the address of a member', () => {
     expect(await check('10.0.0.3', undefined)).toBeUndefined();
   });
 
-  it('is accepted if a DNS name of its certificate resolves to it, or a wildcard matches its reverse lookup', async () => {
+  it('is accepted if a DNS name in the certificate resolves to it or a wildcard matches its reverse lookup', async () => {
     const resolver = {
       addressesOf: async (name: string) => (name === 'm.example' ? ['fe80::1', '10.0.0.3'] : []),
       namesOf: async (address: string) => (address === '10.0.0.4' ? ['a.wild.example.', 'b.a.other.example'] : []),
@@ -199,7 +199,7 @@ describe('the address of a member', () => {
     expect(await check('10.0.0.4', 'DNS:*.other.example', resolver)).toBeDefined();
   });
 
-  it('is checked with a limited number of lookups, in a limited time', {
+  it('is checked with a bounded number of lookups and a timeout', {
     timeout: LOOKUP_TIMEOUT_MS + 60_000,
   }, async () => {
     let asked = 0;
@@ -209,7 +209,7 @@ describe('the address of a member', () => {
     expect(asked).toBe(NAMES_LOOKED_UP_MAX);
   });
 
-  it('is compared by its bytes', () => {
+  it('is compared byte by byte', () => {
     expect(addressBytes('1.2.3.4').toString('hex')).toBe('01020304');
     expect(addressBytes('::1').toString('hex')).toBe(`${'00'.repeat(15)}01`);
     expect(addressBytes('2001:DB8::ff00:42:8329').toString('hex')).toBe('20010db8000000000000ff0000428329');
@@ -231,12 +231,12 @@ describe('TLS flags', () => {
     [['--peer-client-key-file', 'a'], '--peer-client-cert-file and --peer-client-key-file must be set together'],
     [['--self-signed-cert-validity', '0'], 'must be an integer from 1'],
     [['--listen-peer-urls', 'https://a:1'], '--peer-auto-tls'],
-  ])('%j is refused with an explanation', (args, message) => {
+  ])('%j is rejected with a descriptive error', (args, message) => {
     expect(() => readServeFlags(args, {})).toThrow(UsageError);
     expect(() => readServeFlags(args, {})).toThrow(message);
   });
 
-  it("map Go's cipher suites to those of OpenSSL, and leave those of TLS 1.3 enabled", () => {
+  it('map Go cipher suite names to OpenSSL names and leave TLS 1.3 suites enabled', () => {
     expect(openSslCiphers([])).toBeUndefined();
     const all = openSslCiphers(['TLS_AES_128_GCM_SHA256', 'TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256'])!;
     expect(all.split(':')).toEqual([
@@ -254,7 +254,7 @@ describe('TLS flags', () => {
 describe('DER', () => {
   const sequence = (lengthHex: string, body: Buffer) => Buffer.concat([Buffer.from(`30${lengthHex}`, 'hex'), body]);
 
-  it('reads every width of the length', () => {
+  it('reads length fields of every width', () => {
     const lengths = { '00': 0, '01': 1, '7f': 127, '8180': 128, '81ff': 255, '820100': 256, '82ffff': 65_535 };
     for (const [hex, length] of Object.entries(lengths)) {
       const body = Buffer.alloc(length, 7);
@@ -262,7 +262,7 @@ describe('DER', () => {
     }
   });
 
-  it('refuses truncated data', () => {
+  it('rejects truncated data', () => {
     const whole = sequence('82012c', Buffer.alloc(300, 1));
     for (let cut = 1; cut < whole.length; cut++)
       expect(() => elements(whole.subarray(0, cut))).toThrow(/^(truncated|invalid) DER/);
@@ -270,7 +270,7 @@ describe('DER', () => {
     expect(() => readElement(Buffer.from([0x30, 0x85, 0, 0, 0, 0, 0]))).toThrow('invalid DER length');
   });
 
-  it('keeps times to the second, in both time formats', () => {
+  it('parses both time formats with second precision', () => {
     const read = (tag: number, text: string) =>
       readTime(readElement(Buffer.from([tag, text.length, ...Buffer.from(text)])));
     expect(read(Tag.UTC_TIME, '991231235959Z')).toBe(Date.parse('1999-12-31T23:59:59Z'));

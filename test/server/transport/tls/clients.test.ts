@@ -10,8 +10,8 @@ import { answerOk } from '../../../lib/grpc/http2/support.ts';
 import { Authority, hasOpenssl, TlsFolder } from './authority.ts';
 import { get, handshake, startTlsServer, until } from './server.ts';
 
-/** Connections of clients to a whole member: refused certificates, and the replacement of certificates in use. */
-describe.skipIf(!hasOpenssl)('TLS for clients', () => {
+/** Tests client connections to a full member: certificate rejection and live certificate rotation. */
+describe.skipIf(!hasOpenssl)('client TLS', () => {
   let ours: Authority;
   let theirs: Authority;
   const folders: TlsFolder[] = [];
@@ -26,7 +26,7 @@ describe.skipIf(!hasOpenssl)('TLS for clients', () => {
     for (const one of folders) one.remove();
   });
 
-  it('refuses clients without a valid certificate, and logs the reason', async () => {
+  it('rejects clients without a valid certificate and logs the reason', async () => {
     const files = folder();
     const revoked = ours.issue('revoked');
     const own = ours.issue('server');
@@ -76,7 +76,7 @@ describe.skipIf(!hasOpenssl)('TLS for clients', () => {
       plain.on('error', () => {});
       await new Promise((resolve) => plain.once('close', resolve));
       await until(() => lines.some(({ reason }) => String(reason).startsWith('the client is not using TLS')));
-      // The client itself refuses the connection, because the certificate is not for this host name.
+      // The client aborts the connection because the server certificate does not match this hostname.
       const strange = { ca: ours.cert, servername: 'strange.example', ...ours.issue('alice') };
       expect((await handshake(port, strange)).error).toBe('ERR_TLS_CERT_ALTNAME_INVALID');
       expect(await get(port, { ca: ours.cert, ...ours.issue('bob') })).toBe(200);
@@ -119,7 +119,7 @@ describe.skipIf(!hasOpenssl)('TLS for clients', () => {
     }
   });
 
-  it('replaces certificates and authorities under load without a failed request', async () => {
+  it('rotates certificates and CAs under load without failing a request', async () => {
     const files = folder();
     const first = ours.issue('server 1');
     const server = await startTlsServer(join(files.path, 'data'), [
@@ -180,14 +180,14 @@ describe.skipIf(!hasOpenssl)('TLS for clients', () => {
       old.close();
     }
     expect(failures).toEqual([]);
-    // The new files are in use everywhere: neither side trusts the old authority.
+    // The rotation is complete: neither side trusts the old CA.
     expect((await handshake(port, { ca, ...oldClient })).bytes).toBe(0);
     expect((await handshake(port, { ca: ours.cert, ...who })).error).not.toBe('');
     expect(await get(port, { ca: theirs.cert, ...who })).toBe(200);
     await server.stop();
   });
 
-  it('takes the user name from the certificate only if configured to', async () => {
+  it('takes the username from the certificate only when configured to', async () => {
     const [own, alice] = [ours.issue('server'), ours.issue('alice')];
     for (const nameIsUser of [true, false]) {
       const names: (string | undefined)[] = [];

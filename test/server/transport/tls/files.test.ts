@@ -5,7 +5,7 @@ import { closeAll, until as settled, startMember } from '../../member/peer/rig.t
 import { Authority, hasOpenssl, type Leaf, TlsFolder } from './authority.ts';
 import { recordingLog, until } from './server.ts';
 
-/** Changes of the TLS files while they are in use. */
+/** Tests changing TLS files while they are in use. */
 describe.skipIf(!hasOpenssl)('TLS files', () => {
   let ours: Authority;
   let theirs: Authority;
@@ -43,7 +43,7 @@ describe.skipIf(!hasOpenssl)('TLS files', () => {
     return { folder, files, tls: files.tls, said, lines, paths };
   }
 
-  it('invalid files are not used, and the reason is logged once', async () => {
+  it('are ignored if invalid, and the reason is logged once', async () => {
     const { folder, tls, said, paths } = await start(ours.issue('a'), ours.cert);
     const before = tls.credentials;
     const next = ours.issue('b');
@@ -51,7 +51,7 @@ describe.skipIf(!hasOpenssl)('TLS files', () => {
       const known = said(text).length;
       change();
       await until(() => said(text).length > known);
-      // The files are checked again several times, without another log line.
+      // The files are rechecked several times without logging again.
       await new Promise((resolve) => setTimeout(resolve, 100));
       expect(said(text)).toHaveLength(known + 1);
       expect(said(text)[known]).toMatchObject({ level: 40 });
@@ -69,8 +69,8 @@ describe.skipIf(!hasOpenssl)('TLS files', () => {
     folder.write('cert', next.cert);
     await bad(() => folder.write('key', ''), `cannot use the TLS file ${paths.keyFile}`);
     folder.write('key', next.key);
-    // Half a bundle would exclude clients of the other authority. With an empty one, OpenSSL would trust every public
-    // authority.
+    // A truncated bundle would lock out clients of the other CA. An empty bundle would make OpenSSL trust every public
+    // CA.
     const bundle = ours.cert + theirs.cert;
     await bad(
       () => folder.write('ca', bundle.slice(0, bundle.length - 100)),
@@ -86,7 +86,7 @@ describe.skipIf(!hasOpenssl)('TLS files', () => {
     expect(tls.credentials.ca).toHaveLength(2);
   });
 
-  it('an invalid file at startup is named in the error', async () => {
+  it('are named in the error if invalid at startup', async () => {
     const { paths, folder } = await start(ours.issue('a'), ours.cert);
     const { log } = recordingLog();
     const opened = (change: object) => openTlsFiles({ ...paths, ...change }, {}, log);
@@ -96,14 +96,14 @@ describe.skipIf(!hasOpenssl)('TLS files', () => {
     await expect(opened({ crlFile: paths.caFile })).rejects.toThrow(/no X509 CRL block found/);
   });
 
-  it('an expired certificate and one that is not valid yet cause a warning', async () => {
+  it('trigger a warning if the certificate is expired or not yet valid', async () => {
     const past = ours.issue('past', { start: '20200101000000Z', end: '20210101000000Z' });
     expect((await start(past, ours.cert)).said('the TLS certificate has expired')).toHaveLength(1);
     const early = ours.issue('early', { start: '20900101000000Z', end: '20910101000000Z' });
     expect((await start(early, ours.cert)).said('the TLS certificate is not valid yet')).toHaveLength(1);
   });
 
-  it('new files apply to the next connection between members, in both directions', async () => {
+  it('take effect on the next peer connection after a change, in both directions', async () => {
     const demand = { demandCertificate: true, checkAddress: true };
     const [one, two] = [
       await start(ours.issue('one'), ours.cert, demand),
@@ -123,8 +123,8 @@ describe.skipIf(!hasOpenssl)('TLS files', () => {
       return counters().connections === 2;
     };
     expect(await reach()).toBe(true);
-    // The side that accepts connections changes first. The other one must then trust the new authority, and present a
-    // certificate of it.
+    // The accepting side rotates first. The dialing side must then trust the new CA and present a certificate issued by
+    // it.
     const replace = async (side: typeof one, change: () => void) => {
       const before = side.said('TLS files reloaded').length;
       change();
@@ -151,7 +151,7 @@ describe.skipIf(!hasOpenssl)('TLS files', () => {
       }
     });
     expect(await reach()).toBe(true);
-    // A member with a revoked certificate is neither accepted nor connected to.
+    // Connections to and from a member with a revoked certificate are rejected.
     await replace(two, () => two.folder.write('crl', theirs.revoke(newOne)));
     expect(await reach()).toBe(false);
     expect(second.log.some(({ reason }) => /is revoked$/.test(String(reason)))).toBe(true);

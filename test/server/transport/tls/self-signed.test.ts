@@ -34,7 +34,7 @@ describe('a self-signed certificate', () => {
     );
   });
 
-  it.skipIf(!hasOpenssl)('passes the strict verification of openssl for servers and clients', async () => {
+  it.skipIf(!hasOpenssl)('passes strict openssl verification for server and client use', async () => {
     const path = folder().write('cert', (await makeSelfSigned(['127.0.0.1'], 1, NOW_MS)).cert);
     for (const purpose of ['sslserver', 'sslclient']) {
       const args = ['verify', '-x509_strict', '-purpose', purpose, '-verify_ip', '127.0.0.1', '-CAfile', path, path];
@@ -60,7 +60,7 @@ describe('a self-signed certificate', () => {
 });
 
 describe('auto-tls', () => {
-  it('serves clients with a certificate that is kept over a restart', async () => {
+  it('serves clients with a certificate that persists across restarts', async () => {
     const dataDir = join(folder().path, 'data');
     const seen: string[] = [];
     for (let i = 0; i < 2; i++) {
@@ -100,7 +100,7 @@ describe('auto-tls', () => {
     }
   });
 
-  it('is ignored for http:// URLs, with a line in the log', async () => {
+  it('is ignored for http:// URLs and logs a message', async () => {
     const { lines, log } = recordingLog();
     const tls = await openMemberTls(
       readServeFlags(['--auto-tls', '--client-cert-auth', '--trusted-ca-file', 'x'], {}),

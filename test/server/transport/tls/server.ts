@@ -1,4 +1,4 @@
-/** Starts a member with an https:// client listener in this process, records its log, and connects to it. */
+/** Starts an in-process member with an https:// client listener, records its log, and connects to it. */
 import { request } from 'node:https';
 import { Writable } from 'node:stream';
 import { type ConnectionOptions, connect } from 'node:tls';

@@ -1,4 +1,4 @@
-/** A service that is running and reachable never has an empty list, and loses most of its instances only for a moment. */
+/** A running, reachable service never has an empty list, and loses a majority of its instances only briefly. */
 import { check } from '../../cluster/violation.ts';
 import { canReach } from '../platform/network.ts';
 import { nowMs } from '../platform/scheduler.ts';
@@ -8,11 +8,11 @@ import { Stopwatch } from './stopwatch.ts';
 import type { InstanceTruth } from './truth.ts';
 import type { View } from './view.ts';
 
-/** An instance that the reader has seen registered, and that has been usable and reachable ever since. */
+/** An instance that the reader saw registered and that has been usable and reachable ever since. */
 interface Protected {
-  /** When it was last known to be registered. */
+  /** When the instance was last known to be registered. */
   seenMs: number;
-  /** Defined while it is missing from the list. */
+  /** When the instance went missing from the list. Undefined while it is listed. */
   lostMs: number | undefined;
 }
 
@@ -21,7 +21,7 @@ export class Availability {
   readonly #protected = new Map<InstanceTruth, Protected>();
   readonly #listed: readonly Stopwatch[];
   readonly #mostLost = new Stopwatch();
-  /** The reader has all permissions. */
+  /** Measures how long the reader has had full permissions. */
   readonly #permitted = new Stopwatch();
   readonly #outage: SingleOutage;
   #ports: readonly number[] = [];
@@ -38,7 +38,7 @@ export class Availability {
     this.#outage.reset();
   }
 
-  /** Exception: an instance that only a restore has brought back is not held. */
+  /** Exception: an instance that exists only because of a restore is not held. */
   noteRollback(isRestore: boolean): void {
     this.#outage.reset();
     if (!isRestore) return;
@@ -52,7 +52,8 @@ export class Availability {
     this.#permitted.update(reader.denial === undefined);
     for (const [index, truth] of view.instances.entries())
       this.#track(truth, this.#listed[index]!.update(view.lists(truth)));
-    // Exception: a reader holds nothing without the markers and overrides, and knows no groups without the details.
+    // Exception: a reader cannot hold instances without the markers and overrides, or determine groups without the
+    // details.
     if (reader.denial === 'holds' || (reader.denial === 'details' && (view.isFiltered || view.isWeighted)))
       this.forgetAll();
     const isStarting = reader.startedMs === undefined || nowMs() - reader.startedMs < START_MS;
@@ -61,7 +62,8 @@ export class Availability {
       return;
     }
 
-    // Exception: a new instance can replace one that gets traffic, and also one with weight 0 that has its tag.
+    // Exception: a new instance can replace both an instance that receives traffic and a weight-0 instance with the
+    // same tag.
     const replacesTwo =
       ports.some((port) => !this.#ports.includes(port)) &&
       view.instances.some(({ instance }) => instance.traits.weight === 0);
@@ -73,7 +75,7 @@ export class Availability {
     for (const [truth, entry] of this.#protected) {
       if (view.lists(truth)) entry.lostMs = undefined;
       else if (entry.lostMs === undefined && !hasShrunk && ports.length > 0) {
-        // Exception: a new instance has taken its place. One that returns from the same outage has its own.
+        // Exception: a new instance has taken its slot. An instance returning from the same outage has its own slot.
         check(
           !this.#outage.isCurrent || truth.serving.ms >= 0 || nowMs() - truth.leftMs <= READER_MS,
           'availability',
@@ -82,7 +84,7 @@ export class Availability {
         this.#protected.delete(truth);
       } else {
         hasNewLoss ||= entry.lostMs === undefined;
-        // Exception: a reader that replays a second registration and its expiry may get the new marker last.
+        // Exception: a reader that replays a re-registration and its expiry may receive the new marker last.
         isCatchingUp ||= truth.registeredMs > entry.seenMs && view.connectedMs < RECONNECT_MS;
         entry.lostMs ??= nowMs();
         // Exception: minorities that expire more than a minute apart are removed.
@@ -90,9 +92,10 @@ export class Availability {
       }
     }
     const text = () => `${view}, although ${lost.join(', ')} are running and reachable`;
-    // Exception: the expiry of an instance without a marker looks like a removal.
+    // Exception: an unmarked instance's expiry is indistinguishable from a removal.
     if (hasNewLoss && view.service.some(({ mayBeUnmarked }) => mayBeUnmarked)) hasNewLoss = false;
-    // Exception: the two registrations of a renamed host count twice, and one can leave just before the other arrives.
+    // Exception: a renamed host's two registrations count separately, and one can disappear just before the other
+    // appears.
     const hasTwin = view.service.some((truth) => truth.isShadowed(view));
     // Exception: until its `json` record arrives, a new instance appears to have weight 1.
     const isNewStandby = ({ instance, serving }: InstanceTruth) =>
@@ -104,7 +107,7 @@ export class Availability {
       'availability',
       text,
     );
-    // Exception: a minority that has expired stays removed when the rest are later removed for good reasons.
+    // Exception: an expired minority stays removed when the remaining instances are later removed legitimately.
     const isMostLost = lost.length > ports.length && (!hasTwin || ports.length === 0);
     this.#mostLost.update(isMostLost && (hasNewLoss || this.#mostLost.ms >= 0));
     check(this.#mostLost.ms <= MOMENT_MS, 'availability', text);
@@ -114,15 +117,16 @@ export class Availability {
     const { reader, connectedMs } = this.#view;
     const { instance, usable, writable } = truth;
     const { holdMs = Number.POSITIVE_INFINITY } = instance.traits;
-    // Exception: the new registration of a renamed host supersedes the old one, and may expire before a reader sees it.
+    // Exception: a renamed host's new registration supersedes the old one and may expire before a reader sees it.
     const isRenamed = nowMs() - (truth.twin?.expiredMs ?? Number.NEGATIVE_INFINITY) < SUPERSEDED_MS;
-    // Exception: permissions are revoked one by one, so a reader may see an expiry after it has lost the markers.
+    // Exception: permissions are revoked one at a time, so a reader may see an expiry after losing access to the
+    // markers.
     const isUninformed = reader.denial === 'everything' && truth.serving.ms < 0;
     // Exception: an instance keeps its tags and zone only briefly without a `json` record.
     const isUntagged = this.#view.isFiltered && truth.isDocumentDue && writable.ms < 0;
     const isHoldable = holdMs > 0 && truth.unmarkedMs < nowMs() && !isRenamed && !isUninformed && !isUntagged;
     if (usable.ms < 0 || !isHoldable || !canReach(reader.ip, instance.ip)) this.#protected.delete(truth);
-    // Exception: a reader holds only what it has seen, and an earlier removal may still be on its way.
+    // Exception: a reader holds only instances it has seen, and an earlier removal may still be in flight.
     else if (
       Math.min(writable.ms, connectedMs, this.#permitted.ms) >= RECONNECT_MS + READER_MS &&
       truth.hasMarker &&

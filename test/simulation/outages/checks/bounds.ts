@@ -1,35 +1,37 @@
-/** The time limits that the checks enforce, in milliseconds. */
+/** Time bounds enforced by the checks, in milliseconds. */
 import { CHECK_INTERVAL_MS, TTL_MS } from '../system/host.ts';
 
-/** A connected agent writes a removal: two failed checks, and one write. */
+/** Time for a connected agent to write a removal: two failed checks plus one write. */
 export const AGENT_MS = 2 * CHECK_INTERVAL_MS + 1_000;
-/** A connected reader shows a change of the store. */
+/** Time for a connected reader to reflect a change in the store. */
 export const READER_MS = 1_000;
-/** An agent or reader catches up after an interruption: a call that times out (5 s), and the longest backoff (5 s). */
+/**
+ * Time for an agent or reader to catch up after an interruption: one call timeout (5 s) plus the maximum backoff (5 s).
+ */
 export const RECONNECT_MS = 12_000;
-/** A lease expires without renewals. A restarted store adds one election timeout. */
+/** Time for an unrenewed lease to expire. A store restart adds one election timeout. */
 export const EXPIRY_MS = TTL_MS + 3_000;
-/** A reader notices that a held instance is dead: the probe interval with its jitter, and a probe that times out. */
+/** Time for a reader to detect that a held instance is dead: the probe interval with jitter, plus one probe timeout. */
 export const PROBE_MS = 10_000;
-/** Most instances of a service may be missing this long, which is enough for the first probes. */
+/** How long a majority of a service's instances may be missing. This is long enough for the first probes. */
 export const MOMENT_MS = 3_000;
-/** Expiries this close together count as one. The design says one minute. */
+/** Expiries within this window count as one event. The design specifies one minute. */
 export const WINDOW_MS = 58_000;
-/** The leases of agents that are cut off together expire within this time. */
+/** Window within which the leases of simultaneously partitioned agents expire. */
 export const TOGETHER_MS = TTL_MS / 3 + 1_000;
-/** A usable instance is listed. Flap damping takes up to 30 s of this. */
+/** Time for a usable instance to be listed. Flap damping accounts for up to 30 s of this. */
 export const READMISSION_MS = 35_000;
-/** A reader that cannot use the store reports that it is stale. */
+/** Time for a reader that cannot use the store to report itself as stale. */
 export const STALE_MS = 13_000;
-/** A restarted reader has a list, from the store or from its disk. */
+/** Time for a restarted reader to load a list from the store or from disk. */
 export const START_MS = 10_000;
-/** A reader trusts a key that a restore has brought back. */
+/** Time until a reader trusts a key that a restore brought back. */
 export const UNPROVEN_MS = 150_000;
-/** A reader does not hold an instance whose address another has registered. */
+/** How long a reader will not hold an instance after another instance registers its address. */
 export const SUPERSEDED_MS = 120_000;
-/** An agent retries a write that the store has rejected. */
+/** Time for an agent to retry a write that the store rejected. */
 export const VERIFY_MS = 35_000;
-/** An output drops an instance without a marker. */
+/** Time for an output to drop an unmarked instance. */
 export const GUARD_MS = 60_000;
-/** A renderer keeps a leased key that a restore or rebuild has lost at least this long, if its lease has not ended. */
+/** Minimum time that a renderer retains a leased key lost in a restore or rebuild, unless its lease has expired. */
 export const RETENTION_MS = 5_000;

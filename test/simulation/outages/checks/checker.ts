@@ -1,4 +1,4 @@
-/** Runs all checks on every list: whenever the list or the truth changes, and as time passes. */
+/** Runs all checks on every list, periodically and whenever the list or the ground truth changes. */
 import type { Fleet } from '../system/fleet.ts';
 import type { Instance } from '../system/instance.ts';
 import { Availability } from './availability.ts';
@@ -25,7 +25,7 @@ export class Checker {
   readonly #fleet: Fleet;
   readonly #lists: List[] = [];
   readonly #leasedKeys = new LeasedKeys();
-  /** The time since keys were deleted by accident. */
+  /** Measures the time since the last accidental key deletion. */
   readonly #calm = new Stopwatch();
 
   constructor(fleet: Fleet) {
@@ -45,7 +45,7 @@ export class Checker {
           surplus: new Surplus(view),
         }));
         this.#lists.push(...lists);
-        // Outside of the product's call stack, where a violation could be caught.
+        // Run outside the product's call stack, which could swallow a violation.
         answer.onChange = () => process.nextTick(() => this.#check(lists));
       }
     }
@@ -64,7 +64,7 @@ export class Checker {
     for (const { view } of this.#lists) checkExact(view);
   }
 
-  /** The store has gone back to its state at `backupMs`, or to an empty one. */
+  /** Records that the store was rolled back to its state at `backupMs`, or wiped if that is undefined. */
   noteRollback(backupMs: number | undefined): void {
     for (const truth of this.truths) truth.rollBack(backupMs);
     for (const { availability, surplus } of this.#lists) {

@@ -1,10 +1,13 @@
-/** Without faults, every output agrees with the truth. */
+/** In the absence of faults, every output matches the ground truth. */
 import { check } from '../../cluster/violation.ts';
 import { LEADER_PORT_MIN } from '../system/leader.ts';
 import { READMISSION_MS, RECONNECT_MS } from './bounds.ts';
 import type { View } from './view.ts';
 
-/** Applies to each instance as soon as no fault has affected it or the reader for `calmMs`. */
+/**
+ * Checks that each usable instance is listed once it and the reader have been fault-free for long enough. `calmMs` is
+ * the time since the last accidental deletion.
+ */
 export function checkListed(view: View, calmMs: number): void {
   for (const { instance, usable, writable } of view.instances) {
     const isDue = Math.min(writable.ms, view.connectedMs, calmMs) >= RECONNECT_MS + READMISSION_MS;
@@ -16,7 +19,7 @@ export function checkListed(view: View, calmMs: number): void {
   }
 }
 
-/** Applies at the end of a run. */
+/** Checks that the list is exactly correct at the end of a run. */
 export function checkExact(view: View): void {
   const expected = view.instances.filter(({ usable }) => usable.ms >= 0).map(({ instance }) => instance.port);
   const isOptional = (port: number) =>

@@ -1,13 +1,13 @@
-/** A reader that cannot use the store says so, and says since when. */
+/** A reader that cannot use the store reports that it is stale, and since when. */
 import { check } from '../../cluster/violation.ts';
 import { formatTime } from '../journal.ts';
 import { RECONNECT_MS, STALE_MS } from './bounds.ts';
 import type { View } from './view.ts';
 
-/** Responses that were on their way, and the interval of the checks. */
+/** Allows for in-flight responses and the check interval. */
 const TOLERANCE_MS = 500;
 
-/** `cutOffMs`: for how long the reader has had no access to the store; negative if it has access. */
+/** `cutOffMs` is how long the reader has been cut off from the store, or negative if it is connected. */
 export function checkFreshness({ reader, query, connectedMs }: View, cutOffMs: number): void {
   const name = query.service;
   const freshness = reader.startedMs === undefined ? undefined : reader.freshnessOf(name);

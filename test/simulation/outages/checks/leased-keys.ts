@@ -1,4 +1,6 @@
-/** A leased key without a marker is never held, although its port stays open. Some outputs keep it for a fixed time. */
+/**
+ * A leased key without a marker is never held, even if its port stays open. Some outputs retain it for a fixed time.
+ */
 import { check } from '../../cluster/violation.ts';
 import { nowMs } from '../platform/scheduler.ts';
 import { LEADER_PORT_MIN, LEASED_KEYS } from '../system/leader.ts';
@@ -7,21 +9,24 @@ import { GUARD_MS, READER_MS, RECONNECT_MS, RETENTION_MS, UNPROVEN_MS } from './
 import type { View } from './view.ts';
 
 export class LeasedKeys {
-  /** When the store last had each value, by `<list>:<port>`. */
+  /** When each value was last present in the store, keyed by `<list>:<port>`. */
   readonly #storedMs = new Map<string, number>();
-  /** When each list of `legacy` last showed the stored key. */
+  /** When each `legacy` list last showed the stored key. */
   readonly #currentMs = new Map<View, number>();
   #servingMs = 0;
   #rollback = { atMs: -1, lastServingMs: 0 };
 
-  /** Exception: only a rebuild is certain to be noticed, because a restore with a small bump looks like a compaction. */
+  /**
+   * Exception: only a rebuild is guaranteed to be detected, because a restore with a small revision bump looks like a
+   * compaction.
+   */
   noteRollback(isRebuild: boolean): void {
-    // Exception: a key that a reader first saw after a rollback is not retained in the next one.
+    // Exception: a key that a reader first saw after a rollback is not retained through the next rollback.
     const isCertain = isRebuild && (this.#rollback.atMs < 0 || nowMs() - this.#rollback.atMs > UNPROVEN_MS);
     this.#rollback = { atMs: nowMs(), lastServingMs: isCertain ? this.#servingMs : Number.POSITIVE_INFINITY };
   }
 
-  /** A deletion or compaction can hide a rebuild. */
+  /** A deletion or compaction can mask a rebuild. */
   noteGap(): void {
     this.#rollback.lastServingMs = Number.POSITIVE_INFINITY;
   }
@@ -64,7 +69,7 @@ export class LeasedKeys {
     if (currentMs === undefined || ports?.length !== 0) return;
     const { atMs, lastServingMs } = this.#rollback;
     const isLost = currentMs >= lastServingMs && currentMs < atMs && nowMs() - atMs < RETENTION_MS;
-    // Exception: a key that only a restore has brought back is not guarded.
+    // Exception: a key that exists only because of a restore is not guarded.
     const isGuarded = nowMs() - currentMs < GUARD_MS - READER_MS && (atMs < 0 || currentMs - atMs > UNPROVEN_MS);
     check(
       !(output.unmarked === 'guard' ? isGuarded : isLost),

@@ -1,4 +1,4 @@
-/** An instance that is dead or was removed on purpose leaves in time, and stays out. */
+/** A dead or deliberately removed instance is delisted in time and stays delisted. */
 import { check } from '../../cluster/violation.ts';
 import { formatTime } from '../journal.ts';
 import { nowMs } from '../platform/scheduler.ts';
@@ -7,7 +7,7 @@ import type { InstanceTruth, Removal } from './truth.ts';
 import type { View } from './view.ts';
 
 export function checkRemovals(view: View): void {
-  // Exception: when its permission returns, a reader may hold an instance until it has read the marker's deletion.
+  // Exception: after regaining permission, a reader may hold an instance until it sees the marker's deletion.
   if (view.reader.denial === 'holds' && nowMs() - view.changedMs < READER_MS) return;
   for (const truth of view.instances) {
     if (truth.isShadowed(view) || truth.removals.size === 0 || isKeptUnmarked(view, truth)) continue;
@@ -23,42 +23,42 @@ export function checkRemovals(view: View): void {
   }
 }
 
-/** Exception: an instance without a marker is guarded by some outputs, and retained by others after a restore. */
+/** Exception: some outputs guard an unmarked instance, and others retain it after a restore. */
 function isKeptUnmarked(view: View, truth: InstanceTruth): boolean {
   const { output, connectedMs, uninformedMs } = view;
   const { restoredMs, restoredUnmarkedMs, unmarkedMs, registeredMs } = truth;
   if (output.unmarked === undefined) return false;
-  // A marker that comes and goes during a restore or an interruption may never reach the reader.
+  // A marker that is created and deleted during a restore or an interruption may never reach the reader.
   const mayBeUnseen = registeredMs > view.interruptedMs - READER_MS && registeredMs < nowMs() - connectedMs + READER_MS;
   if (mayBeUnseen && connectedMs < EXPIRY_MS + GUARD_MS) return true;
   const lastMs = Math.max(
     restoredUnmarkedMs,
     ...(output.unmarked === 'guard' ? [unmarkedMs, restoredMs, uninformedMs] : []),
   );
-  // The time counts from when the reader sees the expiry.
+  // The clock starts when the reader sees the expiry.
   return lastMs > -Infinity && Math.min(nowMs() - lastMs, connectedMs) < EXPIRY_MS + GUARD_MS;
 }
 
 function hasLearned(view: View, truth: InstanceTruth, removal: Removal): boolean {
   const { reader, connectedMs } = view;
   const { cause, sinceMs, dueMs = Number.POSITIVE_INFINITY, revival } = removal;
-  // Exception: a hold that has begun continues if the reader loses the permission to see why it should end.
+  // Exception: an active hold continues if the reader loses permission to see the reason to end it.
   if (reader.denial === 'holds' && truth.leftUnannouncedMs > -Infinity) return false;
-  // Exception: without the `json` layout, a reader learns of a removal only from the deletion of the address.
+  // Exception: without the `json` layout, a reader learns of a removal only when the address is deleted.
   if (reader.denial === 'details' && truth.isDocumentOnly) return false;
-  // Nothing else can have changed the list, so the reader has applied this removal, and must not undo it.
+  // Nothing else could have changed the list, so the reader has applied this removal and must not undo it.
   const quietMs = Math.min(connectedMs, truth.connected.ms) - (nowMs() - sinceMs);
-  // Exception: until the deletion of its marker arrives, only a drain can be told from an expiry.
+  // Exception: until the marker's deletion arrives, only a drain is distinguishable from an expiry.
   const isEvident = removal.wasSteady && (cause === 'drained' || !truth.isMarkerDelayed);
   if (isEvident && quietMs >= RECONNECT_MS + READER_MS && view.ports && !view.lists(truth)) return true;
-  // A reader that has watched a restore bring the instance back does not hold it.
+  // A reader that saw a restore bring the instance back does not hold it.
   const hasWatched = revival?.informed.has(view) && (reader.startedMs ?? Infinity) < revival.restoredMs;
   if (hasWatched && connectedMs >= nowMs() - revival!.restoredMs - READER_MS && truth.expired.ms >= RECONNECT_MS)
     return true;
   if (nowMs() < dueMs) return false;
   if (cause === 'overdue') return connectedMs >= RECONNECT_MS + truth.instance.traits.holdMs!;
   if (cause !== 'dead') return connectedMs >= RECONNECT_MS;
-  // Exception: without an address record, only a reader that sees the other service start notices the takeover.
+  // Exception: without an address record, a reader detects the takeover only if it sees the other service start.
   const { successor } = truth;
   const isUnclaimed = successor !== undefined && !successor.host.writesMarkers;
   if (isUnclaimed && !(reader.program.seesAllServices && connectedMs >= nowMs() - successor.sinceMs + RECONNECT_MS))

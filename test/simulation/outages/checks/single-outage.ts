@@ -1,4 +1,6 @@
-/** Recognizes the simplest case, in which no exception applies: one outage of an intact service, and returns from it. */
+/**
+ * Detects the simplest case, where no exception applies: a single outage of an intact service, followed by recovery.
+ */
 import { nowMs } from '../platform/scheduler.ts';
 import { GUARD_MS, READER_MS, RECONNECT_MS, TOGETHER_MS, UNPROVEN_MS } from './bounds.ts';
 import type { InstanceTruth } from './truth.ts';
@@ -6,7 +8,7 @@ import type { View } from './view.ts';
 
 export class SingleOutage {
   readonly #view: View;
-  /** When the reader last had no reason to remember a missing instance, and the instances at that time. */
+  /** The last time the reader had no missing instances to remember, and the instances registered at that time. */
   #intact: { readonly atMs: number; readonly members: readonly InstanceTruth[] } | undefined;
   #resetMs = Number.NEGATIVE_INFINITY;
 
@@ -35,7 +37,7 @@ export class SingleOutage {
 
   update(): void {
     const { service, connectedMs, reader, isFiltered, query } = this.#view;
-    // `db` also has the leader key, which comes and goes.
+    // `db` also contains the leader key, which appears and disappears.
     if (reader.denial !== undefined || query.service === 'db') this.reset();
     if (isFiltered || connectedMs < RECONNECT_MS || nowMs() - this.#resetMs < UNPROVEN_MS) return;
     const isSettled = ({ serving, leftMs, registeredMs, twin }: InstanceTruth) =>

@@ -1,6 +1,6 @@
 import { nowMs } from '../platform/scheduler.ts';
 
-/** Measures for how long a condition has been true without interruption. */
+/** Measures how long a condition has been continuously true. */
 export class Stopwatch {
   #sinceMs: number | undefined;
 

@@ -1,4 +1,4 @@
-/** Held instances only fill a list to its earlier size, and do not return once others have replaced them. */
+/** Held instances never grow a list beyond its previous size, and do not reappear once they have been replaced. */
 import { check } from '../../cluster/violation.ts';
 import { nowMs } from '../platform/scheduler.ts';
 import type { Traits } from '../system/instance.ts';
@@ -8,7 +8,10 @@ import type { View } from './view.ts';
 
 export class Surplus {
   readonly #view: View;
-  /** An upper bound on the instances before the current expiries: all that had been registered by the latest removal. */
+  /**
+   * A superset of the instances that existed before the current expiries: every instance registered as of the latest
+   * removal.
+   */
   #earlier: readonly InstanceTruth[] = [];
   #changedMs = 0;
   /** The expired instances that the list has shown. */
@@ -35,7 +38,7 @@ export class Surplus {
       this.#changedMs = nowMs() + 1;
       this.#earlier = service.filter(({ registeredMs }) => registeredMs >= 0);
     }
-    // Exceptions: a renamed host counts twice, and `db` also has the leader key.
+    // Exceptions: a renamed host counts twice, and `db` also contains the leader key.
     if (service.some(({ twin, mayBeUnmarked }) => twin !== undefined || mayBeUnmarked)) {
       this.reset();
       return;
@@ -50,9 +53,9 @@ export class Surplus {
     const registered = service.filter((truth) => truth.serving.ms >= 2 * READER_MS);
     const size = held.length + registered.filter((truth) => view.lists(truth)).length;
     const sizeMax = this.#earlier.filter(({ instance }) => view.matches(instance)).length;
-    // Exception: weight 0 displaces nothing that receives traffic.
+    // Exception: a weight-0 instance never displaces an instance that receives traffic.
     if (!view.isWeighted && view.output.weights !== 'hidden') return;
-    // Reserves are listed together, for as long as they are the majority.
+    // Reserves are listed as a group for as long as they form the majority.
     check(
       held.length === 0 || size <= sizeMax + this.#strangers || 2 * held.length > size,
       'surplus',

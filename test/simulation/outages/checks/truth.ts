@@ -1,4 +1,4 @@
-/** What the outputs should say about each instance, derived from the faults that were injected. */
+/** Ground truth for each instance: what the outputs should report, derived from the injected faults. */
 import { nowMs } from '../platform/scheduler.ts';
 import type { Host } from '../system/host.ts';
 import type { Instance } from '../system/instance.ts';
@@ -18,42 +18,42 @@ const CAUSES = Object.entries({
   overdue: ({ instance, silent }) => silent.ms >= EXPIRY_MS + (instance.traits.holdMs ?? Number.POSITIVE_INFINITY),
 } satisfies Record<Cause, (truth: InstanceTruth) => boolean>) as [Cause, (truth: InstanceTruth) => boolean][];
 
-/** `overdue`: it has been expired for longer than its attribute `hold` allows. */
+/** `overdue` means the instance has been expired for longer than its `hold` attribute allows. */
 type Cause = 'dead' | 'unhealthy' | 'deregistered' | 'drained' | 'forgotten' | 'stopped' | 'overdue';
 
-/** One reason for which an instance must not be listed. */
+/** A reason that an instance must not be listed. */
 export interface Removal {
   readonly cause: Cause;
   readonly sinceMs: number;
-  /** When a connected reader must have dropped the instance. Undefined while the store cannot know of the removal. */
+  /** Deadline for a connected reader to drop the instance. Undefined while the store cannot know about the removal. */
   dueMs: number | undefined;
-  /** Whether a restore or rebuild has erased a removal that nobody repeats. */
+  /** Whether a restore or rebuild erased the removal and nothing will write it again. */
   isErased: boolean;
-  /** Whether the instance had long been registered and usable. */
+  /** Whether the instance had been registered and usable for a long time. */
   wasSteady: boolean;
-  /** The lists that have applied it, or have had the time to. */
+  /** The lists that have applied the removal or have had time to do so. */
   informed: Set<View>;
-  /** A restore has erased it, and these lists had applied it before. */
+  /** Set if a restore erased the removal. Includes the lists that had already applied it. */
   revival: { readonly restoredMs: number; readonly informed: ReadonlySet<View> } | undefined;
 }
 
-/** Another agent registers another service at the address of a dead instance. */
+/** A different agent that registers a different service at a dead instance's address. */
 interface Successor {
   readonly host: Host;
   readonly sinceMs: number;
   readonly registered: Stopwatch;
-  /** The store has lost the records by which the takeover is noticed. */
+  /** Whether the store has lost the records needed to detect the takeover. */
   isUnrecorded: boolean;
 }
 
 /** The registration under the host's previous name. */
 interface Twin {
   isAlive: boolean;
-  /** Both names may have registered again, in either order. */
+  /** Whether both names may have re-registered, in either order. */
   isAmbiguous: boolean;
   readonly silent: Stopwatch;
   expiredMs: number;
-  /** The lists that have seen it expire while the instance was registered under its new name. */
+  /** The lists that saw the old registration expire while the instance was registered under its new name. */
   readonly cleared: Set<View>;
 }
 
@@ -61,51 +61,53 @@ export class InstanceTruth {
   readonly instance: Instance;
   readonly registrar: Registrar;
   readonly removals = new Map<Cause, Removal>();
-  /** Nothing speaks against listing it. */
+  /** Runs while there is no reason to delist the instance. */
   readonly usable = new Stopwatch();
-  /** Its agent is running and can use the store. */
+  /** Runs while the agent is up and can use the store. */
   readonly connected = new Stopwatch();
-  /** Also, the store has room, and the agent has retried what it had rejected. */
+  /**
+   * Like `connected`, but also requires that the store has free space and the agent has retried any rejected writes.
+   */
   readonly writable = new Stopwatch();
-  /** The store is serving, but receives no renewals. */
+  /** Runs while the store is serving but receives no renewals. */
   readonly silent = new Stopwatch();
-  /** The store has its `address` record. */
+  /** Runs while the store has the instance's `address` record. */
   readonly serving = new Stopwatch();
-  /** The store has no record of it, and receives no renewals. */
+  /** Runs while the store has no record of the instance and receives no renewals. */
   readonly expired = new Stopwatch();
-  /** When its `address` record last appeared. */
+  /** When the `address` record last appeared. */
   registeredMs = Number.NEGATIVE_INFINITY;
-  /** When its `address` record last disappeared. */
+  /** When the `address` record last disappeared. */
   leftMs = Number.NEGATIVE_INFINITY;
-  /** When the store last had its marker without the record, although its agent was not connected. */
+  /** When the store last had the marker but not the record while the agent was disconnected. */
   leftUnannouncedMs = Number.NEGATIVE_INFINITY;
-  /** The store has last had it as a healthy `json` record without an `address` record. */
+  /** Whether the instance was last stored as a healthy `json` record without an `address` record. */
   isDocumentOnly = false;
-  /** False from the deletion of its marker until its agent has had the time to restore it. */
+  /** False from when the marker is deleted until the agent has had time to restore it. */
   hasMarker = true;
   restoredMs = Number.NEGATIVE_INFINITY;
-  /** When a restore last brought it back without a marker, or it lost the marker before readers had seen it. */
+  /** When a restore last brought the instance back without a marker, or the marker was lost before readers saw it. */
   restoredUnmarkedMs = Number.NEGATIVE_INFINITY;
-  /** When it was last registered without a marker, which its agent could not write. */
+  /** When the instance was last registered without a marker because its agent could not write one. */
   unmarkedMs = Number.NEGATIVE_INFINITY;
-  /** Its `json` record may have been deleted, and its agent has not had the time to restore it. */
+  /** Whether the `json` record may have been deleted and the agent has not yet had time to restore it. */
   isDocumentDue = false;
-  /** Readers receive the events of markers late. */
+  /** Whether readers receive marker events late. */
   isMarkerDelayed = false;
   successor: Successor | undefined;
   twin: Twin | undefined;
-  /** The periods in which it had no marker. */
+  /** The periods during which the instance had no marker. */
   readonly #unmarked: { sinceMs: number; untilMs: number }[] = [];
-  /** When its agent was last about to write a marker. */
+  /** When the agent last had a marker write pending. */
   #markerDueMs = Number.NEGATIVE_INFINITY;
   #lacksMarker = false;
-  /** The agent is running or stopping, and can use the store. */
+  /** Runs while the agent is running or stopping and can use the store. */
   readonly #audible = new Stopwatch();
   readonly #storeUp = new Stopwatch();
-  /** Its agent has not written since the store lost its history. */
+  /** Whether the agent has yet to write since the store lost its history. */
   #isRewriteDue = false;
   #fullMs = Number.NEGATIVE_INFINITY;
-  /** When the backup from which the store last started was taken. */
+  /** Timestamp of the backup that the store was last restored from. */
   #backupMs = Number.POSITIVE_INFINITY;
 
   constructor(instance: Instance, registrar: Registrar) {
@@ -117,7 +119,10 @@ export class InstanceTruth {
     return !this.hasMarker || nowMs() - Math.max(this.unmarkedMs, this.restoredUnmarkedMs) < 90_000;
   }
 
-  /** Exception: until a reader has seen the new registration replace the old one, it may list the address for either. */
+  /**
+   * Exception: until a reader sees the new registration replace the old one, it may list the address on behalf of
+   * either.
+   */
   isShadowed(view: View): boolean {
     const { twin } = this;
     if (twin === undefined || twin.cleared.has(view)) return false;
@@ -157,14 +162,14 @@ export class InstanceTruth {
     this.usable.update(this.removals.size === 0);
   }
 
-  /** A probe now reaches another program, or nothing again. */
+  /** Records that probes now reach a different application on `host`, or nothing if `host` is undefined. */
   noteTakeover(host: Host | undefined): void {
     const isUnrecorded = !this.hasMarker || this.#isRewriteDue;
     this.successor = host && { host, sinceMs: nowMs(), registered: new Stopwatch(), isUnrecorded };
     this.removals.delete('dead');
   }
 
-  /** Returns a function to call when the previous agent has been killed. */
+  /** Returns a function to call once the previous agent has been killed. */
   noteRename(): () => void {
     const twin = {
       isAlive: true,
@@ -194,15 +199,15 @@ export class InstanceTruth {
     if (this.successor !== undefined) this.successor.isUnrecorded = true;
     if (this.#backupMs < nowMs()) this.restoredUnmarkedMs = nowMs();
     this.#unmarked.push({ sinceMs: nowMs(), untilMs: nowMs() });
-    // An agent that is repairing its keys may have removals on their way.
+    // An agent that is repairing its keys may have removals in flight.
     this.connected.update(false);
     this.writable.update(false);
-    // The writer records are gone too, so a reader that has missed a removal learns of it only from the next write.
+    // The writer records are deleted too, so a reader that missed a removal learns of it only from the next write.
     this.#isRewriteDue = true;
     for (const removal of this.removals.values()) Object.assign(removal, { dueMs: undefined, isErased: true });
   }
 
-  /** The store has gone back to its state at `backupMs`, or to an empty one. */
+  /** Records that the store was rolled back to its state at `backupMs`, or wiped if that is undefined. */
   rollBack(backupMs: number | undefined): void {
     this.#isRewriteDue = true;
     if (backupMs !== undefined) this.restoredMs = nowMs();
@@ -225,7 +230,7 @@ export class InstanceTruth {
       removal.dueMs = undefined;
       removal.isErased = true;
       if (backupMs === undefined) continue;
-      // A backup can bring the instance back, and readers cannot tell that from a registration.
+      // A restore can bring the instance back, which readers cannot distinguish from a registration.
       if (!isRepeated) removal.revival = { restoredMs: nowMs(), informed: removal.informed };
       removal.informed = new Set();
     }
@@ -252,7 +257,7 @@ export class InstanceTruth {
     this.expired.update(!isServing && this.silent.ms >= 0 && !(this.isDocumentOnly && isHealthyDocument()));
   }
 
-  /** Exception: the marker is a second write, which an agent that is interrupted or finds the store full cannot make. */
+  /** Exception: the marker is a second write, which fails if the agent is interrupted or the store is full. */
   #observeMarker(store: Store): void {
     const { fullName } = this.instance;
     if (this.writable.ms < RECONNECT_MS && this.registrar.agent === 'running' && this.silent.ms < 0)
@@ -285,21 +290,22 @@ export class InstanceTruth {
     const dueMs = nowMs() + READER_MS;
     if (cause === 'overdue') return dueMs;
     if (cause === 'forgotten') return isErased ? undefined : dueMs;
-    // Exception: an agent that stops while it is cut off cannot tell anyone.
+    // Exception: an agent that stops while partitioned cannot report its shutdown.
     if (cause === 'stopped')
       return couldTell && registrar.agent === 'stopped' && !isErased && !this.#isRewriteDue ? dueMs : undefined;
-    // Exception: a restore brings back the keys of an agent's previous run, which stay until their lease expires.
+    // Exception: a restore brings back keys from the agent's previous run, which remain until their lease expires.
     if (registrar.startedMs > this.#backupMs) return undefined;
-    // Exception: so does a restart of the store, which renews all leases.
+    // Exception: a store restart also keeps those keys alive, because it renews all leases.
     const isOfPreviousRun = [...this.removals.values()].some((each) => each.sinceMs < registrar.startedMs);
-    // Exception: in a full store, an agent gets no lease, and leaves the keys on an earlier one to expire.
+    // Exception: when the store is full, an agent cannot get a lease and lets the keys on its previous lease expire.
     const isRenewed = Math.min(this.#storeUp.ms, nowMs() - registrar.startedMs) < EXPIRY_MS;
     if (isRenewed && this.connected.ms > this.writable.ms) return undefined;
     if (isOfPreviousRun && this.#storeUp.ms < EXPIRY_MS) return undefined;
-    // Exception: only a write shows that a lost marker would have been deleted, and a full store rejects it.
+    // Exception: only a new write reveals that a lost marker would have been deleted, and a full store rejects that
+    // write.
     if (this.#isRewriteDue && this.connected.ms >= 0) return undefined;
     if (this.connected.ms >= RECONNECT_MS && nowMs() - sinceMs >= AGENT_MS) return dueMs;
-    // Exception: only the agent knows of a failed check or a deregistration.
+    // Exception: only the agent knows about a failed check or a deregistration.
     if (this.silent.ms < EXPIRY_MS || cause === 'unhealthy' || cause === 'deregistered') return undefined;
     if (cause !== 'dead') return dueMs;
     // Exception: an instance with a fixed hold is not probed.

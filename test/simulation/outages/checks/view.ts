@@ -6,24 +6,26 @@ import { RECONNECT_MS } from './bounds.ts';
 import { Stopwatch } from './stopwatch.ts';
 import type { InstanceTruth } from './truth.ts';
 
-/** One list of one output, and the instances that belong in it. */
+/** A single list from a single output, with the instances that belong in it. */
 export class View {
   readonly reader: Reader;
   readonly output: Output;
   readonly query: Query;
-  /** Only the instances that get traffic count: a list with nothing but weight 0 is as bad as an empty one. */
+  /**
+   * Whether only instances that receive traffic count. A list with only weight-0 instances is as bad as an empty list.
+   */
   readonly isWeighted: boolean;
   /** All instances of the service. */
   readonly service: readonly InstanceTruth[];
   readonly instances: readonly InstanceTruth[];
-  /** The reader is running, with access to the store. */
+  /** Runs while the reader is up and has access to the store. */
   readonly connected = new Stopwatch();
   /** Undefined while a restarted reader has no list yet. */
   ports: readonly number[] | undefined;
   changedMs = 0;
   /** When the reader was last up to date before its latest interruption. */
   interruptedMs = Number.POSITIVE_INFINITY;
-  /** When the reader last lacked permission on the markers. */
+  /** When the reader last lacked permission to read the markers. */
   uninformedMs = Number.NEGATIVE_INFINITY;
   #currentMs = 0;
   readonly #answer: Answer;
@@ -79,7 +81,7 @@ export class View {
   }
 }
 
-/** An answer with weights is checked twice: as it is, and for the instances that get traffic. */
+/** A weighted result is checked twice: once in full, and once for only the instances that receive traffic. */
 export function listViews(reader: Reader, answer: Answer, truths: readonly InstanceTruth[]): View[] {
   const [plain, weighted] = [false, true].map((isWeighted) => new View(reader, answer, isWeighted, truths)) as [
     View,

@@ -1,4 +1,4 @@
-/** Permissions that are revoked and granted again. A run with any of these faults has authentication enabled. */
+/** Faults that revoke and later restore permissions. Any run that includes them has authentication enabled. */
 import type { Client } from '../../../../client/etcd/client.ts';
 import { sleep } from '../../../../lib/host/wait.ts';
 import type { Grant } from '../../../../model/access/presets.ts';
@@ -7,7 +7,7 @@ import type { Denial } from '../system/reader.ts';
 import { grant, revoke } from '../system/users.ts';
 import type { Fault, FaultContext } from './context.ts';
 
-/** Programs try again once a minute, with jitter. */
+/** Denied clients retry once a minute, with jitter. */
 const NOTICE_MS = 65_000;
 
 const READER_DENIALS: readonly (readonly [Denial, prefix: string])[] = [

@@ -1,4 +1,4 @@
-/** What faults work with. */
+/** Shared context for fault injectors. */
 import type { Client } from '../../../../client/etcd/client.ts';
 import type { Prng } from '../../../../core/util/prng.ts';
 import { sleep } from '../../../../lib/host/wait.ts';
@@ -8,16 +8,18 @@ import type { Fleet } from '../system/fleet.ts';
 import type { Instance } from '../system/instance.ts';
 import type { Backup } from '../system/store.ts';
 
-/** Injects a fault, and resolves when it is over. */
+/** Injects a fault and resolves when it has ended. */
 export type Fault = (context: FaultContext) => Promise<void>;
 
 export interface TakenBackup extends Backup {
   readonly takenMs: number;
-  /** By `<name>/<id>`. */
+  /** Drained instances, as `<name>/<id>`. */
   readonly drained: readonly string[];
 }
 
-/** Shorter than a lease, about as long as a lease, and longer than the window in which expiries count together. */
+/**
+ * Duration ranges: shorter than a lease TTL, about one TTL, and longer than the window in which expiries are grouped.
+ */
 const DURATIONS_MS = [
   [500, 8_000],
   [8_000, 30_000],
@@ -34,7 +36,7 @@ export class FaultContext {
   readonly #ending: AbortSignal;
   readonly #locked = new Set<object>();
 
-  /** `ending` cuts all faults short. */
+  /** Aborting `endSignal` ends all faults early. */
   constructor(fleet: Fleet, checker: Checker, prng: Prng, journal: Journal, ending: AbortSignal) {
     this.fleet = fleet;
     this.checker = checker;
@@ -43,13 +45,16 @@ export class FaultContext {
     this.#ending = ending;
   }
 
-  /** Must be called after each change of the truth. */
+  /** Must be called after every change to the ground truth. */
   note(text: string): void {
     this.journal.note('FAULT', text);
     this.checker.check();
   }
 
-  /** Waits until the store is serving, and keeps it so, because the outcome of a command must be certain. */
+  /**
+   * Runs an operator command once the store is serving, and keeps the store up meanwhile so that the outcome is
+   * certain.
+   */
   operate(command: (client: Client) => Promise<unknown>): Promise<void> {
     return this.whenFree(this.fleet.store, () => this.fleet.operate(command));
   }
@@ -65,7 +70,7 @@ export class FaultContext {
     return items.filter((item) => item === first || this.prng.float() < share);
   }
 
-  /** Returns one, some or all instances of a service, apart from the spares that are not in use. */
+  /** Returns one, some or all instances of a service, excluding unused spares. */
   pickInstances(): Instance[] {
     const { instances, spareHost } = this.fleet;
     const inUse = instances.filter((instance) => !instance.isDeregistered || !spareHost.instances.includes(instance));
@@ -73,7 +78,7 @@ export class FaultContext {
     return this.pickSome(inUse.filter((instance) => instance.name === name));
   }
 
-  /** Waits for a random time. */
+  /** Waits for a random duration. */
   wait([minMs, maxMs]: readonly [number, number] = this.pick(DURATIONS_MS)): Promise<void> {
     return sleep(minMs + this.prng.int(maxMs - minMs), this.#ending);
   }

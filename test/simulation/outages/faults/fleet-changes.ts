@@ -1,4 +1,4 @@
-/** Changes to the fleet, and the sequences of faults around them that chance would rarely produce. */
+/** Fleet changes, and related fault sequences that would rarely occur by chance. */
 import { TENANT_SERVICE } from '../outputs/output.ts';
 import { partition } from '../platform/network.ts';
 import { TENANT_USER } from '../system/fleet.ts';
@@ -13,7 +13,7 @@ const AFTER_EXPIRY_MS = [18_000, 40_000] as const;
 const LONG_MS = [40_000, 150_000] as const;
 const RESTORE = {};
 
-/** Registers spare instances of a service, and later removes them again. */
+/** Registers spare instances of a service and later deregisters them. */
 async function scaleUp(context: FaultContext, durationMs?: readonly [number, number]): Promise<void> {
   const { instances } = context.fleet.spareHost;
   const { name } = context.pick(instances);
@@ -43,7 +43,7 @@ async function lendAddress(context: FaultContext, host: Host): Promise<void> {
   context.note(`stop ${name}`);
 }
 
-/** Long enough for a restore to bring their instances back, and for those to expire. */
+/** Stops agents long enough for a restore to bring their instances back and for those instances to expire. */
 const retireHosts = onHosts(async (context, host) => {
   context.note(`stop the agent of ${host.name} for a long time`);
   await host.stopAgent('release');
@@ -53,7 +53,7 @@ const retireHosts = onHosts(async (context, host) => {
 export const FLEET_FAULTS = {
   scaleUp: (context) => scaleUp(context),
 
-  /** Readers first see some instances after a rebuild, and these expire soon afterwards. */
+  /** Readers first see some instances after a rebuild, and those instances expire soon afterward. */
   scaleUpInRebuild: (context) =>
     context.ifFree(RESTORE, async () => {
       const { hosts, spareHost } = context.fleet;
@@ -64,7 +64,7 @@ export const FLEET_FAULTS = {
       await Promise.all([...additions, cutOff(context, [...hosts, spareHost], 'the store')]);
     }),
 
-  /** An autoscaler replaces the instances of hosts that have lost the store. */
+  /** An autoscaler replaces the instances on hosts that are partitioned from the store. */
   replaceHosts: (context) =>
     cutOff(context, context.pickSome(context.fleet.hosts), 'the store', async () => {
       await context.wait(AFTER_EXPIRY_MS);
@@ -72,7 +72,7 @@ export const FLEET_FAULTS = {
       await context.wait();
     }),
 
-  /** A scale-down, in which the drain and the deregistration follow each other closely. */
+  /** A scale-down in which deregistration closely follows the drain. */
   retireInstances: onInstances(async (context, instance) => {
     await setDrained(context, [instance], true);
     await context.wait([1, 300]);
@@ -82,7 +82,7 @@ export const FLEET_FAULTS = {
     setRegistered(context, instance, true);
   }),
 
-  /** A host dies, and a new one gets its IP address and ports for another service. */
+  /** A host dies, and a new host reuses its IP address and ports for a different service. */
   reuseAddresses: onHosts(async (context, host) => {
     const heal = partition((ip) => ip === host.ip);
     host.killAgent();
@@ -96,7 +96,10 @@ export const FLEET_FAULTS = {
     context.note(`power on ${host.name}`);
   }),
 
-  /** A second agent registers the same addresses under another host name, and the first one dies, at once or later. */
+  /**
+   * A second agent registers the same addresses under a different hostname, and the first agent dies immediately or
+   * later.
+   */
   async renameHosts(context) {
     const renames = context.pickSome(context.fleet.hosts).map((host) =>
       context.ifFree(host, async () => {
@@ -114,7 +117,7 @@ export const FLEET_FAULTS = {
     await Promise.all(renames);
   },
 
-  /** Restores the state from just before or during a removal, perhaps while agents cannot correct it. */
+  /** Restores a backup taken just before or during a removal, possibly while agents are unable to correct it. */
   restoreRemoval: (context) =>
     context.ifFree(RESTORE, async () => {
       const { stopAgents, failChecks, deregisterInstances } = PROCESS_FAULTS;

@@ -1,4 +1,4 @@
-/** Failures of the replicas that register pods. A run with any of these faults has a Kubernetes cluster. */
+/** Faults in the replicas that register pods. Any run that includes them has a Kubernetes cluster. */
 import type { Fault, FaultContext } from './context.ts';
 import { cutOff } from './network.ts';
 

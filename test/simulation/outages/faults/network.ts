@@ -1,4 +1,4 @@
-/** Silent partitions. */
+/** Network partitions that silently drop packets. */
 import { partition } from '../platform/network.ts';
 import { API_SERVER_HOST } from '../system/kubernetes.ts';
 import { LEADER_HOST } from '../system/leader.ts';
@@ -25,7 +25,7 @@ export async function cutOff(
 }
 
 export const NETWORK_FAULTS = {
-  /** All hosts lose the store within seconds, and regain it one by one. */
+  /** All hosts are partitioned from the store within seconds of each other and reconnect one at a time. */
   async partitionEachHost(context) {
     const partitions = context.fleet.hosts.map(async (host) => {
       await context.wait([1, 3_000]);

@@ -1,4 +1,4 @@
-/** Commands of an operator, both intended and accidental. */
+/** Operator commands, both intentional and accidental. */
 import { forgetInstances } from '../../../../client/registration/forget.ts';
 import { RosterError } from '../../../../core/errors.ts';
 import { DEFAULT_PREFIXES } from '../../../../model/services/layout.ts';
@@ -6,7 +6,7 @@ import { OVERRIDES_PREFIX, writeOverride } from '../../../../model/services/over
 import type { Instance } from '../system/instance.ts';
 import type { Fault, FaultContext } from './context.ts';
 
-/** A full store rejects a drain, but lets the operator end one. */
+/** A full store rejects a drain but still allows a resume. */
 export function setDrained(context: FaultContext, instances: readonly Instance[], isDrained: boolean): Promise<void> {
   return context.operate(async (client) => {
     if (isDrained && context.fleet.store.isFull) return;

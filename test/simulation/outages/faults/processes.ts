@@ -7,7 +7,7 @@ import type { Fault, FaultContext } from './context.ts';
 const RESTART_MS = [200, 3_000] as const;
 const FLAP_MS = [500, 6_000] as const;
 
-/** Applies `fault` to one, some or all hosts at once, and starts their agents again afterwards. */
+/** Applies `fault` to one, some or all hosts concurrently, then restarts their agents. */
 export function onHosts(fault: (context: FaultContext, host: Host) => Promise<void>): Fault {
   return async (context) => {
     const run = async (host: Host) => {
@@ -19,7 +19,7 @@ export function onHosts(fault: (context: FaultContext, host: Host) => Promise<vo
   };
 }
 
-/** Applies `fault` to one, some or all instances of a service at once. */
+/** Applies `fault` to one, some or all instances of a service concurrently. */
 export function onInstances(fault: (context: FaultContext, instance: Instance) => Promise<void>): Fault {
   return async (context) => {
     await Promise.all(
@@ -79,7 +79,7 @@ export const PROCESS_FAULTS = {
     instance.kill();
     context.note(`kill ${instance.id}`);
     await context.wait();
-    // Otherwise it starts with its host.
+    // If its address has been taken over, the instance restarts with its host instead.
     if (context.checker.findTruth(instance).successor === undefined) instance.start();
     context.note(`start ${instance.id}`);
   }),
@@ -87,7 +87,7 @@ export const PROCESS_FAULTS = {
   deregisterInstances: onInstances(async (context, instance) => {
     setRegistered(context, instance, false);
     await context.wait();
-    // Some stay deregistered, so that the final state differs from the first.
+    // Leave some instances deregistered so that the final state differs from the initial state.
     if (context.prng.int(4) !== 0) setRegistered(context, instance, true);
   }),
 

@@ -1,8 +1,8 @@
-/** Failures of the store, and the loss of its history. */
+/** Store failures, including loss of history. */
 import { nowMs } from '../platform/scheduler.ts';
 import type { Fault, FaultContext, TakenBackup } from './context.ts';
 
-/** Readers recognize a restore by the large bump, but take the small one for a compaction. */
+/** Readers recognize the large revision bump as a restore but mistake the small one for a compaction. */
 const [SMALL_BUMP, LARGE_BUMP] = [1_000, 1_000_000_000];
 const LAGGING_PREFIXES = ['/services/', '/catalog/', '/_roster/holds/', '/_roster/overrides/', '/_roster/nodes/'];
 const LAG_MS_MAX = 400;
@@ -20,7 +20,7 @@ function withStoreDown(context: FaultContext, replaceData: () => void): Promise<
   });
 }
 
-/** Not while a permission is revoked, because a restore would revoke it again. */
+/** Takes a backup. Skipped while any permission is revoked, because a restore would revoke it again. */
 export function backUp(context: FaultContext): Promise<void> {
   const { store, instances, readers, hosts } = context.fleet;
   return context.ifFree(store, async () => {

@@ -1,4 +1,4 @@
-/** What an agent serves from its catalog, without the listeners. */
+/** The outputs that an agent serves from its catalog, without the network listeners. */
 import type { Hono } from 'hono';
 import { decode } from '../../../../core/wire/binary.ts';
 import { sleep } from '../../../../lib/host/wait.ts';
@@ -26,7 +26,7 @@ import {
 } from './output.ts';
 
 const RETRY_MS = 1_000;
-/** In an encoded SRV record: after the name, type, class, TTL, length, priority and weight. */
+/** Offset of the port in an encoded SRV record, after the name, type, class, TTL, length, priority and weight. */
 const SRV_PORT_OFFSET = 16;
 
 const queries = [...SERVICES, ...BY_TAG];
@@ -69,7 +69,7 @@ export const ON_DEMAND_AGENT: Program = {
   },
 };
 
-/** Stands for a client that asks all the time. */
+/** Simulates a client that polls continuously by querying after every change. */
 function askOnChange(catalog: ServiceLookup, { service }: Query, ask: () => Promise<void>): void {
   const askSoon = coalesce(() => void ask());
   catalog.subscribe(service, askSoon);
@@ -102,7 +102,7 @@ function followXds(catalog: ServiceLookup, { show }: ProgramContext): void {
   }
 }
 
-/** Asks only with blocking queries, so a change that fails to wake one goes unseen. */
+/** Uses only blocking queries, so a change that fails to wake a query is never seen. */
 async function blockOnConsul(app: Hono, { service, tag }: Query, show: (ports: number[]) => void): Promise<void> {
   const path = `/v1/health/service/${service}?passing${tag === undefined ? '' : `&tag=${tag}`}`;
   for (let index = 0; ; ) {
@@ -122,7 +122,7 @@ async function scrape(app: Hono, query: Query, show: (ports: number[]) => void):
   const { service, tag } = query;
   const response = await app.request(`/sd/prometheus?service=${service}${tag === undefined ? '' : `&tag=${tag}`}`);
   if (!response.ok) {
-    // The end of a denial need not change the service.
+    // Retry explicitly, because regaining permission does not necessarily change the service.
     if ((await response.text()).includes('permission')) setTimeout(() => void scrape(app, query, show), RETRY_MS);
     return;
   }

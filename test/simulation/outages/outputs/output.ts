@@ -1,9 +1,9 @@
-/** What the simulated readers have in common. */
+/** Types and helpers shared by the simulated readers. */
 import type { Client } from '../../../../client/etcd/client.ts';
 import type { Freshness } from '../../../../client/mirror/freshness.ts';
 import type { Logger } from '../../../../lib/host/log.ts';
 
-/** A list that a user asks for. `lock` is not a service, but a leased key outside of them. */
+/** A list requested by a user. `lock` is not a service but a leased key outside the service prefixes. */
 export interface Query {
   readonly service: string;
   readonly tag?: string;
@@ -13,7 +13,7 @@ export interface Query {
 export const formatQuery = ({ service, tag, zone }: Query): string =>
   `${tag === undefined ? '' : `${tag}.`}${service}${zone === undefined ? '' : ` zone=${zone}`}`;
 
-/** The service of the programs that reuse addresses. Its lists are read, but not checked. */
+/** The service name used by applications that reuse addresses. Its lists are read but not checked. */
 export const TENANT_SERVICE = 'batch';
 
 export const SERVICES: readonly Query[] = ['web', 'api', 'cache', 'db', 'legacy', 'pods'].map((service) => ({
@@ -22,22 +22,22 @@ export const SERVICES: readonly Query[] = ['web', 'api', 'cache', 'db', 'legacy'
 export const BY_TAG: readonly Query[] = ['blue', 'green'].map((tag) => ({ service: 'web', tag }));
 export const BY_ZONE: readonly Query[] = ['a', 'b'].map((zone) => ({ service: 'web', zone }));
 
-/** One interface through which users get lists. */
+/** An interface through which users get instance lists. */
 export interface Output {
   readonly name: string;
   readonly queries: readonly Query[];
-  /** `hidden`: it reads only the `address` layout. `applied`: it omits instances with weight 0. */
+  /** `hidden`: the output reads only the `address` layout. `applied`: it omits instances with weight 0. */
   readonly weights: 'hidden' | 'shown' | 'applied';
-  /** For instances without a marker. `guard`: kept if most disappear. `retain`: kept if a restore has lost them. */
+  /** Handling of unmarked instances. `guard`: kept if most of them disappear. `retain`: kept if lost in a restore. */
   readonly unmarked?: 'guard' | 'retain';
-  /** Without a list, its users keep the previous one. */
+  /** Whether consumers keep the previous list when no new one is available. */
   readonly isFile?: true;
 }
 
 export interface ProgramContext {
   readonly client: Client;
   readonly log: Logger;
-  /** Outlives the process. */
+  /** Persists across process restarts. */
   readonly storage: { load(): Promise<unknown>; save(state: unknown): Promise<void> };
   show(output: Output, query: Query, ports: readonly number[]): void;
 }
@@ -45,16 +45,18 @@ export interface ProgramContext {
 /** Returns the freshness of a service's lists, or undefined if there are none yet. */
 export type ReadFreshness = (service: string) => Freshness | undefined;
 
-/** A process that reads the store and has outputs. */
+/** A process that reads from the store and exposes outputs. */
 export interface Program {
   readonly name: string;
   readonly outputs: readonly Output[];
-  /** Whether one catalog has all services, so that it sees another service reuse an address. */
+  /**
+   * Whether a single catalog covers all services, so that the reader notices when another service reuses an address.
+   */
   readonly seesAllServices: boolean;
   start(context: ProgramContext): ReadFreshness;
 }
 
-/** Returns a function that runs `task` once for all calls in one turn of the event loop. */
+/** Returns a function that runs `task` once per event loop turn, however often it is called. */
 export function coalesce(task: () => void): () => void {
   let isDue = false;
   return () => {

@@ -17,7 +17,7 @@ export const APPLICATION: Program = {
     const subscribe = async (query: Query): Promise<void> => {
       const { service: name } = query;
       try {
-        // This is `client.resolve` without its dynamic import, which would take real time.
+        // Equivalent to `client.resolve` without the dynamic import, which would take real time.
         const service = await new Service(client, name, { snapshot: `${SIMULATED_DIRECTORY}/${name}.json` }).start();
         const report = () =>
           show(

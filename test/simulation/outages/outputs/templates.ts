@@ -1,4 +1,7 @@
-/** Templates, rendered after every change. The real renderer batches changes, so it writes only some of these states. */
+/**
+ * Templates that are rendered after every change. The real renderer batches changes, so it writes only a subset of
+ * these states.
+ */
 import { KeyTree } from '../../../../confd/keys/key-tree.ts';
 import { Mirror } from '../../../../confd/keys/mirror.ts';
 import { Reader as KeyReader } from '../../../../confd/keys/reader.ts';
@@ -86,7 +89,7 @@ export const SERVICE_RENDERER: Program = {
           const file = template.render(keys, { names: NAMES, now: new Date(), services });
           if (!services.isIncomplete) show(SERVICE, query, readPorts(file));
         } catch (error) {
-          // The file stays as it is.
+          // The previous file is left unchanged.
           if (!String(error).includes('permission denied')) throw error;
         }
         isIncomplete ||= services.isIncomplete;

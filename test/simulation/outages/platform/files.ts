@@ -1,4 +1,4 @@
-/** Files in memory, because real I/O would complete at an arbitrary virtual time. */
+/** An in-memory file system, because real I/O would complete at an arbitrary virtual time. */
 import syncFs from 'node:fs';
 import fs from 'node:fs/promises';
 
@@ -37,7 +37,7 @@ const operations = {
   },
 };
 
-/** Other paths stay real, because the module loader reads them. */
+/** Paths outside the simulated directory still use the real file system, because the module loader needs them. */
 export function installFiles(): void {
   type Operation = (path: unknown, ...args: unknown[]) => unknown;
   const module = fs as unknown as Record<string, Operation>;

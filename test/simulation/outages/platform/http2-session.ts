@@ -1,4 +1,4 @@
-/** The part of an HTTP/2 client session that client/transport/grpc uses. Each data frame carries one gRPC message. */
+/** The subset of an HTTP/2 client session that client/transport/grpc uses. Each data frame carries one gRPC message. */
 import { EventEmitter } from 'node:events';
 import type { Socket } from './socket.ts';
 
@@ -43,7 +43,7 @@ class Stream extends EventEmitter {
     process.nextTick(() => this.emit('close'));
   }
 
-  /** There is no flow control: the client buffers what arrives during a pause. */
+  /** There is no flow control: the client buffers any data that arrives while paused. */
   pause(): void {}
   resume(): void {}
 }

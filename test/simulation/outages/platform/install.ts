@@ -1,4 +1,4 @@
-/** Replaces time, randomness, sockets and files for the rest of this process. Only a worker may call it. */
+/** Replaces time, randomness, sockets and files for the lifetime of this process. Use it only in a worker. */
 import crypto from 'node:crypto';
 import http2 from 'node:http2';
 import { syncBuiltinESMExports } from 'node:module';
@@ -17,7 +17,7 @@ import { installTimers } from './timers.ts';
 let runSeed = 0;
 const generators = new Map<string, Prng>();
 
-/** Each host has its own generator, so that a change to one program leaves the timing of the others as it was. */
+/** Each host has its own generator, so changing one application does not affect the timing of the others. */
 function hostPrng(): Prng {
   const host = currentProcess()?.host ?? '';
   const prng = generators.get(host) ?? new Prng(-(runSeed * 2 ** 16 + (crc32(Buffer.from(host)) % 2 ** 16)));
@@ -25,12 +25,12 @@ function hostPrng(): Prng {
   return prng;
 }
 
-/** Must be called before the product is imported, because some modules keep references to timers. */
+/** Must be called before the product code is imported, because some modules capture references to timers. */
 export function installPlatform(): void {
   installTimers();
   installFiles();
   process.hrtime.bigint = () => BigInt(Math.round(performance.now() * 1e6));
-  // The library has no log, and warns of each hold this way.
+  // The client library has no logger and emits a process warning for each hold.
   process.emitWarning = () => {};
   Math.random = () => hostPrng().float();
   Object.assign(os, { hostname: () => currentProcess().host, networkInterfaces: () => ({}) });
@@ -45,7 +45,7 @@ export function installPlatform(): void {
     connect: (_url: string, options: { createConnection(): Socket }) => new Session(options.createConnection()),
   });
   syncBuiltinESMExports();
-  // The client would connect to a proxy through the real network.
+  // Otherwise the client would connect to a proxy over the real network.
   for (const name of Object.keys(process.env)) if (/_proxy$/i.test(name)) delete process.env[name];
 }
 

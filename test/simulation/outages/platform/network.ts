@@ -1,4 +1,4 @@
-/** Hosts, their listening ports, and silent partitions between them. */
+/** The simulated network: hosts, listening ports, and partitions that silently drop packets. */
 import { after, nowMs, type Process } from './scheduler.ts';
 
 const LATENCY_MS_MAX = 5;
@@ -12,17 +12,17 @@ export type Partition = (a: string, b: string) => boolean;
 export interface Peer {
   readonly process: Process;
   receive(frame: unknown): void;
-  /** The other end has closed the connection. */
+  /** Called when the other end closes the connection. */
   closed(): void;
 }
 
-/** Accepts a connection, and returns the server's end if it reads from it. */
+/** Accepts a connection. Returns the server's end if the server reads from it. */
 export type Listener = (toClient: Pipe) => Peer | undefined;
 
 const partitions = new Set<Partition>();
 const listeners = new Map<string, Listener>();
 
-/** Depends only on the time and the hosts, so that traffic between two hosts does not affect any others. */
+/** Depends only on the time and the two hosts, so traffic between one pair of hosts does not affect any other. */
 export function latencyMs(from: string, to: string): number {
   let hash = nowMs();
   for (const character of from + to) hash = Math.imul(hash ^ character.charCodeAt(0), 0x9e3779b1) >>> 1;
@@ -55,7 +55,7 @@ export function listen(host: string, port: number, listener: Listener = () => un
 
 const FIN = Symbol('FIN');
 
-/** One direction of a TCP connection: ordered, and delayed by partitions. */
+/** One direction of a TCP connection. Delivery is ordered, and partitions delay it. */
 export class Pipe {
   to: Peer | undefined;
   readonly #hosts: readonly [string, string];
@@ -73,7 +73,7 @@ export class Pipe {
     if (!this.#isFlushDue) this.#flushAfter(latencyMs(...this.#hosts));
   }
 
-  /** Frames that are waiting for a partition to heal are lost. */
+  /** Discards any frames still waiting for a partition to heal. */
   close(): void {
     if (this.#isClosed) return;
     if (!canReach(...this.#hosts)) this.#queue = [];

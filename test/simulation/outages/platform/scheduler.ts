@@ -1,13 +1,13 @@
 /**
- * Runs simulated processes in virtual time. All promise callbacks of a task run before the next task, and processes share
- * no promises, so the owner of the latest task owns whatever code is running.
+ * Runs simulated processes in virtual time. A task's promise callbacks all run before the next task, and processes
+ * share no promises, so any running code belongs to the process that owns the latest task.
  */
 import { Timeline } from '../../cluster/timeline.ts';
 
 const realImmediate = setImmediate;
 /** Node.js runs pending promise callbacks between immediates, so one turn of the event loop can run many tasks. */
 const TASKS_PER_TURN = 512;
-/** Detects a loop that keeps virtual time from advancing. */
+/** Guards against a loop that prevents virtual time from advancing. */
 const TASKS_MAX = 3_000_000;
 
 let timeline = new Timeline();
@@ -16,14 +16,14 @@ const cpu: { running?: Process } = {};
 export const nowMs = (): number => timeline.nowMs;
 export const currentProcess = (): Process => cpu.running!;
 
-/** Runs `task` outside of any process, as the kernel does. */
+/** Schedules `task` outside any process, like kernel work. */
 export function after(delayMs: number, task: () => void): void {
   timeline.after(delayMs, task);
 }
 
 export class Process {
   readonly host: string;
-  /** Called when the process ends, to close its sockets. */
+  /** Callbacks that close the process's sockets when it exits. */
   readonly onExit = new Set<() => void>();
   isAlive = true;
   /** Defined while the process is frozen. */
@@ -42,7 +42,10 @@ export class Process {
     });
   }
 
-  /** Runs `work` in this process, and returns the result to the calling process. Never settles if this one ends. */
+  /**
+   * Runs `work` in this process and returns the result to the calling process. Never settles if this process exits
+   * first.
+   */
   call<T>(work: () => T | Promise<T>): Promise<T> {
     const caller = currentProcess();
     return new Promise((resolve) => {
@@ -89,7 +92,7 @@ export function simulate(host: string, main: () => Promise<void>): Promise<void>
       for (let i = 0; i < TASKS_PER_TURN; i++) realImmediate(step);
       realImmediate(turn);
     };
-    // Stays until the next run, because callbacks that are already queued can throw after the first error.
+    // The handler stays installed until the next run, because already queued callbacks can throw after the first error.
     process.removeAllListeners('uncaughtException').on('uncaughtException', end);
     new Process(host).schedule(0, () => void main().then(() => end()));
     turn();

@@ -1,4 +1,4 @@
-/** The part of `net.Socket` that clients, health checks and probes use. */
+/** The subset of `net.Socket` that clients, health checks and probes use. */
 import { EventEmitter } from 'node:events';
 import { canReach, latencyMs, listenerAt, type Peer, Pipe, RETRANSMIT_MS } from './network.ts';
 import { currentProcess } from './scheduler.ts';

@@ -1,8 +1,8 @@
-/** Replaces the clocks and timers of Node.js with virtual ones. */
+/** Replaces Node.js clocks and timers with virtual ones. */
 import timerPromises from 'node:timers/promises';
 import { currentProcess, nowMs } from './scheduler.ts';
 
-/** The wall clock time at the start of a run. */
+/** Wall-clock time at the start of a run. */
 export const EPOCH_MS = 1_700_000_000_000;
 
 class Timer {
@@ -10,7 +10,7 @@ class Timer {
   readonly #delayMs: number;
   readonly #task: () => void;
   readonly #repeats: boolean;
-  /** A scheduled task cannot be removed, so it checks whether it is still the latest. */
+  /** Scheduled tasks cannot be canceled, so each task checks that its generation is still current. */
   #generation = 0;
 
   constructor(delayMs: number, task: () => void, repeats = false) {
@@ -45,7 +45,7 @@ class Timer {
 
 type Task = (...args: unknown[]) => void;
 
-/** As in Node.js, a delay that is out of range becomes 1 ms. */
+/** As in Node.js, an out-of-range delay becomes 1 ms. */
 const toDelay = (ms = 0): number => (ms >= 1 && ms < 2 ** 31 ? Math.ceil(ms) : 1);
 const clear = (timer: Timer | undefined): void => timer?.close();
 

@@ -1,4 +1,4 @@
-/** At least one planted bug for each rule of a rollout. */
+/** At least one planted bug for each rollout rule. */
 import type { Bug } from '../task.ts';
 
 const DECISIONS = 'model/rollouts/decisions';

@@ -1,6 +1,6 @@
 /**
- * Checks the promises of docs/rollouts.md against what the programs really do. It reads no rollout record, except to tell
- * whether an instance reports and whether a halt is stored.
+ * Checks the guarantees in docs/rollouts.md against the applications' actual behavior. Rollout records are read only to
+ * determine whether an instance is reporting and whether a halt is stored.
  */
 import { countAllowedTurns, type RolloutPolicy } from '../../../../model/rollouts/policy.ts';
 import { formatGroupPrefix, SECTIONS } from '../../../../model/rollouts/records.ts';
@@ -12,11 +12,11 @@ import { GROUP, type Instance, isGood, type Observer, PREFIX } from './instance.
 import type { Operator } from './operator.ts';
 
 const ROOT = formatGroupPrefix({ prefix: PREFIX, group: GROUP });
-/** After this time without a fault, an instance has reconnected and repaired its records. */
+/** Fault-free time after which an instance must have reconnected and repaired its records. */
 const CALM_MS = 25_000;
 const CURE_MS = 5_000;
 
-/** Throws from another task, because the product would catch an error in its own callback. */
+/** Throws from a separate microtask, because the product would catch an error thrown inside its own callback. */
 function check(condition: boolean, checker: string, text: () => string): void {
   if (condition) return;
   const violation = new Violation(checker, text());
@@ -31,13 +31,13 @@ export class Checker implements Observer {
   readonly #store: Store;
   readonly #operator: Operator;
   readonly #policy: RolloutPolicy;
-  /** The instances that were serving when their restart began, until they are stable again. */
+  /** Instances that were serving when their restart began. Entries are removed once the instance is stable again. */
   readonly #turns = new Map<Instance, { readonly value: string; isProtected: boolean }>();
-  /** By bad value: how many more serving instances may be restarted with it. */
+  /** For each bad value, how many more serving instances may be restarted with it. */
   readonly #budgets = new Map<string, number>();
   readonly #troubledMs = new Map<Instance, number>();
   readonly #cutOffMs = new Map<Instance, number>();
-  /** By instance: the values that it has been started with since it booted, and since when it needs a cure. */
+  /** Per instance: the values it has been started with since boot, and how long it has been waiting for a fix. */
   readonly #tried = new Map<Instance, Set<string>>();
   readonly #uncuredSinceMs = new Map<Instance, number>();
   #storeTroubledMs = 0;
@@ -59,7 +59,7 @@ export class Checker implements Observer {
     const isProtected = nowMs() - (this.#cutOffMs.get(instance) ?? -CALM_MS) >= CALM_MS;
     this.#turns.set(instance, { value, isProtected });
     const names = [...this.#turns].filter(([, turn]) => turn.isProtected).map(([{ name }]) => name);
-    // A restore revives the records of earlier processes, which count until their leases expire.
+    // A restore brings back records from earlier processes, which count until their leases expire.
     const size = Math.max(this.instances.length, this.#wasRestored ? this.#store.count(ROOT + SECTIONS.members) : 0);
     const allowed = countAllowedTurns(this.#policy.maxParallel, size);
     check(
@@ -82,13 +82,13 @@ export class Checker implements Observer {
     check(isGood(value), 'start', () => `${instance.name} boots with ${value} although its group runs good values`);
   }
 
-  /** A newer change may fail on one instance, also with a value that has failed before. So may a resumed one. */
+  /** Each newer or resumed change may fail on one instance, even if its value has failed before. */
   noteChange(): void {
     this.#changedMs = nowMs();
     for (const value of this.#operator.values) this.#grant(value, 1);
   }
 
-  /** Without the history, writing the same value again is a newer change. */
+  /** Once the history is compacted, rewriting the same value counts as a newer change. */
   noteRewrite(): void {
     this.#changedMs = nowMs();
     this.#wasRewritten = true;
@@ -103,14 +103,14 @@ export class Checker implements Observer {
     if (!this.#operator.values.every(isGood)) this.#hasBaseline = false;
   }
 
-  /** A deliberate stop is no failure, so the next instance tries. */
+  /** A deliberate stop is not a failure, so the next instance may try the value. */
   noteStop(instance: Instance): void {
     const turn = this.#turns.get(instance);
     if (turn !== undefined) for (const value of new Set([turn.value, ...this.#operator.values])) this.#grant(value, 1);
     this.#turns.delete(instance);
   }
 
-  /** A restore loses turns and halts. */
+  /** A restore discards turns and halts. */
   noteRestore(isCompacted: boolean): void {
     for (const turn of this.#turns.values()) turn.isProtected = false;
     this.#hasBaseline = false;
@@ -120,7 +120,7 @@ export class Checker implements Observer {
     for (const value of this.#budgets.keys()) this.#grant(value, 1);
   }
 
-  /** Must be called before and after each fault, and regularly. */
+  /** Must be called periodically, and before and after each fault. */
   observe(): void {
     const now = nowMs();
     if (!this.#store.isServing || this.isFull) this.#storeTroubledMs = now;
@@ -130,7 +130,7 @@ export class Checker implements Observer {
       if (isCutOff) this.#cutOffMs.set(instance, now);
       if (isCutOff || isBroken) this.#troubledMs.set(instance, now);
       const turn = this.#turns.get(instance);
-      // The turn of an unreachable instance expires, and that of a broken one ends at its deadline.
+      // An unreachable instance's turn expires, and a broken instance's turn ends at its deadline.
       if (turn !== undefined && (isCutOff || isBroken)) turn.isProtected = false;
       const isStable = now - servingSinceMs >= this.#policy.minHealthyMs && instance.value !== undefined;
       if (bootedMs === undefined || (isStable && this.#tried.get(instance)?.has(instance.value!)))
@@ -143,7 +143,7 @@ export class Checker implements Observer {
     if (!this.instances.some((instance) => this.#reports(instance))) this.#hasBaseline = false;
   }
 
-  /** An unhealthy instance restarts without a turn, because the change may be its cure. */
+  /** An unhealthy instance restarts without waiting for a turn, because the change may fix it. */
   checkCures(): void {
     const isHalted = this.#store.count(ROOT + SECTIONS.halts) > 0;
     for (const instance of this.instances) {
@@ -154,7 +154,7 @@ export class Checker implements Observer {
       const isExcused =
         isHalted ||
         nowMs() - Math.max(this.#storeTroubledMs, this.#cutOffMs.get(instance) ?? 0) < CALM_MS ||
-        // Until its deadline, an instance may be just slow to start.
+        // Before its deadline, an instance may simply be slow to start.
         nowMs() - bootedMs < 2 * this.#policy.healthyDeadlineMs ||
         !isGood(due);
       if (!isWaiting || isExcused) this.#uncuredSinceMs.delete(instance);
@@ -164,7 +164,7 @@ export class Checker implements Observer {
     }
   }
 
-  /** Called when `--wait` has succeeded. */
+  /** Called after `--wait` succeeds. */
   checkWait(startMs: number, isForCanary: boolean): void {
     // The last poll may have preceded another change.
     const changedMs = Math.max(this.#changedMs, this.#storeTroubledMs);
@@ -182,7 +182,7 @@ export class Checker implements Observer {
     }
   }
 
-  /** The instances that work, but not with the values that they should run. */
+  /** Returns the running, unbroken instances that are not yet in their expected state. */
   listBehind(): Instance[] {
     return this.instances.filter(({ name, value, isEnabled, isBroken, servingSinceMs }) => {
       if (!isEnabled || isBroken) return false;

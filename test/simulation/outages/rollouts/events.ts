@@ -1,4 +1,4 @@
-/** What happens to a group in a run: the operator's changes, and faults. */
+/** Events applied to a group during a run: operator changes and faults. */
 import { rpcs } from '../../../../core/rpc/table.ts';
 import type { Prng } from '../../../../core/util/prng.ts';
 import { AlarmAction, AlarmType } from '../../../../core/wire/messages.ts';
@@ -11,7 +11,7 @@ import type { Checker } from './checker.ts';
 import { BEHAVIORS, type Instance, PREFIX } from './instance.ts';
 import { KEY, type Operator } from './operator.ts';
 
-/** Shorter than a lease, about as long as one, and longer. */
+/** Shorter than a lease TTL, about one TTL, and longer than a TTL. */
 const DURATIONS_MS = [5_000, 20_000, 60_000];
 const WAIT_MS = 120_000;
 
@@ -22,7 +22,7 @@ export interface WorldParts {
   readonly instances: readonly Instance[];
   readonly prng: Prng;
   readonly journal: Journal;
-  /** Cuts all faults short. */
+  /** Aborting this signal ends all faults early. */
   readonly ending: AbortSignal;
 }
 
@@ -54,7 +54,7 @@ export class World {
     return sleep(1 + this.parts.prng.int(this.pick(DURATIONS_MS)), this.parts.ending);
   }
 
-  /** Does nothing if another event is using `target`. */
+  /** Runs `work` unless another event is using `target`. */
   async use(target: object | undefined, work: () => Promise<void>): Promise<void> {
     if (target === undefined || this.#busy.has(target)) return;
     this.#busy.add(target);
@@ -62,7 +62,7 @@ export class World {
     this.#busy.delete(target);
   }
 
-  /** Prefers an instance that is restarting, because most rules are about those. */
+  /** Prefers a restarting instance, because most rules concern restarts. */
   withInstance(work: (instance: Instance) => Promise<void>): Promise<void> {
     const running = this.parts.instances.filter(({ isEnabled }) => isEnabled);
     const down = running.filter(({ servingSinceMs }) => servingSinceMs === undefined);
@@ -70,7 +70,7 @@ export class World {
     return this.use(instance, () => work(instance));
   }
 
-  /** `write` resolves with false if it has changed nothing. */
+  /** `write` resolves to false if it changed nothing. */
   async change(text: string, write: () => Promise<boolean>, isCanary = false): Promise<void> {
     const { store, operator, checker } = this.parts;
     let isChanged = false;

@@ -1,4 +1,7 @@
-/** A host that runs the real updater and client of `roster exec` around a simulated program, under a service manager. */
+/**
+ * A host that runs the real `roster exec` updater and client around a simulated application, supervised by a service
+ * manager.
+ */
 import { Client } from '../../../../client/etcd/client.ts';
 import { CommandConfig } from '../../../../exec/config/command-config.ts';
 import { PacedUpdater } from '../../../../exec/config/paced-updater.ts';
@@ -12,15 +15,15 @@ import { ENDPOINTS } from '../system/store.ts';
 export const PREFIX = '/config/web/';
 export const GROUP = 'web';
 const DRAIN_MS = 1_000;
-/** A `late` program crashes this long after it has become healthy. */
+/** A `late` application crashes this long after becoming healthy. */
 const LATE_CRASH_MS = 5_000;
 
-/** A value is a behavior and a unique number, such as `crash-3`. */
+/** A value consists of a behavior and a unique number, such as `crash-3`. */
 export const BEHAVIORS = ['good', 'crash', 'hang', 'late'] as const;
 export const isGood = (value: string): boolean => value.startsWith('good');
 
 export interface Observer {
-  /** The wrapper stops a program in order to start it with `value`. */
+  /** Called when the wrapper stops the application to restart it with `value`. */
   onRestart(instance: Instance, value: string): void;
   onStart(instance: Instance, isFirst: boolean): void;
 }
@@ -28,13 +31,13 @@ export interface Observer {
 export class Instance {
   readonly name: string;
   readonly ip: string;
-  /** What the program runs with; undefined if there is none. */
+  /** The value that the application is running with, or undefined if it is not running. */
   value: string | undefined;
-  /** Undefined while the program does not serve requests. */
+  /** Undefined while the application is not serving requests. */
   servingSinceMs: number | undefined;
   /** Undefined while the wrapper is not running. */
   bootedMs: number | undefined;
-  /** A broken host fails its health checks with any values. */
+  /** A broken host fails its health checks regardless of the value. */
   isBroken = false;
   isFrozen = false;
   readonly #policy: RolloutPolicy;
@@ -89,7 +92,7 @@ export class Instance {
     this.#process?.schedule(0, () => this.#check());
   }
 
-  /** The loop of exec/supervisor.ts. */
+  /** Mirrors the main loop in exec/supervisor.ts. */
   async #runWrapper(process: Process): Promise<void> {
     this.bootedMs = nowMs();
     const client = new Client({ endpoints: ENDPOINTS, author: '' });
@@ -127,7 +130,7 @@ export class Instance {
     if (!isStopping) this.boot(2_000);
   }
 
-  /** Resolves when the program has crashed, or has stopped because `signal` fired. */
+  /** Resolves when the application crashes or is stopped by `signal`. */
   async #runProgram(updater: PacedUpdater, isFirst: boolean, signal: AbortSignal): Promise<void> {
     const value = updater.environment.VALUE!;
     this.value = value;

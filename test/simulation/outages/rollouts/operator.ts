@@ -1,4 +1,4 @@
-/** Changes the configuration with the production code, and knows which value each instance should run. */
+/** Changes the configuration through production code and tracks which value each instance should run. */
 import { Client } from '../../../../client/etcd/client.ts';
 import { ClientStore } from '../../../../client/kv/model-store.ts';
 import { ProgressReader } from '../../../../client/rollout/progress-reader.ts';
@@ -35,7 +35,7 @@ export class Operator {
     this.#server = server;
   }
 
-  /** The live value, and that of a canary in progress. */
+  /** The live value, plus the value of any canary in progress. */
   get values(): string[] {
     const stable = this.#server.get(KEY)!;
     return [...new Set([stable, this.#findCanary()?.value ?? stable])];
@@ -50,7 +50,7 @@ export class Operator {
     return canary?.selects(name) ? canary.value : this.#server.get(KEY)!;
   }
 
-  /** Each of these resolves with false if the state of the configuration does not allow it. */
+  /** This and the following change methods resolve to false if the configuration's state does not allow the change. */
   publish(value: string, canaryShare?: string): Promise<boolean> {
     return this.#change(async (now) => {
       if (now.kind === 'canary' || (canaryShare !== undefined && now.kind === 'unreleased')) return undefined;
@@ -99,7 +99,7 @@ export class Operator {
     return new ProgressReader(this.client, {}).resume(PREFIX);
   }
 
-  /** `--wait`. Resolves with the error message, or with undefined for success. */
+  /** Runs `--wait`. Resolves to the error message, or undefined on success. */
   async wait(timeout: number, isForCanary = false): Promise<string | undefined> {
     const ignore = () => {};
     const call = { signal: new AbortController().signal };
@@ -135,7 +135,7 @@ export class Operator {
     const { state } = parseState(PREFIX, get(configurationKey(PREFIX)), get(canaryKey(PREFIX)));
     if (state.kind !== 'canary') return undefined;
     const { values, replaces } = parseRelease(get(releaseKey(PREFIX, state.canary.release))!)!;
-    // A hotfix hides the canary's value.
+    // A hotfix overrides the canary's value.
     if (replaces?.value !== get(KEY)) return undefined;
     return { value: values.value as string, selects: (name) => isCanary(state.canary, PREFIX, { name, labels: {} }) };
   }

@@ -1,4 +1,6 @@
-/** One run: start a group, mix changes with faults, end the faults, and wait for the group to converge. */
+/**
+ * A single run: starts a group, interleaves changes and faults, ends the faults, and waits for the group to converge.
+ */
 import type { Prng } from '../../../../core/util/prng.ts';
 import { sleep } from '../../../../lib/host/wait.ts';
 import { DEFAULT_POLICY, parseParallelism, type RolloutPolicy } from '../../../../model/rollouts/policy.ts';
@@ -17,11 +19,11 @@ const EVENTS: Record<string, WorldEvent> = { ...CHANGES, ...FAULTS };
 const WARM_UP_MS = 30_000;
 const EVENTS_MS = 420_000;
 const PAUSES_MS_MAX = [8_000, 25_000, 60_000];
-/** Shorter than the default, so that a run sees more of them. */
+/** Shorter than the default so that more deadlines expire during a run. */
 const DEADLINE_MS = 45_000;
-/** Enough for leases to expire, deadlines to pass, and ten instances to restart one by one. */
+/** Long enough for leases to expire, deadlines to pass, and ten instances to restart one at a time. */
 const SETTLE_MS = 480_000;
-/** Includes the delay of reports. */
+/** Includes the reporting delay. */
 const QUIET_MS = 45_000;
 
 export async function run(prng: Prng, task: Task, journal: Journal): Promise<void> {
@@ -62,7 +64,7 @@ export async function run(prng: Prng, task: Task, journal: Journal): Promise<voi
   setTimeout(() => ending.abort(), EVENTS_MS);
   while (!ending.signal.aborted) {
     running.push(EVENTS[world.pick(names)]!(world));
-    // Races need events in quick succession.
+    // Events must occur in quick succession to trigger races.
     await sleep(1 + prng.int(prng.int(4) === 0 ? 2_000 : pauseMsMax), ending.signal);
   }
   await Promise.all(running);
@@ -82,7 +84,7 @@ async function checkEnd(world: World): Promise<void> {
     }
   };
   const isHalted = async () => (await operator.readHalts()).length > 0;
-  // An instance does not retry a canary that it has failed with, and its rejection is reported instead.
+  // An instance does not retry a canary that it failed on; it reports a rejection instead.
   await converge(
     async () => checker.listBehind().length === 0 || (await isHalted()) || (await operator.isRejected()),
     'no halt is reported',

@@ -1,4 +1,4 @@
-/** Everything that runs in one simulation. */
+/** All components that run in one simulation. */
 import type { Client } from '../../../../client/etcd/client.ts';
 import type { Prng } from '../../../../core/util/prng.ts';
 import { type Grant, listGrants } from '../../../../model/access/presets.ts';
@@ -32,7 +32,7 @@ export interface Features {
 export class Fleet {
   readonly store = new Store();
   readonly hosts: readonly Host[];
-  /** Its instances are deregistered until a scale-up. */
+  /** This host's instances stay deregistered until a scale-up. */
   readonly spareHost: Host;
   readonly kubernetes: Kubernetes | undefined;
   readonly registrars: readonly Registrar[];
@@ -91,7 +91,7 @@ export class Fleet {
     startLeader();
   }
 
-  /** Runs a command of an operator, who is never partitioned from the store. */
+  /** Runs an operator command. The operator is never partitioned from the store. */
   async operate(command: (client: Client) => Promise<unknown>): Promise<void> {
     const client = connect('root');
     await command(client);

@@ -1,4 +1,4 @@
-/** A host with instances and the real agent. */
+/** A simulated host that runs instances and the real agent. */
 import { NodeReporter } from '../../../../client/presence/node-reporter.ts';
 import { timedCheck } from '../../../../health-checks/definition.ts';
 import type { Logger } from '../../../../lib/host/log.ts';
@@ -26,9 +26,9 @@ export class Host implements Registrar {
   readonly instances: Instance[] = [];
   agent: Registrar['agent'] = 'killed';
   startedMs = 0;
-  /** Its permissions are revoked, or it may not have noticed their return. */
+  /** Whether the agent's permissions are revoked, or it may not yet have noticed that they were restored. */
   isDenied = false;
-  /** False for an agent that is older than holds. */
+  /** False for an agent version that predates holds. */
   writesMarkers = true;
   readonly #log: Logger;
   #process: Process | undefined;
@@ -72,7 +72,10 @@ export class Host implements Registrar {
     this.agent = 'killed';
   }
 
-  /** The next agent registers the same addresses under new IDs. Returns a function that kills the running one. */
+  /**
+   * Renames the host so that the next agent registers the same addresses under new IDs. Returns a function that kills
+   * the current agent.
+   */
   rename(name: string): () => void {
     const previous = this.#process;
     this.name = name;

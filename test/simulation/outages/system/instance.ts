@@ -1,4 +1,4 @@
-/** A simulated application process, and what has been done to it. */
+/** A simulated application process and the faults applied to it. */
 import type { Service } from '../../../../registrator/service/service.ts';
 import { listen } from '../platform/network.ts';
 
@@ -6,7 +6,7 @@ export interface Traits {
   readonly tag?: string;
   readonly zone?: string;
   readonly weight?: number;
-  /** The attribute `hold`: a fixed time without probes, or 0 for `false`. */
+  /** The `hold` attribute: a fixed hold time without probes, or 0 for `false`. */
   readonly holdMs?: number | undefined;
 }
 
@@ -16,13 +16,13 @@ export class Instance {
   /** Unique within its service, so it identifies the instance in every output. */
   readonly port: number;
   readonly traits: Traits;
-  /** Part of its ID, which changes with the name of its host. */
+  /** The host's name. It is part of the instance ID, so renaming the host changes the ID. */
   node: string;
   isRunning = false;
   isHealthy = true;
   isDeregistered = false;
   isDrained = false;
-  /** Until its agent reaches the store again. */
+  /** Remains true until the agent reconnects to the store. */
   isForgotten = false;
   #closePort = () => {};
 

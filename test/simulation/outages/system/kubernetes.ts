@@ -1,4 +1,4 @@
-/** A Kubernetes cluster: pods, an API server that reports their readiness, and two real replicas of the agent. */
+/** A simulated Kubernetes cluster: pods, an API server that reports their readiness, and two real agent replicas. */
 import type { Freshness } from '../../../../client/mirror/freshness.ts';
 import { NodeReporter } from '../../../../client/presence/node-reporter.ts';
 import type { Logger } from '../../../../lib/host/log.ts';
@@ -23,13 +23,15 @@ import { connect } from './users.ts';
 
 export const CLUSTER = 'kube';
 export const API_SERVER_HOST = '10.0.4.1';
-/** A leader notices that its copy is stale (10 s) and yields (7 s), or its election key expires. */
+/**
+ * Time for a leader to notice that its cache is stale (10 s) and step down (7 s), or for its election key to expire.
+ */
 const FAILOVER_MS = 20_000;
 
 export class Kubernetes implements Registrar {
   readonly instances = [1, 2, 3].map((number) => new Instance('pods', CLUSTER, `10.0.5.${number}`, 7000 + number));
   readonly replicas: readonly ReplicaPod[];
-  /** Any change of a replica's condition can start a new term. */
+  /** Updated on any change in a replica's condition, since that can start a new term. */
   startedMs = 0;
   #conditions = '';
 
@@ -55,7 +57,7 @@ export class Kubernetes implements Registrar {
     return current.length > 0 && !store.isFull && nowMs() - this.startedMs >= FAILOVER_MS ? 'up' : 'uncertain';
   }
 
-  /** The replicas poll the API server. */
+  /** No-op, because the replicas poll the API server. */
   reportInstances(): void {}
 }
 
@@ -118,7 +120,10 @@ export class ReplicaPod {
   }
 }
 
-/** Stands in for the source and its API client, which test/registrator/sources/kubernetes runs against a real API server. */
+/**
+ * A fake for the Kubernetes source and its API client. test/registrator/sources/kubernetes tests those against a real
+ * API server.
+ */
 class PodSource implements Source {
   readonly name = 'kubernetes';
   readonly isResyncing = false;

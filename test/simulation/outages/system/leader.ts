@@ -1,4 +1,7 @@
-/** An application that keeps keys without hold markers on one lease: a leader among the instances of `db`, a lock, and all of `legacy`. */
+/**
+ * An application that keeps unmarked keys on a single lease: the `db` leader key, a lock, and the entire `legacy`
+ * service.
+ */
 import { put } from '../../../../client/kv/txn.ts';
 import { RosterError } from '../../../../core/errors.ts';
 import { aborted, sleep } from '../../../../lib/host/wait.ts';
@@ -7,7 +10,7 @@ import { Process } from '../platform/scheduler.ts';
 import { connect } from './users.ts';
 
 export const LEADER_HOST = '10.0.3.1';
-/** The value of each key is an address with a new port for each lease. The ports of former leaders stay open. */
+/** Each key's value is an address, with a new port for each lease. Former leaders' ports stay open. */
 export const LEASED_KEYS = {
   db: '/services/db/leader',
   lock: '/locks/migration',

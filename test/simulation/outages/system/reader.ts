@@ -1,17 +1,20 @@
-/** A host that runs a program with outputs, as its users see it. */
+/** A host that runs an application with outputs, as seen by its users. */
 import type { Journal } from '../journal.ts';
 import { formatQuery, type Output, type Program, type Query, type ReadFreshness } from '../outputs/output.ts';
 import { nowMs, Process } from '../platform/scheduler.ts';
 import { connect } from './users.ts';
 
-/** What a reader may lose the permission for. `details` is the `json` layout, and `holds` the markers or overrides. */
+/**
+ * The data that a reader can lose permission to read. `details` is the `json` layout; `holds` is the markers or
+ * overrides.
+ */
 export type Denial = 'everything' | 'details' | 'holds';
 
-/** One list of one output. */
+/** The latest result of one query on one output. */
 export interface Answer {
   readonly output: Output;
   readonly query: Query;
-  /** Undefined until the first one since the latest start. */
+  /** Undefined until the first result after the most recent start. */
   ports: readonly number[] | undefined;
   onChange(): void;
 }
@@ -23,7 +26,7 @@ export class Reader {
   readonly answers: readonly Answer[];
   /** Undefined while the reader is not running. */
   startedMs: number | undefined;
-  /** Stays until the reader must have noticed the return of the permission. */
+  /** Remains set until the reader must have noticed that the permission was restored. */
   denial: Denial | undefined;
   freshnessOf: ReadFreshness = () => undefined;
   readonly #journal: Journal;

@@ -1,17 +1,17 @@
 import type { Instance } from './instance.ts';
 import type { Store } from './store.ts';
 
-/** `uncertain`: some requests may succeed and others fail, so the checks rely on neither. */
+/** `uncertain` means that some requests may succeed and others fail, so the checks assume neither. */
 export type Link = 'up' | 'down' | 'uncertain';
 
-/** What registers instances: the agent of a host, or the replicas of a Kubernetes cluster. */
+/** A component that registers instances: either a host's agent or a Kubernetes cluster's replicas. */
 export interface Registrar {
   readonly instances: readonly Instance[];
-  /** `restarting`: stopped with the policy `restart`. */
+  /** `restarting` means stopped with the `restart` policy. */
   readonly agent: 'running' | 'killed' | 'restarting' | 'stopping' | 'stopped';
-  /** When the current run began. */
+  /** When the current process started. */
   readonly startedMs: number;
   linkTo(store: Store): Link;
-  /** Must be called when an instance was registered or deregistered. */
+  /** Must be called after an instance is registered or deregistered. */
   reportInstances(): void;
 }

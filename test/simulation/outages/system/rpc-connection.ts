@@ -1,4 +1,4 @@
-/** The store's end of a simulated connection: passes requests to the real RPC handlers. */
+/** The store's end of a simulated connection. Dispatches requests to the real RPC handlers. */
 import { RosterError } from '../../../../core/errors.ts';
 import { rpcs } from '../../../../core/rpc/table.ts';
 import { decode, encode } from '../../../../core/wire/binary.ts';
@@ -11,7 +11,7 @@ import { LaggingWatches, type WatchLag } from './watch-lag.ts';
 
 export interface ConnectionHooks {
   onRequest(): void;
-  /** The keys whose watch events are late. */
+  /** The key prefix whose watch events are delayed, and by how much. */
   readonly lag: WatchLag | undefined;
 }
 

@@ -1,4 +1,4 @@
-/** A cluster of one member: the real Raft node, state machine and RPC handlers, on a disk in memory. */
+/** A single-member cluster: the real Raft node, state machine and RPC handlers, backed by an in-memory disk. */
 import { writeApplied } from '../../../../core/apply/applied.ts';
 import { createStateMachine } from '../../../../core/apply/create.ts';
 import type { StateMachine } from '../../../../core/apply/state-machine.ts';
@@ -45,7 +45,7 @@ const emptyLog = (start: number): RecoveredLog => ({
   entries: [],
 });
 
-/** Without bcrypt, whose thread would finish at an arbitrary virtual time. */
+/** Avoids bcrypt, whose worker thread would finish at an arbitrary virtual time. */
 const PLAIN_PASSWORDS: Passwords = {
   hash: (password, done) => void setImmediate(() => done(Buffer.from(password))),
   compare: (password, hash, done) => void setImmediate(() => done(Buffer.from(hash ?? []).toString() === password)),
@@ -55,10 +55,10 @@ const PLAIN_PASSWORDS: Passwords = {
 
 export class Store {
   isServing = false;
-  /** The quota is exhausted. */
+  /** Whether the quota is exhausted. */
   isFull = false;
   lag: WatchLag | undefined;
-  /** Unary calls and messages on streams. */
+  /** Number of unary calls and stream messages received. */
   requests = 0;
   #disk = new MemoryDisk();
   #log = emptyLog(0);
@@ -73,13 +73,13 @@ export class Store {
     return this.#machine.auth.enabled;
   }
 
-  /** The value that a client would read. */
+  /** Returns the value that a client would read. */
   get(key: string): string | undefined {
     const found = this.#machine.store.at(key, this.revision);
     return found && Buffer.from(found.value).toString();
   }
 
-  /** In hexadecimal, as in a marker. */
+  /** Returns the key's lease ID in hexadecimal, as it appears in a marker. */
   leaseOf(key: string): string | undefined {
     return this.#machine.store.at(key, this.revision)?.lease.toString(16);
   }
@@ -126,7 +126,7 @@ export class Store {
     });
   }
 
-  /** Replaces the data of the stopped member as server/storage/snapshot/restore.ts does. */
+  /** Replaces the stopped member's data, mirroring server/storage/snapshot/restore.ts. */
   restore(backup: Backup, bumpRevision: number): void {
     this.#disk = copy(backup.disk);
     this.#log = emptyLog(1);
@@ -136,7 +136,7 @@ export class Store {
     backend.commit(() => {});
   }
 
-  /** Deletes the data of the stopped member. The cluster ID stays, as it does with unchanged flags. */
+  /** Deletes the stopped member's data. The cluster ID is preserved, as it would be with unchanged flags. */
   wipe(): void {
     this.#disk = new MemoryDisk();
     this.#log = emptyLog(0);

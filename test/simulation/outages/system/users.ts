@@ -1,4 +1,7 @@
-/** Every program logs in as its own user, with a role of the same name. Without authentication, the login has no effect. */
+/**
+ * Each client authenticates as its own user, with a role of the same name. The credentials have no effect if
+ * authentication is disabled.
+ */
 import { Client } from '../../../../client/etcd/client.ts';
 import { prefixRange } from '../../../../client/kv/key.ts';
 import { rpcs } from '../../../../core/rpc/table.ts';

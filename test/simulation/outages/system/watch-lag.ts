@@ -1,4 +1,4 @@
-/** Delays some watchers of a stream, as a member does while they catch up from its history. */
+/** Delays some of a stream's watchers, as a member does while they catch up from history. */
 import { decode } from '../../../../core/wire/binary.ts';
 import { WatchResponse } from '../../../../core/wire/messages.ts';
 import { currentProcess, nowMs } from '../platform/scheduler.ts';
@@ -8,11 +8,11 @@ export interface WatchLag {
   readonly ms: number;
 }
 
-/** The watch ID of a progress notification for the whole stream. */
+/** The watch ID used by stream-wide progress notifications. */
 const ALL_WATCHERS = -1n;
 
 export class LaggingWatches {
-  /** By watch ID: when its latest response is delivered, and how many are waiting. */
+  /** Per watch ID: when the latest response is due, and how many responses are queued. */
   readonly #backlogs = new Map<bigint, { dueMs: number; count: number }>();
 
   send(bytes: Uint8Array, lag: WatchLag | undefined, deliver: () => void): void {
@@ -21,7 +21,7 @@ export class LaggingWatches {
       return;
     }
     const { watch_id: id, events, created } = decode(WatchResponse, bytes);
-    // Like etcd, which reports progress only if no watcher is behind.
+    // Like etcd, report progress only if no watcher is behind.
     if (id === ALL_WATCHERS && !created && this.#backlogs.size > 0) return;
     const lagMs = lag !== undefined && events[0]?.kv?.key.startsWith(lag.prefix) ? lag.ms : 0;
     if (lagMs === 0 && !this.#backlogs.has(id)) {

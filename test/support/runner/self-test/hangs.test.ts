@@ -16,7 +16,7 @@ function runFixture(name: string): string {
   return stdout + stderr;
 }
 
-it('a test or hook that times out names what it was waiting for', () => {
+it('reports what a timed-out test or hook was waiting for', () => {
   const output = runFixture('waits').replace(/[\d.]+ s at test\/runner\/fixtures\//g, '');
   expect(output).toContain(
     'Test timed out in 500ms. It was waiting:\n  hangs.ts:8: await never\n  hangs.ts:18: await leaderElected()\n',
@@ -24,6 +24,6 @@ it('a test or hook that times out names what it was waiting for', () => {
   expect(output).toMatch(/Hook timed out in 500ms\. It was waiting:\n(?: .*\n)* {2}hangs\.ts:23: await Promise\.all/);
 });
 
-it('a test that blocks its process is ended, with the function that was running', () => {
+it('kills a test that blocks its process and reports the running function', () => {
   expect(runFixture('spins')).toMatch(/spins has blocked its process for 0\.5 s\n {2}in spin\n/);
 });

@@ -9,14 +9,14 @@ import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 const EXAMPLE = '10.0.0.7';
 const GUARDED = /tests may only reach loopback/;
 
-describe.skipIf(process.env.ROSTER_TEST_NETWORK === 'host')('the network of a test', () => {
-  // If this fails, the tests below do not run, so they cannot send anything either.
+describe.skipIf(process.env.ROSTER_TEST_NETWORK === 'host')('test network isolation', () => {
+  // If this check fails, the tests below are not run, so they cannot send any traffic.
   beforeAll(() => {
     const addresses = Object.values(networkInterfaces()).flat();
     expect(addresses.filter((address) => address?.internal !== true)).toEqual([]);
   });
 
-  it('gives other programs no route to an example address', () => {
+  it('gives child processes no route to an example address', () => {
     const script = `require('node:net').connect(80, '${EXAMPLE}').on('error', ({ code }) => console.log(code))`;
     expect(spawnSync(process.execPath, ['-e', script], { encoding: 'utf8' }).stdout).toBe('ENETUNREACH\n');
   });
@@ -28,11 +28,11 @@ describe.skipIf(process.env.ROSTER_TEST_NETWORK === 'host')('the network of a te
       'a name',
       () => connect({ port: 80, host: 'web', lookup: (_, __, done) => done(null, [{ address: EXAMPLE, family: 4 }]) }),
     ],
-  ])('refuses TCP to %s before it reaches the kernel', async (_, open) => {
+  ])('rejects TCP connections to %s before they reach the kernel', async (_, open) => {
     await expect(once(open(), 'connect')).rejects.toThrow(GUARDED);
   });
 
-  it('refuses HTTP and UDP as well', async () => {
+  it('also rejects HTTP and UDP', async () => {
     await expect(fetch(`http://${EXAMPLE}/`)).rejects.toMatchObject({
       cause: { message: expect.stringMatching(GUARDED) },
     });
@@ -41,7 +41,7 @@ describe.skipIf(process.env.ROSTER_TEST_NETWORK === 'host')('the network of a te
     expect(String(await new Promise((resolve) => socket.send('x', 53, EXAMPLE, resolve)))).toMatch(GUARDED);
   });
 
-  it('asks no name server', async () => {
+  it('never queries a name server', async () => {
     await expect(lookup('web.example.org')).rejects.toMatchObject({ code: 'ENOTFOUND' });
     expect(new Resolver().getServers()).toEqual(['127.0.0.1:1']);
   });
